@@ -3,6 +3,7 @@
 
 mod archive;
 mod engines;
+mod evidence;
 mod http;
 mod log;
 mod official;
@@ -13,6 +14,7 @@ mod transactions;
 use std::time::Duration;
 
 use anyhow::Context;
+use ollin_admin_service::KeyAdmission;
 use ollin_archive_copy::CopyStatus;
 use ollin_config::NodeConfig;
 use ollin_consensus::{SigningLog, require_unused};
@@ -177,7 +179,7 @@ impl ReplicaRuntime {
         let chain = reached.map(|reached| self.engines().follow_l1(reached, keystore, outlets, p2p.as_ref())).transpose()?;
         let leading = self.spawn_leader_policy(chain.clone(), reports.clone());
         let activity = ports.as_ref().map(Ports::activity);
-        let (DutyFeeds { missed, streak }, building) = match &chain {
+        let (DutyFeeds { missed, streak, by_attester }, building) = match &chain {
             Some(chain) => self.engines().spawn_duty_tasks(chain, (&leading, activity.clone()), p2p.as_ref(), verifier)?,
             None => (DutyFeeds::empty(), None),
         };
@@ -188,6 +190,8 @@ impl ReplicaRuntime {
         let serving =
             ports.zip(chain.as_ref()).map(|(ports, chain)| self.engines().serve(ports, chain, vote_contracts, &leading));
         let canonical = self.engines().follow_registry(chain.as_ref());
+        let other_signers = self.engines().spawn_evidence_scans(chain.as_ref());
+        let (new_admission_warnings, admission_warnings) = watch::channel(Vec::new());
         let archive_copy = self.engines().spawn_archive_copy(chain.as_ref());
         let to_start_anew = self.watch_for_restart(chain.clone(), archive_copy.clone());
 
@@ -204,6 +208,8 @@ impl ReplicaRuntime {
             signs_only: config.signs_only,
             started_without_l1: config.l1.is_some() && chain.is_none(),
             is_keystore_exposed,
+            other_signers,
+            admission_warnings,
             cluster_file: config.cluster.directory.join("cluster.json"),
             certificates: ollin_status::read_certificate_dates(config),
             streak,
@@ -220,9 +226,11 @@ impl ReplicaRuntime {
         spawn(tasks, "signing log", ok(log::wait_until_raft_stops(log.role(), shutdown.clone())));
         let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1, config)));
         let views = http.views(node.zip(transactions), gossip.clone().map(P2pStatusView), config, status.views);
-        let commands = http.serve(views, (config, votes.clone()), tasks, shutdown);
+        let commands = http.serve(views, (config, votes.clone()), (log.clone(), by_attester), tasks, shutdown);
         let sources =
             ollin_admin_service::AdminContext { log: log.clone(), chain, missed, ports: config.ports.clone(), gossip, votes };
+        let admission = KeyAdmission::new(sources.clone(), config.auto_admit, new_admission_warnings);
+        spawn(tasks, "admission of keys", ok(shutdown.clone().run_until_cancelled_owned(admission.run())));
         spawn(tasks, "admin", ok(ollin_admin_service::serve(sources, leading.clone(), commands, shutdown.clone())));
         tracing::info!(replica = %config.cluster.replica, public = %config.rpc.public, admin = %config.rpc.admin, "replica started");
         Ok(ShutdownHandles { leading, serving, restart_needed: to_start_anew })

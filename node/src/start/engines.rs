@@ -9,7 +9,6 @@ use ollin_builder::BlockPolicy;
 use ollin_clock::{HeadFeed, HeadPoller, HorizonUpdater, Retention};
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
-use ollin_doppelganger::EvidenceScan;
 use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::missed::{self, DutyFeeds};
 use ollin_gossip::Gossip;
@@ -55,7 +54,7 @@ impl Engines<'_> {
     pub(super) fn follow_l1(
         &mut self,
         reached: &ConnectedRollup,
-        keystore: UnboundKeystore,
+        mut keystore: UnboundKeystore,
         outlets: Option<OutletRecord>,
         p2p: Option<&P2pResources>,
     ) -> anyhow::Result<ChainHandles> {
@@ -79,8 +78,13 @@ impl Engines<'_> {
             RollupSource::Log => HorizonUpdater::with_stored_schedule(log.clone(), basics.clone()),
         };
         spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
+        let reloader = keystore.take_reloader();
         let keystore =
             Arc::new(keystore.bind(config.cluster.replica, basics.rollup().chain_id, basics.rollup().address, outlets));
+        if let Some(reloader) = reloader {
+            let reloads = shutdown.clone().run_until_cancelled_owned(reloader.run(Arc::clone(&keystore)));
+            spawn(tasks, "reload of the keystore", async move { Ok(reloads.await.unwrap_or(Ok(()))?) });
+        }
         let served = ServedRollupsUpdater::new(config, log.clone(), reached);
         let rollups = served.rollups();
         spawn(tasks, "list of rollups", ok(shutdown.clone().run_until_cancelled_owned(served.run(horizon.clone()))));
@@ -107,8 +111,8 @@ impl Engines<'_> {
         feed
     }
 
-    /// Starts the tasks that record missed duties, drop old records, watch remote signers and scan L1 for foreign signatures. On
-    /// a replica that builds blocks, it also starts the sequencer, the publisher and the tasks that they need.
+    /// Starts the tasks that record missed duties, drop old records and watch remote signers. On a replica that builds blocks,
+    /// it also starts the sequencer, the publisher and the tasks that they need.
     pub(super) fn spawn_duty_tasks(
         &mut self,
         chain: &ChainHandles,
@@ -128,19 +132,6 @@ impl Engines<'_> {
         spawn(tasks, "record of missed duties", recorder.run(shutdown.clone()));
         spawn(tasks, "retention of records", ok(Retention::run_for_all(log.clone(), chain.rollups.clone(), shutdown.clone())));
         spawn(tasks, "watch of remote signers", ok(signers::watch(Arc::clone(&chain.keystore), shutdown.clone())));
-        if !chain.rollup.is_readable() {
-            tracing::warn!(
-                "the checkpoints of this rollup cannot be read: foreign signatures of our attesters are not looked for"
-            );
-            return Ok((missed, None));
-        }
-        let (log, l1, head, stop) = (log.clone(), Arc::clone(&chain.l1), chain.head.clone(), shutdown.clone());
-        let scan = async move {
-            if let Some(l1) = stop.run_until_cancelled(l1.wait()).await {
-                EvidenceScan::new(log, l1.clone(), head).run(stop.clone()).await;
-            }
-        };
-        spawn(tasks, "scan of L1 for foreign signatures", ok(scan));
         let building = chain.l1.get().zip(chain.archiver.as_ref());
         Ok((missed, building.map(|sources| self.spawn_building_tasks(chain, sources, reports, p2p, verifier)).transpose()?))
     }

@@ -112,7 +112,8 @@ impl KeyAdmission {
     fn current_warnings(&self, failure: Option<&CommandRefused>) -> Vec<StatusWarning> {
         let describe = |keys: Vec<&Address>, reason: &str| {
             let mut unknown = keys.into_iter().filter(|attester| self.is_unknown(attester));
-            Some(format!("attester {} and {} more are not admitted, because {reason}", unknown.next()?, unknown.count()))
+            let first = unknown.next()?;
+            Some(format!("{} attester(s), such as {first}, are not admitted, because {reason}", unknown.count() + 1))
         };
         let at_work = "their keys are at work elsewhere: stop the other signer, then run `ollin attester add`";
         let uncertain = "L1 does not show whether their keys are at work: check ETHEREUM_HOSTS, or run `ollin attester add`";

@@ -6,12 +6,14 @@
 //! This crate only reads the other parts of the replica. It never shows a claim of the current slot (rule R25). `ollin-schema`
 //! defines the status document, and `ollin-rpc` serves it.
 
+mod attester_metrics;
 mod catch_up;
 mod certificates;
 mod clock;
 mod committee;
 mod failover;
 mod gauges;
+mod keys;
 mod members;
 mod official;
 mod p2p;
@@ -29,6 +31,7 @@ use ollin_archive_copy::CopyStatus;
 use ollin_archiver::{ArchiverHandle, ArchiverView, SlotLookup};
 use ollin_consensus::{ClusterFile, ClusterView, ForeignSignature, MemberKind, Role, SetupPhase, SigningLog, SupportedRules};
 use ollin_doctor::CertificateValidity;
+use ollin_doppelganger::OtherSigners;
 use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::list::duty_name;
 use ollin_duty_monitor::streak::StreakFeed;
@@ -47,6 +50,7 @@ use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
+pub use attester_metrics::render_attester_metrics;
 pub use certificates::read_certificate_dates;
 use failover::FailoverWarnings;
 pub use gauges::StatusGauges;
@@ -82,8 +86,11 @@ pub struct StatusSources {
     pub signs_only: bool,
     /// True if L1 is configured but was not usable when this process started, and the log did not hold the rollup's parameters.
     pub started_without_l1: bool,
-    /// True if other users can read a file of the keystore. The file's name is left out, because the status warnings are public.
+    /// True if other users could read a file of the keystore at the start. The file's name is left out, because the status
+    /// warnings are public.
     pub is_keystore_exposed: bool,
+    pub other_signers: OtherSigners,
+    pub admission_warnings: watch::Receiver<Vec<StatusWarning>>,
     pub cluster_file: PathBuf,
     pub certificates: Vec<CertificateValidity>,
     pub streak: StreakFeed,
@@ -218,6 +225,7 @@ impl StatusFeed {
             status.warnings.extend(official::warnings(section, now_ms()));
         }
         status.warnings.extend(self.sources.activity.iter().flat_map(|activity| official::login_warnings(&activity.snapshot())));
+        status.warnings.extend(keys::warnings(&self.sources));
         status.warnings.extend(certificates::warnings(&self.sources.certificates));
         status.warnings.extend(self.sources.chain.iter().flat_map(clock::warnings));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
@@ -293,7 +301,12 @@ impl StatusFeed {
             l2_tips: archiver.map(|archiver| ollin_rpc::l2_tips(archiver.tips)).unwrap_or_default(),
             catch_up: None,
             transactions: self.sources.transactions.as_ref().map(|transactions| transactions.section(now_ms())),
-            official_nodes: official::section(&self.sources.log, self.sources.chain.as_ref(), self.sources.activity.as_ref()),
+            official_nodes: official::section(
+                &self.sources.log,
+                self.sources.chain.as_ref(),
+                self.sources.activity.as_ref(),
+                &self.sources.other_signers,
+            ),
             votes: self.sources.votes.as_ref().map(Votes::status),
             publishers: self.publishers(),
             released: self.released(),

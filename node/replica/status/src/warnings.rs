@@ -96,11 +96,9 @@ impl StatusFeed {
             }
             Some(_) | None => {}
         }
-        if self.sources.is_keystore_exposed {
-            warn(
-                WarningCode::KeystoreMode,
-                "the keystore's files need attention: see this replica's startup log for details".to_owned(),
-            );
+        if self.sources.chain.as_ref().map_or(self.sources.is_keystore_exposed, |chain| chain.keystore.reload_status().is_exposed)
+        {
+            warn(WarningCode::KeystoreMode, "the keystore's files need attention: see this replica's log for details".to_owned());
         }
         let slot_s = self.sources.chain.as_ref().map_or(u64::MAX, |chain| chain.rollup.schedule().slot_duration);
         if let Some(reason) = archiver.and_then(|archiver| archiver.fault.clone().or_else(|| lasting_error(archiver, slot_s))) {

@@ -1,0 +1,28 @@
+//! Renders `/metrics/attesters`. It has four series for each attester, which would swamp the other metrics.
+
+use metrics_exporter_prometheus::PrometheusBuilder;
+use ollin_consensus::SigningLog;
+use ollin_duty_monitor::streak::AttesterCountsFeed;
+use ollin_telemetry::metric;
+
+/// Returns the duties of each unreleased attester in Prometheus's text format. Zeros are included, because Prometheus cannot see
+/// the first increase of a counter that it has never seen at zero.
+pub fn render_attester_metrics(log: &SigningLog, counts: &AttesterCountsFeed) -> String {
+    let (counts, recorder) = (counts.borrow().clone(), PrometheusBuilder::new().build_recorder());
+    metrics::with_local_recorder(&recorder, || {
+        metric::describe(metric::REPLICA);
+        for (attester, _) in log.attesters().into_iter().filter(|(_, state)| state.released.is_none()) {
+            let (own, address) = (counts.get(&attester).copied().unwrap_or_default(), attester.to_string());
+            for (kind, result, count) in [
+                ("proposal", "done", own.proposals_done),
+                ("proposal", "missed", own.proposals_missed),
+                ("attestation", "done", own.attestations_done),
+                ("attestation", "missed", own.attestations_missed),
+            ] {
+                metrics::counter!("ollin_attester_duties_total", "attester" => address.clone(), "kind" => kind, "result" => result)
+                    .absolute(count);
+            }
+        }
+    });
+    recorder.handle().render()
+}

@@ -1,0 +1,28 @@
+//! The warnings about reloads of the keystore, keys that were not admitted, and other signers of our keys.
+
+use ollin_schema::view::{StatusWarning, WarningCode};
+
+use crate::StatusSources;
+
+pub(crate) fn warnings(sources: &StatusSources) -> Vec<StatusWarning> {
+    let mut warnings = sources.other_signers.warnings(ollin_clock::now().as_secs());
+    warnings.extend(sources.admission_warnings.borrow().iter().cloned());
+    let reload = sources.chain.as_ref().map(|chain| chain.keystore.reload_status()).unwrap_or_default();
+    if reload.has_failed {
+        // The fault names files, and warnings are public.
+        let message = "the keystore's files are invalid, so this replica keeps its earlier keys and would not start again: its log \
+                       and `ollin keys check` name the fault";
+        warnings.push(StatusWarning { code: WarningCode::KeystoreNotReloaded, message: message.to_owned() });
+    }
+    let mut unreleased =
+        reload.removed.iter().filter(|key| sources.log.attester(key).is_some_and(|state| state.released.is_none()));
+    if let Some(first) = unreleased.next() {
+        let message = format!(
+            "the keys of {} unreleased attester(s), such as {first}, have left this replica's keystore: put them back, or run `ollin \
+             attester release`",
+            unreleased.count() + 1
+        );
+        warnings.push(StatusWarning { code: WarningCode::KeyRemoved, message });
+    }
+    warnings
+}
