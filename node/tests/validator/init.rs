@@ -90,12 +90,23 @@ async fn cluster_init_gives_each_official_node_its_own_secret_shared_with_the_re
 }
 
 #[tokio::test]
+async fn cluster_init_allows_automatic_admission_only_for_the_only_signer() {
+    for (flag, is_allowed) in [("", false), (" --only-signer", true)] {
+        let shell = OperatorShell::new();
+        shell.run(&format!("{CLUSTER} {HOSTS} --use signing{flag}")).await.assert_exit(0);
+        assert_eq!(std::fs::read_to_string(shell.path("host-1/.env")).unwrap().contains("OLLIN_AUTO_ADMIT=true"), is_allowed);
+    }
+}
+
+#[tokio::test]
 async fn cluster_init_refuses_invalid_options_with_the_reason_and_writes_no_files() {
     let shell = shell_with_keystore();
     for (flags, cause) in [
         (format!("--hosts one,two {SEQUENCER}"), "at least 3"),
         (format!("--hosts one,two,One:7001 {SEQUENCER}"), "lists one twice"),
         (format!("{HOSTS} {SEQUENCER} --nodes left"), "--use signing"),
+        (format!("{HOSTS} {SEQUENCER} --only-signer"), "--use signing"),
+        (format!("{HOSTS} --use signing --set OLLIN_AUTO_ADMIT=true"), "--only-signer"),
         (format!("{HOSTS} {SEQUENCER} --set OLLIN_TIMERS=long"), "not a setting"),
         (format!("{HOSTS} {SEQUENCER} --set OLLIN_REPLICA_ID=1"), "this command decides"),
         (format!("{HOSTS} {SEQUENCER} --set OLLIN_LISTEN_ADDRESS=10.0.0.2"), "cannot fit all hosts"),

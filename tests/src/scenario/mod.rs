@@ -32,6 +32,7 @@ mod metrics;
 mod missed;
 mod monitoring;
 mod networks;
+mod new_keys;
 mod next_rollup;
 mod official_history;
 mod official_keys;

@@ -8,6 +8,7 @@ use alloy::signers::SignerSync;
 use alloy::signers::local::PrivateKeySigner;
 use alloy::sol_types::SolCall;
 use anyhow::{Result, ensure};
+use ollin_dev_l1::DevL1;
 use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry, attestations_and_signers_message};
 use ollin_protocol::blob::{BlobCommitment, blobs_hash, encode_blob_input};
 use ollin_protocol::field::Fr;
@@ -18,6 +19,7 @@ use ollin_protocol::units::{SigningRoot, Slot};
 use serde_json::{Value, json};
 
 use crate::chain::HOSTILE_PUBLISHER;
+use crate::clock::SlotClock;
 use crate::rpc::{Rpc, quantity};
 use crate::wait::until;
 use crate::world::World;
@@ -64,29 +66,29 @@ impl HostileProposal {
     /// Sends the proposal to L1 in `slot`, which must have begun and have `key` as its proposer. Returns the checkpoint number
     /// that the rollup assigned.
     pub(in crate::scenario) async fn send(self, world: &World, slot: u64, key: B256) -> Result<u64> {
-        self.send_with_blob(world, slot, key, BlobCommitment::ZERO_BLOB).await
+        self.send_with_blob(world.l1(), slot, key, BlobCommitment::ZERO_BLOB).await
     }
 
     /// Sends the proposal like `send`, and states that `blob` is its blob. An official node reads a checkpoint's attestations
     /// only if it can download and decode the blob.
     pub(in crate::scenario) async fn send_with_blob(
         self,
-        world: &World,
+        chain: &DevL1,
         slot: u64,
         key: B256,
         blob: BlobCommitment,
     ) -> Result<u64> {
-        let (l1, rollup) = (Rpc::new(world.l1_info().rpc_url.as_str())?.with_long_timeout(), world.l1_info().rollup);
+        let (l1, rollup) = (Rpc::new(chain.info().rpc_url.as_str())?.with_long_timeout(), chain.info().rollup);
         l1.call::<Value>("anvil_setStorageAt", json!([rollup, CHECK_BLOB_SLOT, B256::ZERO])).await?;
         l1.call::<Value>("anvil_setBalance", json!([HOSTILE_PUBLISHER, U256::from(u128::MAX)])).await?;
         l1.call::<Value>("anvil_impersonateAccount", json!([HOSTILE_PUBLISHER])).await?;
         let number = read(&l1, rollup, getPendingCheckpointNumberCall {}).await? + 1;
-        let unsigned = unsigned(world, &l1, (slot, number), blob).await?;
+        let unsigned = unsigned(chain, &l1, (slot, number), blob).await?;
         let committee = read(&l1, rollup, getCommitteeAtCall { timestamp: U256::from(unsigned.args.header.timestamp) }).await?;
         let calldata = self.encode(&self.sign(unsigned, &committee, key)?);
         let (to, calldata): (Address, Bytes) = match self.route {
             ProposalRoute::Direct => (rollup, calldata.into()),
-            ProposalRoute::Assembled => (world.l1().install_inverter().await?, calldata.into_iter().map(|byte| !byte).collect()),
+            ProposalRoute::Assembled => (chain.install_inverter().await?, calldata.into_iter().map(|byte| !byte).collect()),
         };
         let request = json!([{"from": HOSTILE_PUBLISHER, "to": to, "data": calldata, "gas": quantity(3_000_000)}]);
         let hash: B256 = l1.call("eth_sendTransaction", request).await?;
@@ -133,13 +135,13 @@ impl HostileProposal {
 }
 
 /// Returns an unsigned `propose` call with the values that the rollup contract requires for `slot`.
-async fn unsigned(world: &World, l1: &Rpc, (slot, number): (u64, u64), blob: BlobCommitment) -> Result<ProposeCall> {
-    let (rollup, timestamp) = (world.l1_info().rollup, world.clock().slot_start(slot));
+async fn unsigned(chain: &DevL1, l1: &Rpc, (slot, number): (u64, u64), blob: BlobCommitment) -> Result<ProposeCall> {
+    let (rollup, timestamp) = (chain.info().rollup, SlotClock::of(chain.info()).slot_start(slot));
     let fee_per_l2_gas = read(l1, rollup, getManaMinFeeAtCall { timestamp: U256::from(timestamp), inFeeAsset: true }).await?;
     let header = CheckpointHeader {
         last_archive_root: read(l1, rollup, archiveCall {}).await?.try_into()?,
         blobs_hash: blobs_hash(&[blob.versioned_hash()]),
-        in_hash: read(l1, world.l1_info().inbox, getRootCall { checkpoint: U256::from(number) }).await?.try_into()?,
+        in_hash: read(l1, chain.info().inbox, getRootCall { checkpoint: U256::from(number) }).await?.try_into()?,
         slot: Slot::new(slot),
         timestamp,
         coinbase: HOSTILE_PUBLISHER,

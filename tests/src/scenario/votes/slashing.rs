@@ -94,7 +94,7 @@ async fn commit_offence(world: &World) -> Result<u64> {
     let slot = next_slot(world, world.clock().slot_now() + 1, |proposer| proposer == key).await?;
     world.wait_for_slot_end(slot - 1).await?;
     let word = CorruptedField::Archive(B256::with_last_byte(7));
-    HostileProposal { word, route: ProposalRoute::Direct, further_key: None }.send_with_blob(world, slot, key, blob).await?;
+    HostileProposal { word, route: ProposalRoute::Direct, further_key: None }.send_with_blob(world.l1(), slot, key, blob).await?;
     Ok(slot)
 }
 

@@ -1,0 +1,84 @@
+//! A cluster with automatic admission and two rollups. The second rollup is the one with validators and checkpoints.
+
+use alloy::primitives::{Address, B256, U256, keccak256};
+use anyhow::{Context, Result};
+use ollin_dev_l1::{DevAccount, NextRollup};
+use ollin_protocol::official::Family;
+use ollin_schema::view::DutyList;
+use serde_json::{Value, json};
+
+use crate::drop_in::{
+    CommandOutput, DropInCluster, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, attesters, retry,
+};
+use crate::rpc::Rpc;
+
+pub(super) struct KeysFixture<'a> {
+    pub(super) site: &'a TestChain,
+    pub(super) l1: Rpc,
+    pub(super) cluster: DropInCluster,
+    /// The 1,500 keys for the replicas' keystore. The cluster starts with the first thousand.
+    pub(super) keys: Vec<DevAccount>,
+}
+
+impl<'a> KeysFixture<'a> {
+    pub(super) async fn start(site: &'a TestChain) -> Result<Self> {
+        let first = site.deploy_rollup(NextRollup::default()).await?;
+        // With another verification key tree root, Ollin treats the development rollup as one of a later release.
+        let l1 = Rpc::new(site.l1_info().rpc_url.as_str())?.with_long_timeout();
+        let position = U256::from_be_bytes(keccak256("aztec.stf.storage").0) + U256::from(3);
+        l1.call::<bool>("anvil_setStorageAt", json!([site.rollup.address, position, B256::repeat_byte(7)])).await?;
+        let keys = attesters(0..1_500);
+        let mut cluster = DropInCluster::prepare(site, "cluster", &keys[..1_000]).await?;
+        cluster.set_env("ROLLUP_CONTRACT_ADDRESS", &first.address().to_string());
+        cluster.set_env("OLLIN_AUTO_ADMIT", "true");
+        cluster.start().await?;
+        cluster.create(Family::V5, &keys[..1_000]).await?;
+        let stage = Self { site, l1, cluster, keys };
+        let add = format!("rollup add {} --accept unheard", site.rollup.address);
+        let added = retry("the second rollup", async || stage.ollin(&add).await?.ensure_success()).await?;
+        site.wait_for_slot(added.json["floor"].as_u64().context("the rollup has no floor")?).await?;
+        Ok(stage)
+    }
+
+    /// Runs a command at the leader, with `--json`.
+    pub(super) async fn ollin(&self, line: &str) -> Result<CommandOutput> {
+        let words: Vec<_> = line.split(' ').chain(["--json"]).collect();
+        retry("an answer of the leader", async || {
+            let output = self.cluster.ollin(self.cluster.leader().await?, &words).await?;
+            Some(output).filter(|output| output.json["error"]["code"] != "not_leader").context("the leader has changed")
+        })
+        .await
+    }
+
+    pub(super) async fn leader_status(&self) -> Result<Value> {
+        Ok(self.cluster.status(self.cluster.leader().await?).await)
+    }
+
+    /// Returns the second rollup's floor for an attester that was added later, or `None` if it is not bound.
+    pub(super) async fn floor(&self, attester: Address) -> Result<Option<u64>> {
+        let listed = self.ollin(&format!("duties list --rollup {}", self.site.rollup.address)).await?.ensure_success()?;
+        let list: DutyList = serde_json::from_value(listed.json)?;
+        Ok(list.attesters.iter().find(|known| known.address == attester).and_then(|known| Some(known.floor?.get())))
+    }
+
+    /// Returns a node of the second rollup that signs through the signer port.
+    pub(super) fn node(&self) -> Result<SignerClient> {
+        SignerClient::new(self.cluster.access("node-1", &[1, 2, 3]), Family::V5, self.site.rollup)
+    }
+
+    /// Returns the attestation for the slot that nodes build now.
+    pub(super) fn attestation(&self, key: &DevAccount) -> TestDuty {
+        TestDuty::new(key, self.site.clock.slot_now() + 1, TestDutyKind::Attestation)
+    }
+
+    /// Signs a duty as a node that holds the key itself.
+    pub(super) async fn sign_with_own_key(&self, duty: &TestDuty) -> Result<SigningOutcome> {
+        let mut access = self.cluster.access("node-2", &[2, 3, 1]);
+        access.signer_port = None;
+        SignerClient::new(access, Family::V5, self.site.rollup)?.sign(duty).await
+    }
+}
+
+pub(super) fn addresses(keys: &[DevAccount]) -> String {
+    keys.iter().map(|key| key.address.to_string()).collect::<Vec<_>>().join(",")
+}
