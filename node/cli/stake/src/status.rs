@@ -5,6 +5,8 @@ mod endpoint;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use alloy::primitives::{Address, U256, uint};
 use ollin_keys::input;
 use ollin_l1::L1Error;
@@ -88,9 +90,10 @@ pub(crate) async fn read(rollup: &StakeContext, arguments: &StakeStatusArgs) -> 
     let tips = l1.rollup_status(head.hash, CheckpointNumber::new(0)).await?;
     let performance = Performance::read(l1, &head, arguments.epochs).await;
     let ours = || rollup.ours.iter().map(|entry| entry.address).collect();
-    let (queue, mut attesters) = (l1.entry_queue().await?, Vec::new());
+    let (queue, mut attesters, mut balances) = (l1.entry_queue().await?, Vec::new(), BTreeMap::new());
     for address in arguments.address.map_or_else(ours, |address| vec![address]) {
-        attesters.push(attester(rollup, address, &queue, performance.as_ref().ok()).await?);
+        let publishers = publishers(rollup, address, performance.as_ref().ok(), &mut balances).await?;
+        attesters.push(AttesterReport { publishers, ..attester(rollup, address, &queue, performance.as_ref().ok()).await? });
     }
     Ok(StakeReport {
         chain_id: l1.constants().chain_id,
@@ -107,6 +110,7 @@ pub(crate) async fn read(rollup: &StakeContext, arguments: &StakeStatusArgs) -> 
     })
 }
 
+/// Reads an attester's report, without its publishers.
 async fn attester(
     rollup: &StakeContext,
     address: Address,
@@ -126,25 +130,30 @@ async fn attester(
             finalizable_at: exit.finalizable_at,
             date: date(exit.finalizable_at),
         }),
-        publishers: publishers(rollup, address, past).await?,
+        publishers: Vec::new(),
         performance: past.map(|past| past.members.get(&address).copied().unwrap_or_default()),
         unread_checkpoints: past.map(|past| past.unread_by_member.get(&address).copied().unwrap_or_default()),
     })
 }
 
 /// Returns the attester's publishers with their balances. If the keystore gave none for this attester, returns the account that
-/// paid for its latest checkpoint.
+/// paid for its latest checkpoint. `balances` keeps the balances that were read, because many attesters share their publishers.
 async fn publishers(
     rollup: &StakeContext,
     attester: Address,
     past: Option<&Performance>,
+    balances: &mut BTreeMap<Address, U256>,
 ) -> Result<Vec<PublisherFunds>, L1Error> {
     let entry = rollup.ours.iter().find(|entry| entry.address == attester && !entry.publishers.is_empty());
     let payer = past.and_then(|past| past.payers.get(&attester).copied());
     let addresses = entry.map_or_else(|| Vec::from_iter(payer), |entry| entry.publishers.clone());
     let mut publishers = Vec::new();
     for address in addresses {
-        let balance_wei = rollup.l1.balance(address).await?;
+        let balance_wei = match balances.get(&address) {
+            Some(known) => *known,
+            None => rollup.l1.balance(address).await?,
+        };
+        balances.insert(address, balance_wei);
         publishers.push(PublisherFunds { address, balance_wei, low: balance_wei < PUBLISHER_BALANCE_MIN_WEI });
     }
     Ok(publishers)
