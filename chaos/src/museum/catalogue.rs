@@ -386,6 +386,15 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::SignerWithoutDeadline), rule: "R18", place: "node/duties/keystore/src/remote.rs", catchers: &[
         Test(KeystoreTests, "a_request_to_an_unresponsive_remote_signer_times_out_with_a_transient_error", "it is waited for beyond the deadline"),
     ] },
+    Exhibit { fault: Switch(Fault::UnprovenSlotFreezes), rule: "R29", place: "node/duties/doppelganger/src/other_signer.rs", catchers: &[
+        Test(Evidence, "other_signer::tests::a_replayed_checkpoint_freezes_nobody_and_warns_as_the_model_does", "has frozen the attester"),
+    ] },
+    Exhibit { fault: Switch(Fault::AdmittedWithoutSetting), rule: "R30", place: "node/replica/admin-service/src/admission/policy.rs", catchers: &[
+        Test(AdminService, "admission::model::no_history_lets_the_cluster_sign_a_slot_that_another_signer_has_signed", "two signers of key"),
+    ] },
+    Exhibit { fault: Switch(Fault::AdmittedWithoutFloor), rule: "R30", place: "node/replica/admin-service/src/admission/policy.rs", catchers: &[
+        Test(AdminService, "admission::model::no_history_lets_the_cluster_sign_a_slot_that_another_signer_has_signed", "two signers of key"),
+    ] },
     Exhibit { fault: Switch(Fault::OldBundleAsEvidence), rule: "R10", place: "node/duties/doppelganger/src/signature.rs", catchers: &[
         Test(Evidence, "signature::tests::signatures_replayed_in_another_slots_propose_call_are_not_doppelganger_evidence", "AttestationsAndSigners)]"),
     ] },
