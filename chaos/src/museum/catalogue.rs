@@ -530,6 +530,22 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::BlockAfterCheckpoint), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::a_new_block_claim_is_refused_once_the_slots_checkpoint_is_claimed", "a block after the checkpoint"),
     ] },
+    Exhibit { fault: Switch(Fault::ClosesFirstRollupOnly), rule: "R31", place: "consensus/src/state/all_rollups.rs", catchers: &[
+        Test(Consensus, "log::tests::rollups::a_restore_and_a_recovery_close_the_forgotten_duties_of_a_later_rollup", "a forgotten duty is bound again"),
+        Test(Chaos, "simulation::drop_in::rollups::added_rollups_and_keys_sign_only_between_their_floors_and_their_release_and_never_twice", "two roots"),
+    ] },
+    Exhibit { fault: Switch(Fault::ConvertedBySlotStart), rule: "R31", place: "consensus/src/state/all_rollups.rs", catchers: &[
+        Test(Consensus, "state::all_rollups::tests::a_converted_closing_covers_every_admitted_slot", "an admitted slot stays open"),
+        Test(Chaos, "simulation::drop_in::rollups::added_rollups_and_keys_sign_only_between_their_floors_and_their_release_and_never_twice", "an earlier signer may have signed it"),
+    ] },
+    Exhibit { fault: Switch(Fault::ReleasedOnFirstRollupOnly), rule: "R31", place: "consensus/src/state/all_rollups.rs", catchers: &[
+        Test(Consensus, "state::all_rollups::tests::a_release_ends_the_signing_on_present_and_future_rollups", "it signs after its release"),
+        Test(Chaos, "simulation::drop_in::rollups::added_rollups_and_keys_sign_only_between_their_floors_and_their_release_and_never_twice", "granted after the release"),
+    ] },
+    Exhibit { fault: Switch(Fault::UnnamedRollupShared), rule: "R32", place: "consensus/src/state/add_rollup.rs", catchers: &[
+        Test(Consensus, "state::add_rollup::tests::only_rollups_whose_signatures_name_the_rollup_share_a_cluster", "a 4.x cluster has two rollups"),
+        Test(Chaos, "simulation::drop_in::rollups::added_rollups_and_keys_sign_only_between_their_floors_and_their_release_and_never_twice", "does not name its rollup"),
+    ] },
     Exhibit { fault: Switch(Fault::AsksOnAfterRefusal), rule: "R4", place: "node/duties/drop-in/src/companion/dispatch.rs", catchers: &[
         Test(DropIn, "companion::dispatch::tests::forwarding_ends_within_the_timeout_and_accepts_at_most_one_response", "a copy was sent after a final answer"),
     ] },

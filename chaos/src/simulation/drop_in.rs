@@ -10,6 +10,7 @@
 
 mod cluster;
 mod nodes;
+mod rollups;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -53,16 +54,23 @@ fn run(seed: u64) -> DropInRun {
     DropInRun { granted: cluster.finish(), must_sign }
 }
 
+/// Asserts that on each rollup, every duty has one root and every slot has one builder.
+fn assert_one_root_and_builder(seed: u64, granted: &[GrantedDuty]) {
+    let (mut roots, mut signatures) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+    for GrantedDuty { login, rollup, duty, root, .. } in granted {
+        assert_eq!(roots.entry((rollup, duty)).or_insert(root), &root, "seed {seed}: two roots for {duty} on {rollup}");
+        signatures.entry(rollup).or_default().push(NodeSignature { node: (*login).to_owned(), duty: *duty });
+    }
+    for signatures in signatures.values() {
+        assert_eq!(one_builder(signatures), [], "seed {seed}");
+    }
+}
+
 #[test]
 fn drop_in_signing_survives_l1_faults_without_equivocation_or_two_builders_in_a_slot() {
     for seed in SEEDS {
         let DropInRun { granted, must_sign } = run(seed);
-        let mut roots = BTreeMap::new();
-        for GrantedDuty { duty, root, .. } in &granted {
-            assert_eq!(roots.entry(duty).or_insert(root), &root, "seed {seed}: two roots for {duty}");
-        }
-        let signatures: Vec<_> = granted.iter().map(|one| NodeSignature { node: one.login.to_owned(), duty: one.duty }).collect();
-        assert_eq!(one_builder(&signatures), [], "seed {seed}");
+        assert_one_root_and_builder(seed, &granted);
         for (when, period) in must_sign {
             assert!(granted.iter().any(|one| period.contains(&one.at)), "seed {seed}: nothing was granted {when}");
         }

@@ -11,7 +11,7 @@ use ollin_consensus::{RaftTimers, RulesVersion, SetupPhase, SigningLog, SigningL
 use ollin_guard::{Binding, Usage};
 use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
-use ollin_protocol::units::ReplicaId;
+use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;
 
 use super::nodes::{GrantedDuty, LOGINS, NodeClaim};
@@ -21,9 +21,10 @@ use crate::simulation::network::{SimulatedNetwork, SimulatedWire, world};
 use crate::simulation::payload::ATTESTER;
 use crate::simulation::trace::{HostId, TraceRecorder};
 
-const SCHEDULE: Schedule = Schedule { genesis_time: 0, slot_duration: 2, epoch_duration: 32, ethereum_slot_duration: 1 };
+pub(super) const SCHEDULE: Schedule =
+    Schedule { genesis_time: 0, slot_duration: 2, epoch_duration: 32, ethereum_slot_duration: 1 };
 /// The true time at the start of a run.
-const START: Duration = Duration::from_secs(1000);
+pub(super) const START: Duration = Duration::from_secs(1000);
 /// The interval at which each replica reads its clock, and each node claims a duty.
 const TICK: Duration = Duration::from_millis(200);
 const REPLICAS: [ReplicaId; 3] = [ReplicaId::new(1), ReplicaId::new(2), ReplicaId::new(3)];
@@ -50,6 +51,8 @@ pub(super) struct Snapshot {
 
 pub(super) struct SigningCluster {
     pub(super) l1: L1Condition,
+    /// The function that chooses the rollup, attester and slot of a node's next claim, given the node's clock in seconds.
+    pub(super) choose_claim: fn(u64) -> (Address, Address, Slot),
     world: SimulatedWorld,
     network: SimulatedNetwork,
     replicas: Vec<SigningReplica>,
@@ -76,6 +79,7 @@ impl SigningCluster {
         };
         let mut cluster = Self {
             l1: L1Condition::Sound,
+            choose_claim: |now| (Address::ZERO, ATTESTER, SCHEDULE.slot_at(now).unwrap().saturating_add(1)),
             world: SimulatedWorld::new(seed),
             network: SimulatedNetwork::new(Duration::from_millis(8), TraceRecorder::default()),
             replicas: REPLICAS.map(replica).into(),
@@ -98,6 +102,38 @@ impl SigningCluster {
             });
         }
         from..world.elapsed()
+    }
+
+    /// Runs an operator's command on the leader while the nodes go on. The command gets the last slot that may have begun, with
+    /// the look-ahead. Returns the true time in seconds at which that slot was computed.
+    pub(super) fn operate<F: Future<Output = ()> + Send + 'static>(
+        &mut self,
+        command: impl FnOnce(SigningLog, Slot) -> F,
+    ) -> u64 {
+        let (process, log) = self.run_until(|cluster| {
+            let mut running = cluster.replicas.iter().filter_map(|replica| replica.host.process.zip(replica.host.log()));
+            running.find(|(_, log)| log.role().borrow().active_term().is_some())
+        });
+        let now = self.wall_clock().as_secs();
+        let begun = log.with_lookahead(last_begun_slot(&SCHEDULE, now, now).unwrap(), Usage::DropIn);
+        let (command, (done, mut is_done)) = (command(log, begun), tokio::sync::oneshot::channel());
+        let task = async move {
+            command.await;
+            done.send(()).unwrap();
+        };
+        drop(self.world.enter(|| self.world.spawn_in(process, task)));
+        self.run_until(|_| is_done.try_recv().ok());
+        now
+    }
+
+    fn run_until<T>(&mut self, mut condition: impl FnMut(&Self) -> Option<T>) -> T {
+        for _ in 0..30 {
+            if let Some(outcome) = self.world.enter(|| condition(self)) {
+                return outcome;
+            }
+            self.run_for(1);
+        }
+        panic!("the condition did not come true in time");
     }
 
     /// Kills a replica's process if it has one, and starts a new one that knows no time.
@@ -194,9 +230,9 @@ impl SigningCluster {
 
     fn claim(&self, login: &'static str) {
         let host = &self.replicas[self.random_position()].host;
-        let slot = SCHEDULE.slot_at(self.wall_clock().as_secs()).unwrap().saturating_add(1);
+        let (rollup, attester, slot) = (self.choose_claim)(self.wall_clock().as_secs());
         if let Some((process, log)) = host.process.zip(host.log()) {
-            let claim = NodeClaim { login, slot, is_restored: self.is_restored };
+            let claim = NodeClaim { login, rollup, attester, slot, is_restored: self.is_restored };
             drop(self.world.spawn_in(process, claim.send(log, Arc::clone(&self.granted))));
         }
     }
