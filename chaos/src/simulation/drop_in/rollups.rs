@@ -78,7 +78,8 @@ fn add_rollup(cluster: &mut SigningCluster, rollup: Address) -> (Address, u64) {
 fn run(seed: u64) -> RollupRun {
     let mut cluster = SigningCluster::start(seed);
     cluster.choose_claim = choose_claim;
-    cluster.run_for(8);
+    // Rounding errors in a floor show only if the command comes in a certain second of the slot.
+    cluster.run_for(8 + seed % SCHEDULE.slot_duration);
     cluster.operate(|log, _| async move {
         while log.rules() < RulesVersion::ROLLUPS && log.upgrade().await.is_err() {
             pause(Duration::from_millis(100)).await;
