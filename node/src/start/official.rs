@@ -44,7 +44,7 @@ impl Engines<'_> {
             spending: SpendingLedger::new(self.config.spending),
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
             schedule: chain.rollup.schedule(),
-            vote_contracts,
+            vote_contracts: Box::new(move |_| *vote_contracts.borrow()),
             current_time: Box::new(move || horizon.advance()),
             draining: Box::new(move || leadership.borrow().draining),
         };

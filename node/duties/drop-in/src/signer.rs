@@ -6,6 +6,7 @@ mod call;
 #[cfg(test)]
 mod fuzz;
 mod http;
+mod message;
 mod publishing;
 mod transaction;
 mod typed_data;
@@ -19,12 +20,11 @@ use serde_json::{Value, json};
 use crate::activity::PortActivity;
 use crate::client_kind::ClientKind;
 use crate::listener::{AcceptedConnection, AccessControl};
-use crate::signing_service::{MessageToSign, SignRequestError, SigningService};
+use crate::signing_service::SigningService;
 pub(crate) use body::CallScope;
 pub(crate) use call::{ASK_ELSEWHERE, call_id, error_body};
 use call::{SignerCall, SignerCallError};
 pub(crate) use http::{Caller, JSON, MAX_HEADER_BYTES, SignerBackend, TEXT, response, serve_http};
-use typed_data::Domains;
 
 /// Serves a connection until the client closes it, or this replica can no longer sign.
 pub(crate) async fn serve(arrival: AcceptedConnection, access: Arc<AccessControl>, service: Arc<SigningService>) {
@@ -84,14 +84,9 @@ async fn execute(service: &SigningService, caller: &Caller, call: SignerCall) ->
         SignerCall::SignTransaction(transaction) => {
             return Ok(publishing::sign(service, caller, &transaction)?.to_string().into());
         }
-        SignerCall::Sign(attester, hash) => service.sign(attester, MessageToSign::Prefixed(hash), None).await?,
-        SignerCall::SignTypedData(attester, text) => service.sign(attester, domains(service)?.read(&text)?, Some(&text)).await?,
+        SignerCall::Sign(attester, hash) => message::sign_hash(service, attester, hash).await?,
+        SignerCall::SignTypedData(attester, text) => message::sign_typed_data(service, attester, &text).await?,
     };
     metrics::counter!("ollin_official_signatures_total").increment(1);
     Ok(signature.to_string().into())
-}
-
-fn domains(service: &SigningService) -> Result<Domains, SignRequestError> {
-    let (family, chain, votes) = (service.log.require_family()?, service.chain()?, *service.parts.vote_contracts.borrow());
-    Ok(Domains { family, chain, slashing_proposer: votes.slashing, governance_proposer: votes.governance })
 }

@@ -5,6 +5,7 @@ mod expiring_map;
 mod insert;
 mod recorder;
 mod refusal;
+mod rollup;
 mod sign;
 mod timeouts;
 
@@ -22,7 +23,7 @@ use ollin_l1::VoteContracts;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -32,6 +33,7 @@ use expiring_map::ExpiringMap;
 pub(crate) use insert::{InsertOutcome, InsertRequest};
 use recorder::SignatureRecorder;
 use refusal::FinalRefusal;
+pub(crate) use rollup::{SelectedRollup, UnknownRollup};
 pub(crate) use sign::{MessageToSign, SignRequestError};
 use timeouts::PortTimeouts;
 
@@ -49,9 +51,10 @@ pub struct PortsContext {
     pub spending: SpendingLedger,
     /// This replica's keystore, or `None` if the keys stay on the official nodes.
     pub keystore: Option<Arc<Keystore>>,
+    /// The schedule of the cluster's first rollup. The signing log holds those of later rollups.
     pub schedule: Schedule,
-    /// The only contracts for which a slashing `Vote` and a governance `Signal` are signed.
-    pub vote_contracts: watch::Receiver<VoteContracts>,
+    /// A function that returns the only contracts of a rollup for which a slashing `Vote` and a governance `Signal` are signed.
+    pub vote_contracts: Box<dyn Fn(Address) -> VoteContracts + Send + Sync>,
     /// A function that returns the current time since the Unix epoch, from the clock that also determines the horizon and
     /// closings (safety rule R7). It returns `None` while the local clock and L1 disagree.
     pub current_time: Box<dyn Fn() -> Option<Duration> + Send + Sync>,
@@ -60,9 +63,10 @@ pub struct PortsContext {
 }
 
 /// The service that claims, signs and records duties for official nodes. All connections share it, and each of its locks is held
-/// for a single lookup or update.
+/// for a single lookup or update. The address in the key of each cache is that of the rollup.
 pub(crate) struct SigningService {
     pub(crate) parts: PortsContext,
+    /// The signing log, for questions about the whole cluster. Duties are read and claimed through a [`SelectedRollup`].
     pub(crate) log: DropIn,
     pub(crate) activity: PortActivity,
     /// A signal on which the signer port closes its connections. It fires repeatedly for as long as this replica cannot sign.
@@ -75,17 +79,17 @@ pub(crate) struct SigningService {
     last_leader_contact: Mutex<Option<Instant>>,
     /// The grants obtained for recent `INSERT`s. The signer call that follows reuses the grant, so each signature needs only one
     /// quorum round trip.
-    grants: ExpiringMap<Duty, Grant>,
+    grants: ExpiringMap<(Address, Duty), Grant>,
     /// The lock tokens of `INSERT`s that were rejected because this replica is draining. A retry with the same token is accepted,
     /// so that the official node does not run out of attempts.
-    rejected_while_draining: ExpiringMap<HolderToken, ()>,
+    rejected_while_draining: ExpiringMap<(Address, HolderToken), ()>,
     /// The lock tokens of duty holders that other official nodes are waiting for. The age of an entry shows for how long its
     /// holder has kept them waiting, by this replica's clock.
-    holders_seen: ExpiringMap<HolderToken, ()>,
+    holders_seen: ExpiringMap<(Address, HolderToken), ()>,
     unrecorded: mpsc::Sender<UnrecordedSignature>,
 }
 
-/// The L1 chain id and the rollup address to which the signing log is bound.
+/// The L1 chain id to which the signing log is bound, and the address of its first rollup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BoundRollup {
     pub(crate) id: u64,
@@ -162,9 +166,10 @@ impl SigningService {
     ///
     /// The error makes the node's pool drop the connection, and the node retries. A node has only four attempts but up to ten
     /// pooled connections, so rejecting every attempt could cost the duty.
-    pub(crate) fn admit_insert(&self, token: &HolderToken) -> Result<(), ReplicaUnavailable> {
+    pub(crate) fn admit_insert(&self, rollup: &SelectedRollup, token: &HolderToken) -> Result<(), ReplicaUnavailable> {
+        let is_retry = || self.rejected_while_draining.put((rollup.address, token.clone()), ()).is_some();
         match self.availability() {
-            Err(ReplicaUnavailable::Draining) if self.rejected_while_draining.put(token.clone(), ()).is_some() => Ok(()),
+            Err(ReplicaUnavailable::Draining) if is_retry() => Ok(()),
             availability => availability,
         }
     }
@@ -173,8 +178,8 @@ impl SigningService {
         if let Some(chain) = self.chain.get() {
             return Ok(*chain);
         }
-        let binding = self.parts.log.view().binding.ok_or(NotReadyReason::Sealed)?;
-        Ok(*self.chain.get_or_init(|| BoundRollup { id: binding.chain_id, rollup: binding.rollup }))
+        let first = self.log.rollup().ok_or(NotReadyReason::Sealed)?;
+        Ok(*self.chain.get_or_init(|| BoundRollup { id: first.chain_id, rollup: first.address }))
     }
 
     /// Returns the current Unix time in milliseconds, or 0 if it is unknown. It is used only to record when an official node
@@ -192,18 +197,23 @@ impl SigningService {
     /// queued for the log.
     ///
     /// If the node holds the key itself, this is the last check before the signature is released (safety rule R4).
-    pub(crate) async fn update(&self, duty: Duty, signature: Option<Signature>) -> Result<bool, HoldError> {
-        if self.log.record(&duty).is_none() {
+    pub(crate) async fn update(
+        &self,
+        rollup: &SelectedRollup,
+        duty: Duty,
+        signature: Option<Signature>,
+    ) -> Result<bool, HoldError> {
+        if rollup.log.record(&duty).is_none() {
             self.log.catch_up(Instant::now() + self.waits.request).await?;
         }
-        let Some(unrecorded) = signature.and_then(|signature| self.log.accept(duty, signature)) else {
+        let Some(unrecorded) = signature.and_then(|signature| rollup.log.accept(duty, signature)) else {
             self.activity.record_refusal(
                 "update",
                 &format!("a signature for {duty}, which is not the attester's signature of a currently granted root"),
             );
             return Ok(false);
         };
-        let is_news = self.log.record(&duty).is_some_and(|record| record.signature.is_none());
+        let is_news = rollup.log.record(&duty).is_some_and(|record| record.signature.is_none());
         if is_news && self.unrecorded.try_send(unrecorded).is_err() {
             tracing::warn!(%duty, "the queue of signatures for the log is full: this signature is not recorded");
         }
@@ -212,37 +222,42 @@ impl SigningService {
 
     /// Ends the role of the official node with lock token `token` as the holder of an unsigned duty, so that another node may
     /// sign the same root. Returns true if that node was the holder and no longer is.
-    pub(crate) async fn give_back(&self, duty: Duty, token: HolderToken, login: Option<LoginName>) -> Result<bool, HoldError> {
+    pub(crate) async fn give_back(
+        &self,
+        rollup: &SelectedRollup,
+        duty: Duty,
+        token: HolderToken,
+        login: Option<LoginName>,
+    ) -> Result<bool, HoldError> {
         let deadline = Instant::now() + self.waits.request;
         let holds = |record: &DutyRecord| {
             record.held_by().is_some_and(|holder| holder.token == token && holder.admits_login(login.as_ref()))
         };
         self.log.catch_up(deadline).await?;
-        if !self.log.record(&duty).is_some_and(|record| holds(&record) && record.signature.is_none()) {
+        if !rollup.log.record(&duty).is_some_and(|record| holds(&record) && record.signature.is_none()) {
             return Ok(false);
         }
-        self.log.give_back(duty, token.clone(), deadline).await?;
-        Ok(!self.log.record(&duty).as_ref().is_some_and(holds))
+        rollup.log.give_back(duty, token.clone(), deadline).await?;
+        Ok(!rollup.log.record(&duty).as_ref().is_some_and(holds))
     }
 
     /// Records a warning for the operator if this replica, as leader, has refused a claim because its slot was still beyond the
     /// horizon. The leader does this because the official node may have sent the claim to any replica.
     pub(crate) fn report_early_claim(&self) {
-        let (Some((slot, ago)), Some(family), Some(now)) =
-            (self.log.take_early_claim(), self.log.family(), (self.parts.current_time)())
-        else {
-            return;
-        };
-        let admitted = Duration::from_secs(self.parts.schedule.build_start(slot.saturating_sub(family.slots_ahead())));
-        let by = admitted.saturating_sub(now.saturating_sub(ago));
-        if by >= EARLY_CLAIM_THRESHOLD {
-            self.activity.record_early_claim(by);
+        for rollup in self.rollups() {
+            let Some((slot, ago)) = rollup.log.take_early_claim() else { continue };
+            let (Some(family), Some(now)) = (self.log.family(), (self.parts.current_time)()) else { continue };
+            let admitted = Duration::from_secs(rollup.schedule.build_start(slot.saturating_sub(family.slots_ahead())));
+            let by = admitted.saturating_sub(now.saturating_sub(ago));
+            if by >= EARLY_CLAIM_THRESHOLD {
+                self.activity.record_early_claim(by);
+            }
         }
     }
 
     /// Refuses a duty whose slot is more than one slot before the current slot (safety rule R26).
-    fn require_timely(&self, duty: &Duty) -> Result<(), FinalRefusal> {
-        let current = (self.parts.current_time)().and_then(|now| self.parts.schedule.slot_at(now.as_secs()));
+    fn require_timely(&self, rollup: &SelectedRollup, duty: &Duty) -> Result<(), FinalRefusal> {
+        let current = (self.parts.current_time)().and_then(|now| rollup.schedule.slot_at(now.as_secs()));
         current
             .filter(|current| duty.slot.saturating_add(1) < *current)
             .map_or(Ok(()), |current| Err(FinalRefusal::slot_over(duty.slot, current)))

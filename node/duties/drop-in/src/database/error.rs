@@ -1,6 +1,5 @@
 //! The errors of the database port, and their mapping to PostgreSQL's SQLSTATE codes.
 
-use alloy_primitives::Address;
 use ollin_consensus::{DropInRefusal, Duty, HoldError};
 use ollin_protocol::official::Family;
 use pgwire::messages::PgWireBackendMessage;
@@ -9,7 +8,7 @@ use pgwire::messages::response::ErrorResponse;
 use super::classifier::StatementFault;
 use crate::client_kind::ClientKind;
 use crate::listener::MAX_CONNECTIONS;
-use crate::signing_service::{ReplicaUnavailable, is_unavailability};
+use crate::signing_service::{ReplicaUnavailable, UnknownRollup, is_unavailability};
 
 /// The SQLSTATE that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: &str = "57P03";
@@ -34,8 +33,8 @@ pub(crate) enum SqlError {
     Parameter { column: &'static str, rule: &'static str },
     #[error("{found} parameters, expected {expected}")]
     Count { found: usize, expected: usize },
-    #[error("the node is on rollup {found}, and this cluster signs for rollup {bound}: each rollup needs a cluster of its own")]
-    OtherRollup { found: Address, bound: Address },
+    #[error(transparent)]
+    OtherRollup(#[from] UnknownRollup),
     #[error("no transaction can be started here: nothing in the signing log can be migrated or dropped")]
     ReadOnly,
     #[error("the signature for {0} must not be used: its slot is closed, or its attester is frozen")]
@@ -103,7 +102,7 @@ impl SqlError {
         match self {
             Self::UnknownNodeStatement { .. } => ("0A000", "statement"),
             Self::Parameter { .. } | Self::Count { .. } => ("22023", "parameters"),
-            Self::OtherRollup { .. } => ("42501", "other_rollup"),
+            Self::OtherRollup(_) => ("42501", "other_rollup"),
             Self::UnsupportedStatement { .. } => ("0A000", "other_statement"),
             Self::BinaryResults => ("22023", "other_statement"),
             Self::ReadOnly => ("25006", "other_statement"),

@@ -13,7 +13,7 @@ use super::row;
 use super::schemas::NodeSchemas;
 use super::session::{Portal, StatementResult};
 use super::statement::Statement;
-use crate::signing_service::{ReplicaUnavailable, SigningService};
+use crate::signing_service::{ReplicaUnavailable, SelectedRollup, SigningService};
 
 /// The maximum number of recent duties that are scanned to answer a monitoring query from Aztec's high-availability guide. A
 /// whole committee has about 3,000 duties per hour.
@@ -40,31 +40,33 @@ pub(super) async fn execute(
         Statement::Insert { returned, .. } => {
             let mut asked = parameters.insert()?;
             asked.insert.login = login;
-            require_rollup(service, asked.rollup)?;
-            service.admit_insert(&asked.insert.token)?;
-            let inserted = service.insert(&asked.insert).await?;
+            let rollup = select_rollup(service, asked.rollup).await?;
+            service.admit_insert(&rollup, &asked.insert.token)?;
+            let inserted = service.insert(&rollup, &asked.insert).await?;
             StatementResult::Rows(vec![row::inserted(returned, &asked, &inserted, service.now_ms())])
         }
         Statement::Update(_) => {
             let (signature, held) = (parameters.signature()?, parameters.held()?);
-            let is_taken = held.rollup == service.chain()?.rollup && service.update(held.duty, signature).await?;
+            let rollup = select_rollup(service, held.rollup).await?;
+            let is_taken = service.update(&rollup, held.duty, signature).await?;
             if !is_taken {
                 // If this replica has halted meanwhile, it cannot tell whether the signature may be used. Report it as
                 // unavailable, so that a companion may try another replica.
                 service.log.ready().map_err(ReplicaUnavailable::from)?;
             }
             // A 4.x node still uses its signature after `UPDATE 0`. Only an error makes it discard the signature.
-            if !is_taken && family == Family::V4 && service.log.is_withdrawn(&held.duty) {
+            if !is_taken && family == Family::V4 && rollup.log.is_withdrawn(&held.duty) {
                 return Err(SqlError::Withdrawn(held.duty));
             }
             StatementResult::Done(if is_taken { "UPDATE 1" } else { "UPDATE 0" })
         }
         Statement::GiveBack(_) => {
             let held = parameters.held()?;
-            let is_free = held.rollup == service.chain()?.rollup && service.give_back(held.duty, held.token, login).await?;
+            let rollup = select_rollup(service, held.rollup).await?;
+            let is_free = service.give_back(&rollup, held.duty, held.token, login).await?;
             if is_free { StatementResult::Done("DELETE 1") } else { NOTHING_DELETED }
         }
-        Statement::DeleteOtherRollups(_) => require_rollup(service, parameters.rollup()?).map(|()| NOTHING_DELETED)?,
+        Statement::DeleteOtherRollups(_) => select_rollup(service, parameters.rollup()?).await.map(|_| NOTHING_DELETED)?,
         Statement::DeleteStuck(_) => {
             // A node sends this cleanup statement every two slots even without duties, so it serves as a heartbeat.
             service.record_request(&parameters.node()?);
@@ -74,8 +76,10 @@ pub(super) async fn execute(
         Statement::SchemaVersion => column(&[schema().version]),
         Statement::Migrations => column(&schema().migrations),
         Statement::Begin => return Err(SqlError::ReadOnly),
-        Statement::LatestDuties => StatementResult::Rows(row::latest(&service.log.latest(MAX_LISTED_DUTIES))),
-        Statement::DutiesByNode => StatementResult::Rows(row::by_node(&service.log.latest(MAX_LISTED_DUTIES), service.now_ms())),
+        Statement::LatestDuties => StatementResult::Rows(row::latest(&service.latest_duties(MAX_LISTED_DUTIES))),
+        Statement::DutiesByNode => {
+            StatementResult::Rows(row::by_node(&service.latest_duties(MAX_LISTED_DUTIES), service.now_ms()))
+        }
         Statement::Constant(_, value) => column(&[value]),
         Statement::Harmless(harmless) => match *harmless {
             HarmlessStatement::Empty => StatementResult::Empty,
@@ -87,9 +91,8 @@ pub(super) async fn execute(
     })
 }
 
-fn require_rollup(service: &SigningService, found: Address) -> Result<(), SqlError> {
-    let bound = service.chain()?.rollup;
-    if found == bound { Ok(()) } else { Err(SqlError::OtherRollup { found, bound }) }
+async fn select_rollup(service: &SigningService, address: Address) -> Result<SelectedRollup, SqlError> {
+    Ok(service.select_rollup(address).await??)
 }
 
 fn column(values: &[impl ToString]) -> StatementResult {

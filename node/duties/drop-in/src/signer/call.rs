@@ -80,6 +80,9 @@ impl SignerCallError {
         if let Self::Transaction(_) | Self::TransactionField(_) | Self::TransactionWithToken | Self::TooLargeForToken = self {
             return "transaction";
         }
+        if matches!(self, Self::TypedData(TypedDataError::Rollup(_))) {
+            return "other_rollup";
+        }
         let Self::NotSigned(not_signed) = self else { return "call" };
         match not_signed {
             SignRequestError::Unavailable(_) | SignRequestError::DropIn(_) | SignRequestError::Log(_) => "unavailable",

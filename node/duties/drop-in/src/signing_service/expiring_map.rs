@@ -29,16 +29,22 @@ impl<K: Ord, V> ExpiringMap<K, V> {
         self.fresh(entries.insert(key, (value, Instant::now()))?)
     }
 
-    /// Returns the time since `key` was last inserted.
-    pub(super) fn age(&self, key: &K) -> Option<Duration> {
-        self.entries.lock().get(key).map(|(_, since)| since.elapsed())
-    }
-
     pub(super) fn take(&self, key: &K) -> Option<V> {
         self.fresh(self.entries.lock().remove(key)?)
     }
 
     fn fresh(&self, (value, since): (V, Instant)) -> Option<V> {
         (since.elapsed() < self.time_to_live).then_some(value)
+    }
+}
+
+impl<K: Ord> ExpiringMap<K, ()> {
+    /// Returns the time since this method was first called with `key`, whether or not the entry has expired.
+    pub(super) fn time_since_first_seen(&self, key: K) -> Duration {
+        let age = self.entries.lock().get(&key).map(|((), since)| since.elapsed());
+        if age.is_none() {
+            self.put(key, ());
+        }
+        age.unwrap_or_default()
     }
 }

@@ -9,8 +9,8 @@ use ollin_consensus::{
 use ollin_protocol::units::SigningRoot;
 use tokio::time::sleep;
 
-use super::SigningService;
 use super::refusal::FinalRefusal;
+use super::{SelectedRollup, SigningService};
 
 /// The maximum time that an `INSERT` waits for its slot to come within the horizon, the newest slot that may be claimed.
 const EARLY_CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -49,12 +49,12 @@ impl SigningService {
     ///
     /// A permanent refusal is returned as `InsertOutcome::Refused`. An `Err` is a condition that may be temporary, such as no
     /// leader, no quorum, or a slot beyond the horizon.
-    pub(crate) async fn insert(&self, insert: &InsertRequest) -> Result<InsertOutcome, HoldError> {
+    pub(crate) async fn insert(&self, rollup: &SelectedRollup, insert: &InsertRequest) -> Result<InsertOutcome, HoldError> {
         self.record_request(&insert.node);
         self.activity.record_stated_id(insert.login.as_ref(), &insert.node);
-        let inserted = self.decide(insert).await?;
+        let inserted = self.decide(rollup, insert).await?;
         // The duty's holder may use another replica, so only the log shows whether it has the same login.
-        if let Some(holder) = self.log.record(&insert.duty).and_then(|record| record.holder) {
+        if let Some(holder) = rollup.log.record(&insert.duty).and_then(|record| record.holder) {
             self.activity.record_stated_id(holder.login.as_ref(), &holder.node);
         }
         let answer = match &inserted {
@@ -72,15 +72,15 @@ impl SigningService {
         Ok(inserted)
     }
 
-    async fn decide(&self, insert: &InsertRequest) -> Result<InsertOutcome, HoldError> {
+    async fn decide(&self, rollup: &SelectedRollup, insert: &InsertRequest) -> Result<InsertOutcome, HoldError> {
         let (started, duty) = (Instant::now(), insert.duty);
-        let root = self.log.require_family().map_err(HoldRefusal::from)?.form(duty.kind).root(insert.hash);
+        let root = rollup.log.require_family().map_err(HoldRefusal::from)?.form(duty.kind).root(insert.hash);
         loop {
-            let record = self.log.record(&duty);
+            let record = rollup.log.record(&duty);
             let present_holder = record.as_ref().and_then(DutyRecord::held_by);
             let joins_holder = present_holder.is_some() && allows_concurrent_signers(duty.kind);
-            let replaces = present_holder.filter(|_| self.log.allows_take_over(duty.kind)).map(|holder| holder.token.clone());
-            if let Some(inserted) = self.decide_locally(insert, root, record) {
+            let replaces = present_holder.filter(|_| rollup.log.allows_take_over(duty.kind)).map(|holder| holder.token.clone());
+            if let Some(inserted) = self.decide_locally(rollup, insert, root, record) {
                 return Ok(inserted);
             }
             let hold = if joins_holder {
@@ -90,15 +90,15 @@ impl SigningService {
                 let holder = Holder { node, token, since_ms: self.now_ms(), login };
                 HoldRequest { duty, hash: insert.hash, holder: Some(holder), replaces }
             };
-            match self.log.hold(hold.clone(), started + self.waits.request).await {
+            match rollup.log.hold(hold.clone(), started + self.waits.request).await {
                 Ok(grant) => {
-                    self.grants.put(duty, grant);
+                    self.grants.put((rollup.address, duty), grant);
                     return Ok(InsertOutcome::Granted);
                 }
                 // This replica has now caught up with the leader's state at the refusal. Its own state therefore shows which node
                 // holds the duty, or why no node may have it.
                 Err(LogError::Refused(HoldRefusal::Held | HoldRefusal::OtherRoot)) => {
-                    if let Some(refusal) = self.slot_refusal(&hold, &root) {
+                    if let Some(refusal) = Self::slot_refusal(rollup, &hold, &root) {
                         return Ok(InsertOutcome::Refused(refusal));
                     }
                 }
@@ -118,20 +118,26 @@ impl SigningService {
     ///
     /// Only outcomes that do not permit signing are decided here. This keeps an official node from adding log entries when it
     /// repeats its `INSERT` while it waits for another node.
-    fn decide_locally(&self, insert: &InsertRequest, root: SigningRoot, record: Option<DutyRecord>) -> Option<InsertOutcome> {
+    fn decide_locally(
+        &self,
+        rollup: &SelectedRollup,
+        insert: &InsertRequest,
+        root: SigningRoot,
+        record: Option<DutyRecord>,
+    ) -> Option<InsertOutcome> {
         if record.as_ref().is_some_and(|record| record.root != root) {
             return record.map(InsertOutcome::OtherRoot);
         }
-        if let Err(over) = self.require_timely(&insert.duty) {
+        if let Err(over) = self.require_timely(rollup, &insert.duty) {
             return Some(InsertOutcome::Refused(over));
         }
-        let record = record.filter(|_| self.log.refusal(&insert.duty, &root).is_none())?;
+        let record = record.filter(|_| rollup.log.refusal(&insert.duty, &root).is_none())?;
         match record.held_by() {
             // The holder is retrying because the response to its first `INSERT` was lost.
             Some(holder) if holder.token == insert.token => None,
             _ if allows_concurrent_signers(insert.duty.kind) => None,
             _ if record.signature.is_some() => Some(InsertOutcome::Signed(record)),
-            Some(holder) if self.log.allows_take_over(insert.duty.kind) && self.is_silent(holder) => None,
+            Some(holder) if rollup.log.allows_take_over(insert.duty.kind) && self.is_silent(rollup, holder) => None,
             Some(_) => Some(InsertOutcome::Held(record)),
             None => None,
         }
@@ -141,10 +147,10 @@ impl SigningService {
     /// only one node may build a slot (safety rule R28).
     ///
     /// If the guard also refuses the duty, the guard's refusal is returned instead, because its message names a fix.
-    fn slot_refusal(&self, hold: &HoldRequest, root: &SigningRoot) -> Option<FinalRefusal> {
-        let slot_is_full = self.log.quota_refusal(hold).map(FinalRefusal::of_quota);
-        let refusal = slot_is_full.or_else(|| self.log.builder_refusal(hold).as_ref().map(FinalRefusal::of_builder))?;
-        let guard_refusal = self.log.refusal(&hold.duty, root).and_then(|refusal| FinalRefusal::of(&refusal.into()));
+    fn slot_refusal(rollup: &SelectedRollup, hold: &HoldRequest, root: &SigningRoot) -> Option<FinalRefusal> {
+        let slot_is_full = rollup.log.quota_refusal(hold).map(FinalRefusal::of_quota);
+        let refusal = slot_is_full.or_else(|| rollup.log.builder_refusal(hold).as_ref().map(FinalRefusal::of_builder))?;
+        let guard_refusal = rollup.log.refusal(&hold.duty, root).and_then(|refusal| FinalRefusal::of(&refusal.into()));
         Some(guard_refusal.unwrap_or(refusal))
     }
 
@@ -153,13 +159,9 @@ impl SigningService {
     ///
     /// The holder's start time may come from a replica whose clock is ahead. The timeout therefore also expires once this replica
     /// has itself seen other nodes wait that long.
-    fn is_silent(&self, holder: &Holder) -> bool {
-        let waited = self.holders_seen.age(&holder.token);
-        if waited.is_none() {
-            self.holders_seen.put(holder.token.clone(), ());
-        }
-        Duration::from_millis(self.now_ms().saturating_sub(holder.since_ms)).max(waited.unwrap_or_default())
-            > SILENT_HOLDER_TIMEOUT
+    fn is_silent(&self, rollup: &SelectedRollup, holder: &Holder) -> bool {
+        let waited = self.holders_seen.time_since_first_seen((rollup.address, holder.token.clone()));
+        Duration::from_millis(self.now_ms().saturating_sub(holder.since_ms)).max(waited) > SILENT_HOLDER_TIMEOUT
     }
 }
 

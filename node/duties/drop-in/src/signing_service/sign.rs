@@ -11,7 +11,7 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::refusal::FinalRefusal;
-use super::{ReplicaUnavailable, SigningService, is_unavailability};
+use super::{ReplicaUnavailable, SelectedRollup, SigningService, is_unavailability};
 
 /// A message that an official node wants signed. If it is EIP-712 typed data, this replica has already validated the domain and
 /// computed the digest itself.
@@ -109,6 +109,7 @@ impl SigningService {
     /// signer.
     pub(crate) async fn sign(
         &self,
+        rollup: &SelectedRollup,
         attester: Address,
         message: MessageToSign,
         typed_data: Option<&str>,
@@ -116,13 +117,13 @@ impl SigningService {
         let deadline = Instant::now() + self.waits.request;
         self.can_finish()?;
         let keystore = self.keystore(attester)?;
-        if let Some(non_duty_grant) = message.no_duty().and_then(|no_duty| self.log.grant_non_duty(attester, no_duty)) {
+        if let Some(non_duty_grant) = message.no_duty().and_then(|no_duty| rollup.log.grant_non_duty(attester, no_duty)) {
             return Ok(keystore.sign_non_duty(non_duty_grant, typed_data, deadline).await.map_err(Box::new)?);
         }
-        let grant = self.grant(attester, message, deadline).await?;
+        let grant = self.grant(rollup, attester, message, deadline).await?;
         let signed = keystore.sign_with_typed_data(grant, typed_data, deadline).await.map_err(Box::new)?;
         // Check the grant again, because the slot may have been closed while a remote signer was working.
-        if self.log.may_return_signature(&signed.duty, &signed.root) {
+        if rollup.log.may_return_signature(&signed.duty, &signed.root) {
             return Ok(signed.signature);
         }
         // If this replica has halted meanwhile, it cannot tell whether the signature may be used. Report it as unavailable, so
@@ -131,19 +132,25 @@ impl SigningService {
         Err(SignRequestError::Withdrawn(signed.duty))
     }
 
-    async fn grant(&self, attester: Address, message: MessageToSign, deadline: Instant) -> Result<Grant, SignRequestError> {
+    async fn grant(
+        &self,
+        rollup: &SelectedRollup,
+        attester: Address,
+        message: MessageToSign,
+        deadline: Instant,
+    ) -> Result<Grant, SignRequestError> {
         let hash = message.hash();
-        if self.log.duty_of(attester, hash).is_none() {
+        if rollup.log.duty_of(attester, hash).is_none() {
             self.log.catch_up(deadline).await?;
         }
-        let duty = self.log.duty_of(attester, hash).ok_or(SignRequestError::NoDuty(attester))?;
+        let duty = rollup.log.duty_of(attester, hash).ok_or(SignRequestError::NoDuty(attester))?;
         if !message.matches_duty(&duty, self.log.require_family()?) {
             return Err(SignRequestError::OtherDuty(duty));
         }
-        self.require_timely(&duty)?;
-        match self.grants.take(&duty).filter(|grant| self.log.may_return_signature(&duty, grant.root())) {
+        self.require_timely(rollup, &duty)?;
+        match self.grants.take(&(rollup.address, duty)).filter(|grant| rollup.log.may_return_signature(&duty, grant.root())) {
             Some(grant) => Ok(grant),
-            None => Ok(self.log.hold(HoldRequest { duty, hash, holder: None, replaces: None }, deadline).await?),
+            None => Ok(rollup.log.hold(HoldRequest { duty, hash, holder: None, replaces: None }, deadline).await?),
         }
     }
 

@@ -1,0 +1,45 @@
+//! Finds the rollup of a message that a node wants signed, and passes both to the signing service.
+
+use alloy_primitives::{Address, B256};
+use ollin_protocol::signature::Signature;
+
+use super::call::SignerCallError;
+use super::typed_data::{Domains, TypedDataError, TypedMessage};
+use crate::signing_service::{MessageToSign, SelectedRollup, SignRequestError, SigningService};
+
+/// Signs a bare hash on the cluster's first rollup. Such a hash is a duty only in 4.x, where a cluster has no other rollup
+/// (safety rule R32).
+pub(super) async fn sign_hash(service: &SigningService, attester: Address, hash: B256) -> Result<Signature, SignerCallError> {
+    let first = select_rollup(service, service.chain().map_err(SignRequestError::from)?.rollup).await?;
+    Ok(service.sign(&first, attester, MessageToSign::Prefixed(hash), None).await?)
+}
+
+pub(super) async fn sign_typed_data(
+    service: &SigningService,
+    attester: Address,
+    text: &str,
+) -> Result<Signature, SignerCallError> {
+    let TypedMessage { rollup, message } = match read(service, text) {
+        Err(SignerCallError::TypedData(TypedDataError::Rollup(_) | TypedDataError::VoteContract(_))) => {
+            service.catch_up_on_rollups().await.map_err(SignRequestError::from)?;
+            read(service, text)?
+        }
+        typed => typed?,
+    };
+    let rollup = select_rollup(service, rollup).await?;
+    Ok(service.sign(&rollup, attester, message, Some(text)).await?)
+}
+
+fn read(service: &SigningService, text: &str) -> Result<TypedMessage, SignerCallError> {
+    let domains = Domains {
+        family: service.log.require_family().map_err(SignRequestError::from)?,
+        chain_id: service.chain().map_err(SignRequestError::from)?.id,
+        rollups: &service.rollup_addresses(),
+        vote_contracts: &service.parts.vote_contracts,
+    };
+    Ok(domains.read(text)?)
+}
+
+async fn select_rollup(service: &SigningService, address: Address) -> Result<SelectedRollup, SignerCallError> {
+    Ok(service.select_rollup(address).await.map_err(SignRequestError::from)?.map_err(TypedDataError::Rollup)?)
+}

@@ -1,0 +1,80 @@
+//! Selects the rollup that an official node's request names. A request never adds a rollup to the cluster.
+
+use std::time::Instant;
+
+use alloy_primitives::Address;
+use ollin_consensus::{DropIn, Duty, DutyRecord, HoldError};
+use ollin_protocol::official::Family;
+use ollin_protocol::schedule::Schedule;
+use ollin_text::comma_separated;
+
+use super::SigningService;
+
+/// A rollup that the cluster serves. A [`Duty`] names no rollup, so it has a meaning only together with this value.
+pub(crate) struct SelectedRollup {
+    pub(crate) address: Address,
+    pub(crate) schedule: Schedule,
+    /// The part of the signing log that holds this rollup's duties.
+    pub(crate) log: DropIn,
+}
+
+/// The error for a request that names a rollup which the cluster does not serve.
+#[derive(Debug, thiserror::Error)]
+#[error("the node is on rollup {found}, and this cluster signs for rollup {}: {}", comma_separated(served), self.remedy())]
+pub(crate) struct UnknownRollup {
+    pub(crate) found: Address,
+    pub(crate) served: Vec<Address>,
+    pub(crate) family: Option<Family>,
+}
+
+impl SigningService {
+    /// Returns the rollup at `address`. The outer error means that this replica cannot tell whether the cluster serves it.
+    pub(crate) async fn select_rollup(&self, address: Address) -> Result<Result<SelectedRollup, UnknownRollup>, HoldError> {
+        if let Some(rollup) = self.applied_rollup(address) {
+            return Ok(Ok(rollup));
+        }
+        self.catch_up_on_rollups().await?;
+        let unknown = || UnknownRollup { found: address, served: self.rollup_addresses(), family: self.log.family() };
+        Ok(self.applied_rollup(address).ok_or_else(unknown))
+    }
+
+    /// Waits until this replica knows every rollup that the leader has added. A refusal is final for the node, so it must not
+    /// rest on an outdated state.
+    pub(crate) async fn catch_up_on_rollups(&self) -> Result<(), HoldError> {
+        if self.log.family() == Some(Family::V5) { self.log.catch_up(Instant::now() + self.waits.request).await } else { Ok(()) }
+    }
+
+    pub(crate) fn rollup_addresses(&self) -> Vec<Address> {
+        self.parts.log.rollups().iter().map(|rollup| rollup.address).collect()
+    }
+
+    /// Returns up to `count` of the latest duties of each rollup.
+    pub(crate) fn latest_duties(&self, count: usize) -> Vec<(Duty, DutyRecord)> {
+        self.rollups().flat_map(|rollup| rollup.log.latest(count)).collect()
+    }
+
+    pub(super) fn rollups(&self) -> impl Iterator<Item = SelectedRollup> {
+        self.rollup_addresses().into_iter().filter_map(|address| self.applied_rollup(address))
+    }
+
+    /// Returns the rollup at `address` if this replica's own state has it.
+    pub(super) fn applied_rollup(&self, address: Address) -> Option<SelectedRollup> {
+        let (log, first) = (self.log.on_rollup(address)?, self.parts.schedule);
+        let is_first = self.chain().ok()?.rollup == address;
+        let schedule = if is_first { first } else { log.rollup()?.parameters?.schedule(first.ethereum_slot_duration) };
+        Some(SelectedRollup { address, schedule, log })
+    }
+}
+
+impl UnknownRollup {
+    fn remedy(&self) -> String {
+        match self.family {
+            Some(Family::V5) => format!(
+                "correct the node's URL or, if no other signer uses these keys on that rollup, run `ollin rollup add {} --accept \
+                 unheard`",
+                self.found
+            ),
+            Some(Family::V4) | None => "with nodes of 4.x, each rollup needs a cluster of its own".to_owned(),
+        }
+    }
+}
