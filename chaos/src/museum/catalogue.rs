@@ -546,6 +546,9 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "state::add_rollup::tests::only_rollups_whose_signatures_name_the_rollup_share_a_cluster", "a 4.x cluster has two rollups"),
         Test(Chaos, "simulation::drop_in::rollups::added_rollups_and_keys_sign_only_between_their_floors_and_their_release_and_never_twice", "does not name its rollup"),
     ] },
+    Exhibit { fault: Switch(Fault::StandbyRefused), rule: "R33", place: "node/duties/drop-in/src/standby/delay.rs", catchers: &[
+        Test(DropIn, "standby::model::a_preference_only_delays_a_claim", "a preference has refused a claim"),
+    ] },
     Exhibit { fault: Switch(Fault::AsksOnAfterRefusal), rule: "R4", place: "node/duties/drop-in/src/companion/dispatch.rs", catchers: &[
         Test(DropIn, "companion::dispatch::tests::forwarding_ends_within_the_timeout_and_accepts_at_most_one_response", "a copy was sent after a final answer"),
     ] },

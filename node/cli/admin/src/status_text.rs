@@ -120,6 +120,8 @@ fn official_nodes(text: &mut StatusTextBuilder, section: &OfficialNodesSection) 
     }
     let nodes = section.nodes.iter().map(|node| vec![node.node.clone(), date(node.last_asked_ms / 1000)]);
     text.table("asked here", &["node", "last"], &nodes.collect::<Vec<_>>());
+    let standby = section.standby.iter().map(|one| vec![one.node.clone(), one.message.clone()]);
+    text.table("on standby", &["node", "reason"], &standby.collect::<Vec<_>>());
     let refusals = section
         .refusals
         .iter()

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use ollin_consensus::{LoginName, NodeId};
 use parking_lot::Mutex;
 
+use crate::standby::StandbyReason;
 use crate::stated_ids::{SharedLogin, StatedIds};
 
 /// The maximum number of official nodes tracked. Nodes choose their own names, so beyond this limit the node that has been silent
@@ -43,6 +44,8 @@ pub struct PortActivitySnapshot {
     pub exposed_logins: Vec<String>,
     /// The logins that have recently stated two node ids.
     pub shared_logins: Vec<SharedLogin>,
+    /// The nodes that are drained or that any replica has heard recently, each with the reason if it is on standby.
+    pub standby: BTreeMap<String, Option<StandbyReason>>,
 }
 
 /// An official node that has sent a request to this replica.
@@ -78,6 +81,7 @@ struct ActivityTable {
     all_revoked: bool,
     exposed_logins: Vec<String>,
     stated_ids: StatedIds,
+    standby: BTreeMap<String, Option<StandbyReason>>,
 }
 
 struct RefusalCounter {
@@ -104,6 +108,7 @@ impl PortActivity {
             all_revoked: book.all_revoked,
             exposed_logins: book.exposed_logins.clone(),
             shared_logins: book.stated_ids.shared(Instant::now()),
+            standby: book.standby.clone(),
         }
     }
 
@@ -132,6 +137,29 @@ impl PortActivity {
                 "a node has its secret in its signer's URL, which it logs: replace the secret, and write its signer token into \
                  the URL (docs/official-nodes.md)"
             );
+        }
+    }
+
+    /// Replaces the list of nodes with their reasons for standby, updates their metrics, and logs each change.
+    pub(crate) fn set_standby(&self, nodes: BTreeMap<String, Option<StandbyReason>>) {
+        let mut book = self.0.lock();
+        let before = std::mem::replace(&mut book.standby, nodes.clone());
+        for node in nodes.keys() {
+            if book.nodes_with_metrics.len() < MAX_TRACKED_NODES {
+                book.nodes_with_metrics.insert(node.clone());
+            }
+        }
+        let measured = book.nodes_with_metrics.clone();
+        drop(book);
+        for node in measured {
+            let [old, new] = [&before, &nodes].map(|nodes| nodes.get(&node).copied().flatten());
+            match new {
+                _ if old.map(StandbyReason::code) == new.map(StandbyReason::code) => {}
+                Some(reason) => tracing::warn!(node, "an official node is on standby, because {reason}"),
+                None => tracing::info!(node, "an official node is no longer on standby"),
+            }
+            metrics::gauge!("ollin_official_standby", "node" => node.clone()).set(u8::from(new.is_some()));
+            metrics::gauge!("ollin_official_drained", "node" => node).set(u8::from(new == Some(StandbyReason::Drained)));
         }
     }
 
@@ -196,6 +224,7 @@ impl Default for ActivityTable {
             all_revoked: false,
             exposed_logins: Vec::new(),
             stated_ids: StatedIds::default(),
+            standby: BTreeMap::new(),
         }
     }
 }

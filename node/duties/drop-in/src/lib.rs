@@ -21,6 +21,7 @@
 //!
 //! - A node is permitted to sign, and a key is used for a duty, only with an [`ollin_consensus::Grant`].
 //! - A statement that permits signing is accepted only if every part of it is understood.
+//! - The preference for a healthy node (`standby`) only delays a claim.
 //! - No SQL statement removes slashing protection.
 //! - A replica waits less than four seconds in total for one request.
 //! - A running replica never closes a node's idle connection at the database port, because that crashes a 4.x node.
@@ -39,6 +40,7 @@ mod ports;
 mod secrets;
 mod signer;
 mod signing_service;
+mod standby;
 mod stated_ids;
 
 pub use activity::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary};
@@ -52,4 +54,5 @@ pub use ollin_keystore::SpendingLimits;
 pub use ports::Ports;
 pub use secrets::signer_token;
 pub use signing_service::PortsContext;
+pub use standby::{CONTESTED_DUTIES, StandbyReason};
 pub use stated_ids::SharedLogin;

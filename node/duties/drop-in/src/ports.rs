@@ -68,6 +68,7 @@ impl Ports {
                 never = reloading => match never {},
                 () = self.serve_and_drain(&service, &stop) => {}
                 never = service.keep_probing() => match never {},
+                never = service.watch_nodes() => match never {},
             }
         };
         tokio::join!(serving, recorder.run(), refreshing);

@@ -3,6 +3,7 @@
 
 mod expiring_map;
 mod insert;
+mod preference;
 mod recorder;
 mod refusal;
 mod rollup;
@@ -29,6 +30,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::activity::PortActivity;
 use crate::drain::LastUse;
+use crate::standby::Sightings;
 use expiring_map::ExpiringMap;
 pub(crate) use insert::{InsertOutcome, InsertRequest};
 use recorder::SignatureRecorder;
@@ -86,6 +88,11 @@ pub(crate) struct SigningService {
     /// The lock tokens of duty holders that other official nodes are waiting for. The age of an entry shows for how long its
     /// holder has kept them waiting, by this replica's clock.
     holders_seen: ExpiringMap<(Address, HolderToken), ()>,
+    /// The lock tokens of claims from nodes on standby. The age of an entry shows for how long its claim has waited.
+    delayed_claims: ExpiringMap<(Address, HolderToken), ()>,
+    /// The node that has claimed an attestation with each lock token. The `UPDATE` states only the token.
+    attesting_nodes: ExpiringMap<(Address, HolderToken), NodeId>,
+    sightings: Mutex<Sightings>,
     unrecorded: mpsc::Sender<UnrecordedSignature>,
 }
 
@@ -126,6 +133,9 @@ impl SigningService {
             grants: ExpiringMap::new(waits.request),
             rejected_while_draining: ExpiringMap::new(waits.request),
             holders_seen: ExpiringMap::new(waits.request),
+            delayed_claims: ExpiringMap::new(waits.request),
+            attesting_nodes: ExpiringMap::new(waits.request),
+            sightings: Mutex::default(),
             unrecorded,
         };
         (service, recorder)
@@ -186,11 +196,6 @@ impl SigningService {
     /// became a duty's holder, and no safety rule depends on it.
     pub(crate) fn now_ms(&self) -> u64 {
         (self.parts.current_time)().and_then(|present| present.as_millis().try_into().ok()).unwrap_or_default()
-    }
-
-    /// Records that a node has sent a request, for the status and the metrics.
-    pub(crate) fn record_request(&self, node: &NodeId) {
-        self.activity.record_request(node.to_string(), (self.parts.current_time)());
     }
 
     /// Handles a node's `UPDATE`, and returns whether the node may use the signature that it reports. A new valid signature is

@@ -8,7 +8,7 @@ use ollin_doppelganger::OtherSigners;
 use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedLogin, database_name};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
-use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StatusWarning, WarningCode};
+use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode, StatusWarning, WarningCode};
 
 /// The codes of the refusals of official nodes' duties that recur until an operator acts, and therefore cause a status warning.
 /// Other refusals are temporary, have their own warning, or can be triggered by anyone who connects.
@@ -44,7 +44,7 @@ pub(crate) fn section(
         let closed_because = Some("neither OLLIN_DATABASE_PORT nor OLLIN_SIGNER_PORT is set".to_owned());
         PortActivitySnapshot { closed_because, ..PortActivitySnapshot::default() }
     };
-    let PortActivitySnapshot { closed_because, mut nodes, refusals, asked_early, exposed_logins, .. } =
+    let PortActivitySnapshot { closed_because, mut nodes, refusals, asked_early, exposed_logins, standby, .. } =
         activity.map(PortActivity::snapshot).or_else(|| family.map(off))?;
     nodes.sort_by_key(|node| node.ago);
     let at_ms = |ago| millis(ollin_clock::now().saturating_sub(ago));
@@ -54,6 +54,9 @@ pub(crate) fn section(
         last,
         last_ms: at_ms(ago),
     };
+    let standby = standby.into_iter().filter_map(|(node, reason)| {
+        reason.map(|reason| StandbyNode { node, reason: reason.code().to_owned(), message: reason.to_string() })
+    });
     let attesters = log.attesters().into_iter().filter(|(_, state)| state.usage == Usage::DropIn && state.released.is_none());
     Some(OfficialNodesSection {
         family,
@@ -63,6 +66,8 @@ pub(crate) fn section(
         ports_open: closed_because.is_none(),
         closed_because,
         nodes: nodes.into_iter().map(|NodeLastSeen { node, ago }| OfficialNode { node, last_asked_ms: at_ms(ago) }).collect(),
+        drained: log.drop_in().drained_nodes().iter().map(ToString::to_string).collect(),
+        standby: standby.collect(),
         refusals: refusals.into_iter().map(refusal).collect(),
         asked_early_ms: asked_early.map(millis),
         looks_for_foreign: chain.is_some_and(|chain| {

@@ -117,6 +117,8 @@ impl ClusterStatus {
         // Hide the refusals, because they quote client input and contain client addresses.
         if let Some(official) = &mut summary.official_nodes {
             official.nodes.clear();
+            official.drained.clear();
+            official.standby.clear();
             official.refusals.clear();
         }
         for warning in &mut summary.warnings {

@@ -30,7 +30,7 @@ pub use duties::{
 pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
 pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
-pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal};
+pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
 pub use p2p::{AttestationTally, P2pSection};
 pub use quorum::{MEMBER_TIMEOUT_MS, QuorumLoss};
 pub use rollup::{RollupAdded, RollupSummary};

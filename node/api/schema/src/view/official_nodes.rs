@@ -23,6 +23,12 @@ pub struct OfficialNodesSection {
     pub closed_because: Option<String>,
     /// The official nodes that have sent requests to this replica, most recent first. *Admin only.*
     pub nodes: Vec<OfficialNode>,
+    /// The names of the official nodes that an operator has drained. *Admin only.*
+    #[serde(default)]
+    pub drained: Vec<String>,
+    /// The official nodes whose claims for block 0 and for votes wait for another node at this replica. *Admin only.*
+    #[serde(default)]
+    pub standby: Vec<StandbyNode>,
     /// The requests that this replica refused, grouped by reason. *Admin only.*
     pub refusals: Vec<OfficialRefusal>,
     /// The number of milliseconds by which an official node's recent claim arrived too early, judged by this replica's clock.
@@ -42,6 +48,17 @@ pub struct OfficialNode {
     pub node: String,
     /// The Unix time of the node's last request, in milliseconds.
     pub last_asked_ms: u64,
+}
+
+/// An official node that is on standby.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StandbyNode {
+    /// The node's name, from its `VALIDATOR_HA_NODE_ID` setting.
+    pub node: String,
+    /// The machine-readable code of the reason: `drained`, `not_attesting` or `unfinished_slot`.
+    pub reason: String,
+    /// The human-readable reason, with the remedy.
+    pub message: String,
 }
 
 /// A summary of the official nodes' requests that were refused for the same reason.

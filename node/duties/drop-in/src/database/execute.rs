@@ -42,14 +42,22 @@ pub(super) async fn execute(
             asked.insert.login = login;
             let rollup = select_rollup(service, asked.rollup).await?;
             service.admit_insert(&rollup, &asked.insert.token)?;
-            let inserted = service.insert(&rollup, &asked.insert).await?;
-            StatementResult::Rows(vec![row::inserted(returned, &asked, &inserted, service.now_ms())])
+            let delay = service.standby_delay(&rollup, &asked.insert);
+            let inserted = service.insert(&rollup, &asked.insert, delay.unwrap_or_default()).await?;
+            let rows = vec![row::inserted(returned, &asked, &inserted, service.now_ms())];
+            match delay {
+                // This replica may have halted during the wait.
+                Some(_) => service.can_finish().map(|()| StatementResult::DelayedRows(rows))?,
+                None => StatementResult::Rows(rows),
+            }
         }
         Statement::Update(_) => {
             let (signature, held) = (parameters.signature()?, parameters.held()?);
             let rollup = select_rollup(service, held.rollup).await?;
             let is_taken = service.update(&rollup, held.duty, signature).await?;
-            if !is_taken {
+            if is_taken {
+                service.record_completion(&rollup, held.duty, held.token, login.as_ref());
+            } else {
                 // If this replica has halted meanwhile, it cannot tell whether the signature may be used. Report it as
                 // unavailable, so that a companion may try another replica.
                 service.log.ready().map_err(ReplicaUnavailable::from)?;
@@ -69,7 +77,7 @@ pub(super) async fn execute(
         Statement::DeleteOtherRollups(_) => select_rollup(service, parameters.rollup()?).await.map(|_| NOTHING_DELETED)?,
         Statement::DeleteStuck(_) => {
             // A node sends this cleanup statement every two slots even without duties, so it serves as a heartbeat.
-            service.record_request(&parameters.node()?);
+            service.record_heartbeat(parameters.node()?, login);
             NOTHING_DELETED
         }
         Statement::DeleteOld(_) => NOTHING_DELETED,

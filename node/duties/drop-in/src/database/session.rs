@@ -11,7 +11,7 @@ use pgwire::messages::data::{DataRow, FieldDescription, NoData, ParameterDescrip
 use pgwire::messages::extendedquery::{
     Bind, BindComplete, CloseComplete, Describe, Parse, ParseComplete, TARGET_TYPE_BYTE_STATEMENT,
 };
-use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus};
+use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, NoticeResponse, ReadyForQuery, TransactionStatus};
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
 
 use super::cache::StatementCache;
@@ -57,6 +57,8 @@ pub(super) enum SessionAction {
 
 pub(super) enum StatementResult {
     Rows(Vec<ResultRow>),
+    /// The rows answer a node on standby. A companion is told so, because it would otherwise take this replica for slow.
+    DelayedRows(Vec<ResultRow>),
     /// The statement returned no rows. The value is its command tag, such as `DELETE 0`.
     Done(&'static str),
     Empty,
@@ -124,8 +126,11 @@ impl<'a> Session<'a> {
 
     pub(super) fn conclude(&mut self, outcome: Result<StatementResult, SqlError>, out: &mut Vec<Backend>) {
         let complete = |tag| Backend::CommandComplete(CommandComplete::new(tag));
+        if self.client == ClientKind::Companion && matches!(outcome, Ok(StatementResult::DelayedRows(_))) {
+            out.push(standby_notice());
+        }
         match &outcome {
-            Ok(StatementResult::Rows(rows)) => {
+            Ok(StatementResult::Rows(rows) | StatementResult::DelayedRows(rows)) => {
                 out.extend(rows.iter().map(data_row).chain([complete(format!("SELECT {}", rows.len()))]))
             }
             Ok(StatementResult::Done(tag)) => out.push(complete((*tag).to_owned())),
@@ -222,6 +227,11 @@ fn description(statement: &Statement) -> Option<Backend> {
     let field = |(name, kind): (&str, Type)| FieldDescription::new(name.to_owned(), 0, 0, kind.oid(), -1, -1, 0);
     let fields: Vec<_> = statement.columns().into_iter().map(field).collect();
     (!fields.is_empty()).then(|| Backend::RowDescription(RowDescription::new(fields)))
+}
+
+fn standby_notice() -> Backend {
+    let fields = [(b'S', "NOTICE"), (b'V', "NOTICE"), (b'C', "00000"), (b'M', "this node is on standby: see `ollin status`")];
+    Backend::NoticeResponse(NoticeResponse::new(fields.map(|(code, text)| (code, text.to_owned())).into()))
 }
 
 fn data_row(row: &ResultRow) -> Backend {

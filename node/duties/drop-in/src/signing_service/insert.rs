@@ -11,10 +11,13 @@ use tokio::time::sleep;
 
 use super::refusal::FinalRefusal;
 use super::{SelectedRollup, SigningService};
+use crate::standby::{ClaimDelay, DelayStep};
 
 /// The maximum time that an `INSERT` waits for its slot to come within the horizon, the newest slot that may be claimed.
 const EARLY_CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
 const EARLY_CLAIM_BACKOFF: Duration = Duration::from_millis(25);
+/// The interval at which a delayed `INSERT` checks whether its duty has been claimed.
+const STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The time that a duty's holder gets to report its signature before another official node may take the duty over. It is shorter
 /// than the 3 s after which a waiting node gives up.
 const SILENT_HOLDER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,14 +48,19 @@ pub(crate) enum InsertOutcome {
 }
 
 impl SigningService {
-    /// Handles a node's `INSERT`, and counts the outcome.
+    /// Handles a node's `INSERT`, and counts the outcome. The `delay` is part of the time that the request may take.
     ///
     /// A permanent refusal is returned as `InsertOutcome::Refused`. An `Err` is a condition that may be temporary, such as no
     /// leader, no quorum, or a slot beyond the horizon.
-    pub(crate) async fn insert(&self, rollup: &SelectedRollup, insert: &InsertRequest) -> Result<InsertOutcome, HoldError> {
-        self.record_request(&insert.node);
+    pub(crate) async fn insert(
+        &self,
+        rollup: &SelectedRollup,
+        insert: &InsertRequest,
+        delay: ClaimDelay,
+    ) -> Result<InsertOutcome, HoldError> {
+        self.record_insert(rollup, insert);
         self.activity.record_stated_id(insert.login.as_ref(), &insert.node);
-        let inserted = self.decide(rollup, insert).await?;
+        let inserted = self.decide(rollup, insert, delay).await?;
         // The duty's holder may use another replica, so only the log shows whether it has the same login.
         if let Some(holder) = rollup.log.record(&insert.duty).and_then(|record| record.holder) {
             self.activity.record_stated_id(holder.login.as_ref(), &holder.node);
@@ -72,11 +80,24 @@ impl SigningService {
         Ok(inserted)
     }
 
-    async fn decide(&self, rollup: &SelectedRollup, insert: &InsertRequest) -> Result<InsertOutcome, HoldError> {
+    async fn decide(
+        &self,
+        rollup: &SelectedRollup,
+        insert: &InsertRequest,
+        delay: ClaimDelay,
+    ) -> Result<InsertOutcome, HoldError> {
         let (started, duty) = (Instant::now(), insert.duty);
         let root = rollup.log.require_family().map_err(HoldRefusal::from)?.form(duty.kind).root(insert.hash);
         loop {
             let record = rollup.log.record(&duty);
+            match delay.step(record.as_ref(), &insert.token, started.elapsed()) {
+                DelayStep::Wait(left) => {
+                    sleep(left.min(STANDBY_POLL_INTERVAL)).await;
+                    continue;
+                }
+                DelayStep::Refuse => return Ok(InsertOutcome::Refused(FinalRefusal::given_back())),
+                DelayStep::Decide => {}
+            }
             let present_holder = record.as_ref().and_then(DutyRecord::held_by);
             let joins_holder = present_holder.is_some() && allows_concurrent_signers(duty.kind);
             let replaces = present_holder.filter(|_| rollup.log.allows_take_over(duty.kind)).map(|holder| holder.token.clone());

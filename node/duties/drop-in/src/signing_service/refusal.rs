@@ -17,6 +17,10 @@ impl FinalRefusal {
         Self { reason: "slot_over", text: format!("slot {slot} is over, it is slot {current}") }
     }
 
+    pub(super) fn given_back() -> Self {
+        Self { reason: "given_back", text: "this is a late copy of a claim that the node has given back".to_owned() }
+    }
+
     pub(super) fn of_builder(refusal: &BuilderRefusal) -> Self {
         Self { reason: "builder", text: refusal.to_string() }
     }

@@ -112,6 +112,12 @@ pub static REPLICA: &[MetricSpec] = &[
          or `refused`.",
     ),
     counter("ollin_official_refusals_total{reason}", "Requests that were refused at the database port or the signer port."),
+    gauge("ollin_official_standby{node}", "1 while an official node is on standby for any reason, for the first 64 node ids."),
+    gauge("ollin_official_drained{node}", "1 while an official node is drained, for the first 64 node ids."),
+    counter(
+        "ollin_official_standby_claims_total{reason}",
+        "Inserts for block 0 or a vote from a node on standby, by reason: `drained`, `not_attesting` or `unfinished_slot`.",
+    ),
     counter("ollin_official_signatures_total", "Signatures that the signer port returned."),
     counter("ollin_official_transactions_total", "L1 transactions that the signer port signed."),
     gauge("ollin_p2p_peers", "The number of connected peers."),

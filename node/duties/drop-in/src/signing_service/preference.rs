@@ -1,0 +1,98 @@
+//! Connects the preference for a healthy builder (`crate::standby`) to the requests of official nodes and to the status.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use ollin_consensus::{DropIn, Duty, DutyKind, HolderToken, LoginName, NodeId, RulesVersion};
+use tokio::time::sleep;
+
+use super::{InsertRequest, SelectedRollup, SigningService};
+use crate::standby::{CONTESTED_DUTIES, ClaimDelay, DutyHistory, NodeIdentity, StandbyCheck, StandbyReason, exchange_sightings};
+
+/// The interval at which all nodes are judged for the status and the metrics. A claim is always judged when it arrives.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+
+impl SigningService {
+    /// Records a statement that a node sends regularly even without duties.
+    pub(crate) fn record_heartbeat(&self, id: NodeId, login: Option<LoginName>) {
+        let now = (self.parts.current_time)();
+        self.activity.record_request(id.to_string(), now);
+        if let Some(now) = now {
+            self.sightings.lock().record_heartbeat(NodeIdentity { id, login }, now);
+        }
+    }
+
+    pub(super) fn record_insert(&self, rollup: &SelectedRollup, insert: &InsertRequest) {
+        let now = (self.parts.current_time)();
+        self.activity.record_request(insert.node.to_string(), now);
+        if let Some(now) = now {
+            self.sightings.lock().record_insert(identity(insert), (rollup.address, insert.duty), now);
+        }
+        if insert.duty.kind == DutyKind::Attestation {
+            self.attesting_nodes.put((rollup.address, insert.token.clone()), insert.node.clone());
+        }
+    }
+
+    /// Records that a client has reported a valid signature for the claim with `token`.
+    pub(crate) fn record_completion(&self, rollup: &SelectedRollup, duty: Duty, token: HolderToken, login: Option<&LoginName>) {
+        if duty.kind == DutyKind::Attestation && rollup.log.has_other_proposer(duty.slot) {
+            let id = self.attesting_nodes.take(&(rollup.address, token));
+            self.sightings.lock().record_attestation(id.as_ref(), login, (rollup.address, duty.slot));
+        }
+    }
+
+    /// Returns the delay for an `INSERT`, or `None` if the node is not on standby or this kind of duty never waits.
+    pub(crate) fn standby_delay(&self, rollup: &SelectedRollup, insert: &InsertRequest) -> Option<ClaimDelay> {
+        if !CONTESTED_DUTIES.contains(&insert.duty.kind) {
+            return None;
+        }
+        let (check, node) = (self.standby_check(rollup)?, identity(insert));
+        let seen = self.sightings.lock().attestations(&node, rollup.address);
+        let reason = check.reason(&node, insert.duty.attester, seen)?;
+        metrics::counter!("ollin_official_standby_claims_total", "reason" => reason.code()).increment(1);
+        let since_first_try = self.delayed_claims.time_since_first_seen((rollup.address, insert.token.clone()));
+        Some(check.delay(insert.duty.slot, since_first_try))
+    }
+
+    /// Exchanges the sightings of nodes with the other replicas, and keeps the status and the metrics up to date.
+    pub(crate) async fn watch_nodes(&self) -> Infallible {
+        let report = async {
+            loop {
+                self.activity.set_standby(self.judge_all_nodes());
+                sleep(REPORT_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            never = report => never,
+            never = exchange_sightings(&self.parts.log, &self.sightings) => never,
+        }
+    }
+
+    fn judge_all_nodes(&self) -> BTreeMap<String, Option<StandbyReason>> {
+        if let Some(now) = (self.parts.current_time)() {
+            self.sightings.lock().forget_silent_nodes(now);
+        }
+        let (sightings, mut judged) = (self.sightings.lock().clone(), BTreeMap::new());
+        for (node, last_insert) in sightings.nodes() {
+            let reason = last_insert.and_then(|insert| {
+                let rollup = self.applied_rollup(insert.rollup)?;
+                self.standby_check(&rollup)?.reason(node, insert.attester, sightings.attestations(node, insert.rollup))
+            });
+            let shown = judged.entry(node.id.to_string()).or_default();
+            *shown = reason.or(*shown);
+        }
+        judged.extend(self.log.drained_nodes().iter().map(|id| (id.to_string(), Some(StandbyReason::Drained))));
+        judged
+    }
+
+    /// Returns `None` if no node may be put on standby. Under older rules, a replica may not report what it has received.
+    fn standby_check<'a>(&self, rollup: &'a SelectedRollup) -> Option<StandbyCheck<'a, DropIn>> {
+        let family = self.log.family().filter(|_| self.parts.log.rules() >= RulesVersion::ROLLUPS)?;
+        Some(StandbyCheck { history: &rollup.log, schedule: rollup.schedule, family, now: (self.parts.current_time)()? })
+    }
+}
+
+fn identity(insert: &InsertRequest) -> NodeIdentity {
+    NodeIdentity { id: insert.node.clone(), login: insert.login.clone() }
+}
