@@ -204,7 +204,7 @@ impl ReplicaRuntime {
             transactions: transactions.as_ref().map(transactions::Transactions::view),
             draft_sender,
             votes: votes.clone(),
-            activity,
+            activity: activity.clone(),
             signs_only: config.signs_only,
             started_without_l1: config.l1.is_some() && chain.is_none(),
             is_keystore_exposed,
@@ -227,8 +227,15 @@ impl ReplicaRuntime {
         let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1, config)));
         let views = http.views(node.zip(transactions), gossip.clone().map(P2pStatusView), config, status.views);
         let commands = http.serve(views, (config, votes.clone()), (log.clone(), by_attester), tasks, shutdown);
-        let sources =
-            ollin_admin_service::AdminContext { log: log.clone(), chain, missed, ports: config.ports.clone(), gossip, votes };
+        let sources = ollin_admin_service::AdminContext {
+            log: log.clone(),
+            chain,
+            missed,
+            ports: config.ports.clone(),
+            activity,
+            gossip,
+            votes,
+        };
         let admission = KeyAdmission::new(sources.clone(), config.auto_admit, new_admission_warnings);
         spawn(tasks, "admission of keys", ok(shutdown.clone().run_until_cancelled_owned(admission.run())));
         spawn(tasks, "admin", ok(ollin_admin_service::serve(sources, leading.clone(), commands, shutdown.clone())));

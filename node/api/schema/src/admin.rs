@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use crate::duties::{DutiesRequest, DutiesResponse};
 use crate::leadership_request::{LeadershipRequest, LeadershipRequestOutcome};
+use crate::node_drain::{NodeDrainRequest, NodeDrainState};
 use crate::votes::{OffenceRounds, SlashOffence, VotePolicyChange};
 
 /// The channel on which the outcome of an admin command is sent back.
@@ -45,6 +46,8 @@ pub enum AdminCommand {
     Duties { request: DutiesRequest, reply: CommandReply<DutiesResponse> },
     /// The operator transfers leadership, or keeps a replica from leading.
     Leadership { order: LeadershipRequest, reply: CommandReply<LeadershipRequestOutcome> },
+    /// The operator drains an official node, or ends its drain.
+    DrainNode { request: NodeDrainRequest, reply: CommandReply<NodeDrainState> },
     /// The operator raises the rules version, which determines how the signing log decides claims.
     Upgrade {
         /// The channel for the rules version now in force, or the reason why it was not raised.

@@ -13,6 +13,7 @@
 mod admin;
 mod duties;
 mod leadership_request;
+mod node_drain;
 pub mod view;
 mod votes;
 
@@ -22,4 +23,5 @@ pub use admin::{
 };
 pub use duties::{AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResponse};
 pub use leadership_request::{LeadershipRequest, LeadershipRequestOutcome};
+pub use node_drain::{NodeDrainAction, NodeDrainRequest, NodeDrainState};
 pub use votes::{OffenceRounds, SlashOffence, VotePolicyChange};

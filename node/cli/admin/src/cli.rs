@@ -3,6 +3,7 @@
 pub(crate) mod duties;
 mod leadership;
 mod members;
+pub(crate) mod node;
 mod recover;
 
 use std::path::PathBuf;
@@ -37,6 +38,9 @@ pub enum OperatorCommand {
     /// Add a rollup to a cluster that signs for official nodes
     #[command(subcommand)]
     Rollup(crate::rollup::RollupCommand),
+    /// Prepare the maintenance or the upgrade of an official node
+    #[command(subcommand)]
+    Node(node::NodeCommand),
     /// Back up the archive, which is a replica's copy of the chain
     #[command(subcommand)]
     Archive(crate::archive::ArchiveCommand),

@@ -23,6 +23,7 @@ mod http;
 mod init;
 mod leadership;
 mod members;
+mod node_drain;
 mod recover;
 pub mod refusal;
 mod rollup;
@@ -33,6 +34,7 @@ use std::process::ExitCode;
 
 use cli::ClusterCommand;
 pub use cli::OperatorCommand;
+use cli::node::NodeCommand;
 pub use health::ClusterHealth;
 
 impl OperatorCommand {
@@ -47,6 +49,7 @@ impl OperatorCommand {
             Self::Duties(command) => duties::duties(command).await,
             Self::Attester(command) => duties::attester(command).await,
             Self::Rollup(command) => rollup::run(command).await,
+            Self::Node(NodeCommand::Drain(arguments)) => node_drain::run(arguments).await,
             Self::Archive(command) => archive::run(command),
             Self::Cluster(ClusterCommand::Init(arguments)) => init::run(arguments).await,
             Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),

@@ -6,7 +6,7 @@ use alloy_primitives::Address;
 use ollin_config::is_public_chain;
 use ollin_consensus::{Binding, SetupPhase, SigningLog, Usage};
 use ollin_doppelganger::check::UNHEARD;
-use ollin_drop_in::PortsConfig;
+use ollin_drop_in::{PortActivity, PortsConfig};
 use ollin_duty_monitor::missed::MissedFeed;
 use ollin_gossip::Gossip;
 use ollin_leader_policy::ChainHandles;
@@ -25,6 +25,8 @@ pub struct AdminContext {
     pub chain: Option<ChainHandles>,
     pub missed: MissedFeed,
     pub ports: Option<PortsConfig>,
+    /// The requests of official nodes, or `None` if this replica has no port for them.
+    pub activity: Option<PortActivity>,
     /// The gossip handle, or `None` if p2p is off.
     pub gossip: Option<Gossip>,
     /// The handle to the votes. `None` unless this replica builds blocks.

@@ -13,6 +13,7 @@ mod create;
 mod duties;
 mod family;
 mod members;
+mod node_drain;
 mod node_settings;
 mod refusal;
 mod rollup;
@@ -62,6 +63,9 @@ pub async fn serve(
             }
             Some(AdminCommand::Duties { request, reply }) => {
                 let _ = reply.send(duties::handle(&sources, request).await);
+            }
+            Some(AdminCommand::DrainNode { request, reply }) => {
+                let _ = reply.send(sources.drain_node(request).await);
             }
             Some(AdminCommand::Upgrade { reply }) => {
                 // The client may have disconnected. The log and the status still show the outcome.

@@ -82,6 +82,7 @@ async fn public(State(served): State<Arc<PortState<Views>>>, request: Request) -
             | HttpRoute::ClusterCreate
             | HttpRoute::ClusterLeadership
             | HttpRoute::Duties
+            | HttpRoute::NodeDrain
             | HttpRoute::ClusterMembers
             | HttpRoute::ClusterUpgrade,
         ) => response::text(StatusCode::NOT_FOUND, "Not Found"),
@@ -110,6 +111,7 @@ async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Reques
         Ok(HttpRoute::ClusterCreate) => create_cluster(commands, &views.limits, request).await,
         Ok(HttpRoute::Duties) => answer_duties(commands, &views.limits, request).await,
         Ok(HttpRoute::ClusterLeadership) => change_leadership(commands, &views.limits, request).await,
+        Ok(HttpRoute::NodeDrain) => drain_node(commands, &views.limits, request).await,
         Ok(HttpRoute::ClusterUpgrade) => upgrade(commands).await,
         Ok(HttpRoute::ClusterMembers) => change_members(commands, &views.limits, request).await,
         Err(answered) => *answered,
@@ -169,6 +171,14 @@ async fn change_members(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, 
     };
     let look = "look at the members before asking again";
     command::execute(commands, |reply| AdminCommand::ChangeMembers { change, reply }, look).await
+}
+
+async fn drain_node(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, request: Request<Body>) -> Response {
+    let request = match command::read(request, limits, None, "a request to drain a node (use `ollin node drain`)").await {
+        Ok(request) => request,
+        Err(refused) => return *refused,
+    };
+    command::execute(commands, |reply| AdminCommand::DrainNode { request, reply }, "it is safe to retry").await
 }
 
 async fn upgrade(commands: &mpsc::Sender<AdminCommand>) -> Response {

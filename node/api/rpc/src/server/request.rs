@@ -40,6 +40,7 @@ pub(crate) enum HttpRoute {
     ClusterLeadership,
     ClusterMembers,
     ClusterUpgrade,
+    NodeDrain,
 }
 
 impl HttpRoute {
@@ -58,6 +59,7 @@ impl HttpRoute {
         Self::Duties,
         Self::ClusterMembers,
         Self::ClusterUpgrade,
+        Self::NodeDrain,
     ];
 
     /// Returns the route of a request. The error is the response to send instead, for an unknown path, a wrong method or a CORS
@@ -95,6 +97,7 @@ impl HttpRoute {
             "/cluster/leadership" | "/cluster/leadership/" => Self::ClusterLeadership,
             "/cluster/members" | "/cluster/members/" => Self::ClusterMembers,
             "/cluster/upgrade" | "/cluster/upgrade/" => Self::ClusterUpgrade,
+            "/nodes/drain" | "/nodes/drain/" => Self::NodeDrain,
             _ => return None,
         })
     }
@@ -105,6 +108,7 @@ impl HttpRoute {
             | Self::ClusterCreate
             | Self::ClusterLeadership
             | Self::Duties
+            | Self::NodeDrain
             | Self::ClusterMembers
             | Self::ClusterUpgrade => &[Method::POST],
             Self::Status | Self::Ready | Self::Metrics | Self::AttesterMetrics | Self::ClusterStatus | Self::ClusterPage => {
@@ -119,6 +123,7 @@ impl HttpRoute {
             | Self::ClusterCreate
             | Self::ClusterLeadership
             | Self::Duties
+            | Self::NodeDrain
             | Self::ClusterMembers
             | Self::ClusterUpgrade => "POST",
             Self::Status | Self::Ready | Self::Metrics | Self::AttesterMetrics | Self::ClusterStatus | Self::ClusterPage => {
