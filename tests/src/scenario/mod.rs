@@ -60,6 +60,7 @@ mod second_signer;
 mod shared_causes;
 mod silent_signer;
 mod slots;
+mod standby;
 mod start_refusals;
 mod status;
 mod status_page;

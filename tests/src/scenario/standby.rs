@@ -1,0 +1,96 @@
+//! Tests the preference for a healthy builder (safety rule R33) on real replicas. The nodes are on the cluster's second rollup,
+//! which has short slots.
+
+mod drain;
+mod race;
+mod second_rollup;
+
+use anyhow::Result;
+use futures::future::try_join_all;
+use ollin_dev_l1::NextRollup;
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+
+use self::race::{FastNode, Race};
+use crate::clock::now_ms;
+use crate::drop_in::{CommandOutput, DropInCluster, STEP_TIMEOUT, TestChain, TestRollup, attesters};
+use crate::report::ScenarioOutcome;
+use crate::wait::until;
+
+/// The number of rounds. Each has one slot of another proposer, followed by [`OWN_SLOTS_PER_ROUND`] of our own.
+const ROUNDS: u64 = 5;
+const OWN_SLOTS_PER_ROUND: u64 = 4;
+
+pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("standby", &["the faster node", "slots on time", "built by it"]);
+    let keys = attesters(0..FastNode::ALL.len() + 1);
+    let mut cluster = DropInCluster::prepare(site, "cluster", &keys).await?;
+    let logins = FastNode::ALL.map(FastNode::name).into_iter().chain(["node-1", "node-2"]);
+    let secrets: String = logins.map(|login| format!("{login} {}\n", cluster.access(login, &[]).secret)).collect();
+    cluster.write_file("secrets", &secrets)?;
+    cluster.start().await?;
+    let floor = cluster.create(Family::V5, &keys).await?;
+    let rollup = site.deploy_rollup(NextRollup { slot_duration_s: Some(4), ..NextRollup::default() }).await?;
+    second_rollup::add(&cluster, rollup, &keys[0], &mut outcome).await?;
+    site.wait_for_slot(floor).await?;
+
+    let races = FastNode::ALL.into_iter().zip(&keys[1..]).map(|(fast, key)| Race::start(&cluster, rollup, fast, key));
+    let mut races = try_join_all(races).await?;
+    // The first slot is the one that a node leaves unfinished, and it must have ended when the races begin.
+    let first = rollup.clock.slot_now() + 1;
+    try_join_all(races.iter_mut().map(|race| race.prepare(&cluster, first))).await?;
+    let start = rollup.clock.slot_now() + 3;
+    // A last slot of another proposer gives the status something recent to report.
+    for step in 0..=ROUNDS * (OWN_SLOTS_PER_ROUND + 1) {
+        let slot = start + step;
+        wait_for_build_start(rollup, slot).await?;
+        if step % (OWN_SLOTS_PER_ROUND + 1) == 0 {
+            try_join_all(races.iter_mut().map(|race| race.attest(slot))).await?;
+        } else {
+            try_join_all(races.iter_mut().map(|race| race.build(slot))).await?;
+        }
+    }
+    races.iter().for_each(|race| race.judge(&mut outcome));
+    check_reports(&cluster, &mut outcome).await?;
+    drain::run(&mut cluster, rollup, &keys[0], &mut outcome).await?;
+    Ok(outcome)
+}
+
+/// Checks that every replica reports exactly the unhealthy nodes, whichever replica has received their requests.
+async fn check_reports(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let expected = json!({"alone": "drained", "drained": "drained", "never-attests": "not_attesting",
+        "cannot-update": "not_attesting", "never-finishes": "unfinished_slot"});
+    let reasons = |status: &Value| -> Value {
+        let nodes = status["official_nodes"]["standby"].as_array().into_iter().flatten();
+        nodes.filter_map(|one| Some((one["node"].as_str()?, one["reason"].clone()))).collect()
+    };
+    for id in 1..=3 {
+        let status = cluster.wait_for_status(id, "the nodes on standby", |status| reasons(status) == expected).await?;
+        outcome
+            .check(format!("replica {id} lists the drains"), status["official_nodes"]["drained"] == json!(["alone", "drained"]));
+    }
+    let metrics = cluster.replica(1).public().text("/metrics").await?;
+    for line in [r#"standby{node="never-finishes"} 1"#, r#"standby{node="healthy"} 0"#, r#"drained{node="alone"} 1"#] {
+        outcome.check(format!("the metrics have ollin_official_{line}"), metrics.contains(&format!("ollin_official_{line}")));
+    }
+    let public: Value = cluster.replica(1).public().get("/cluster/status").await?;
+    outcome.check("the public status names no node", !public["official_nodes"].to_string().contains("alone"));
+    Ok(())
+}
+
+/// Waits until nodes of versions 5 and 6 start to build `slot`, and returns that Unix time in milliseconds.
+async fn wait_for_build_start(rollup: TestRollup, slot: u64) -> Result<u64> {
+    let start_ms = rollup.clock.build_start_ms(slot - 1);
+    Ok(until(format!("the time to build slot {slot}"), STEP_TIMEOUT, || async { (now_ms() >= start_ms).then_some(start_ms) })
+        .await?)
+}
+
+/// Runs an `ollin` command with `--json` at the leader, which may change on a busy machine.
+async fn at_leader(cluster: &DropInCluster, words: &[&str]) -> Result<CommandOutput> {
+    let words = [words, &["--json"]].concat();
+    let run = || async {
+        let said = cluster.ollin(cluster.leader().await.ok()?, &words).await.ok()?;
+        (said.json["error"]["code"] != "not_leader").then_some(said)
+    };
+    Ok(until(format!("the leader's answer to {words:?}"), STEP_TIMEOUT, run).await?)
+}
