@@ -186,9 +186,7 @@ impl ReplicaRuntime {
         let gossip = building.as_ref().and_then(|building| building.gossip.clone());
         let votes = building.as_ref().map(|building| building.votes.clone());
         let (transactions, draft_sender) = building.map(|building| (building.transactions, building.draft_sender)).unzip();
-        let (_, vote_contracts) = watch::channel(reached.map(|reached| reached.votes).unwrap_or_default());
-        let serving =
-            ports.zip(chain.as_ref()).map(|(ports, chain)| self.engines().serve(ports, chain, vote_contracts, &leading));
+        let serving = ports.zip(chain.as_ref()).map(|(ports, chain)| self.engines().serve(ports, chain, &leading));
         let canonical = self.engines().follow_registry(chain.as_ref());
         let other_signers = self.engines().spawn_evidence_scans(chain.as_ref());
         let (new_admission_warnings, admission_warnings) = watch::channel(Vec::new());

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use ollin_drop_in::{Ports, PortsContext};
 use ollin_keystore::SpendingLedger;
-use ollin_l1::VoteContracts;
 use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::engines::Engines;
@@ -30,21 +29,15 @@ impl OfficialPortsHandle {
 }
 
 impl Engines<'_> {
-    pub(super) fn serve(
-        &mut self,
-        ports: Ports,
-        chain: &ChainHandles,
-        vote_contracts: watch::Receiver<VoteContracts>,
-        leading: &LeaderPolicyHandle,
-    ) -> OfficialPortsHandle {
-        let (horizon, leadership) = (chain.horizon.clone(), leading.view());
+    pub(super) fn serve(&mut self, ports: Ports, chain: &ChainHandles, leading: &LeaderPolicyHandle) -> OfficialPortsHandle {
+        let (horizon, rollups, leadership) = (chain.horizon.clone(), chain.rollups.clone(), leading.view());
         let parts = PortsContext {
             log: self.log.clone(),
             timers: self.config.cluster.timers,
             spending: SpendingLedger::new(self.config.spending),
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
             schedule: chain.rollup.schedule(),
-            vote_contracts: Box::new(move |_| *vote_contracts.borrow()),
+            vote_contracts: Box::new(move |address| rollups.get(address).map(|rollup| rollup.votes).unwrap_or_default()),
             current_time: Box::new(move || horizon.advance()),
             draining: Box::new(move || leadership.borrow().draining),
         };
