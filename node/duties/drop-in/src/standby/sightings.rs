@@ -2,6 +2,7 @@
 //!
 //! The signing log cannot show this. Several nodes may sign one attestation, and the log names only the first that claimed it.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use ollin_consensus::{Duty, Holder, LoginName, MAX_ROLLUPS, NodeId};
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-/// The maximum number of nodes. Nodes choose their own ids, so beyond this limit the one that has been silent longest is dropped.
+/// The maximum number of nodes. A limit is needed because nodes choose their own ids.
 pub(super) const MAX_NODES: usize = 64;
 /// The time after which a silent node is forgotten. A running node sends a cleanup statement every two slots.
 const RETENTION: Duration = Duration::from_secs(600);
@@ -96,9 +97,17 @@ impl Sightings {
         known.last_heard = known.last_heard.max(new.last_heard);
         known.last_insert = known.last_insert.max(new.last_insert);
         new.last_completed_by_rollup.into_iter().for_each(|(rollup, slot)| known.complete(rollup, slot));
-        if self.0.len() > MAX_NODES
-            && let Some(oldest) = self.0.iter().min_by_key(|(_, sighting)| sighting.last_heard).map(|(node, _)| node.clone())
-        {
+        if self.0.len() > MAX_NODES {
+            self.evict();
+        }
+    }
+
+    /// Drops the longest silent node of the login with the most nodes, so that one client cannot displace the others.
+    fn evict(&mut self) {
+        let mut counts = BTreeMap::<_, usize>::new();
+        self.0.keys().for_each(|node| *counts.entry(&node.login).or_default() += 1);
+        let oldest = self.0.iter().min_by_key(|(node, sighting)| (Reverse(counts[&node.login]), sighting.last_heard));
+        if let Some(oldest) = oldest.map(|(node, _)| node.clone()) {
             self.0.remove(&oldest);
         }
     }

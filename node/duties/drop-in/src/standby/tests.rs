@@ -165,6 +165,16 @@ fn an_update_at_another_replica_counts_after_the_exchange_and_only_on_its_rollup
 }
 
 #[test]
+fn a_login_that_states_many_ids_displaces_no_other_login() {
+    let mut sightings = Sightings::default();
+    sightings.record_heartbeat(node("one"), Duration::ZERO);
+    for number in 0..2 * MAX_NODES {
+        sightings.record_heartbeat(NodeIdentity { id: node(&number.to_string()).id, ..node("two") }, Duration::from_secs(1));
+    }
+    assert!(sightings.attestations(&node("one"), ROLLUP).is_some());
+}
+
+#[test]
 fn fuzzed_sightings_never_exceed_the_limit_of_nodes() {
     let (mut full, mut seed) = (History::default(), History::default());
     (0..2 * MAX_NODES).for_each(|number| full.start(&number.to_string()));
