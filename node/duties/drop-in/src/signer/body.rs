@@ -1,10 +1,14 @@
-//! Reads the body of a call at the signer port, within limits on its size and on the memory that all bodies take together.
+//! Reads the body of a call at the signer port, within limits on its size and on the memory that one login's bodies take together.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body;
 use ollin_http::{ContentEncoding, DecodeError};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::call::{MAX_BODY_BYTES, SignerCallError};
 
@@ -14,8 +18,13 @@ const MAX_LARGE_BODY_BYTES: usize = 4 << 20;
 /// take a hundred times their size once they are parsed.
 const MAX_LARGE_BODY_VALUES: usize = 1024;
 
-/// The permits to hold a body over `MAX_BODY_BYTES` in this process. A duty's call is smaller, so it never waits for one.
-static LARGE_BODIES: Semaphore = Semaphore::const_new(8);
+/// The maximum number of bodies over `MAX_BODY_BYTES` that one login may have in memory. A duty's call is smaller, so it never
+/// waits for them.
+const MAX_LARGE_BODIES_PER_LOGIN: usize = 4;
+
+/// The permits of each login that is sending large bodies. They are separate, so that one login's slow uploads cannot delay
+/// another's checkpoint. The lock is held for one lookup.
+static LARGE_BODY_PERMITS: Mutex<BTreeMap<Option<String>, Arc<Semaphore>>> = Mutex::new(BTreeMap::new());
 
 /// The kinds of call that a caller may make, which decide how large its bodies may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +36,7 @@ pub(crate) enum CallScope {
 /// The decompressed body of a call.
 pub(super) struct CallBody {
     pub(super) bytes: Bytes,
-    _permit: Option<SemaphorePermit<'static>>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl CallBody {
@@ -35,6 +44,7 @@ impl CallBody {
         body: &mut (impl Body<Data = Bytes> + Unpin),
         encoding: ContentEncoding,
         scope: CallScope,
+        login: Option<&str>,
     ) -> Result<Self, SignerCallError> {
         let mut sent = Vec::new();
         if read_up_to(body, &mut sent, MAX_BODY_BYTES).await? {
@@ -46,7 +56,7 @@ impl CallBody {
         if scope == CallScope::Messages {
             return Err(SignerCallError::TooLargeForToken);
         }
-        let permit = LARGE_BODIES.acquire().await.expect("the semaphore is never closed");
+        let permit = permits_of(login).acquire_owned().await.expect("the semaphore is never closed");
         if !read_up_to(body, &mut sent, MAX_LARGE_BODY_BYTES).await? {
             return Err(SignerCallError::TooLarge);
         }
@@ -57,6 +67,12 @@ impl CallBody {
         }
         Ok(Self { bytes: plain.into(), _permit: Some(permit) })
     }
+}
+
+fn permits_of(login: Option<&str>) -> Arc<Semaphore> {
+    let mut by_login = LARGE_BODY_PERMITS.lock();
+    by_login.retain(|_, permits| Arc::strong_count(permits) > 1);
+    Arc::clone(by_login.entry(login.map(str::to_owned)).or_insert_with(|| Arc::new(Semaphore::new(MAX_LARGE_BODIES_PER_LOGIN))))
 }
 
 /// Appends the body to `bytes` until that holds more than `limit` bytes. Returns true if the body has ended before.
@@ -80,12 +96,13 @@ mod tests {
     use super::*;
 
     /// Reads `text` as a body. Returns `None` if the body has to wait for a permit.
-    fn read(text: &str, scope: CallScope) -> Option<Result<CallBody, SignerCallError>> {
-        CallBody::read(&mut Full::new(Bytes::from(text.to_owned())), ContentEncoding::Identity, scope).now_or_never()
+    fn read_as(login: &str, text: &str, scope: CallScope) -> Option<Result<CallBody, SignerCallError>> {
+        CallBody::read(&mut Full::new(Bytes::from(text.to_owned())), ContentEncoding::Identity, scope, Some(login)).now_or_never()
     }
 
     #[test]
-    fn large_bodies_are_limited_in_size_shape_and_number_and_never_delay_a_small_one() {
+    fn large_bodies_are_limited_in_size_shape_and_number_and_never_delay_a_small_one_or_another_login() {
+        let read = |text: &str, scope| read_as("node-1", text, scope);
         let (scope, large) = (CallScope::MessagesAndTransactions, "0".repeat(MAX_BODY_BYTES + 1));
         assert!(matches!(read(&large, CallScope::Messages), Some(Err(SignerCallError::TooLargeForToken))));
         assert!(matches!(read(&"0".repeat(MAX_LARGE_BODY_BYTES), scope), Some(Ok(_))));
@@ -93,7 +110,8 @@ mod tests {
             assert!(matches!(read(&refused, scope), Some(Err(SignerCallError::TooLarge))));
         }
         let held: Vec<_> = std::iter::from_fn(|| read(&large, scope)).take(100).collect();
-        assert_eq!(held.len(), 8);
+        assert_eq!(held.len(), MAX_LARGE_BODIES_PER_LOGIN);
+        assert!(matches!(read_as("node-2", &large, scope), Some(Ok(_))));
         assert!(matches!(read(&large[1..], scope), Some(Ok(_))));
     }
 }

@@ -121,7 +121,7 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
         }
         let encoding = ContentEncoding::of(request.headers());
         let mut body = request.into_body();
-        let reading = async { CallBody::read(&mut body, encoding?, caller.scope).await };
+        let reading = async { CallBody::read(&mut body, encoding?, caller.scope, caller.login.as_ref().map(Login::name)).await };
         let (status, answer) = match timeout(BODY_TIMEOUT, reading).await {
             Ok(Ok(call)) => self.backend.answer(&caller, call.bytes.clone()).await,
             Ok(Err(error)) => {
