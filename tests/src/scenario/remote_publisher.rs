@@ -59,21 +59,24 @@ impl PublisherScenario<'_> {
     async fn check_caps(&mut self) -> Result<()> {
         let node = self.node_at(1)?;
         self.check_refused("too high a fee", &node, self.transaction(0, 251), "OLLIN_MAX_TRANSACTION_FEE_ETH is 0.25").await?;
-        for nonce in 0..8 {
+        for nonce in 0..40 {
             node.call("eth_signTransaction", self.transaction(nonce, 250)).await?;
         }
-        self.check_refused("the daily fees", &node, self.transaction(8, 1), "OLLIN_MAX_DAILY_FEES_ETH is 2").await?;
+        self.check_refused("the daily fees", &node, self.transaction(40, 1), "OLLIN_MAX_DAILY_FEES_ETH is 10").await?;
         let warnings = self.cluster.status(1).await["warnings"].to_string();
         self.outcome.check("the status warns of that refusal", warnings.contains("OLLIN_MAX_DAILY_FEES_ETH"));
         let lines = std::fs::read_to_string(self.cluster.replica(1).outlet_path())?.matches("\"node_transaction\"").count();
-        self.outcome.check(format!("the outlet record has {lines} of 8 transactions"), lines == 8);
+        self.outcome.check(format!("the outlet record has {lines} of 40 transactions"), lines == 40);
         drop(node);
 
-        let elsewhere = self.node_at(2)?.call("eth_signTransaction", self.transaction(8, 1)).await?;
+        let elsewhere = self.node_at(2)?.call("eth_signTransaction", self.transaction(40, 1)).await?;
         self.cluster.restart(1).await?;
-        let restarted = self.node_at(1)?.call("eth_signTransaction", self.transaction(8, 1)).await?;
+        let restarted = self.node_at(1)?.call("eth_signTransaction", self.transaction(40, 1)).await?;
         self.outcome.check("another replica and the restarted one sign it, with the same bytes", elsewhere == restarted);
-        Ok(())
+
+        self.cluster.replica_mut(3).set_env("OLLIN_MAX_DAILY_FEES_ETH", "0");
+        self.cluster.restart(3).await?;
+        self.check_refused("a cap of zero", &self.node_at(3)?, self.transaction(0, 1), "OLLIN_MAX_DAILY_FEES_ETH is 0:").await
     }
 
     async fn check_official_classes(&mut self) -> Result<()> {
@@ -103,7 +106,7 @@ impl PublisherScenario<'_> {
     /// Runs `publish.mjs` with the manual's keystore, and returns its results. It leaves L1 paused.
     async fn run_official_classes(&self) -> Result<Value> {
         let (facts, directory) = (self.site.l1_info(), self.site.directory.join("node"));
-        let companion = CompanionProcess::start(&self.cluster.access("node-1", &[1, 2, 3]), &directory.join("companion")).await?;
+        let companion = CompanionProcess::start(&self.cluster.access("node-1", &[1, 2]), &directory.join("companion")).await?;
         let setup = SigningSetup::without_keys(&companion.access, &self.attesters, &self.publishers[0])?;
         let settings = json!({
             "l1": facts.rpc_url.as_str(), "chainId": facts.chain_id, "multicall": MULTICALL3,

@@ -113,6 +113,12 @@ pub(crate) fn ether(text: &str) -> Result<u128, ExpectedValue> {
     Ok(gwei.saturating_mul(1_000_000_000))
 }
 
+/// Parses an amount of ether, with up to nine decimals, and returns it in wei. Unlike in [`ether`], 0 is just zero.
+pub(crate) fn ether_amount(text: &str) -> Result<u128, ExpectedValue> {
+    let wei = ether(text).map_err(|_| ExpectedValue::rule("an amount of ether such as 1 or 0.5, or 0 to allow nothing"))?;
+    Ok(if wei == u128::MAX { 0 } else { wei })
+}
+
 /// Parses a factor from 1 to 100 with up to two decimals, and returns it in percent.
 pub(crate) fn factor(text: &str) -> Result<u64, ExpectedValue> {
     const PERCENT: u128 = 10_000_000;

@@ -521,21 +521,21 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "ports.max_transaction_fee_ether",
         "OLLIN_MAX_TRANSACTION_FEE_ETH",
         "The cap on the highest possible fee of one L1 transaction that the signer port signs, in ether and including its blobs. \
-         A value of 0 means no cap.",
+         A value of 0 allows nothing.",
     )
     .default("0.25"),
     text(
         "ports.max_daily_fees_ether",
         "OLLIN_MAX_DAILY_FEES_ETH",
         "The cap on the highest possible fees that the signer port signs for one account in 24 hours, in ether. Each replica \
-         counts by itself, from its start. A value of 0 means no cap.",
+         counts by itself, from its start. A value of 0 allows nothing.",
     )
-    .default("2"),
+    .default("10"),
     text(
         "ports.max_daily_funding_ether",
         "OLLIN_MAX_DAILY_FUNDING_ETH",
         "The cap on the payments that the signer port signs for one funding account in 24 hours, in ether. Each replica counts \
-         by itself, from its start. A value of 0 means no cap.",
+         by itself, from its start. A value of 0 allows nothing.",
     )
     .default("2"),
     text("p2p.enabled", "P2P_ENABLED", "Joins the p2p network. It is ignored on a witness, and without `--sequencer`.")

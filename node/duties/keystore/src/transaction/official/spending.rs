@@ -54,7 +54,9 @@ pub enum SpendingRefusal {
         ether(*wei), ether(*limit_wei)
     )]
     Amount { account: Address, what: &'static str, setting: &'static str, wei: u128, limit_wei: u128 },
-    #[error("{0} has used {MAX_DAILY_NONCES} nonces in 24 hours, far more than a node needs: replace the node's secret")]
+    #[error(
+        "{0} has used {MAX_DAILY_NONCES} nonces in 24 hours, far more than a node needs: replace the node's secret, and restart the replicas"
+    )]
     Nonces(Address),
 }
 
@@ -81,6 +83,10 @@ impl SpendingLedger {
         check("the daily fees", total.fee_wei, "OLLIN_MAX_DAILY_FEES_ETH", self.limits.daily_fees_wei)?;
         check("the daily payments", total.value_wei, "OLLIN_MAX_DAILY_FUNDING_ETH", self.limits.daily_funding_wei)?;
         charges.insert(nonce, NonceCharge { cost, last_signed: now });
+        if total.fee_wei > self.limits.daily_fees_wei / 2 {
+            let fees_eth = ether(total.fee_wei);
+            tracing::warn!(%account, fees_eth, "an account has used over half of OLLIN_MAX_DAILY_FEES_ETH: raise it before a checkpoint is refused");
+        }
         Ok(())
     }
 }
