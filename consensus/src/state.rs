@@ -14,6 +14,7 @@ mod holder_register;
 pub(crate) mod lineage;
 pub(crate) mod one_builder;
 pub(crate) mod relayed;
+pub(crate) mod replay;
 pub(crate) mod rollup;
 pub(crate) mod rollup_command;
 pub(crate) mod rollup_state;
