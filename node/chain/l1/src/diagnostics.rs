@@ -7,6 +7,7 @@ use std::time::Duration;
 use alloy::primitives::{Address, B256, U64};
 use alloy::providers::Provider;
 use ollin_http::redact;
+use ollin_protocol::schedule::Schedule;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
@@ -18,6 +19,7 @@ use crate::error::L1Error;
 use crate::http::{fetch, http_client, with_timeout};
 use crate::pool::EndpointPool;
 use crate::reader::{ContractReader, name_call_error};
+use crate::rollup_basics::schedule;
 use crate::trace::trace_requests;
 
 /// The maximum size in bytes of a beacon node's response to a status request.
@@ -47,6 +49,14 @@ impl ExecutionEndpoint {
     /// [`L1Error`] if the request fails.
     pub async fn chain_id(&self) -> Result<u64, L1Error> {
         self.reader.chain_id().await
+    }
+
+    /// Reads the schedule of a rollup of any release, which no registry needs to list.
+    ///
+    /// # Errors
+    /// [`L1Error`] if a request fails, or the address is not that of a rollup.
+    pub async fn rollup_schedule(&self, rollup: Address, ethereum_slot_duration: u64) -> Result<Schedule, L1Error> {
+        schedule(&self.reader, rollup, ethereum_slot_duration).await
     }
 
     /// Checks whether the endpoint reports that it is syncing. Returns `false` if it does not support the request, as with some

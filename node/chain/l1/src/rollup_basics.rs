@@ -235,7 +235,7 @@ async fn read_schedule_and_circuits(
     Ok((schedule, [vk_tree_root, protocol_contracts_hash]))
 }
 
-async fn schedule(reader: &ContractReader, rollup: Address, ethereum_slot_duration: u64) -> Result<Schedule, L1Error> {
+pub(crate) async fn schedule(reader: &ContractReader, rollup: Address, ethereum_slot_duration: u64) -> Result<Schedule, L1Error> {
     let (genesis_time, slot, epoch) = futures::try_join!(
         reader.call("Rollup.getGenesisTime", rollup, IRollup::getGenesisTimeCall {}),
         reader.call("Rollup.getSlotDuration", rollup, IRollup::getSlotDurationCall {}),
