@@ -5,9 +5,11 @@
 #[allow(dead_code, reason = "the validator tests use the rest")]
 #[path = "../validator/cluster.rs"]
 mod cluster;
+mod dry_run;
 #[allow(dead_code, reason = "the validator tests use the rest")]
 #[path = "../validator/host.rs"]
 mod host;
+mod keystore;
 mod node_urls;
 mod nothing_to_import;
 mod server;
@@ -40,6 +42,10 @@ CREATE TABLE validator_duties (
   completed_at TIMESTAMP, error_message TEXT,
   PRIMARY KEY (rollup_address, validator_address, slot, duty_type, block_index_within_checkpoint),
   CHECK (completed_at IS NULL OR completed_at >= started_at))";
+
+/// The migration from schema 1 to a schema 3 with an expiry column.
+const MIGRATION_TO_EXPIRY: &str =
+    "ALTER TABLE validator_duties ADD checkpoint_number bigint, ADD expires_at timestamp; UPDATE schema_version SET version = 3";
 
 fn attester() -> Address {
     Address::from_private_key(&SigningKey::from_slice(&[7; 32]).unwrap())

@@ -74,7 +74,7 @@ async fn the_steps_suggested_for_an_empty_duties_table_lock_it_and_create_a_clus
     server.execute("signer", "DELETE FROM validator_duties");
 
     let refused = host.refused(&line, "postgres").await;
-    refused.assert_contains("is empty").assert_contains("24 hours").assert_omits("--rollup");
+    refused.assert_contains("is empty").assert_contains("24 hours").assert_omits("again with `--rollup");
     server.execute("aztec", advised(&refused, "ALTER TABLE"));
     assert_locked(&server, &l1.info().rollup.to_string());
     let command = |start| advised(&refused, start).trim_start_matches("ollin ");

@@ -11,6 +11,7 @@
 mod advice;
 mod attester;
 mod connection;
+mod dry_run;
 mod official;
 mod offline;
 mod postgres;
@@ -18,6 +19,7 @@ mod source;
 mod text;
 pub(crate) mod verify;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
 use std::path::Path;
@@ -39,7 +41,7 @@ use crate::cli::duties::{
 use crate::http::post_admin_request;
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 use official::{OfficialDutyTable, OfficialTableError};
-use postgres::TableTakeover;
+use postgres::{RollupChoice, TableTakeover};
 use source::DutySource;
 use text::text;
 use verify::verify;
@@ -120,9 +122,21 @@ fn write_interchange(out: &Path, file: &str, admin: &AdminAccess) -> Result<Exit
 
 async fn import(arguments: &ImportArgs) -> Result<ExitCode, CliError> {
     let ImportArgs { file, admin, .. } = arguments;
+    let keystore = arguments.keystore.as_deref().map(ollin_keystore::attester_addresses).transpose();
+    let keystore = keystore
+        .map_err(|fault| CliError::new("keystore", format!("--keystore cannot be used: {:#}", anyhow!(fault))))?
+        .unwrap_or_default();
+    if arguments.dry_run {
+        return dry_run::run(
+            arguments,
+            arguments.from_postgres.as_deref().context("--dry-run needs --from-postgres")?,
+            &keystore,
+        )
+        .await;
+    }
     let text = match file {
         Some(file) => read_interchange(file)?,
-        None => take_over_table(arguments).await?,
+        None => take_over_table(arguments, &keystore).await?,
     };
     if let Some(out) = &arguments.out {
         return write_interchange(out, &text, admin);
@@ -150,17 +164,21 @@ fn import_options(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<S
 }
 
 /// Revokes all write privileges on the official nodes' PostgreSQL table `validator_duties`, so that those nodes can no longer
-/// sign. Returns the table's contents as the text of an interchange file.
+/// sign. Returns the table's contents, with the attesters in `keystore`, as the text of an interchange file.
 ///
 /// The privileges stay revoked even if a later step fails. In that case the operator can run the command again.
-async fn take_over_table(arguments: &ImportArgs) -> Result<String, CliError> {
+async fn take_over_table(arguments: &ImportArgs, keystore: &BTreeSet<Address>) -> Result<String, CliError> {
     let (Some(url), Some(chain_id)) = (&arguments.from_postgres, arguments.l1_chain_id) else {
         return Err(anyhow!("expected an interchange file, or --from-postgres with --l1-chain-id").into());
     };
-    let (table, schema_version) = postgres::preview(url, arguments.rollup).await?;
-    let rehearsed = dry_run_import(arguments, &table, chain_id, schema_version).await;
+    let may_lack_rows = !keystore.is_empty() && arguments.accept.iter().any(|word| word == "unheard");
+    let choose = if may_lack_rows { RollupChoice::EvenWithoutRows } else { RollupChoice::WithRows };
+    let (mut table, schema_version) = postgres::preview(url, arguments.rollup.map_or(RollupChoice::Only, choose)).await?;
+    table.add_attesters(keystore);
+    let rehearsed = validate_import(arguments, &table, chain_id, schema_version).await;
     rehearsed.map_err(|refusal| refusal.with_advice("Nothing was changed in the database"))?;
-    let TableTakeover { table, writers, doubts } = postgres::take_over(url, table.rollup).await?;
+    let TableTakeover { mut table, writers, doubts } = postgres::take_over(url, choose(table.rollup)).await?;
+    let (with_rows, without_rows) = (table.stop_lines.len(), table.add_attesters(keystore));
     if writers.is_empty() {
         errln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not continue");
     }
@@ -178,11 +196,13 @@ async fn take_over_table(arguments: &ImportArgs) -> Result<String, CliError> {
     let (file, unproven) = table
         .to_interchange(chain_id)
         .map_err(|fault| invalid_table_refusal(fault).with_advice("Their write privileges stay revoked"))?;
-    if arguments.drop_in {
+    if !keystore.is_empty() {
+        errln!("ollin: the table names {with_rows} attesters, and the keystore {without_rows} more");
+    } else if arguments.drop_in {
         let listed: Vec<_> = file.attesters().keys().map(ToString::to_string).collect();
         errln!(
             "ollin: the table names {}. Version 6 keeps rows for a day only: any other attester of the nodes signs nothing until \
-             `ollin attester add ADDRESS --drop-in --accept unheard`",
+             `ollin attester add ADDRESS --drop-in --accept unheard`, which also takes --keystore",
             listed.join(", ")
         );
     }
@@ -195,9 +215,9 @@ async fn take_over_table(arguments: &ImportArgs) -> Result<String, CliError> {
     Ok(file.to_json())
 }
 
-/// Performs a dry run of importing `table`. A refusal must be found now, because the real import permanently locks the official
+/// Checks that `table` can be imported. A refusal must be found now, because the real import permanently locks the official
 /// nodes out of their PostgreSQL table.
-async fn dry_run_import(
+async fn validate_import(
     arguments: &ImportArgs,
     table: &OfficialDutyTable,
     chain_id: u64,

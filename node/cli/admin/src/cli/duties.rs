@@ -79,6 +79,7 @@ pub struct ExportArgs {
 
 /// The arguments of `ollin duties import`.
 #[derive(Debug, Args)]
+#[command(group(clap::ArgGroup::new("chain_or_dry_run").args(["l1_chain_id", "dry_run"]).multiple(true)))]
 pub struct ImportArgs {
     /// The interchange file to import
     #[arg(required_unless_present = "from_postgres", conflicts_with = "from_postgres")]
@@ -86,7 +87,7 @@ pub struct ImportArgs {
     /// Import from the official HA signers' PostgreSQL table validator_duties instead of a file. One transaction revokes their
     /// write privileges and reads the table. Connect as the table's owner or as a superuser. The URL and the PG* variables
     /// mean the same as for the official nodes
-    #[arg(long, value_name = "URL", requires = "l1_chain_id", hide_env_values = true, env = "OLLIN_FROM_POSTGRES")]
+    #[arg(long, value_name = "URL", requires = "chain_or_dry_run", hide_env_values = true, env = "OLLIN_FROM_POSTGRES")]
     pub(crate) from_postgres: Option<String>,
     /// L1 chain id of the rollup whose duties --from-postgres imports. The table does not record it
     #[arg(long, value_name = "NUMBER", requires = "from_postgres")]
@@ -98,7 +99,18 @@ pub struct ImportArgs {
     /// overwritten
     #[arg(long, value_name = "FILE", requires = "from_postgres", value_parser = ollin_console::path::parser())]
     pub(crate) out: Option<PathBuf>,
-    /// Register exactly the attesters in the table or file, as drop-in, so that official nodes perform their duties
+    /// The nodes' keystore file, or their directory of keystores. Its attesters are imported too, because the table lacks those
+    /// that had no recent duty. None of them may sign by another database. Only addresses are sent
+    #[arg(long, value_name = "PATH", requires = "from_postgres", conflicts_with = "file")]
+    pub(crate) keystore: Option<PathBuf>,
+    /// Change nothing, and list the duties in the table that Ollin would have refused. The nodes keep signing. This needs no
+    /// replica, and only the privilege SELECT
+    #[arg(long, requires = "from_postgres", conflicts_with_all = ["file", "out"])]
+    pub(crate) dry_run: bool,
+    /// L1 execution endpoints, separated by commas. With them, --dry-run also finds duties that came too early or too late
+    #[arg(long, value_name = "URLS", env = "ETHEREUM_HOSTS", hide_env_values = true)]
+    pub(crate) l1_rpc_urls: Option<String>,
+    /// Register exactly the imported attesters, as drop-in, so that official nodes perform their duties
     #[arg(long)]
     pub(crate) drop_in: bool,
     /// Release family of the official nodes, 4.x or 5/6. Needed if it cannot be detected from the rollup. It cannot be changed

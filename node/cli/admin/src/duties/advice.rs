@@ -1,6 +1,6 @@
 //! The advice that an operator gets when the official signers' table, or a file, holds nothing to import.
 //!
-//! An import needs at least one row, because the rows name the attesters. Without one, the operator locks the table with a check
+//! The rows or a keystore name the attesters of an import. Without either, the operator locks the table with a check
 //! constraint and names the attesters by hand. PostgreSQL validates a new constraint while it blocks all writers, so the
 //! statement fails if a node has signed in the meantime. After it has succeeded no role can insert a row, and an official node
 //! signs only after an insert.
@@ -54,6 +54,17 @@ pub(super) fn only_rollup(found: Address) -> String {
     )
 }
 
+/// Returns the warning about a rollup whose rows are not imported, although the import locks the table for its nodes too.
+pub(super) fn other_rollup(rollup: Address, family: Family) -> String {
+    let remedy = match family {
+        Family::V4 => "import them into a second cluster".to_owned(),
+        Family::V5 => format!("run `ollin rollup add {rollup:#x} --accept unheard` once the cluster is created"),
+    };
+    format!(
+        "the duties of rollup {rollup:#x} are not imported, and its nodes are locked out too. If they still have duties, {remedy}"
+    )
+}
+
 /// Returns the numbered steps by which an operator moves attesters from official nodes to this cluster when there are no duties
 /// to import. `lock` is the end of the `ALTER TABLE` statement that blocks further inserts by those nodes.
 fn steps(lock: &str, family: Family) -> String {
@@ -66,6 +77,7 @@ fn steps(lock: &str, family: Family) -> String {
          or each with `ollin attester add ADDRESS --drop-in {options}` if the cluster exists. Then set up the companions and the \
          nodes with the settings that `create` prints.\n\
          3. To replace the nodes instead, stop them for good and run `ollin cluster create`, or `ollin attester add ADDRESS` if the \
-         cluster exists"
+         cluster exists.\n\
+         Instead of steps 1 and 2, you can add `--keystore PATH --rollup ADDRESS --accept unheard` to this command"
     )
 }

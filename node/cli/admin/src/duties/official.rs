@@ -12,7 +12,7 @@
 #[cfg(test)]
 mod fuzz;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use alloy_primitives::{Address, B256};
@@ -54,6 +54,16 @@ pub(super) enum OfficialTableError {
 }
 
 impl OfficialDutyTable {
+    /// Adds those of `attesters` that have no rows, and returns their number. Nodes delete their oldest rows first, so such an
+    /// attester has signed nothing after the table's highest slot, which becomes its stop line.
+    pub(super) fn add_attesters(&mut self, attesters: &BTreeSet<Address>) -> usize {
+        let with_rows = self.stop_lines.iter().filter_map(|(attester, _)| address(attester).ok()).collect();
+        let highest = self.stop_lines.iter().map(|(_, slot)| *slot).max().unwrap_or_default();
+        let without_rows = attesters - &with_rows;
+        self.stop_lines.extend(without_rows.iter().map(|attester| (attester.to_string(), highest)));
+        without_rows.len()
+    }
+
     /// Converts the table into an interchange file. Also returns the number of rows whose signing root could not be established
     /// from a signature. The file binds no duty for those rows, but its stop lines still prevent signing in their slots.
     pub(super) fn to_interchange(&self, chain_id: u64) -> Result<(Interchange, usize), OfficialTableError> {
@@ -63,8 +73,8 @@ impl OfficialDutyTable {
         }
         let mut duties = BTreeMap::new();
         for row in &self.rows {
-            let (duty, root) = row.duty()?;
-            duties.extend(root.map(|root| (duty, root)));
+            let duty = row.duty()?;
+            duties.extend(row.root(duty.attester).map(|root| (duty, root)));
         }
         let unproven = self.rows.len().saturating_sub(duties.len());
         Ok((Interchange::handed_over(chain_id, self.rollup, &lines, duties)?, unproven))
@@ -72,8 +82,7 @@ impl OfficialDutyTable {
 }
 
 impl OfficialDutyRow {
-    /// Returns the row's duty, and its signing root if the row's signature recovers to the attester under that root.
-    fn duty(&self) -> Result<(Duty, Option<SigningRoot>), OfficialTableError> {
+    pub(super) fn duty(&self) -> Result<Duty, OfficialTableError> {
         let kind = match (self.duty_type.as_str(), self.block_index) {
             ("BLOCK_PROPOSAL", index) => {
                 let expected = "a whole number, at least 0";
@@ -87,23 +96,22 @@ impl OfficialDutyRow {
             ("SLASHING_VOTE", _) => DutyKind::SlashingVote,
             (other, _) => return Err(field("duty_type", other, "one of the six kinds of duty")),
         };
-        let attester = address(&self.validator_address)?;
-        let root = self.root(attester);
-        Ok((Duty { slot: slot(self.slot)?, kind, attester }, root))
+        Ok(Duty { attester: address(&self.validator_address)?, slot: slot(self.slot)?, kind })
     }
 
+    /// Returns the signing root under which the row's signature recovers to the attester, if there is one.
     fn root(&self, attester: Address) -> Option<SigningRoot> {
         let hash = B256::from_str(&self.message_hash).ok()?;
         [SigningRoot::new(hash), eip191(hash)].into_iter().find(|root| self.signer(root) == Some(attester))
     }
 
-    fn signer(&self, root: &SigningRoot) -> Option<Address> {
+    pub(super) fn signer(&self, root: &SigningRoot) -> Option<Address> {
         let bytes = hex::decode(self.signature.as_ref()?.trim_start_matches("0x")).ok()?;
         recover(root, &Signature::from_rsv65(&bytes).ok()?).ok()
     }
 }
 
-fn field(column: &'static str, found: impl ToString, expected: &'static str) -> OfficialTableError {
+pub(super) fn field(column: &'static str, found: impl ToString, expected: &'static str) -> OfficialTableError {
     OfficialTableError::Field { column, found: found.to_string(), expected }
 }
 

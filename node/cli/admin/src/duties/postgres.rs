@@ -7,20 +7,23 @@
 //! An official signer must write a row before it signs, so it cannot sign anything that the import did not read. If the
 //! connecting role cannot revoke the privileges, nothing is changed and nothing is read.
 
+mod live;
 mod origin;
+mod schema;
 
 use alloy_primitives::Address;
 use ollin_guard::limit::MAX_IMPORTED_DUTIES;
 use ollin_protocol::official::Family;
-use tokio_postgres::{Client, IsolationLevel, Transaction};
+use tokio_postgres::{Client, IsolationLevel, Row, Transaction};
 
 use super::advice;
 use super::connection::with_client;
 use super::official::{OfficialDutyRow, OfficialDutyTable};
 use crate::refusal::CliError;
+pub(super) use live::{LiveTable, RecordedClaim};
+pub(super) use schema::TableSchema;
 
-/// The families of official nodes whose tables can be imported. The columns that the import reads are the same in both.
-const FAMILIES: [Family; 2] = [Family::V4, Family::V5];
+const ROLLUPS_QUERY: &str = "SELECT DISTINCT lower(rollup_address) FROM validator_duties ORDER BY 1";
 
 /// The SQL that starts each of the import's transactions. The lock timeout is longer than any statement of an official node, so
 /// writes in progress can finish. Later writes queue behind the import's lock on the table. With `row_security` off, a query
@@ -59,19 +62,30 @@ pub(super) struct TableTakeover {
     pub(super) table: OfficialDutyTable,
     /// The names of the roles whose write privileges were revoked, for display to the operator.
     pub(super) writers: Vec<String>,
-    /// The signs that official nodes may write to another table, for display to the operator.
+    /// The warnings for the operator, such as the signs that official nodes may write to another table.
     pub(super) doubts: Vec<String>,
 }
 
-/// Reads the table `validator_duties` and its schema version, without changing anything. Fails if the connecting role could not
-/// later revoke the write privileges on it. `rollup` selects the rollup if the table holds duties of several.
-pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(OfficialDutyTable, i32), CliError> {
+/// The rollup whose duties are imported.
+#[derive(Clone, Copy)]
+pub(super) enum RollupChoice {
+    /// The table must have rows of exactly one rollup.
+    Only,
+    /// The table must have rows of this rollup.
+    WithRows(Address),
+    /// The table may lack rows of this rollup, because a keystore names the attesters.
+    EvenWithoutRows(Address),
+}
+
+/// Reads the table `validator_duties` and the first schema version of its nodes' family, without changing anything. Fails if the
+/// connecting role could not later revoke the write privileges on it.
+pub(super) async fn preview(url: &str, rollup: RollupChoice) -> Result<(OfficialDutyTable, i32), CliError> {
     with_client(url, async |client| {
         // Read from a single snapshot. Otherwise a row inserted between two queries could have a slot above the stop lines.
         let transaction =
             client.build_transaction().isolation_level(IsolationLevel::RepeatableRead).start().await.map_err(failed)?;
         transaction.batch_execute(TRANSACTION_SETTINGS).await.map_err(failed)?;
-        let (_, family) = check_table_ownership(&transaction).await?;
+        let (_, TableSchema { family, .. }) = check_table_ownership(&transaction).await?;
         Ok((read(&transaction, rollup, family).await?, family.schema_version()))
     })
     .await
@@ -82,28 +96,32 @@ pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(Offic
 ///
 /// # Errors
 /// A [`CliError`] with the code `postgres`. In that case nothing was changed.
-pub(super) async fn take_over(url: &str, rollup: Address) -> Result<TableTakeover, CliError> {
+pub(super) async fn take_over(url: &str, rollup: RollupChoice) -> Result<TableTakeover, CliError> {
     with_client(url, async |client| in_transaction(client, rollup).await).await
 }
 
-async fn in_transaction(client: &mut Client, rollup: Address) -> Result<TableTakeover, CliError> {
+async fn in_transaction(client: &mut Client, rollup: RollupChoice) -> Result<TableTakeover, CliError> {
     // Use READ COMMITTED regardless of the server's default. A snapshot taken before the lock would miss the rows of the writers
     // that the lock waited for.
     let mut transaction =
         client.build_transaction().isolation_level(IsolationLevel::ReadCommitted).start().await.map_err(failed)?;
     transaction.batch_execute(TRANSACTION_SETTINGS).await.map_err(failed)?;
-    let (schema, family) = check_table_ownership(&transaction).await?;
+    let (schema, version) = check_table_ownership(&transaction).await?;
     let writers = lock_out(&transaction, &schema).await?;
     verify_writes_fail(&mut transaction).await?;
-    let table = read(&transaction, Some(rollup), family).await?;
-    let doubts = origin::doubts(&transaction).await?;
+    let table = read(&transaction, rollup, version.family).await?;
+    let mut doubts = origin::doubts(&transaction).await?;
+    doubts.extend(version.advice());
+    let rollups = transaction.query(ROLLUPS_QUERY, &[]).await.map_err(failed)?;
+    let others = rollups.iter().filter_map(|row| row.get::<_, &str>(0).parse().ok()).filter(|other| *other != table.rollup);
+    doubts.extend(others.map(|other| advice::other_rollup(other, version.family)));
     transaction.commit().await.map_err(failed)?;
     Ok(TableTakeover { table, writers, doubts })
 }
 
 /// Checks that the database has the whole official table, and that the current role may revoke privileges on it. Returns the
-/// name of the table's schema and the family of the nodes that use it.
-async fn check_table_ownership(transaction: &Transaction<'_>) -> Result<(String, Family), CliError> {
+/// name of the table's schema and its version.
+async fn check_table_ownership(transaction: &Transaction<'_>) -> Result<(String, TableSchema), CliError> {
     let found = transaction.query_opt(OWNER_QUERY, &[]).await.map_err(failed)?;
     let found = found.ok_or_else(|| refused("there is no table validator_duties in this database's search path".to_owned()))?;
     let (schema, owner, own, may): (String, String, String, bool) = (found.get(0), found.get(1), found.get(2), found.get(3));
@@ -114,15 +132,7 @@ async fn check_table_ownership(transaction: &Transaction<'_>) -> Result<(String,
         )));
     }
     origin::require_whole_table(transaction).await?;
-    let version = transaction.query_opt("SELECT max(version) FROM schema_version", &[]).await.map_err(failed)?;
-    let version: Option<i32> = version.and_then(|row| row.get(0));
-    let version = version.ok_or_else(|| {
-        refused("the table schema_version is empty, so that no official node starts on this database".to_owned())
-    })?;
-    match FAMILIES.into_iter().find(|family| family.schema_version() == version) {
-        Some(family) => Ok((schema, family)),
-        None => Err(refused(format!("the table's schema has version {version}, expected 1 (4.x) or 2 (5 and 6)"))),
-    }
+    Ok((schema, TableSchema::read(transaction).await?))
 }
 
 /// Installs a trigger that rejects every write, revokes all write privileges, and returns the roles that had them. Creating the
@@ -170,19 +180,17 @@ async fn verify_writes_fail(transaction: &mut Transaction<'_>) -> Result<(), Cli
     Ok(())
 }
 
-async fn read(transaction: &Transaction<'_>, rollup: Option<Address>, family: Family) -> Result<OfficialDutyTable, CliError> {
-    let rollups = "SELECT DISTINCT lower(rollup_address) FROM validator_duties ORDER BY 1";
-    let found: Vec<String> = transaction.query(rollups, &[]).await.map_err(failed)?.iter().map(|row| row.get(0)).collect();
+async fn read(transaction: &Transaction<'_>, rollup: RollupChoice, family: Family) -> Result<OfficialDutyTable, CliError> {
+    let found: Vec<String> = transaction.query(ROLLUPS_QUERY, &[]).await.map_err(failed)?.iter().map(|row| row.get(0)).collect();
     let wanted = match (rollup, found.as_slice()) {
+        (RollupChoice::EvenWithoutRows(rollup), _) => format!("{rollup:#x}"),
         (_, []) => return Err(refused(advice::empty_table(family))),
-        (Some(rollup), _) => rollup.to_string().to_lowercase(),
-        (None, [only]) => only.clone(),
-        (None, _) => return Err(refused(advice::choose_rollup(&found))),
+        (RollupChoice::WithRows(rollup), _) if found.contains(&format!("{rollup:#x}")) => format!("{rollup:#x}"),
+        (RollupChoice::WithRows(rollup), _) => return Err(refused(advice::absent_rollup(rollup, &found, family))),
+        (RollupChoice::Only, [only]) => only.clone(),
+        (RollupChoice::Only, _) => return Err(refused(advice::choose_rollup(&found))),
     };
     let rollup = wanted.parse().map_err(|_| refused(format!("rollup_address is {wanted:?}, expected an address")))?;
-    if !found.contains(&wanted) {
-        return Err(refused(advice::absent_rollup(rollup, &found, family)));
-    }
     let lines = "SELECT lower(validator_address), max(slot) FROM validator_duties WHERE lower(rollup_address) = $1 GROUP BY 1";
     let lines = transaction.query(lines, &[&wanted]).await.map_err(failed)?;
     let lines = lines.iter().map(|row| (row.get(0), row.get(1))).collect();
@@ -191,15 +199,22 @@ async fn read(transaction: &Transaction<'_>, rollup: Option<Address>, family: Fa
          WHERE lower(rollup_address) = $1 ORDER BY slot DESC LIMIT {MAX_IMPORTED_DUTIES}"
     );
     let rows = transaction.query(&rows, &[&wanted]).await.map_err(failed)?;
-    let rows = rows.iter().map(|row| OfficialDutyRow {
-        validator_address: row.get(0),
-        slot: row.get(1),
-        block_index: row.get(2),
-        duty_type: row.get(3),
-        message_hash: row.get(4),
-        signature: row.get(5),
-    });
-    Ok(OfficialDutyTable { rollup, stop_lines: lines, rows: rows.collect() })
+    Ok(OfficialDutyTable {
+        rollup,
+        stop_lines: lines,
+        rows: rows.iter().map(duty_row).collect::<Result<_, _>>().map_err(failed)?,
+    })
+}
+
+fn duty_row(row: &Row) -> Result<OfficialDutyRow, tokio_postgres::Error> {
+    Ok(OfficialDutyRow {
+        validator_address: row.try_get("validator_address")?,
+        slot: row.try_get("slot")?,
+        block_index: row.try_get("block_index_within_checkpoint")?,
+        duty_type: row.try_get("duty_type")?,
+        message_hash: row.try_get("message_hash")?,
+        signature: row.try_get("signature")?,
+    })
 }
 
 /// Quotes an SQL identifier, escaping any double quotes in it.

@@ -1,0 +1,111 @@
+//! Implements `ollin duties import --dry-run`, which lists the duties in the official nodes' live table that Ollin would have
+//! refused. It changes nothing, and needs no replica.
+
+mod replay;
+mod report;
+
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use alloy_primitives::Address;
+use anyhow::{Context, anyhow};
+use ollin_console::outln;
+use ollin_l1::diagnostics::ExecutionEndpoint;
+use ollin_protocol::schedule::Schedule;
+use url::Url;
+
+use super::connection::with_client;
+use super::postgres::LiveTable;
+use crate::cli::duties::ImportArgs;
+use crate::refusal::{CliError, EXIT_REFUSED};
+use replay::RollupReplay;
+use report::{DryRunReport, RollupReport};
+
+/// The number of seconds between the blocks of every public L1.
+const L1_SLOT_S: u64 = 12;
+const L1_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Replays the table at `url` and prints the findings. `keystore` holds the attesters of `--keystore`, if that is given.
+pub(super) async fn run(arguments: &ImportArgs, url: &str, keystore: &BTreeSet<Address>) -> Result<ExitCode, CliError> {
+    let endpoints = endpoints(arguments.l1_rpc_urls.as_deref().unwrap_or_default())?;
+    let report = with_client(url, async |client| {
+        let table = LiveTable::open(client).await?;
+        let mut rollups = Vec::new();
+        for rollup in rollups_to_replay(&table, arguments).await? {
+            let schedule = read_schedule(&endpoints, rollup).await?;
+            rollups.push(replay_rollup(&table, rollup, schedule, keystore).await?);
+        }
+        Ok(DryRunReport::new(table.schema, rollups))
+    })
+    .await?;
+    if arguments.admin.json {
+        outln!("{}", serde_json::to_string_pretty(&report).map_err(anyhow::Error::new)?);
+    } else {
+        outln!("{report}");
+    }
+    Ok(if report.has_refusals() { ExitCode::from(EXIT_REFUSED) } else { ExitCode::SUCCESS })
+}
+
+/// Returns the rollup of `--rollup`, or else all rollups that have rows. A run without rows is refused, because it shows nothing.
+async fn rollups_to_replay(table: &LiveTable<'_>, arguments: &ImportArgs) -> Result<Vec<Address>, CliError> {
+    let (version, family) = (table.schema.version, table.schema.family);
+    if let Some(named) = arguments.family.filter(|named| *named != family) {
+        let fault = format!("--family is {named}, but schema {version} belongs to nodes of {family}: check the database");
+        return Err(CliError::new("family", fault));
+    }
+    let mut rollups = table.rollups().await?;
+    rollups.retain(|found| arguments.rollup.is_none_or(|named| format!("{named:#x}") == *found));
+    if rollups.is_empty() {
+        let of_rollup = arguments.rollup.map(|named| format!(" of rollup {named}")).unwrap_or_default();
+        let remedy = "check that this is the nodes' database, and try again after their next duty";
+        return Err(CliError::new("postgres", format!("the table validator_duties has no duty{of_rollup} to replay: {remedy}")));
+    }
+    let parse = |text: &String| {
+        let address = text.parse().ok().filter(|_| text.starts_with("0x"));
+        address.ok_or_else(|| CliError::new("postgres", format!("rollup_address is {text:?}, expected an address: use --rollup")))
+    };
+    rollups.iter().map(parse).collect()
+}
+
+async fn replay_rollup(
+    table: &LiveTable<'_>,
+    rollup: Address,
+    schedule: Option<Schedule>,
+    keystore: &BTreeSet<Address>,
+) -> Result<RollupReport, CliError> {
+    let name = format!("{rollup:#x}");
+    // A row with a malformed address is reported when it is replayed.
+    let with_rows: BTreeSet<Address> = table.attesters(&name).await?.iter().filter_map(|text| text.parse().ok()).collect();
+    let mut replay = RollupReplay::new(table.schema.family, rollup, &(&with_rows | keystore), schedule)?;
+    let mut report = RollupReport {
+        rollup,
+        attesters: with_rows.len(),
+        attesters_without_rows: keystore.difference(&with_rows).count(),
+        times_checked: schedule.is_some(),
+        ..RollupReport::default()
+    };
+    table.for_each_claim(&name, |claim| report.add(&claim, replay.decide(&claim))).await?;
+    Ok(report)
+}
+
+fn endpoints(urls: &str) -> anyhow::Result<Vec<ExecutionEndpoint>> {
+    let endpoint = |text: &str| {
+        let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let url = url.context("--l1-rpc-urls (ETHEREUM_HOSTS): expected L1 endpoints, each with http:// or https://")?;
+        Ok(ExecutionEndpoint::new(&url, L1_REQUEST_TIMEOUT)?)
+    };
+    ollin_text::unquoted(urls).split(',').filter(|text| !text.trim().is_empty()).map(endpoint).collect()
+}
+
+/// Reads the rollup's schedule from the first endpoint that has it. Returns `None` if there are no endpoints.
+async fn read_schedule(endpoints: &[ExecutionEndpoint], rollup: Address) -> anyhow::Result<Option<Schedule>> {
+    let mut outcome = Ok(None);
+    for endpoint in endpoints {
+        match endpoint.rollup_schedule(rollup, L1_SLOT_S).await {
+            Ok(schedule) => return Ok(Some(schedule)),
+            Err(error) => outcome = Err(anyhow!(error)),
+        }
+    }
+    outcome.with_context(|| format!("the slots of rollup {rollup} cannot be read from --l1-rpc-urls (ETHEREUM_HOSTS)"))
+}
