@@ -4,6 +4,7 @@
 mod bad_input;
 mod failures;
 mod nearest;
+mod schemas;
 mod settings;
 
 use anyhow::{Result, ensure};
@@ -41,6 +42,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     settings::run_scenario(&mut setup).await?;
     bad_input::run_scenario(&mut setup).await?;
     nearest::run_scenario(&mut setup).await?;
+    schemas::run_scenario(&mut setup).await?;
     failures::run_scenario(&mut setup).await?;
     setup.no_line_shows_a_secret()?;
     for row in ManualSection::read_from("companion.md", "Errors")?.rows() {
