@@ -7,6 +7,7 @@ mod case_run;
 mod changes;
 mod family_5_6;
 mod one_builder;
+mod release_check;
 mod server;
 
 use std::collections::BTreeSet;
@@ -37,6 +38,7 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
     let floor = cluster.create(Family::V4, &keys).await?;
     let ring = async { SignerFixture::start(site, Servers::beside(cluster).await?, keys).await };
     let (mut ring, ()) = tokio::try_join!(ring, family_5_6::run_scenario(site, &mut outcome))?;
+    release_check::run_scenario(site, &mut outcome).await?;
     same_statements(&ring, &mut outcome).await?;
     site.wait_for_slot(floor + 1).await?;
 

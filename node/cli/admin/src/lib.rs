@@ -23,6 +23,7 @@ mod http;
 mod init;
 mod leadership;
 mod members;
+mod node_check;
 mod node_drain;
 mod recover;
 pub mod refusal;
@@ -50,6 +51,7 @@ impl OperatorCommand {
             Self::Attester(command) => duties::attester(command).await,
             Self::Rollup(command) => rollup::run(command).await,
             Self::Node(NodeCommand::Drain(arguments)) => node_drain::run(arguments).await,
+            Self::Node(NodeCommand::Check(arguments)) => node_check::check(arguments),
             Self::Archive(command) => archive::run(command),
             Self::Cluster(ClusterCommand::Init(arguments)) => init::run(arguments).await,
             Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),

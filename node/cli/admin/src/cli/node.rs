@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 
 use super::AdminAccess;
+use crate::node_check::NodeCheckArgs;
 
 /// The subcommands of `ollin node`.
 #[derive(Debug, Subcommand)]
@@ -10,6 +11,8 @@ pub enum NodeCommand {
     /// Let the other official nodes build the slots, and wait until this node's slots have ended. The node still attests, and it
     /// builds if no other node does. Run this against the leader
     Drain(NodeDrainArgs),
+    /// Check that Ollin understands the SQL statements of a release of the official node, before that release runs
+    Check(NodeCheckArgs),
 }
 
 /// The arguments of `ollin node drain`.
