@@ -61,8 +61,9 @@ pub(crate) fn swarm(key: &PeerKey, config: &NetworkConfig, gossip: Gossipsub) ->
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
         .boxed();
     let client = |protocol| requests([(protocol, ProtocolSupport::Outbound)], PEER_TIMEOUT);
+    let listed_ips = config.listed.iter().chain(&config.preferred).filter_map(|record| Some(*record.tcp_address()?.ip()));
     let behaviour = Behaviour {
-        admission: InboundLimiter::new(),
+        admission: InboundLimiter::new(listed_ips.collect()),
         limits: limits(config),
         gossip,
         server: requests(RequestProtocol::ALL.map(|protocol| (protocol, ProtocolSupport::Inbound)), INBOUND_REQUEST_TIMEOUT),

@@ -140,8 +140,9 @@ fn peer_scores(topics: &Topics, slot: Duration) -> PeerScoreParams {
         topics,
         topic_score_cap: 10.0,
         app_specific_weight: 10.0,
-        ip_colocation_factor_weight: -5.0,
-        ip_colocation_factor_threshold: 10.0,
+        // The peer table limits the peers at a public address. A penalty here would only hit peers that share a private address,
+        // such as a container's gateway, and would silence all of them.
+        ip_colocation_factor_weight: 0.0,
         behaviour_penalty_weight: -10.0,
         behaviour_penalty_threshold: 0.0,
         behaviour_penalty_decay: 0.2,

@@ -12,10 +12,12 @@ use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, ToSwarm, dummy};
 use libp2p::{Multiaddr, PeerId};
 
+use crate::peers::address::{CONNECTIONS_PER_ADDRESS, is_public, share_subnet};
 use crate::quota::Quotas;
 
-/// The maximum number of inbound connections from one public IP address.
-const CONNECTIONS_PER_ADDRESS: usize = 8;
+/// The maximum number of inbound connections from one public /24 subnet, including unfinished handshakes. A subnet therefore
+/// cannot block other peers by stalling its handshakes.
+const INBOUND_PER_SUBNET: usize = 32;
 /// The maximum number of new connections per second from one public IP address.
 const NEW_CONNECTIONS_PER_SECOND: u32 = 5;
 /// The growth in process memory, in KiB, above which inbound connections are refused. The limit is needed because yamux lets each
@@ -27,6 +29,8 @@ const MAX_GROWTH_KIB: u64 = 512 << 10;
 #[derive(Debug)]
 pub(crate) struct InboundLimiter {
     connections: HashMap<ConnectionId, Ipv4Addr>,
+    /// The addresses of the listed peers, which are exempt from the limit on their subnet.
+    listed: Vec<Ipv4Addr>,
     rates: Quotas<Ipv4Addr>,
     /// The process's memory use in KiB when it last had no inbound connections. The limit on memory growth is measured from this
     /// value, because earlier growth was not caused by inbound peers.
@@ -38,6 +42,8 @@ pub(crate) struct InboundLimiter {
 enum ConnectionRefusal {
     #[error("address_connections")]
     Connections,
+    #[error("subnet_connections")]
+    Subnet,
     #[error("address_rate")]
     Rate,
     #[error("memory")]
@@ -45,8 +51,8 @@ enum ConnectionRefusal {
 }
 
 impl InboundLimiter {
-    pub(crate) fn new() -> Self {
-        Self { connections: HashMap::new(), rates: Quotas::new(), baseline_kib: None, has_grown: false }
+    pub(crate) fn new(listed: Vec<Ipv4Addr>) -> Self {
+        Self { connections: HashMap::new(), listed, rates: Quotas::new(), baseline_kib: None, has_grown: false }
     }
 
     /// Records the process's current memory use, and removes the rate limit state of idle addresses.
@@ -63,14 +69,16 @@ impl InboundLimiter {
         if self.has_grown {
             return Err(ConnectionRefusal::Memory);
         }
-        // Private and loopback addresses are exempt, because many nodes share such an address on a local network or behind a
-        // container's gateway.
-        if !address.is_private() && !address.is_loopback() {
+        if is_public(address) {
             if !self.rates.take(address, NEW_CONNECTIONS_PER_SECOND, now) {
                 return Err(ConnectionRefusal::Rate);
             }
             if self.connections.values().filter(|known| **known == address).count() >= CONNECTIONS_PER_ADDRESS {
                 return Err(ConnectionRefusal::Connections);
+            }
+            let in_subnet = self.connections.values().filter(|known| share_subnet(**known, address)).count();
+            if in_subnet >= INBOUND_PER_SUBNET && !self.listed.contains(&address) {
+                return Err(ConnectionRefusal::Subnet);
             }
         }
         self.connections.insert(connection, address);
@@ -151,7 +159,7 @@ mod tests {
 
     #[test]
     fn a_public_ip_is_limited_to_five_connections_a_second_and_eight_in_total() {
-        let (mut admission, start) = (InboundLimiter::new(), Instant::now());
+        let (mut admission, start) = (InboundLimiter::new(Vec::new()), Instant::now());
         let mut admit =
             |id, address, s| admission.admit(ConnectionId::new_unchecked(id), address, start + Duration::from_secs(s));
         assert!((0..5).all(|id| admit(id, PUBLIC, 0).is_ok()));
@@ -162,8 +170,17 @@ mod tests {
     }
 
     #[test]
+    fn a_public_subnet_is_limited_to_32_inbound_connections_apart_from_listed_addresses() {
+        let (mut admission, now) = (InboundLimiter::new(vec![PUBLIC]), Instant::now());
+        let mut admit =
+            |host: u8| admission.admit(ConnectionId::new_unchecked(host.into()), Ipv4Addr::new(203, 0, 113, host), now);
+        assert!((100..132).all(|host| admit(host).is_ok()));
+        assert_eq!([admit(132), admit(7)], [Err(ConnectionRefusal::Subnet), Ok(())]);
+    }
+
+    #[test]
     fn inbound_connections_are_refused_while_memory_growth_exceeds_512_mib() {
-        let (mut admission, now) = (InboundLimiter::new(), Instant::now());
+        let (mut admission, now) = (InboundLimiter::new(Vec::new()), Instant::now());
         let mut admit_at = |id, memory_mib: u64| {
             admission.tick(now, Some(memory_mib << 10));
             admission.admit(ConnectionId::new_unchecked(id), Ipv4Addr::LOCALHOST, now)

@@ -124,7 +124,7 @@ impl P2pNetwork {
         let listed = config.listed.iter().chain(&config.preferred).map(|record| (record.peer_id(), record.tcp_address()));
         let network = Self {
             swarm,
-            peers: PeerTable::new(key.peer_id(), config.max_peers, listed, Instant::now()),
+            peers: PeerTable::new(key.peer_id(), config.max_peers, listed, (Instant::now(), rand::random())),
             topics,
             discovery: Discovery::new(config, key, &record, &version),
             version,
@@ -228,9 +228,9 @@ impl P2pNetwork {
             SwarmEvent::Behaviour(BehaviourEvent::Server(event)) => self.on_request(event),
             SwarmEvent::Behaviour(BehaviourEvent::Status(event)) => self.on_status(event),
             SwarmEvent::Behaviour(BehaviourEvent::BlockTxs(event)) => self.on_block_txs(event),
-            SwarmEvent::ConnectionEstablished { peer_id, num_established, .. } if num_established.get() == 1 => {
+            SwarmEvent::ConnectionEstablished { peer_id, endpoint, num_established, .. } if num_established.get() == 1 => {
                 tracing::debug!(peer = %peer_id, "peer connected");
-                self.handle_peer_event(PeerEvent::Connected(peer_id));
+                self.handle_peer_event(PeerEvent::Connected(peer_id, ip_of(endpoint.get_remote_address())));
             }
             SwarmEvent::ConnectionClosed { peer_id, num_established: 0, cause, .. } => {
                 tracing::debug!(peer = %peer_id, cause = cause.map(|cause| cause.to_string()), "peer disconnected");
@@ -320,6 +320,11 @@ fn listen(swarm: &mut Swarm<Behaviour>, config: &NetworkConfig) -> Result<(), Ne
 
 fn tcp_multiaddr(address: SocketAddrV4) -> Multiaddr {
     Multiaddr::from(*address.ip()).with(multiaddr::Protocol::Tcp(address.port()))
+}
+
+/// Returns the IP address of a connection. This node listens and dials only on IPv4.
+fn ip_of(address: &Multiaddr) -> Ipv4Addr {
+    if let Some(multiaddr::Protocol::Ip4(ip)) = address.iter().next() { ip } else { Ipv4Addr::UNSPECIFIED }
 }
 
 /// Reduces text that may come from a peer to at most 100 printable characters, so that it is safe to log.

@@ -2,20 +2,23 @@
 //!
 //! Scores follow the official ones. Source: npm @aztec/p2p 4.1.2, `src/services/peer-manager`.
 
+pub(crate) mod address;
 mod record;
+mod selection;
 #[cfg(test)]
 mod tests;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::SocketAddrV4;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
 pub use record::Penalty;
 use record::{ConnectionState, PeerConnection, PeerRecord};
 
-use crate::behaviour::MAX_DIALS;
 use crate::handle::{PeerView, Siblings};
 
 /// The score below which a peer is disconnected. A peer below `BAN_BELOW` is also banned. Neither limit applies to peers that the
@@ -48,6 +51,7 @@ pub(crate) struct PeerTable {
     /// The time of the last or next round of reconnecting to the nodes that accept only validators as peers. The flag is true
     /// while that round is still pending.
     reconnect: Option<(Instant, bool)>,
+    random: StdRng,
 }
 
 /// An input to the peer state machine.
@@ -56,9 +60,9 @@ pub(crate) enum PeerEvent {
     Tick,
     Discovered(PeerId, SocketAddrV4),
     DialFailed(PeerId),
-    /// The first connection to the peer was opened.
-    Connected(PeerId),
-    /// The last connection to the peer was closed.
+    /// A connection with the peer at this address was opened, by either side.
+    Connected(PeerId, Ipv4Addr),
+    /// The connection to the peer was closed.
     Disconnected(PeerId),
     Handshake(PeerId, Handshake),
     Penalized(PeerId, Penalty),
@@ -116,24 +120,22 @@ impl PeerTable {
         own: PeerId,
         max_peers: usize,
         listed: impl Iterator<Item = (PeerId, Option<SocketAddrV4>)>,
-        now: Instant,
+        (now, seed): (Instant, u64),
     ) -> Self {
         let records =
             listed.map(|(peer, address)| (peer, PeerRecord { address, is_listed: true, ..PeerRecord::new(now) })).collect();
-        Self { records, own, max_peers, siblings: Siblings::default(), reconnect: None }
+        Self { records, own, max_peers, siblings: Siblings::default(), reconnect: None, random: StdRng::seed_from_u64(seed) }
     }
 
     pub(crate) fn step(&mut self, now: Instant, event: PeerEvent) -> Vec<PeerAction> {
         let action = match event {
             PeerEvent::Tick => return self.tick(now),
             PeerEvent::Discovered(peer, address) => {
-                let record = self.record(peer, now);
-                // A configured address takes precedence over a discovered one.
-                record.address = record.address.filter(|_| record.is_listed).or(Some(address));
+                self.add_candidate(peer, address, now);
                 None
             }
             PeerEvent::DialFailed(peer) => self.dial_failed(peer, now),
-            PeerEvent::Connected(peer) => Some(self.connected(peer, now)),
+            PeerEvent::Connected(peer, ip) => Some(self.connected(peer, ip, now)),
             PeerEvent::Disconnected(peer) => self.disconnected(peer, now),
             PeerEvent::Handshake(peer, outcome) => self.handshake(peer, outcome, now),
             PeerEvent::Penalized(peer, penalty) => {
@@ -216,43 +218,30 @@ impl PeerTable {
         mute.map(|(peer, ..)| PeerAction::Disconnect(peer)).collect()
     }
 
-    fn dial(&mut self, now: Instant) -> Vec<PeerAction> {
-        let dialling = self.records.values().filter(|record| record.link == ConnectionState::Dialling).count();
-        let mut room =
-            self.max_peers.saturating_sub(self.connections().count() + dialling).min(MAX_DIALS.saturating_sub(dialling));
-        let mut actions = Vec::new();
-        for (peer, record) in &mut self.records {
-            let is_avoided = *peer == self.own || self.siblings.ids.contains(peer) || self.siblings.refused_by.contains(peer);
-            let is_wanted = record.is_listed || room > 0 && !record.is_banned(now) && record.score(now) >= DISCONNECT_BELOW;
-            let is_due = record.link == ConnectionState::None && record.next_dial <= now;
-            if let Some(address) = record.address.filter(|_| is_due && is_wanted && !is_avoided) {
-                record.link = ConnectionState::Dialling;
-                room = room.saturating_sub(1);
-                actions.push(PeerAction::Dial(*peer, address));
-            }
-        }
-        actions
-    }
-
     fn dial_failed(&mut self, peer: PeerId, now: Instant) -> Option<PeerAction> {
         let record = self.records.get_mut(&peer).filter(|record| record.link == ConnectionState::Dialling)?;
-        record.back_off(now);
+        record.back_off(now, &mut self.random);
         give_up_after_failures(record, now);
         None
     }
 
-    fn connected(&mut self, peer: PeerId, now: Instant) -> PeerAction {
-        let is_sibling = self.siblings.ids.contains(&peer);
+    fn connected(&mut self, peer: PeerId, ip: Ipv4Addr, now: Instant) -> PeerAction {
+        let (is_sibling, has_room) = (self.siblings.ids.contains(&peer), self.has_room_at(ip, now));
         let record = self.record(peer, now);
-        let is_refused = is_sibling || record.is_banned(now);
-        record.link = ConnectionState::Open(PeerConnection { is_leaving: is_refused, ..PeerConnection::new(now) });
-        if is_refused { PeerAction::Disconnect(peer) } else { PeerAction::RequestStatus(peer) }
+        let refusal = if is_sibling || record.is_banned(now) {
+            Some(PeerAction::Disconnect(peer))
+        } else {
+            (!has_room && !record.is_listed).then_some(PeerAction::SayGoodbye(peer, Goodbye::MaxPeers))
+        };
+        record.link = ConnectionState::Open(PeerConnection { is_leaving: refusal.is_some(), ..PeerConnection::new(now) });
+        record.connected_ip = Some(ip);
+        refusal.unwrap_or(PeerAction::RequestStatus(peer))
     }
 
     fn disconnected(&mut self, peer: PeerId, now: Instant) -> Option<PeerAction> {
         let record = self.records.get_mut(&peer)?;
         let ConnectionState::Open(connection) = record.link else { return None };
-        record.back_off(now);
+        record.back_off(now, &mut self.random);
         give_up_after_failures(record, now);
         // A quick disconnect after a challenge, without any gossip, counts as a refusal. A validator-only node gossips only to
         // peers whose authentication it accepted.

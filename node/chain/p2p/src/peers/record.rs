@@ -1,7 +1,9 @@
 //! The state of one peer: its connection, its score and its back-off.
 
-use std::net::SocketAddrV4;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::{Duration, Instant};
+
+use rand::Rng;
 
 /// The fraction of a peer's score that remains after one minute.
 const DECAY_PER_MINUTE: f64 = 0.9;
@@ -11,6 +13,9 @@ const LONGEST_BAN: Duration = Duration::from_secs(12 * 3600);
 /// The delay before the first redial. Each consecutive failure doubles it, up to [`LONGEST_BACKOFF`].
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 const LONGEST_BACKOFF: Duration = Duration::from_secs(8);
+/// The maximum random time by which a redial is brought forward. Two nodes that dial each other at once may each refuse a
+/// different connection and so lose both. They must not redial at once too.
+const MAX_JITTER: Duration = Duration::from_millis(750);
 /// The age at which a connection counts as stable. When a stable connection ends, the dial backoff is reset.
 const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(60);
 
@@ -28,6 +33,8 @@ pub enum Penalty {
 #[derive(Debug)]
 pub(super) struct PeerRecord {
     pub(super) address: Option<SocketAddrV4>,
+    /// The IP address of the current or latest connection. Unlike an advertised address, a peer cannot forge it.
+    pub(super) connected_ip: Option<Ipv4Addr>,
     /// True if the operator's settings name this peer as a trusted, private or preferred peer.
     pub(super) is_listed: bool,
     pub(super) known_since: Instant,
@@ -74,6 +81,7 @@ impl PeerRecord {
     pub(super) const fn new(now: Instant) -> Self {
         Self {
             address: None,
+            connected_ip: None,
             is_listed: false,
             known_since: now,
             link: ConnectionState::None,
@@ -89,6 +97,10 @@ impl PeerRecord {
     pub(super) fn connection(&self) -> Option<PeerConnection> {
         let ConnectionState::Open(connection) = self.link else { return None };
         (!connection.is_leaving).then_some(connection)
+    }
+
+    pub(super) fn advertised_ip(&self) -> Option<Ipv4Addr> {
+        self.address.map(|address| *address.ip())
     }
 
     pub(super) fn score(&self, now: Instant) -> f64 {
@@ -126,11 +138,12 @@ impl PeerRecord {
     }
 
     /// Records that a dial failed or a connection ended, and delays the next dial with exponential backoff.
-    pub(super) fn back_off(&mut self, now: Instant) {
+    pub(super) fn back_off(&mut self, now: Instant, random: &mut impl Rng) {
         if matches!(self.link, ConnectionState::Open(connection) if now >= connection.since + STABLE_CONNECTION_AGE) {
             self.failures = 0;
         }
         let pause = FIRST_BACKOFF.saturating_mul(2_u32.saturating_pow(self.failures)).min(LONGEST_BACKOFF);
+        let pause = pause.saturating_sub(random.random_range(Duration::ZERO..MAX_JITTER));
         (self.link, self.next_dial, self.failures) =
             (ConnectionState::None, self.next_dial.max(now + pause), self.failures.saturating_add(1));
     }

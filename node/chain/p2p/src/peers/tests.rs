@@ -1,5 +1,4 @@
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
 
 use ollin_fuzz::Fuzz;
 
@@ -7,7 +6,7 @@ use super::*;
 
 const ADDRESS: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 1);
 
-fn peer(number: u16) -> PeerId {
+pub(super) fn peer(number: u16) -> PeerId {
     PeerId::from_bytes(&[&[0, 2][..], &number.to_be_bytes()].concat()).unwrap()
 }
 
@@ -21,7 +20,7 @@ struct Node {
 impl Node {
     fn new() -> Self {
         let start = Instant::now();
-        Self { peers: PeerTable::new(peer(0), 3, [(peer(1), Some(ADDRESS))].into_iter(), start), start }
+        Self { peers: PeerTable::new(peer(0), 3, [(peer(1), Some(ADDRESS))].into_iter(), (start, 0)), start }
     }
 
     fn at(&mut self, second: u64, event: PeerEvent) -> Vec<PeerAction> {
@@ -31,7 +30,7 @@ impl Node {
     }
 
     fn connect(&mut self, second: u64, number: u16) {
-        assert_eq!(self.at(second, PeerEvent::Connected(peer(number))), [PeerAction::RequestStatus(peer(number))]);
+        assert_eq!(self.at(second, PeerEvent::Connected(peer(number), *ADDRESS.ip())), [PeerAction::RequestStatus(peer(number))]);
         self.at(second, PeerEvent::Handshake(peer(number), Handshake::Passed));
     }
 
@@ -70,7 +69,7 @@ fn low_scoring_peers_are_disconnected_or_banned_and_a_repeat_ban_lasts_twice_as_
     assert_eq!(node.at(0, PeerEvent::Tick), goodbyes, "the listed peer stays");
     let is_refused = |node: &mut Node, second| {
         node.at(second, PeerEvent::Disconnected(peer(3)));
-        node.at(second, PeerEvent::Connected(peer(3))) == [PeerAction::Disconnect(peer(3))]
+        node.at(second, PeerEvent::Connected(peer(3), *ADDRESS.ip())) == [PeerAction::Disconnect(peer(3))]
     };
     assert_eq!([3_599, 3_600].map(|second| is_refused(&mut node, second)), [true, false]);
     node.penalize(3_600, 3, 3);
@@ -90,7 +89,7 @@ fn the_newest_unconfigured_peer_is_disconnected_above_the_peer_limit() {
 #[test]
 fn a_peer_on_another_network_is_disconnected_even_if_it_is_configured() {
     let mut node = Node::new();
-    node.at(0, PeerEvent::Connected(peer(1)));
+    node.at(0, PeerEvent::Connected(peer(1), *ADDRESS.ip()));
     assert_eq!(node.at(0, PeerEvent::Handshake(peer(1), Handshake::OtherNetwork)), [PeerAction::Disconnect(peer(1))]);
     node.at(0, PeerEvent::Disconnected(peer(1)));
     assert_eq!(node.failing_dials(1, 0..301), [300]);
@@ -126,7 +125,7 @@ fn replicas_redial_silent_peers_after_losing_a_replica_and_never_peer_with_each_
         PeerEvent::Siblings(Siblings { ids: numbers.iter().copied().map(peer).collect(), ..Siblings::default() })
     };
     node.at(0, siblings(&[8, 9]));
-    assert_eq!(node.at(0, PeerEvent::Connected(peer(9))), [PeerAction::Disconnect(peer(9))]);
+    assert_eq!(node.at(0, PeerEvent::Connected(peer(9), *ADDRESS.ip())), [PeerAction::Disconnect(peer(9))]);
     for number in [1, 2] {
         node.connect(0, number);
         node.at(0, PeerEvent::Challenged(peer(number)));
@@ -149,7 +148,7 @@ fn a_flood_of_discovered_peers_does_not_evict_a_ban_record() {
     node.at(0, PeerEvent::Tick);
     (10..1_200).for_each(|number| drop(node.at(1, PeerEvent::Discovered(peer(number), ADDRESS))));
     assert_eq!(node.peers.records.len(), MAX_DISCONNECTED_PEERS + 1);
-    assert_eq!(node.at(2, PeerEvent::Connected(peer(2))), [PeerAction::Disconnect(peer(2))]);
+    assert_eq!(node.at(2, PeerEvent::Connected(peer(2), *ADDRESS.ip())), [PeerAction::Disconnect(peer(2))]);
 }
 
 #[test]
@@ -162,7 +161,7 @@ fn fuzzed_peer_events_never_dial_a_banned_peer_or_exceed_the_peer_limit() {
                 0 => PeerEvent::Tick,
                 1 => PeerEvent::Discovered(id, ADDRESS),
                 2 => PeerEvent::DialFailed(id),
-                3 => PeerEvent::Connected(id),
+                3 => PeerEvent::Connected(id, *ADDRESS.ip()),
                 4 => PeerEvent::Disconnected(id),
                 5 => PeerEvent::Handshake(
                     id,
