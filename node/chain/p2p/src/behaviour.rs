@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use libp2p::connection_limits::ConnectionLimits;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::upgrade::Version;
 use libp2p::request_response::{self, ProtocolSupport};
@@ -41,6 +42,10 @@ pub(crate) type Requests = request_response::Behaviour<Codec>;
 pub(crate) struct Behaviour {
     pub(crate) admission: InboundLimiter,
     limits: connection_limits::Behaviour,
+    /// The limit of one connection for each peer. Gossipsub would spread its messages over all connections to a peer, but an
+    /// official node reads only the newest. The limit is separate because listed peers bypass `limits`, and it precedes `gossip`
+    /// so that gossipsub never sees a refused connection.
+    single_connection: connection_limits::Behaviour,
     pub(crate) gossip: Gossipsub,
     pub(crate) server: Requests,
     pub(crate) status: Requests,
@@ -65,6 +70,7 @@ pub(crate) fn swarm(key: &PeerKey, config: &NetworkConfig, gossip: Gossipsub) ->
     let behaviour = Behaviour {
         admission: InboundLimiter::new(listed_ips.collect()),
         limits: limits(config),
+        single_connection: connection_limits::Behaviour::new(ConnectionLimits::default().with_max_established_per_peer(Some(1))),
         gossip,
         server: requests(RequestProtocol::ALL.map(|protocol| (protocol, ProtocolSupport::Inbound)), INBOUND_REQUEST_TIMEOUT),
         status: client(RequestProtocol::Status),
@@ -84,10 +90,9 @@ fn requests(protocols: impl IntoIterator<Item = (RequestProtocol, ProtocolSuppor
 /// take all of it.
 fn limits(config: &NetworkConfig) -> connection_limits::Behaviour {
     let limit = |count: usize| Some(u32::try_from(count).unwrap_or(u32::MAX));
-    let limits = connection_limits::ConnectionLimits::default()
+    let limits = ConnectionLimits::default()
         .with_max_established(limit(config.max_peers.saturating_add(SPARE_CONNECTIONS)))
         .with_max_established_incoming(limit(config.max_peers - config.max_peers / 10))
-        .with_max_established_per_peer(Some(2))
         .with_max_pending_incoming(Some(MAX_HANDSHAKES_INBOUND));
     let mut behaviour = connection_limits::Behaviour::new(limits);
     config.listed.iter().chain(&config.preferred).for_each(|record| behaviour.bypass_peer_id(&record.peer_id()));

@@ -228,11 +228,11 @@ impl P2pNetwork {
             SwarmEvent::Behaviour(BehaviourEvent::Server(event)) => self.on_request(event),
             SwarmEvent::Behaviour(BehaviourEvent::Status(event)) => self.on_status(event),
             SwarmEvent::Behaviour(BehaviourEvent::BlockTxs(event)) => self.on_block_txs(event),
-            SwarmEvent::ConnectionEstablished { peer_id, endpoint, num_established, .. } if num_established.get() == 1 => {
+            SwarmEvent::ConnectionEstablished { peer_id, endpoint, .. } => {
                 tracing::debug!(peer = %peer_id, "peer connected");
                 self.handle_peer_event(PeerEvent::Connected(peer_id, ip_of(endpoint.get_remote_address())));
             }
-            SwarmEvent::ConnectionClosed { peer_id, num_established: 0, cause, .. } => {
+            SwarmEvent::ConnectionClosed { peer_id, cause, .. } => {
                 tracing::debug!(peer = %peer_id, cause = cause.map(|cause| cause.to_string()), "peer disconnected");
                 self.handle_peer_event(PeerEvent::Disconnected(peer_id));
                 self.refresh_view();
