@@ -11,9 +11,9 @@ use libp2p::{Swarm, Transport, connection_limits, noise, swarm, tcp, yamux};
 
 use crate::codec::{Codec, RequestProtocol};
 use crate::config::NetworkConfig;
-use crate::gossip::Gossipsub;
 use crate::identity::PeerKey;
 use crate::inbound_limiter::InboundLimiter;
+use crate::limited_gossip::LimitedGossip;
 use crate::stream_watch::WatchedMuxer;
 
 /// The timeout for a connection's handshake, and for a peer's response to a request from this node.
@@ -46,7 +46,7 @@ pub(crate) struct Behaviour {
     /// official node reads only the newest. The limit is separate because listed peers bypass `limits`, and it precedes `gossip`
     /// so that gossipsub never sees a refused connection.
     single_connection: connection_limits::Behaviour,
-    pub(crate) gossip: Gossipsub,
+    pub(crate) gossip: LimitedGossip,
     pub(crate) server: Requests,
     pub(crate) status: Requests,
     pub(crate) goodbye: Requests,
@@ -54,7 +54,7 @@ pub(crate) struct Behaviour {
 }
 
 /// Builds the swarm. It must be called on the Tokio runtime that will run the connections.
-pub(crate) fn swarm(key: &PeerKey, config: &NetworkConfig, gossip: Gossipsub) -> Result<Swarm<Behaviour>, noise::Error> {
+pub(crate) fn swarm(key: &PeerKey, config: &NetworkConfig, gossip: LimitedGossip) -> Result<Swarm<Behaviour>, noise::Error> {
     let mut muxer = yamux::Config::default();
     muxer.set_max_num_streams(MAX_STREAMS);
     let transport = tcp::tokio::Transport::new(tcp::Config::new().nodelay(true))
@@ -79,6 +79,11 @@ pub(crate) fn swarm(key: &PeerKey, config: &NetworkConfig, gossip: Gossipsub) ->
     };
     let settings = swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_TIMEOUT);
     Ok(Swarm::new(transport, behaviour, key.peer_id(), settings))
+}
+
+/// Returns the number of connections that this node can have at once.
+pub(crate) const fn max_connections(config: &NetworkConfig) -> usize {
+    config.max_peers.saturating_add(SPARE_CONNECTIONS + config.listed.len() + config.preferred.len())
 }
 
 fn requests(protocols: impl IntoIterator<Item = (RequestProtocol, ProtocolSupport)>, timeout: Duration) -> Requests {

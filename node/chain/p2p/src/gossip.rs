@@ -105,6 +105,8 @@ pub(crate) fn behaviour(topics: &Topics, mesh: MeshConfig, slot: Duration) -> Re
         .gossip_lazy(mesh.lazy)
         .history_length(6)
         .history_gossip(3)
+        // Each request for a message puts another copy into the send queue of the peer that asks.
+        .gossip_retransimission(1)
         .duplicate_cache_time(MIN_DUPLICATE_CACHE_TTL.max(slot * 3))
         .max_transmit_size(MAX_RPC_BYTES)
         .max_control_message_size(MAX_CONTROL_BYTES)
@@ -148,6 +150,7 @@ fn peer_scores(topics: &Topics, slot: Duration) -> PeerScoreParams {
         behaviour_penalty_decay: 0.2,
         decay_interval: Duration::from_secs(1),
         retain_score: Duration::from_secs(3600),
+        // The peer table penalizes slow peers.
         slow_peer_weight: 0.0,
         ..PeerScoreParams::default()
     }

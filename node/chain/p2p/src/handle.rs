@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use libp2p::PeerId;
-use libp2p::gossipsub::MessageId;
 use ollin_protocol::gossip::{GossipTopic, wrap_message};
 use ollin_protocol::request::StatusMessage;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::codec::PeerResponse;
 use crate::identity::NodeRecord;
-use crate::inbound::{GossipVerdict, PeerRequest};
+use crate::inbound::{GossipVerdict, PeerRequest, PendingGossip};
 use crate::peers::{PeerEvent, Penalty};
 
 /// A handle for sending commands to the p2p network and reading its state. Clones refer to the same network.
@@ -79,7 +78,7 @@ pub enum RequestError {
 
 pub(crate) enum NetworkCommand {
     Publish { topic: GossipTopic, bytes: Vec<u8>, outcome: oneshot::Sender<Result<(), PublishError>> },
-    ReportVerdict { message: MessageId, peer: PeerId, verdict: GossipVerdict },
+    ReportVerdict { message: PendingGossip, verdict: GossipVerdict },
     RequestBlockTxs { peer: PeerId, bytes: Vec<u8>, answer: oneshot::Sender<Result<PeerResponse, RequestError>> },
     Respond { request: PeerRequest, response: PeerResponse },
     PeerEvent(PeerEvent),

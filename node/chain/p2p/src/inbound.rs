@@ -1,44 +1,47 @@
 //! The bounded queues that deliver gossip messages and peers' requests from the network's event loop to their consumers.
 
-use std::collections::HashMap;
-use std::sync::Arc;
+mod receiver;
+mod room;
 
 use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
 use libp2p::request_response::{InboundRequestId, ResponseChannel};
-use ollin_protocol::gossip::GossipTopic;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use ollin_protocol::gossip::{GossipTopic, wrap_message};
+pub use receiver::GossipReceiver;
+pub(crate) use room::QueuePlace;
+use room::{QueueLimits, QueueRoom};
+use tokio::sync::mpsc;
 
 use crate::codec::{PeerResponse, RequestProtocol};
 use crate::handle::NetworkCommand;
 use crate::peers::Penalty;
 
-/// The capacity of the queue of gossiped proposals, as (messages, bytes). The first `UNCOUNTED_BYTES` of each message do not
-/// count towards the byte limit. Even with those bytes, this queue and the queues of attestations and transactions together take
-/// less than 64 MiB.
-const PROPOSAL_QUEUE_CAPACITY: (usize, usize) = (64, 30 << 20);
-const ATTESTATION_QUEUE_CAPACITY: (usize, usize) = (1024, 0);
-const TRANSACTION_QUEUE_CAPACITY: (usize, usize) = (256, 24 << 20);
-/// The number of bytes of each gossip message that do not count towards its queue's byte limit. An attestation or an ordinary
-/// proposal is smaller than this, so it can still be queued when large messages have used up the byte limit.
-const UNCOUNTED_BYTES: usize = 8 << 10;
-/// The divisors that limit one peer to a quarter of a queue's messages and a third of its bytes, so that it cannot crowd out
-/// other peers.
-const PEER_SHARE_DIVISORS: (usize, usize) = (4, 3);
+/// A size that a proposal with 1,024 transaction hashes and no embedded transactions stays below.
+pub(crate) const ORDINARY_PROPOSAL_BYTES: usize = 40 << 10;
+/// The limits of the queue of proposals. Together, the three gossip queues hold less than 64 MiB in their shared places, and less
+/// than half a MiB in each peer's reserved places.
+const PROPOSAL_QUEUE: QueueLimits = QueueLimits {
+    shared_places: 64,
+    shared_bytes: 30 << 20,
+    reserved_places_per_peer: 4,
+    reserved_place_bytes: ORDINARY_PROPOSAL_BYTES,
+};
+const ATTESTATION_QUEUE: QueueLimits =
+    QueueLimits { shared_places: 1024, shared_bytes: 0, reserved_places_per_peer: 64, reserved_place_bytes: 1 << 10 };
+const TRANSACTION_QUEUE: QueueLimits =
+    QueueLimits { shared_places: 256, shared_bytes: 24 << 20, reserved_places_per_peer: 1, reserved_place_bytes: 256 << 10 };
+/// The maximum number of peers for which places are reserved, however high the peer limit is.
+const MAX_PEERS_WITH_PLACES: usize = 10_000;
 /// The capacity of the queue of peers' requests that wait for a response.
 const REQUEST_QUEUE_CAPACITY: usize = 64;
-/// The capacity of the event loop's command channel. It is twice the number of gossip messages and requests that can be queued,
-/// so that a reply to each of them fits, with as much space again for other commands.
-pub(crate) const COMMAND_QUEUE_CAPACITY: usize =
-    2 * (PROPOSAL_QUEUE_CAPACITY.0 + ATTESTATION_QUEUE_CAPACITY.0 + TRANSACTION_QUEUE_CAPACITY.0 + REQUEST_QUEUE_CAPACITY);
 
 /// The receiving ends of the four queues for incoming proposals, attestations, transactions and requests.
 #[derive(Debug)]
 pub struct Inbound {
     /// The queue of gossiped block proposals and checkpoint proposals.
-    pub proposals: mpsc::Receiver<ReceivedGossip>,
-    pub attestations: mpsc::Receiver<ReceivedGossip>,
-    pub transactions: mpsc::Receiver<ReceivedGossip>,
+    pub proposals: GossipReceiver,
+    pub attestations: GossipReceiver,
+    pub transactions: GossipReceiver,
     /// The queue of peers' requests for transactions, and of authentication challenges from configured peers.
     pub requests: mpsc::Receiver<PeerRequest>,
 }
@@ -57,11 +60,22 @@ pub struct ReceivedGossip {
 /// exists. Dropping the ticket without a verdict ignores the message.
 #[derive(Debug)]
 pub struct Ticket {
-    message: Option<MessageId>,
+    message: Option<PendingGossip>,
     peer: PeerId,
-    topic: GossipTopic,
     commands: mpsc::Sender<NetworkCommand>,
-    _permits: [[OwnedSemaphorePermit; 2]; 2],
+    _place: QueuePlace,
+}
+
+/// The facts about a gossip message that are needed to apply its verdict.
+#[derive(Debug)]
+pub(crate) struct PendingGossip {
+    pub(crate) id: MessageId,
+    pub(crate) peer: PeerId,
+    pub(crate) topic: GossipTopic,
+    /// The uncompressed size of what is forwarded if the message is accepted, in bytes.
+    pub(crate) size: usize,
+    /// The bytes to forward instead of the message, if the message is padded.
+    pub(crate) plain: Option<Vec<u8>>,
 }
 
 /// The result of validating a gossip message.
@@ -91,27 +105,26 @@ pub(crate) struct Queues {
     attestations: Queue,
     transactions: Queue,
     pub(crate) requests: mpsc::Sender<PeerRequest>,
-    commands: mpsc::Sender<NetworkCommand>,
+    pub(crate) commands: mpsc::Sender<NetworkCommand>,
 }
 
 struct Queue {
     sender: mpsc::Sender<ReceivedGossip>,
-    capacity: QueueCapacity,
-    /// The maximum number of messages and bytes that one peer may have in the queue.
-    share: (usize, usize),
-    peer_shares: HashMap<PeerId, QueueCapacity>,
-}
-
-/// The remaining capacity of a queue, or of one peer's share of it, in messages and in bytes.
-struct QueueCapacity {
-    messages: Arc<Semaphore>,
-    bytes: Arc<Semaphore>,
+    room: QueueRoom,
 }
 
 impl Ticket {
     /// Returns the peer that has delivered the message.
     pub const fn peer(&self) -> PeerId {
         self.peer
+    }
+
+    /// Marks the message as padded. Accepting it then publishes `plain`, which is its encoding without padding or length prefix,
+    /// and ignores the padded bytes. The sender is not penalized, because official nodes forward padding.
+    pub fn replace_padded(&mut self, plain: &[u8]) {
+        if let Some(message) = &mut self.message {
+            (message.size, message.plain) = (plain.len(), Some(wrap_message(plain)));
+        }
     }
 
     /// Reports the result of validating the gossip message. Gossipsub caches a message for only six heartbeats, so a message that
@@ -123,14 +136,14 @@ impl Ticket {
     fn send(&mut self, verdict: GossipVerdict) {
         let Some(message) = self.message.take() else { return };
         let word = match verdict {
-            GossipVerdict::Accept => "accepted",
-            GossipVerdict::Ignore => "ignored",
+            GossipVerdict::Accept if message.plain.is_none() => "accepted",
+            GossipVerdict::Accept | GossipVerdict::Ignore => "ignored",
             GossipVerdict::Reject(_) => "rejected",
         };
-        metrics::counter!("ollin_p2p_messages_total", "topic" => self.topic.name(), "verdict" => word).increment(1);
+        metrics::counter!("ollin_p2p_messages_total", "topic" => message.topic.name(), "verdict" => word).increment(1);
         // Sending fails if the event loop has stopped or is far behind. That is harmless, because gossipsub expires the message
         // by itself.
-        drop(self.commands.try_send(NetworkCommand::ReportVerdict { message, peer: self.peer, verdict }));
+        drop(self.commands.try_send(NetworkCommand::ReportVerdict { message, verdict }));
     }
 }
 
@@ -141,63 +154,55 @@ impl Drop for Ticket {
 }
 
 impl Queues {
-    pub(crate) fn new(commands: mpsc::Sender<NetworkCommand>) -> (Self, Inbound) {
-        let (proposals, attestations, transactions) =
-            (Queue::new(PROPOSAL_QUEUE_CAPACITY), Queue::new(ATTESTATION_QUEUE_CAPACITY), Queue::new(TRANSACTION_QUEUE_CAPACITY));
-        let requests = mpsc::channel(REQUEST_QUEUE_CAPACITY);
+    /// Creates the queues for up to `peers` peers, and the event loop's command channel. That channel has room for a reply to each
+    /// queued message and request, and as much again for other commands.
+    pub(crate) fn new(peers: usize) -> (Self, Inbound, mpsc::Receiver<NetworkCommand>) {
+        let (peers, limits) = (peers.min(MAX_PEERS_WITH_PLACES), [PROPOSAL_QUEUE, ATTESTATION_QUEUE, TRANSACTION_QUEUE]);
+        let places: usize = limits.iter().map(|limits| limits.places(peers)).sum();
+        let [proposals, attestations, transactions] = limits.map(|limits| {
+            let (sender, receiver) = mpsc::channel(limits.places(peers));
+            (Queue { sender, room: QueueRoom::new(limits, peers) }, GossipReceiver::new(receiver))
+        });
+        let (requests, commands) = (mpsc::channel(REQUEST_QUEUE_CAPACITY), mpsc::channel(2 * (places + REQUEST_QUEUE_CAPACITY)));
         (
             Self {
                 proposals: proposals.0,
                 attestations: attestations.0,
                 transactions: transactions.0,
                 requests: requests.0,
-                commands,
+                commands: commands.0,
             },
             Inbound { proposals: proposals.1, attestations: attestations.1, transactions: transactions.1, requests: requests.1 },
+            commands.1,
         )
     }
 
-    /// Adds a message to the queue for its topic. Returns `None` if the queue or the peer's share of it is full.
-    pub(crate) fn push(&mut self, peer: PeerId, message: MessageId, topic: GossipTopic, bytes: Vec<u8>) -> Option<()> {
-        let queue = match topic {
-            GossipTopic::BlockProposal | GossipTopic::CheckpointProposal => &mut self.proposals,
-            GossipTopic::CheckpointAttestation => &mut self.attestations,
-            GossipTopic::Tx => &mut self.transactions,
-        };
-        let room = queue.reserve(peer, bytes.len())?;
-        let ticket = Ticket { message: Some(message), peer, topic, commands: self.commands.clone(), _permits: room };
-        queue.sender.try_send(ReceivedGossip { topic, bytes, ticket }).ok()
+    /// Takes a place for a message of this size in the queue for its topic. Returns `None` if the peer has no room there.
+    pub(crate) fn reserve(&mut self, peer: PeerId, topic: GossipTopic, bytes: usize) -> Option<QueuePlace> {
+        self.queue(topic).room.take(peer, bytes)
+    }
+
+    /// Adds a message to the queue for its topic.
+    pub(crate) fn push(&mut self, message: PendingGossip, bytes: Vec<u8>, place: QueuePlace) {
+        let (peer, topic) = (message.peer, message.topic);
+        let ticket = Ticket { message: Some(message), peer, commands: self.commands.clone(), _place: place };
+        // The channel has room for every place, so sending fails only if the consumer has stopped.
+        drop(self.queue(topic).sender.try_send(ReceivedGossip { topic, bytes, ticket }));
     }
 
     /// Removes the per-peer accounting of peers that have no queued messages.
     pub(crate) fn prune(&mut self) {
         for queue in [&mut self.proposals, &mut self.attestations, &mut self.transactions] {
-            queue.peer_shares.retain(|_, share| Arc::strong_count(&share.messages) > 1);
+            queue.room.prune();
         }
     }
-}
 
-impl Queue {
-    fn new((messages, bytes): (usize, usize)) -> (Self, mpsc::Receiver<ReceivedGossip>) {
-        let (sender, receiver) = mpsc::channel(messages);
-        let share = (messages / PEER_SHARE_DIVISORS.0, bytes / PEER_SHARE_DIVISORS.1);
-        (Self { sender, capacity: QueueCapacity::new((messages, bytes)), share, peer_shares: HashMap::new() }, receiver)
-    }
-
-    fn reserve(&mut self, peer: PeerId, bytes: usize) -> Option<[[OwnedSemaphorePermit; 2]; 2]> {
-        let counted = bytes.saturating_sub(UNCOUNTED_BYTES).try_into().ok()?;
-        let share = self.peer_shares.entry(peer).or_insert_with(|| QueueCapacity::new(self.share));
-        Some([share.take(counted)?, self.capacity.take(counted)?])
-    }
-}
-
-impl QueueCapacity {
-    fn new((messages, bytes): (usize, usize)) -> Self {
-        Self { messages: Arc::new(Semaphore::new(messages)), bytes: Arc::new(Semaphore::new(bytes)) }
-    }
-
-    fn take(&self, bytes: u32) -> Option<[OwnedSemaphorePermit; 2]> {
-        Some([Arc::clone(&self.messages).try_acquire_owned().ok()?, Arc::clone(&self.bytes).try_acquire_many_owned(bytes).ok()?])
+    const fn queue(&mut self, topic: GossipTopic) -> &mut Queue {
+        match topic {
+            GossipTopic::BlockProposal | GossipTopic::CheckpointProposal => &mut self.proposals,
+            GossipTopic::CheckpointAttestation => &mut self.attestations,
+            GossipTopic::Tx => &mut self.transactions,
+        }
     }
 }
 
@@ -205,14 +210,23 @@ impl QueueCapacity {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_gossip_flood_does_not_crowd_out_other_topics_or_peers() {
-        let (mut queues, mut inbound) = Queues::new(mpsc::channel(COMMAND_QUEUE_CAPACITY).0);
-        let [flooder, honest, third] = [(); 3].map(|()| PeerId::random());
-        let mut taken = |peer, topic, count: usize, bytes: usize| {
-            (0..count).filter_map(|_| queues.push(peer, MessageId::new(&[]), topic, vec![0; bytes])).count()
+    /// Offers `count` messages of `size` bytes, and returns how many are queued.
+    fn offer(queues: &mut Queues, peer: PeerId, topic: GossipTopic, (count, size): (usize, usize)) -> usize {
+        queues.prune();
+        let push = |_| {
+            let place = queues.reserve(peer, topic, size)?;
+            queues.push(PendingGossip { id: MessageId::new(&[]), peer, topic, size, plain: None }, Vec::new(), place);
+            Some(())
         };
-        assert_eq!(taken(flooder, GossipTopic::Tx, 1_000, 10), 64);
+        (0..count).filter_map(push).count()
+    }
+
+    #[tokio::test]
+    async fn a_gossip_flood_does_not_crowd_out_other_topics_or_peers() {
+        let (mut queues, mut inbound, _) = Queues::new(100);
+        let [flooder, honest, third] = [(); 3].map(|()| PeerId::random());
+        let mut taken = |peer, topic, count, size| offer(&mut queues, peer, topic, (count, size));
+        assert_eq!(taken(flooder, GossipTopic::Tx, 1_000, 10), 65);
         assert_eq!(taken(honest, GossipTopic::Tx, 1, 10), 1);
         assert_eq!(taken(third, GossipTopic::Tx, 64, 512 << 10), 16, "a peer's bytes are bounded too");
         let largest =
@@ -224,7 +238,18 @@ mod tests {
             "no bytes are left, and ordinary proposals need none"
         );
         assert_eq!(taken(honest, GossipTopic::CheckpointAttestation, 1, GossipTopic::CheckpointAttestation.max_bytes()), 1);
-        inbound.transactions.try_recv().unwrap().ticket.report(GossipVerdict::Accept);
+        inbound.transactions.recv().await.unwrap().ticket.report(GossipVerdict::Accept);
         assert_eq!(taken(flooder, GossipTopic::Tx, 9, 10), 1, "a verdict frees the message's place");
+    }
+
+    #[tokio::test]
+    async fn every_peer_has_reserved_places_in_a_full_queue_and_is_served_in_turn() {
+        let (mut queues, mut inbound, _) = Queues::new(6);
+        let peers = [(); 7].map(|()| PeerId::random());
+        let taken = peers.map(|peer| offer(&mut queues, peer, GossipTopic::BlockProposal, (100, 600)));
+        assert_eq!(taken, [20, 20, 20, 20, 4, 4, 0], "new peer ids cannot make the queue grow beyond its limit");
+        for peer in peers[..6].iter().cycle().take(24) {
+            assert_eq!(inbound.proposals.recv().await.unwrap().ticket.peer(), *peer);
+        }
     }
 }

@@ -5,9 +5,10 @@
 //!
 //! A gossip message goes through these steps:
 //!
-//! 1. The [`P2pNetwork`] event loop receives the decompressed message from gossipsub.
-//! 2. The loop puts it, as a [`ReceivedGossip`], into the [`Inbound`] queue for its kind. Each kind has its own bounded queue, so
-//!    a flood of one kind displaces no other. If the queue is full, the message is ignored and counted.
+//! 1. The message is dropped if its sender has no quota left, or no room in the queue for its kind. This happens before gossipsub
+//!    sees the message, so another peer's copy still counts as new.
+//! 2. Gossipsub decompresses the message and discards duplicates. A new message goes, as a [`ReceivedGossip`], into its [`Inbound`]
+//!    queue. Each kind has its own bounded queue, which serves the peers in turn, so a flood displaces no other kind or peer.
 //! 3. The consumer validates the message and gives a [`GossipVerdict`] to its [`Ticket`].
 //! 4. The message is forwarded to other peers only if the verdict is [`GossipVerdict::Accept`]. A rejection lowers the sender's
 //!    score.
@@ -20,10 +21,12 @@ mod codec;
 mod config;
 mod discovery;
 mod gossip;
+mod gossip_quota;
 mod handle;
 mod identity;
 mod inbound;
 mod inbound_limiter;
+mod limited_gossip;
 mod network;
 mod peers;
 mod quota;
@@ -36,7 +39,7 @@ pub use codec::{PeerResponse, RequestProtocol};
 pub use config::{DiscoveryConfig, MeshConfig, NetworkConfig};
 pub use handle::{NetworkHandle, NetworkView, PeerView, PublishError, RequestError, Siblings};
 pub use identity::{NodeRecord, PeerKey, PeerKeyError, RecordError};
-pub use inbound::{GossipVerdict, Inbound, PeerRequest, ReceivedGossip, Ticket};
+pub use inbound::{GossipReceiver, GossipVerdict, Inbound, PeerRequest, ReceivedGossip, Ticket};
 pub use libp2p::PeerId;
 pub use network::{NetworkError, P2pNetwork};
 pub use peers::Penalty;

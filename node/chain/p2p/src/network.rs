@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures::StreamExt;
-use libp2p::gossipsub::{self, MessageAcceptance};
+use libp2p::gossipsub;
 use libp2p::request_response::OutboundRequestId;
 use libp2p::swarm::SwarmEvent;
 use libp2p::swarm::dial_opts::DialOpts;
@@ -28,8 +28,9 @@ use crate::discovery::Discovery;
 use crate::gossip::{self, Topics};
 use crate::handle::{NetworkCommand, NetworkHandle, NetworkView, PublishError, RequestError};
 use crate::identity::{NodeRecord, PeerKey};
-use crate::inbound::{COMMAND_QUEUE_CAPACITY, GossipVerdict, Inbound, Queues};
+use crate::inbound::{GossipVerdict, Inbound, Queues};
 use crate::inbound_limiter::memory_kib;
+use crate::limited_gossip::LimitedGossip;
 use crate::peers::{Goodbye, PeerAction, PeerEvent, PeerTable};
 use crate::quota::Quotas;
 use crate::unread::UnreadResponses;
@@ -46,7 +47,6 @@ pub struct P2pNetwork {
     topics: Topics,
     version: ProtocolVersion,
     discovery: Option<Discovery>,
-    queues: Queues,
     commands: mpsc::Receiver<NetworkCommand>,
     handle: NetworkHandle,
     view: watch::Sender<Arc<NetworkView>>,
@@ -101,6 +101,9 @@ impl P2pNetwork {
             gossip.subscribe(topics.named(*topic)).map_err(|error| NetworkError::Setup(error.to_string()))?;
         }
         config.preferred.iter().for_each(|record| gossip.add_explicit_peer(&record.peer_id()));
+        let (queues, inbound, commands) = Queues::new(behaviour::max_connections(config));
+        let sender = queues.commands.clone();
+        let gossip = LimitedGossip::new(gossip, topics.clone(), queues);
         let mut swarm = behaviour::swarm(key, config, gossip).map_err(|error| NetworkError::Setup(error.to_string()))?;
         listen(&mut swarm, config)?;
 
@@ -117,8 +120,6 @@ impl P2pNetwork {
             refused_by_listed: Vec::new(),
         };
         let view = watch::Sender::new(Arc::new(view));
-        let (sender, commands) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
-        let (queues, inbound) = Queues::new(sender.clone());
         let status = watch::Sender::new(StatusMessage { version: version.to_string(), ..StatusMessage::default() });
         let handle = NetworkHandle { commands: sender, view: view.subscribe(), status };
         let listed = config.listed.iter().chain(&config.preferred).map(|record| (record.peer_id(), record.tcp_address()));
@@ -128,7 +129,6 @@ impl P2pNetwork {
             topics,
             discovery: Discovery::new(config, key, &record, &version),
             version,
-            queues,
             commands,
             handle: handle.clone(),
             view,
@@ -180,7 +180,7 @@ impl P2pNetwork {
         self.swarm.behaviour_mut().admission.tick(now, memory_kib());
         self.inbound_quotas.prune(now);
         self.outbound_quotas.prune(now);
-        self.queues.prune();
+        self.swarm.behaviour_mut().gossip.prune(now);
         self.unread.prune(now);
         while let Some((_, peer)) = self.leaving.pop_front_if(|(at, _)| *at <= now) {
             self.perform(PeerAction::Disconnect(peer));
@@ -192,13 +192,9 @@ impl P2pNetwork {
     fn handle_command(&mut self, command: NetworkCommand) {
         match command {
             NetworkCommand::Publish { topic, bytes, outcome } => drop(outcome.send(self.publish(topic, bytes))),
-            NetworkCommand::ReportVerdict { message, peer, verdict } => {
-                let acceptance = match verdict {
-                    GossipVerdict::Accept => MessageAcceptance::Accept,
-                    GossipVerdict::Ignore => MessageAcceptance::Ignore,
-                    GossipVerdict::Reject(_) => MessageAcceptance::Reject,
-                };
-                self.swarm.behaviour_mut().gossip.report_message_validation_result(&message, &peer, acceptance);
+            NetworkCommand::ReportVerdict { message, verdict } => {
+                let peer = message.peer;
+                self.swarm.behaviour_mut().gossip.apply_verdict(message, verdict);
                 if let GossipVerdict::Reject(penalty) = verdict {
                     self.handle_peer_event(PeerEvent::Penalized(peer, penalty));
                 }
@@ -210,7 +206,7 @@ impl P2pNetwork {
     }
 
     fn publish(&mut self, topic: GossipTopic, bytes: Vec<u8>) -> Result<(), PublishError> {
-        match self.swarm.behaviour_mut().gossip.publish(self.topics.named(topic).hash(), bytes) {
+        match self.swarm.behaviour_mut().gossip.gossipsub.publish(self.topics.named(topic).hash(), bytes) {
             Ok(_) => {
                 metrics::counter!("ollin_p2p_published_total", "topic" => topic.name()).increment(1);
                 Ok(())
@@ -224,7 +220,7 @@ impl P2pNetwork {
     #[allow(clippy::wildcard_enum_match_arm, reason = "libp2p's list of events is open, and the others need no answer")]
     fn on_swarm_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
-            SwarmEvent::Behaviour(BehaviourEvent::Gossip(event)) => self.on_gossip(event),
+            SwarmEvent::Behaviour(BehaviourEvent::Gossip(event)) => self.handle_peer_event(event),
             SwarmEvent::Behaviour(BehaviourEvent::Server(event)) => self.on_request(event),
             SwarmEvent::Behaviour(BehaviourEvent::Status(event)) => self.on_status(event),
             SwarmEvent::Behaviour(BehaviourEvent::BlockTxs(event)) => self.on_block_txs(event),
@@ -242,16 +238,6 @@ impl P2pNetwork {
                 self.handle_peer_event(PeerEvent::DialFailed(peer));
             }
             _ => {}
-        }
-    }
-
-    fn on_gossip(&mut self, event: gossipsub::Event) {
-        let gossipsub::Event::Message { propagation_source: peer, message_id, message } = event else { return };
-        self.handle_peer_event(PeerEvent::Delivered(peer));
-        let topic = self.topics.find(&message.topic);
-        if topic.and_then(|topic| self.queues.push(peer, message_id.clone(), topic, message.data)).is_none() {
-            metrics::counter!("ollin_p2p_refusals_total", "reason" => "queue_full").increment(1);
-            self.handle_command(NetworkCommand::ReportVerdict { message: message_id, peer, verdict: GossipVerdict::Ignore });
         }
     }
 
@@ -283,13 +269,13 @@ impl P2pNetwork {
             // Disconnecting fails only if the peer is already disconnected.
             PeerAction::Disconnect(peer) => self.swarm.disconnect_peer_id(peer).unwrap_or_default(),
             PeerAction::SetScore(peer, score) => {
-                self.swarm.behaviour_mut().gossip.set_application_score(&peer, score);
+                self.swarm.behaviour_mut().gossip.gossipsub.set_application_score(&peer, score);
             }
         }
     }
 
     fn refresh_view(&self) {
-        let (now, gossip) = (Instant::now(), &self.swarm.behaviour().gossip);
+        let (now, gossip) = (Instant::now(), &self.swarm.behaviour().gossip.gossipsub);
         let mesh = gossip.topics().filter_map(|hash| Some((self.topics.find(hash)?, gossip.mesh_peers(hash).count()))).collect();
         let record = self.own_record.borrow().clone();
         let refused_by = self.peers.refused_by(now);

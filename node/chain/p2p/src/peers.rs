@@ -66,6 +66,8 @@ pub(crate) enum PeerEvent {
     Disconnected(PeerId),
     Handshake(PeerId, Handshake),
     Penalized(PeerId, Penalty),
+    /// The peer does not read its gossip in time.
+    Slow(PeerId),
     /// The peer has delivered a gossip message.
     Delivered(PeerId),
     /// The peer connects only to validators, and has sent this node an authentication challenge.
@@ -138,6 +140,9 @@ impl PeerTable {
             PeerEvent::Connected(peer, ip) => Some(self.connected(peer, ip, now)),
             PeerEvent::Disconnected(peer) => self.disconnected(peer, now),
             PeerEvent::Handshake(peer, outcome) => self.handshake(peer, outcome, now),
+            // A penalty would keep a listed peer out of the gossip mesh for many minutes, and this node may have no other peer.
+            PeerEvent::Slow(peer) if self.is_listed(&peer) => None,
+            PeerEvent::Slow(peer) => return self.step(now, PeerEvent::Penalized(peer, Penalty::Mild)),
             PeerEvent::Penalized(peer, penalty) => {
                 Some(PeerAction::SetScore(peer, self.record(peer, now).penalize(penalty, now)))
             }

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
-/// A set of rate limits, one for each key. A key may use a whole second's quota in a burst, and the quota refills at a constant
+/// A set of rate limits, one for each key. A key may use its whole quota in a burst, and the quota refills at a constant
 /// rate.
 #[derive(Debug)]
 pub(crate) struct Quotas<K> {
@@ -20,16 +20,22 @@ impl<K: Eq + Hash> Quotas<K> {
 
     /// Consumes one unit of the key's quota. Returns false if the quota is exhausted.
     pub(crate) fn take(&mut self, key: K, per_second: u32, now: Instant) -> bool {
+        self.spend(key, SECOND / per_second, SECOND, now)
+    }
+
+    /// Consumes as much of the key's quota as refills in the time `cost`. The whole quota refills in the time `burst`. Returns
+    /// false, and consumes nothing, if too little is left.
+    pub(crate) fn spend(&mut self, key: K, cost: Duration, burst: Duration, now: Instant) -> bool {
         let refilled_at = self.refilled_at.entry(key).or_insert(now);
-        let after = (*refilled_at).max(now) + SECOND / per_second;
-        let is_allowed = after <= now + SECOND;
+        let after = (*refilled_at).max(now) + cost;
+        let is_allowed = after <= now + burst;
         if is_allowed {
             *refilled_at = after;
         }
         is_allowed
     }
 
-    /// Removes the keys whose quota is full again. This bounds memory to the keys used in the last second.
+    /// Removes the keys whose quota is full again. This bounds memory to the keys that were used recently.
     pub(crate) fn prune(&mut self, now: Instant) {
         self.refilled_at.retain(|_, refilled_at| *refilled_at > now);
     }

@@ -12,21 +12,25 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use ollin_clock::time_until;
 use ollin_consensus::{AccountedSignature, DutyKind, Unaccounted};
-use ollin_p2p::{GossipVerdict, ReceivedGossip};
+use ollin_p2p::{GossipReceiver, GossipVerdict, ReceivedGossip};
 use ollin_protocol::gossip::{ConsensusMessage, EmbeddedTxs, GossipTopic, unwrap_message};
 use parking_lot::Mutex;
 use rules::{GateRefusal, check_timing};
 pub(crate) use rules::{RecoveredMessage, SignedPart};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::board::{MessageSource, PostOutcome};
 use crate::evidence;
 use crate::gossip::Gossip;
 use crate::outlet::{Release, wait_for_window};
+use crate::padding;
 
 /// The longest wait for the local signing log to apply the claim behind one of this cluster's own signatures.
 pub(crate) const CLAIM_APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A decoded message with its signers, and the transactions that are embedded in it.
+type DecodedMessage = (RecoveredMessage, Option<EmbeddedTxs>);
 
 /// The component that validates incoming proposals and attestations, and decides whether they are forwarded.
 pub(crate) struct Gate {
@@ -46,19 +50,41 @@ impl Gate {
         Self { gossip, proposal_thread, attestation_thread, latest_proposal: Mutex::default() }
     }
 
-    /// Validates the messages from `queue` concurrently. The p2p layer limits how many messages can await a verdict.
-    pub(crate) async fn validate_all(&self, mut queue: mpsc::Receiver<ReceivedGossip>) {
-        let judge = |ReceivedGossip { topic, bytes, ticket }| async move {
-            let verdict = self.validate(topic, bytes, MessageSource::Peer(ticket.peer())).await;
+    /// Validates the messages from `queue`. They are taken and decoded one at a time, so that the queue decides which peer is next.
+    /// The later steps run concurrently, and the p2p layer limits how many messages can await a verdict.
+    pub(crate) async fn validate_all(&self, queue: GossipReceiver) {
+        let decoded = stream::unfold(queue, |mut queue| async move {
+            let ReceivedGossip { topic, bytes, mut ticket } = queue.recv().await?;
+            let size = bytes.len();
+            let decoded = self.decode_and_recover(topic, bytes).await;
+            if let Ok((recovered, embedded)) = &decoded
+                && let Some(plain) = padding::plain_message(&recovered.message, embedded.as_ref(), size)
+            {
+                ticket.replace_padded(&plain);
+            }
+            Some(((topic, decoded, ticket), queue))
+        });
+        let validated = decoded.for_each_concurrent(None, |(topic, decoded, ticket)| async move {
+            let verdict = self.decide(topic, decoded, MessageSource::Peer(ticket.peer())).await;
             ticket.report(verdict);
-        };
-        stream::poll_fn(|context| queue.poll_recv(context)).for_each_concurrent(None, judge).await;
+        });
+        validated.await;
     }
 
     /// Validates a message, stores it on the board if it passes, and returns the verdict for the p2p layer. `wrapped` is the
     /// message with its length prefix.
     pub(crate) async fn validate(&self, topic: GossipTopic, wrapped: Vec<u8>, source: MessageSource) -> GossipVerdict {
-        let Err(refusal) = self.admit(topic, wrapped, source).await else { return GossipVerdict::Accept };
+        self.decide(topic, self.decode_and_recover(topic, wrapped).await, source).await
+    }
+
+    async fn decide(
+        &self,
+        topic: GossipTopic,
+        decoded: Result<DecodedMessage, GateRefusal>,
+        source: MessageSource,
+    ) -> GossipVerdict {
+        let admitted = async { self.admit(decoded?, source).await };
+        let Err(refusal) = admitted.await else { return GossipVerdict::Accept };
         // The mirror resends whole boards, including past slots. Refusing those messages is no sign of clock skew, so it is not
         // counted.
         let is_repeated = source == MessageSource::Mirror && matches!(refusal, GateRefusal::NearSlot | GateRefusal::FarSlot);
@@ -69,10 +95,9 @@ impl Gate {
         refusal.verdict(topic)
     }
 
-    async fn admit(&self, topic: GossipTopic, wrapped: Vec<u8>, source: MessageSource) -> Result<(), GateRefusal> {
+    async fn admit(&self, (recovered, embedded): DecodedMessage, source: MessageSource) -> Result<(), GateRefusal> {
         let shared = &self.gossip.0;
-        let (recovered, embedded) = self.decode_and_recover(topic, wrapped).await?;
-        let slot = recovered.message.slot();
+        let (topic, slot) = (recovered.message.topic(), recovered.message.slot());
         let window = shared.schedule.window(slot);
         let turn = timeout(time_until(window.closes), self.gossip.wait_for_committee(slot))
             .await
@@ -110,11 +135,7 @@ impl Gate {
     }
 
     /// Decodes a message, checks that its slot is current, and recovers its signers.
-    async fn decode_and_recover(
-        &self,
-        topic: GossipTopic,
-        wrapped: Vec<u8>,
-    ) -> Result<(RecoveredMessage, Option<EmbeddedTxs>), GateRefusal> {
+    async fn decode_and_recover(&self, topic: GossipTopic, wrapped: Vec<u8>) -> Result<DecodedMessage, GateRefusal> {
         let (schedule, domain, known) = (self.gossip.0.schedule, self.gossip.0.domain, *self.latest_proposal.lock());
         let read = self.blocking(topic, move || {
             let (message, embedded) = ConsensusMessage::decode(topic, unwrap_message(&wrapped)?)?;

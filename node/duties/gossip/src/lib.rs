@@ -27,6 +27,7 @@ mod gate;
 mod gossip;
 mod mirror;
 mod outlet;
+mod padding;
 #[cfg(test)]
 mod sample;
 mod serve;

@@ -10,7 +10,7 @@ use ollin_archiver::ArchiverTips;
 use ollin_clock::slot_to_build;
 use ollin_consensus::failpoint;
 use ollin_mempool::{CheckedTx, Pool, PoolError, ProofSource, VerifiedTx};
-use ollin_p2p::{GossipVerdict, Penalty, PublishError, ReceivedGossip, Ticket};
+use ollin_p2p::{GossipReceiver, GossipVerdict, Penalty, PublishError, ReceivedGossip, Ticket};
 use ollin_protocol::gossip::{GossipTopic, unwrap_message};
 use ollin_protocol::header::GlobalVariables;
 use ollin_protocol::tx::{Tx, TxHash};
@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use crate::gossip::GossipState;
+use crate::padding;
 
 /// The longest time that the verdict on a peer's transaction is delayed while its anchor block (the block whose state it read)
 /// has not arrived.
@@ -67,6 +68,9 @@ struct OutgoingTx {
     hash: TxHash,
     anchor: BlockNumber,
     method: SendMethod,
+    /// The tickets of other encodings of the transaction that have arrived meanwhile. They are ignored only after the transaction is
+    /// sent, because an ignored encoding can no longer be forwarded in place of a padded one.
+    copies: Vec<Ticket>,
 }
 
 enum SendMethod {
@@ -83,7 +87,7 @@ enum SendMethod {
 struct ProposedBlockTimes(VecDeque<(BlockNumber, Instant)>);
 
 /// Runs the transaction gossip loop, which validates peers' transactions one at a time and publishes wallets' transactions.
-pub(crate) async fn run(shared: &GossipState, mut heard: mpsc::Receiver<ReceivedGossip>, mut delegated: mpsc::Receiver<TxHash>) {
+pub(crate) async fn run(shared: &GossipState, mut heard: GossipReceiver, mut delegated: mpsc::Receiver<TxHash>) {
     let mut relay = Relay {
         shared,
         unanchored: Vec::new(),
@@ -110,9 +114,18 @@ pub(crate) async fn run(shared: &GossipState, mut heard: mpsc::Receiver<Received
 }
 
 impl Relay<'_> {
-    async fn validate(&mut self, ReceivedGossip { bytes, ticket, .. }: ReceivedGossip) {
+    async fn validate(&mut self, ReceivedGossip { bytes, mut ticket, .. }: ReceivedGossip) {
+        let size = bytes.len();
         match self.shared.parts.mempool.blocking(move |pool| Ok(read(pool, &bytes))).await {
-            Ok(Ok(tx)) => self.begin_admission(UnanchoredTx { tx, received_at: Instant::now(), ticket: Some(ticket) }).await,
+            Ok(Ok(tx)) => {
+                if let Some(plain) = padding::plain_transaction(&tx, size) {
+                    ticket.replace_padded(&plain);
+                }
+                match self.held_back.iter_mut().find(|outgoing| outgoing.hash == tx.hash) {
+                    Some(outgoing) => outgoing.copies.push(ticket),
+                    None => self.begin_admission(UnanchoredTx { tx, received_at: Instant::now(), ticket: Some(ticket) }).await,
+                }
+            }
             Err(_) => ticket.report(GossipVerdict::Ignore),
             Ok(Err(penalty)) => {
                 metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_transaction").increment(1);
@@ -157,14 +170,14 @@ impl Relay<'_> {
         let (hash, anchor) = (tx.hash, anchor_of(&tx).block_number);
         let is_new = self.shared.parts.mempool.blocking(move |pool| pool.admit(&tx)).await;
         if let (Ok(true), Some(ticket)) = (is_new, ticket) {
-            self.send_to_peers(OutgoingTx { hash, anchor, method: SendMethod::Forward(ticket) }).await;
+            self.send_to_peers(OutgoingTx { hash, anchor, method: SendMethod::Forward(ticket), copies: Vec::new() }).await;
         }
     }
 
     async fn announce(&mut self, hash: TxHash, way: SendMethod) {
         failpoint::reach("before-announcing", slot_to_build(&self.shared.schedule).unwrap_or_default()).await;
         if let Ok(Some(tx)) = self.shared.parts.mempool.blocking(move |pool| Ok(pool.body(hash))).await {
-            self.send_to_peers(OutgoingTx { hash, anchor: anchor_of(&tx).block_number, method: way }).await;
+            self.send_to_peers(OutgoingTx { hash, anchor: anchor_of(&tx).block_number, method: way, copies: Vec::new() }).await;
         }
     }
 

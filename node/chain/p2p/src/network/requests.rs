@@ -51,7 +51,8 @@ impl P2pNetwork {
                 self.respond(channel, PeerResponse::Success(Vec::new()));
             }
             RequestProtocol::Auth | RequestProtocol::Tx | RequestProtocol::BlockTxs => {
-                if let Err(refused) = self.queues.requests.try_send(PeerRequest { peer, protocol, bytes, id, channel }) {
+                let requests = &self.swarm.behaviour().gossip.queues.requests;
+                if let Err(refused) = requests.try_send(PeerRequest { peer, protocol, bytes, id, channel }) {
                     metrics::counter!("ollin_p2p_refusals_total", "reason" => "queue_full").increment(1);
                     self.respond(refused.into_inner().channel, PeerResponse::RateLimited);
                 }

@@ -1,0 +1,45 @@
+//! The receiving end of a queue of gossip messages.
+
+use std::collections::{HashMap, VecDeque};
+
+use libp2p::PeerId;
+use tokio::sync::mpsc;
+
+use super::ReceivedGossip;
+
+/// A receiver that serves the peers in turn, so that a peer's next message waits for at most one message of each other peer.
+///
+/// The messages that it buffers keep their places in the queue, which bounds their number.
+#[derive(Debug)]
+pub struct GossipReceiver {
+    arrivals: mpsc::Receiver<ReceivedGossip>,
+    waiting: HashMap<PeerId, VecDeque<ReceivedGossip>>,
+    /// The peers with waiting messages, in the order in which they are served.
+    turns: VecDeque<PeerId>,
+}
+
+impl GossipReceiver {
+    pub(super) fn new(arrivals: mpsc::Receiver<ReceivedGossip>) -> Self {
+        Self { arrivals, waiting: HashMap::new(), turns: VecDeque::new() }
+    }
+
+    /// Waits for the next message, and returns `None` once the network has stopped. Cancelling the call loses no message.
+    pub async fn recv(&mut self) -> Option<ReceivedGossip> {
+        while let Ok(message) = self.arrivals.try_recv() {
+            let waiting = self.waiting.entry(message.ticket.peer()).or_default();
+            if waiting.is_empty() {
+                self.turns.push_back(message.ticket.peer());
+            }
+            waiting.push_back(message);
+        }
+        let Some(peer) = self.turns.pop_front() else { return self.arrivals.recv().await };
+        let waiting = self.waiting.get_mut(&peer).expect("a peer has a turn only while it has waiting messages");
+        let message = waiting.pop_front();
+        if waiting.is_empty() {
+            self.waiting.remove(&peer);
+        } else {
+            self.turns.push_back(peer);
+        }
+        message
+    }
+}
