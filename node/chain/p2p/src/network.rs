@@ -12,8 +12,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use futures::StreamExt;
 use libp2p::gossipsub;
 use libp2p::request_response::OutboundRequestId;
-use libp2p::swarm::SwarmEvent;
 use libp2p::swarm::dial_opts::DialOpts;
+use libp2p::swarm::{ConnectionError, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm, multiaddr};
 use ollin_protocol::gossip::{GossipTopic, ProtocolVersion};
 use ollin_protocol::request::StatusMessage;
@@ -33,6 +33,7 @@ use crate::inbound_limiter::memory_kib;
 use crate::limited_gossip::LimitedGossip;
 use crate::peers::{Goodbye, PeerAction, PeerEvent, PeerTable};
 use crate::quota::Quotas;
+use crate::stream_watch::StreamFault;
 use crate::unread::UnreadResponses;
 
 /// The interval of the periodic work: dialling, disconnecting unwanted peers and refreshing the `NetworkView`.
@@ -229,6 +230,11 @@ impl P2pNetwork {
                 self.handle_peer_event(PeerEvent::Connected(peer_id, ip_of(endpoint.get_remote_address())));
             }
             SwarmEvent::ConnectionClosed { peer_id, cause, .. } => {
+                if matches!(&cause, Some(ConnectionError::IO(error)) if StreamFault::find_in(error) == Some(StreamFault::Unread))
+                {
+                    metrics::counter!("ollin_p2p_refusals_total", "reason" => "unread_gossip").increment(1);
+                    self.handle_peer_event(PeerEvent::Stalled(peer_id));
+                }
                 tracing::debug!(peer = %peer_id, cause = cause.map(|cause| cause.to_string()), "peer disconnected");
                 self.handle_peer_event(PeerEvent::Disconnected(peer_id));
                 self.refresh_view();

@@ -68,6 +68,8 @@ pub(crate) enum PeerEvent {
     Penalized(PeerId, Penalty),
     /// The peer does not read its gossip in time.
     Slow(PeerId),
+    /// This node is closing the connection, because the peer has stopped reading its gossip.
+    Stalled(PeerId),
     /// The peer has delivered a gossip message.
     Delivered(PeerId),
     /// The peer connects only to validators, and has sent this node an authentication challenge.
@@ -140,6 +142,10 @@ impl PeerTable {
             PeerEvent::Connected(peer, ip) => Some(self.connected(peer, ip, now)),
             PeerEvent::Disconnected(peer) => self.disconnected(peer, now),
             PeerEvent::Handshake(peer, outcome) => self.handshake(peer, outcome, now),
+            PeerEvent::Stalled(peer) => {
+                self.update_connection(peer, |connection| connection.is_leaving = true);
+                return self.step(now, PeerEvent::Slow(peer));
+            }
             // A penalty would keep a listed peer out of the gossip mesh for many minutes, and this node may have no other peer.
             PeerEvent::Slow(peer) if self.is_listed(&peer) => None,
             PeerEvent::Slow(peer) => return self.step(now, PeerEvent::Penalized(peer, Penalty::Mild)),

@@ -119,6 +119,19 @@ fn a_disconnect_after_receiving_gossip_is_not_treated_as_failed_authentication()
 }
 
 #[test]
+fn a_peer_that_stops_reading_has_not_refused_authentication_and_is_penalized_unless_listed() {
+    let mut node = Node::new();
+    for number in [1, 2] {
+        node.connect(0, number);
+        for event in [PeerEvent::Challenged, PeerEvent::Stalled, PeerEvent::Disconnected] {
+            node.at(0, event(peer(number)));
+        }
+    }
+    assert_eq!(node.peers.refused_by(node.start), []);
+    assert_eq!([1, 2].map(|number| node.peers.records[&peer(number)].score(node.start)), [0.0, -2.0]);
+}
+
+#[test]
 fn replicas_redial_silent_peers_after_losing_a_replica_and_never_peer_with_each_other() {
     let mut node = Node::new();
     let siblings = |numbers: &[u16]| {
