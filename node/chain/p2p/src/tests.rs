@@ -1,5 +1,8 @@
 //! End-to-end tests that run complete p2p nodes on the loopback address.
 
+mod crowd;
+mod raw_peer;
+
 use std::net::TcpListener;
 use std::time::Duration;
 
@@ -17,14 +20,24 @@ struct Node {
     _running: DropGuard,
 }
 
+fn version() -> ProtocolVersion {
+    ProtocolVersion::new(31_337, [7; 20].into(), 1)
+}
+
+fn records(nodes: &[&Node]) -> Vec<NodeRecord> {
+    nodes.iter().map(|node| node.record()).collect()
+}
+
 fn open(config: &NetworkConfig) -> Result<(P2pNetwork, NetworkHandle, Inbound), NetworkError> {
-    let version = ProtocolVersion::new(31_337, [7; 20].into(), 1);
-    P2pNetwork::open(config, &PeerKey::generate(), (version, Duration::from_secs(12)), &GossipTopic::ALL)
+    P2pNetwork::open(config, &PeerKey::generate(), (version(), Duration::from_secs(12)), &GossipTopic::ALL)
 }
 
 impl Node {
     fn start(listed: &[&Self], bootnodes: Option<&[&Self]>) -> Self {
-        let records = |nodes: &[&Self]| nodes.iter().map(|node| node.record()).collect();
+        Self::start_with(&records(listed), bootnodes)
+    }
+
+    fn start_with(listed: &[NodeRecord], bootnodes: Option<&[&Self]>) -> Self {
         let discovery = bootnodes.map(|bootnodes| DiscoveryConfig {
             bootnodes: records(bootnodes),
             dials_bootnodes: false,
@@ -35,7 +48,7 @@ impl Node {
         // Opening is retried, because another test may take the free port first.
         let attempt = |_| {
             let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-            let config = NetworkConfig { discovery: discovery.clone(), ..NetworkConfig::on_loopback(port, records(listed)) };
+            let config = NetworkConfig { discovery: discovery.clone(), ..NetworkConfig::on_loopback(port, listed.to_vec()) };
             Some((open(&config).ok()?, config))
         };
         let ((network, handle, inbound), config) = (0..10).find_map(attempt).unwrap();
