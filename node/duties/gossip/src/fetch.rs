@@ -1,26 +1,27 @@
 //! Fetches the transactions of a block that this replica lacks, from the other replicas and from peers.
 
-use std::collections::BTreeSet;
-use std::convert::Infallible;
-use std::time::Duration;
+mod rotation;
 
-use futures::future::select_all;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use ollin_mempool::{CheckedTx, Mempool, Pool, PoolError};
 use ollin_p2p::{PeerId, PeerResponse, Penalty};
 use ollin_protocol::field::Fr;
 use ollin_protocol::request::{BlockTxsRequest, BlockTxsResponse};
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::Slot;
+use parking_lot::Mutex;
+use rotation::PeerRotation;
 use tokio::time::sleep;
 
 use crate::gossip::{Gossip, GossipState};
 use crate::serve::MAX_BODIES_PER_RESPONSE;
 
-/// The number of request loops that fetch a block's missing transactions concurrently. One queries the peer that delivered the
-/// block, and three query other peers.
-const CONCURRENT_LANES: usize = 4;
-/// The delay between two requests for missing transactions from the same request loop. It keeps each loop below eight requests
-/// per second.
+/// The delay between a peer's response and the next request. It keeps the requests to one peer below eight per second.
 const PEER_REQUEST_INTERVAL: Duration = Duration::from_millis(130);
 /// The delay before the next request after a peer responds with a rate limit error.
 const RATE_LIMIT_BACKOFF: Duration = Duration::from_secs(1);
@@ -36,7 +37,8 @@ struct Fetch<'a> {
     slot: Slot,
     archive: Fr,
     hashes: Vec<TxHash>,
-    delivered_by: Option<PeerId>,
+    /// The choice of peers, which the concurrent requests share. The lock is held for a single update.
+    rotation: Mutex<PeerRotation>,
 }
 
 impl Gossip {
@@ -46,7 +48,8 @@ impl Gossip {
     /// `archive` is the archive root after the block. `delivered_by` is the peer that is most likely to have the transactions.
     pub async fn fetch_bodies(&self, slot: Slot, archive: Fr, tx_hashes: &[Fr], delivered_by: Option<PeerId>) {
         let hashes: Vec<TxHash> = tx_hashes.iter().copied().map(TxHash::new).collect();
-        let fetch = Fetch { shared: &self.0, slot, archive, hashes, delivered_by };
+        let rotation = Mutex::new(PeerRotation::new(delivered_by, rand::random()));
+        let fetch = Fetch { shared: &self.0, slot, archive, hashes, rotation };
         if fetch.hashes.is_empty() {
             return;
         }
@@ -65,7 +68,7 @@ impl Gossip {
             biased;
             () = complete => {}
             never = fetch.ask_replicas() => match never {},
-            (never, ..) = select_all((0..CONCURRENT_LANES).map(|lane| Box::pin(fetch.ask_peers(lane)))) => match never {},
+            never = fetch.ask_peers() => match never {},
         }
     }
 }
@@ -83,20 +86,28 @@ impl Fetch<'_> {
         }
     }
 
-    /// Runs the request loop number `lane`, which requests missing transactions from one peer after another. Concurrent loops
-    /// query different peers for different transactions, so an unresponsive peer stalls only one loop.
-    async fn ask_peers(&self, lane: usize) -> Infallible {
-        let mut round = 0;
+    /// Requests the missing transactions from one peer after another. Concurrent requests ask for different transactions if more are
+    /// missing than fit into one response.
+    async fn ask_peers(&self) -> Infallible {
+        let (mut requests, mut positions) = (FuturesUnordered::new(), BTreeMap::new());
         loop {
-            let lacking = self.missing();
+            let (lacking, view) = (self.missing(), self.shared.parts.network.view().borrow().clone());
             let chunks: Vec<&[TxHash]> = lacking.chunks(MAX_BODIES_PER_RESPONSE).collect();
-            let connected = self.shared.parts.network.view().borrow().peers.iter().map(|peer| peer.id).collect();
-            let pause = match choose_peer(connected, self.delivered_by, lane, round).filter(|_| !chunks.is_empty()) {
-                Some(peer) => self.ask(peer, chunks[(lane + round) % chunks.len()].iter().copied().collect()).await,
-                None => PEER_REQUEST_INTERVAL,
-            };
-            sleep(pause).await;
-            round += 1;
+            let chosen = if chunks.is_empty() { Vec::new() } else { self.rotation.lock().choose(&view.peers, Instant::now()) };
+            for peer in chosen {
+                // Each peer starts at another chunk and then moves on, because it may have only some of the transactions.
+                let first = positions.len();
+                let position = *positions.entry(peer).and_modify(|position| *position += 1).or_insert(first);
+                let wanted = chunks[position % chunks.len()].iter().copied().collect();
+                requests.push(async move {
+                    sleep(self.ask(peer, wanted).await).await;
+                    self.rotation.lock().finish(peer);
+                });
+            }
+            tokio::select! {
+                Some(()) = requests.next() => {}
+                () = sleep(PEER_REQUEST_INTERVAL) => {}
+            }
         }
     }
 
@@ -115,6 +126,7 @@ impl Fetch<'_> {
                 return PEER_REQUEST_INTERVAL;
             }
         };
+        self.rotation.lock().mark_answered(peer);
         match store_response(&parts.mempool, slot, wanted, bytes).await {
             Ok(None) => {}
             Ok(Some(penalty)) => {
@@ -151,38 +163,4 @@ fn read_response(pool: &Pool, wanted: &BTreeSet<TxHash>, bytes: &[u8]) -> Option
     let new =
         response.txs.into_iter().filter(|tx| wanted.contains(&tx.hash) && !pool.holds(tx.hash)).take(MAX_BODIES_PER_RESPONSE);
     new.map(|tx| pool.check_body(tx).ok()).collect()
-}
-
-/// Chooses the peer that request loop number `lane` asks for transactions in the given round. Loop 0 always asks the peer that
-/// delivered the block, and the other loops rotate through the remaining peers.
-fn choose_peer(mut connected: Vec<PeerId>, delivered_by: Option<PeerId>, lane: usize, round: usize) -> Option<PeerId> {
-    let pinned = delivered_by.filter(|peer| connected.contains(peer));
-    connected.retain(|peer| Some(*peer) != pinned);
-    let pinned_lanes = usize::from(pinned.is_some());
-    let Some(rotating_lane) = lane.checked_sub(pinned_lanes) else { return pinned };
-    let rotating_lanes = (CONCURRENT_LANES - pinned_lanes).min(connected.len());
-    (rotating_lane < rotating_lanes).then(|| connected[(round * rotating_lanes + rotating_lane) % connected.len()])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn concurrent_fetches_ask_distinct_peers_and_eventually_every_peer() {
-        for count in 1..12 {
-            let peers: Vec<PeerId> = (0..count).map(|_| PeerId::random()).collect();
-            for delivered_by in [None, Some(peers[0]), Some(PeerId::random())] {
-                let round = |round| {
-                    (0..CONCURRENT_LANES)
-                        .filter_map(|lane| choose_peer(peers.clone(), delivered_by, lane, round))
-                        .collect::<Vec<_>>()
-                };
-                let rounds: Vec<Vec<PeerId>> = (0..4).map(round).collect();
-                assert!(rounds.iter().all(|asked| asked.iter().collect::<BTreeSet<_>>().len() == count.min(CONCURRENT_LANES)));
-                assert_eq!(rounds.iter().flatten().collect::<BTreeSet<_>>().len(), count);
-            }
-        }
-        assert_eq!(choose_peer(Vec::new(), None, 0, 0), None);
-    }
 }
