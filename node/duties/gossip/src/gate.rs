@@ -122,6 +122,8 @@ impl Gate {
             self.gossip.release(Release { duty: recovered.signer.duty, signature: recovered.signer.signature, block_signature });
         }
         check_posted(posted, &recovered)?;
+        // This check follows the posting, so that the validator sees the proposal and can say why it does not attest.
+        recovered.check_transaction_count(&shared.parts.mempool.pool().limits())?;
         if source == MessageSource::Mirror || ours.is_empty() {
             return Ok(());
         }

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 
 use ollin_consensus::{Duty, DutyKind};
+use ollin_mempool::ValidatorLimits;
 use ollin_p2p::{GossipVerdict, Penalty};
 use ollin_protocol::gossip::{BlockProposal, ConsensusMessage, EmbeddedTxs, GossipTopic, PeerMessageError, SigningDomain};
 use ollin_protocol::schedule::MessageTiming;
@@ -67,6 +68,9 @@ pub(crate) enum GateRefusal {
     EmbeddedEquivocation,
     #[error("board_full")]
     BoardFull,
+    /// The block exceeds this replica's limit. The sender is not penalized, because its limit may differ.
+    #[error("too_many_transactions")]
+    TooManyTransactions,
     /// The process is shutting down, or its outlet record cannot be written.
     #[error("internal")]
     Internal,
@@ -87,6 +91,7 @@ impl GateRefusal {
             | Self::Known
             | Self::EmbeddedEquivocation
             | Self::BoardFull
+            | Self::TooManyTransactions
             | Self::Internal => GossipVerdict::Ignore,
         }
     }
@@ -146,6 +151,14 @@ impl RecoveredMessage {
         if self.parts().any(|part| part.duty.slot != self.message.slot()) { Err(GateRefusal::NearSlot) } else { Ok(()) }
     }
 
+    /// Checks the number of transactions in a proposed block. An official node with the same limits penalizes a peer that forwards a
+    /// larger block. Without a limit for blocks, it applies the limit for checkpoints to each block.
+    pub(crate) fn check_transaction_count(&self, limits: &ValidatorLimits) -> Result<(), GateRefusal> {
+        let count = self.message.block().map_or(0, |block| block.tx_hashes.len());
+        let is_allowed = limits.txs_per_block.or(limits.txs_per_checkpoint).is_none_or(|most| count <= most);
+        if is_allowed { Ok(()) } else { Err(GateRefusal::TooManyTransactions) }
+    }
+
     /// Checks that the transactions embedded in a proposal are signed by the proposer, are listed in the block, and match their
     /// hashes.
     pub(crate) fn check_embedded(&self, embedded: &EmbeddedTxs, domain: &SigningDomain) -> Result<(), GateRefusal> {
@@ -171,6 +184,7 @@ pub(crate) const fn check_timing(timing: MessageTiming) -> Result<(), GateRefusa
 #[cfg(test)]
 mod tests {
     use ollin_dev_l1::test_transaction;
+    use ollin_protocol::field::Fr;
     use ollin_protocol::tx::Tx;
 
     use super::*;
@@ -227,6 +241,19 @@ mod tests {
         let verdicts = [MessageTiming::Early, MessageTiming::Near, MessageTiming::Far]
             .map(|timing| check_timing(timing).map_err(|refusal| refusal.verdict(GossipTopic::BlockProposal)));
         assert_eq!(verdicts, [Ok(()), Err(GossipVerdict::Ignore), Err(GossipVerdict::Reject(Penalty::Mild))]);
+    }
+
+    #[test]
+    fn a_proposal_above_the_transaction_limit_is_ignored_without_a_penalty() {
+        let block = block(PROPOSER, 0, vec![Fr::ZERO; 3]);
+        for proposal in [ConsensusMessage::Block(block.clone()), checkpoint(PROPOSER, terms(0), Some(block))].map(recovered) {
+            let check = |(txs_per_block, txs_per_checkpoint)| {
+                let limits = ValidatorLimits { txs_per_block, txs_per_checkpoint, ..ValidatorLimits::default() };
+                proposal.check_transaction_count(&limits).map_err(|refusal| refusal.verdict(proposal.message.topic()))
+            };
+            assert_eq!([(None, None), (Some(3), Some(2)), (None, Some(3))].map(check), [Ok(()); 3]);
+            assert_eq!([(Some(2), Some(9)), (None, Some(2))].map(check), [Err(GossipVerdict::Ignore); 2]);
+        }
     }
 
     #[test]
