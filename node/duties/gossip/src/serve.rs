@@ -2,6 +2,8 @@
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/services/reqresp/protocols`.
 
+mod registered;
+
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
@@ -13,6 +15,7 @@ use ollin_protocol::request::{
     AuthRequest, AuthResponse, BitVector, BlockTxsRequest, BlockTxsResponse, decode_tx_request, encode_tx_response,
 };
 use ollin_protocol::tx::TxHash;
+use registered::{choose_attester, is_registered};
 use tokio::sync::mpsc;
 
 use crate::gossip::{Gossip, GossipState};
@@ -107,22 +110,23 @@ fn hashes_of_block(shared: &GossipState, archive: Fr) -> Option<Vec<Fr>> {
 }
 
 /// Signs the challenge by which a peer on the configured list checks that this node is a validator. The response is empty if the
-/// cluster signs for no attester in the keystore.
+/// cluster signs for no attester that is in the keystore and that the rollup lists.
 async fn authenticate(shared: &GossipState, bytes: &[u8]) -> PeerResponse {
     let Ok(AuthRequest { challenge, .. }) = AuthRequest::decode(bytes) else { return PeerResponse::BadRequest };
     let parts = &shared.parts;
-    let attesters = parts.keystore.attesters();
-    let mut waivers: Vec<_> = attesters.filter_map(|entry| parts.log.grant_challenge(entry.address, challenge)).collect();
-    // The peer associates each attester with one peer id, so each replica uses a different attester if there are enough
-    // attesters.
-    let Some(place) = usize::try_from(parts.log.replica().get()).ok().and_then(|replica| replica.checked_rem(waivers.len()))
-    else {
+    let grant = |attester| parts.log.grant_challenge(attester, challenge);
+    let in_service =
+        parts.keystore.attesters().map(|entry| entry.address).filter(|attester| grant(*attester).is_some()).collect();
+    let replica = usize::try_from(parts.log.replica().get()).unwrap_or(usize::MAX);
+    let chosen = choose_attester(in_service, replica, |attester| is_registered(&parts.l1, attester)).await;
+    let Some(grant) = chosen.and_then(grant) else {
         tracing::warn!(
-            "cannot authenticate to a peer that accepts only validators: the cluster signs for no attester of this keystore"
+            "cannot authenticate to a peer that accepts only validators: the cluster signs for no attester of this keystore \
+             that the rollup lists"
         );
         return PeerResponse::Success(Vec::new());
     };
-    match parts.keystore.sign_non_duty(waivers.swap_remove(place), None, Instant::now() + SIGN_TIMEOUT).await {
+    match parts.keystore.sign_non_duty(grant, None, Instant::now() + SIGN_TIMEOUT).await {
         Ok(signature) => PeerResponse::Success(AuthResponse { status: parts.network.status(), signature }.encode()),
         Err(error) => {
             tracing::warn!(%error, "cannot sign a peer's authentication challenge");
