@@ -60,7 +60,7 @@ pub struct ReceivedGossip {
 /// exists. Dropping the ticket without a verdict ignores the message.
 #[derive(Debug)]
 pub struct Ticket {
-    message: Option<PendingGossip>,
+    message: Option<Box<PendingGossip>>,
     peer: PeerId,
     commands: mpsc::Sender<NetworkCommand>,
     _place: QueuePlace,
@@ -143,7 +143,7 @@ impl Ticket {
         metrics::counter!("ollin_p2p_messages_total", "topic" => message.topic.name(), "verdict" => word).increment(1);
         // Sending fails if the event loop has stopped or is far behind. That is harmless, because gossipsub expires the message
         // by itself.
-        drop(self.commands.try_send(NetworkCommand::ReportVerdict { message, verdict }));
+        drop(self.commands.try_send(NetworkCommand::ReportVerdict { message: *message, verdict }));
     }
 }
 
@@ -185,7 +185,7 @@ impl Queues {
     /// Adds a message to the queue for its topic.
     pub(crate) fn push(&mut self, message: PendingGossip, bytes: Vec<u8>, place: QueuePlace) {
         let (peer, topic) = (message.peer, message.topic);
-        let ticket = Ticket { message: Some(message), peer, commands: self.commands.clone(), _place: place };
+        let ticket = Ticket { message: Some(Box::new(message)), peer, commands: self.commands.clone(), _place: place };
         // The channel has room for every place, so sending fails only if the consumer has stopped.
         drop(self.queue(topic).sender.try_send(ReceivedGossip { topic, bytes, ticket }));
     }
