@@ -23,8 +23,7 @@ impl RawPeer {
             .authenticate(noise::Config::new(&key.keypair()).unwrap())
             .multiplex(yamux::Config::default());
         let config = swarm::Config::with_tokio_executor().with_idle_connection_timeout(10 * MAX_WAIT);
-        let record = key.record(&version(), "0.0.0.0:0".parse().unwrap(), 1);
-        assert_eq!(record.tcp_address(), None);
+        let record = key.record(&version(), "127.0.0.1:0".parse().unwrap(), 1);
         (Self(Swarm::new(transport.boxed(), gossip, key.peer_id(), config)), Node::start_with(&[record], None))
     }
 
