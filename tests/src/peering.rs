@@ -4,6 +4,7 @@
 //! three attestations, so each checkpoint on L1 proves that Ollin has executed and attested blocks of an official validator, or
 //! the reverse.
 
+mod crowd;
 mod listener;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use alloy::primitives::{Address, B256, Bytes};
 use alloy::sol_types::SolCall;
 use anyhow::{Context, Result};
+pub use crowd::{Crowd, CrowdPeer, CrowdRole};
 use futures::future::try_join_all;
 pub use listener::HarnessPeer;
 use ollin_dev_l1::DevL1Info;
@@ -167,6 +169,11 @@ impl MixedCommittee {
         self.connect(world).await?;
         let is_meshed = |p2p: &P2pSection| !p2p.mesh.is_empty() && p2p.mesh.values().all(|peers| *peers >= self.validators.len());
         wait_for_p2p_status(world, "the validators in its mesh", is_meshed).await
+    }
+
+    /// Returns the number of connections that each replica has made to the validators so far.
+    pub fn connections_made(&self) -> BTreeMap<u64, usize> {
+        self.links.iter().map(|(replica, proxies)| (*replica, proxies.iter().map(TcpProxy::accepted).sum())).collect()
     }
 
     /// Cuts one replica off from the validators, until the next [`Self::connect`].

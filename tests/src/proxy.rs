@@ -17,6 +17,7 @@ use tokio::time::Instant;
 pub struct TcpProxy {
     address: SocketAddr,
     state: watch::Sender<TcpProxyState>,
+    accepted: watch::Receiver<usize>,
     /// The forwarding task, which is aborted when the proxy is dropped.
     _task: JoinSet<()>,
 }
@@ -45,13 +46,19 @@ impl TcpProxy {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.context("a port for a proxy")?;
         let address = listener.local_addr()?;
         let (state, seen) = watch::channel(TcpProxyState::default());
+        let (count, accepted) = watch::channel(0);
         let mut task = JoinSet::new();
-        task.spawn(forward(listener, target, seen));
-        Ok(Self { address, state, _task: task })
+        task.spawn(forward(listener, target, seen, count));
+        Ok(Self { address, state, accepted, _task: task })
     }
 
     pub const fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Returns the number of connections that the proxy has accepted so far.
+    pub fn accepted(&self) -> usize {
+        *self.accepted.borrow()
     }
 
     /// Closes all open connections, and closes new connections immediately until `restore` is called.
@@ -69,13 +76,14 @@ impl TcpProxy {
     }
 }
 
-async fn forward(listener: TcpListener, target: String, state: watch::Receiver<TcpProxyState>) {
+async fn forward(listener: TcpListener, target: String, state: watch::Receiver<TcpProxyState>, count: watch::Sender<usize>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => {
                 let Ok((near, _)) = accepted else { continue };
+                count.send_modify(|count| *count += 1);
                 connections.spawn(forward_connection(near, target.clone(), state.clone()));
             }
         }

@@ -2,6 +2,7 @@
 //! and killing Ollin's leader must not cost a slot or an attestation.
 
 mod context;
+pub(super) mod crowd;
 mod extras;
 mod hostile;
 mod keyless_nodes;
@@ -46,7 +47,8 @@ const MEMORY_LIMIT_MIB: f64 = 256.0;
 
 pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) -> Result<ScenarioOutcome> {
     let validators_only = P2pIdentity::new()?;
-    let mut stage = PeerScenario::start(world, request.form.pick(&[][..], std::slice::from_ref(&validators_only))).await?;
+    let mut stage =
+        PeerScenario::start(world, "peer", request.form.pick(&[][..], std::slice::from_ref(&validators_only))).await?;
     let mut kills = KILLS.to_vec();
     kills.shuffle(&mut StdRng::seed_from_u64(request.seed));
     kills.truncate(request.form.pick(1, KILLS.len()));

@@ -48,7 +48,7 @@ pub(super) struct PeerScenario<'a> {
 impl<'a> PeerScenario<'a> {
     /// Starts the replicas and the official validator, and connects them. Before that, sends one transaction to Ollin and another
     /// to the validator, so that each has to fetch the other's over p2p.
-    pub(super) async fn start(world: &'a mut World, later: &[P2pIdentity]) -> Result<Self> {
+    pub(super) async fn start(world: &'a mut World, name: &str, later: &[P2pIdentity]) -> Result<Self> {
         let peering = MixedCommittee::start(world, 1, &SUB_SLOTS, later).await?;
         world.wait_until_settled(SETTLE_TIMEOUT).await?;
         let unshared = [
@@ -59,7 +59,7 @@ impl<'a> PeerScenario<'a> {
         let floor = world.replicas()[0].status().await.and_then(|status| status.floor).context("the cluster has no floor")?;
         let slot = slot_being_built(world).max(floor.get()) + 1;
         let wallets = Some(Wallets::start(world, peering.official().rpc()));
-        let outcome = ScenarioOutcome::new("peer", &["slot", "proposer", "transactions", "attestations", "event"]);
+        let outcome = ScenarioOutcome::new(name, &["slot", "proposer", "transactions", "attestations", "event"]);
         Ok(Self {
             world,
             peering,
@@ -71,6 +71,15 @@ impl<'a> PeerScenario<'a> {
             unshared,
             sides: BTreeMap::new(),
         })
+    }
+
+    /// Leaves the slots unchecked whose building has already started.
+    pub(super) fn skip_begun_slots(&mut self) {
+        self.slot = self.slot.max(slot_being_built(self.world) + 1);
+    }
+
+    pub(super) fn last_restarted(&self) -> Option<u64> {
+        self.restarted.map(|(replica, _)| replica)
     }
 
     /// Waits until one of the first three slots lands. Two slots may be lost, because an official node needs several seconds
