@@ -2,19 +2,21 @@
 //!
 //! The cluster holds two keys of a committee of four, and two official validators hold one each. When one official validator
 //! proposes, both the cluster and the second official validator attest. The benchmark runs its own p2p peer, which connects to
-//! the replicas and both validators, and records when each message arrives.
+//! the replicas and both validators, and records when each message arrives. Empty blocks are also measured among a
+//! [`Crowd`] of 50 further peers.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use anyhow::{Context, Result, bail, ensure};
+use futures::FutureExt;
 use futures::future::try_join_all;
 use ollin_dev_l1::{DevL1Info, RollupProfile};
 use ollin_protocol::gossip::{ConsensusMessage, SigningDomain, unwrap_message};
 use ollin_protocol::signature::recover;
 use ollin_tests::failpoint::Failpoint;
-use ollin_tests::peering::{HarnessPeer, KeyOwner, MixedCommittee, OUR_KEYS, bundle_signed_ms, proposer};
+use ollin_tests::peering::{Crowd, HarnessPeer, KeyOwner, MixedCommittee, OUR_KEYS, bundle_signed_ms, proposer};
 use ollin_tests::traffic;
 use ollin_tests::world::World;
 use serde_json::json;
@@ -63,12 +65,19 @@ async fn measure(setting: &BenchSettings, section: &mut ReportSection) -> Result
 
     section.line(format!("Medians of {} slots.", setting.repetitions(SLOTS)));
     section.head(["from the proposal to the attestation, median ms", "Ollin", "official validator", "times faster"]);
-    for (name, size) in [("an empty block", 0), ("32 transfers", FULL_BLOCK)] {
-        let (ours, theirs): (Vec<u64>, Vec<u64>) =
-            delays(&world, &mut listener, size, setting.repetitions(SLOTS)).await?.into_iter().unzip();
-        let (ours, theirs) = median(ours).zip(median(theirs)).context("no slot was measured")?;
-        section.row([name.to_owned(), ms(ours), ms(theirs), ratio(theirs, ours)]);
+    let quiet = add_row(&world, &mut listener, (setting, section), ("an empty block", 0)).await?;
+    let crowd = Crowd::join(&world, &peering).await?;
+    // The messages that arrived while the crowd joined were not timed, so they are discarded.
+    for queue in [&mut listener.inbound.proposals, &mut listener.inbound.attestations] {
+        while let Some(Some(_)) = queue.recv().now_or_never() {}
     }
+    let crowded = add_row(&world, &mut listener, (setting, section), ("an empty block, among 50 further peers", 0)).await?;
+    drop(crowd);
+    add_row(&world, &mut listener, (setting, section), ("32 transfers", FULL_BLOCK)).await?;
+    section.line(format!(
+        "\nAmong the further peers, Ollin takes {} times as long. The goal is at most 1.5.",
+        ratio(crowded, quiet)
+    ));
     drop(listener);
 
     let ours = largest_peak_mib(world.replicas().iter().filter_map(|replica| Some(replica.child()?.pid())))?;
@@ -88,6 +97,21 @@ async fn measure(setting: &BenchSettings, section: &mut ReportSection) -> Result
     }
     drop(peering);
     world.stop().await
+}
+
+/// Measures blocks of `size` transactions, and adds their row. Returns Ollin's median, in microseconds.
+async fn add_row(
+    world: &World,
+    listener: &mut HarnessPeer,
+    (setting, section): (&BenchSettings, &mut ReportSection),
+    (name, size): (&str, usize),
+) -> Result<u64> {
+    let (ours, theirs): (Vec<u64>, Vec<u64>) =
+        delays(world, listener, size, setting.repetitions(SLOTS)).await?.into_iter().unzip();
+    let (ours, theirs) = median(ours).zip(median(theirs)).context("no slot was measured")?;
+    println!("{name}: medians of {} ms and {} ms", ms(ours), ms(theirs));
+    section.row([name.to_owned(), ms(ours), ms(theirs), ratio(theirs, ours)]);
+    Ok(ours)
 }
 
 async fn listen_to_all(world: &World, peering: &MixedCommittee) -> Result<HarnessPeer> {
