@@ -255,7 +255,7 @@ impl DropInCluster {
     }
 
     /// Runs a command like [`Self::ollin`], with the `ollin` program of any release.
-    pub(super) async fn run_program(&self, program: &Path, via: u64, words: &[&str]) -> Result<CommandOutput> {
+    pub async fn run_program(&self, program: &Path, via: u64, words: &[&str]) -> Result<CommandOutput> {
         let key_file = self.directory.join("admin-key").display().to_string();
         let at = ["--admin-url", self.replica(via).admin().url(), "--api-key-file", &key_file];
         let arguments: Vec<String> = words.iter().chain(&at).map(|word| (*word).to_owned()).collect();

@@ -66,8 +66,12 @@ pub(super) async fn run_scenario(site: &TestChain, creator: OllinRelease, option
     let mut provider = Provider::new(fixture, rollups[0], &mut outcome)?;
 
     let year = async {
-        let _end_on_return = end.drop_guard_ref();
-        play_year(&mut provider, creator, &rollups).await
+        // The duties are checked after a failed event too, because their answers often explain the failure.
+        if let Err(error) = play_year(&mut provider, creator, &rollups).await {
+            provider.outcome.check(format!("{error:#}"), false);
+        }
+        end.cancel();
+        Ok(())
     };
     let duties = async { Ok(join_all(rollups.iter().map(|rollup| stream.run(rollup, &end))).await) };
     let ((), _, _replicas) = tokio::try_join!(year, duties, supervisor.run(replicas, options.seed, &end))?;

@@ -25,12 +25,10 @@ impl Provider<'_, '_> {
         if creator == OllinRelease::Current {
             let dry_run = cluster.ollin(1, &["duties", "import", "--from-postgres", &url, "--dry-run"]).await?;
             self.outcome.check(format!("a dry run on the live table passes: {}", dry_run.text.trim()), dry_run.code == Some(0));
-            self.operator.run(&["cluster", "upgrade", "--all"]).await?;
             import.extend(["--keystore", &keystore]);
         } else {
             // That release imports only the keys with rows. The others are admitted after the upgrade.
             (self.operator.program, self.keys) = (third_release()?, attesters(KEYS_WITH_ROWS));
-            self.operator.run(&["cluster", "upgrade"]).await?;
         }
         self.run_until_phase(&import, "imported").await?;
         self.stop_nodes(&self.rollup).await?;

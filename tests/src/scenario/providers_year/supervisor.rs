@@ -12,10 +12,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::OllinRelease;
 use crate::child::Child;
-use crate::drop_in::{DropInCluster, Operator, STEP_TIMEOUT};
+use crate::drop_in::{DropInCluster, Operator, STEP_TIMEOUT, retry};
 use crate::report::ScenarioOutcome;
 use crate::scenario::rolling::third_release;
 use crate::wait::{until, until_every};
+use crate::world::program;
 
 /// The time between a replica's return and the next kill, in milliseconds.
 const PAUSE_MS: std::ops::Range<u64> = 1_000..6_000;
@@ -41,9 +42,14 @@ impl<'a> Supervisor<'a> {
         Self { cluster, release: release.into(), kills: 0.into(), leader_kills: 0.into(), upgrades: 0.into() }
     }
 
-    /// Starts all replicas, and waits until they have a leader.
+    /// Starts all replicas, and raises the rules as the manual does before an import. That command causes the first election.
     pub(super) async fn start(&self) -> Result<Replicas> {
         let mut replicas = (1..=3).map(|id| Ok((id, self.launch(id, self.release.get())?))).collect::<Result<_>>()?;
+        let (ollin, words): (_, &[&str]) = match self.release.get() {
+            OllinRelease::Third => (third_release()?, &["cluster", "upgrade"]),
+            OllinRelease::Current => (program("ollin")?, &["cluster", "upgrade", "--all"]),
+        };
+        retry("the first `cluster upgrade`", async || self.cluster.run_program(&ollin, 1, words).await?.ensure_success()).await?;
         self.wait_until_whole(&mut replicas).await?;
         Ok(replicas)
     }
@@ -107,7 +113,8 @@ impl<'a> Supervisor<'a> {
     /// Waits until every replica knows a leader and, once the cluster is created, serves nodes.
     async fn wait_until_whole(&self, replicas: &mut Replicas) -> Result<()> {
         let is_back = |status: Value| {
-            status["leader"].is_u64() && (status["phase"] == "sealed" || status["official_nodes"]["ports_open"] == true)
+            let ports = &status["official_nodes"];
+            status["leader"].is_u64() && (ports["ports_open"] == true || ports["closed_because"] == "the cluster is not created")
         };
         for (&id, (process, _)) in replicas {
             let poll = || {
