@@ -153,8 +153,10 @@ impl<'a> ChangeFixture<'a> {
             Err(error) if error.to_string().contains("No remote signer") => return Ok("needs a separate signer"),
             signer => ensure!(signer? == publisher, "another key than the publisher's signed the transaction"),
         }
-        let transfer = node.sign_transaction(attester(2).address, U256::ONE).await;
-        Ok(if transfer.is_err() { "signed, but no transfer" } else { "signed" })
+        match node.sign_transaction(MULTICALL3, U256::ONE).await {
+            Err(error) if error.to_string().contains("may send no value") => Ok("signed, but no transfer"),
+            transfer => transfer.map(|_| "signed"),
+        }
     }
 
     async fn unknown_statement(&self, rollup: &TestRollup) -> Result<&'static str> {

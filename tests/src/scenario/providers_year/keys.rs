@@ -22,15 +22,12 @@ impl Provider<'_, '_> {
         self.fixture.stream.stop_node(&self.rollup, NODES[0]).await?;
         let asked_ms = now_ms();
         self.fixture.cluster.write_keystore(&keystore(&attesters(0..GAINED_KEYS.end)))?;
-        let (lowest, highest) = self.use_new_keys(GAINED_KEYS).await?;
-        for floor in BTreeSet::from([lowest, highest]) {
-            self.check_floor("the new keys", floor, asked_ms);
-        }
-        self.restart_second_node().await
+        self.use_new_keys(GAINED_KEYS, asked_ms).await
     }
 
-    /// Starts the stopped first node with further keys, and returns the lowest and the highest of their floors.
-    pub(super) async fn use_new_keys(&mut self, numbers: Range<usize>) -> Result<(u64, u64)> {
+    /// Starts the stopped first node with keys that the cluster could admit since `asked_ms`, and gives the keys duties. Then
+    /// restarts the second node, so that it loads them too.
+    pub(super) async fn use_new_keys(&mut self, numbers: Range<usize>, asked_ms: u64) -> Result<()> {
         let new = attesters(numbers);
         self.keys.extend(new.clone());
         self.start_node(self.settings(NODES[0])).await?;
@@ -40,15 +37,12 @@ impl Provider<'_, '_> {
             let floors: Vec<u64> =
                 listed.iter().filter(|key| new.contains(&key.address)).filter_map(|key| Some(key.floor?.get())).collect();
             ensure!(floors.len() == new.len(), "{} of {} new keys have a floor", floors.len(), new.len());
-            floors.iter().copied().min().zip(floors.iter().copied().max()).context("there is no new key")
+            Ok(BTreeSet::from_iter(floors))
         };
         let floors = retry("the admission of the new keys", read_floors).await?;
-        self.outcome.check(format!("the cluster admits {} keys by itself, each with a floor", new.len()), true);
-        Ok(floors)
-    }
-
-    /// Gives duties to all keys of the first node, and restarts the second node so that it loads them too.
-    pub(super) async fn restart_second_node(&self) -> Result<()> {
+        for floor in floors {
+            self.check_floor(&format!("the {} keys that the cluster admits by itself", new.len()), floor, asked_ms);
+        }
         self.fixture.stream.keys.replace(self.keys.clone());
         self.fixture.stream.stop_node(&self.rollup, NODES[1]).await?;
         self.start_node(self.settings(NODES[1])).await
@@ -57,6 +51,7 @@ impl Provider<'_, '_> {
     /// Releases keys with one command. They stay in the replicas' keystore, and the nodes go on requesting their duties.
     pub(super) async fn release_keys(&mut self) -> Result<()> {
         let released = addresses(&attesters(RELEASED_KEYS));
+        let slot_being_built = self.rollup.clock.slot_now() + 1;
         let words: Vec<String> = released.iter().map(ToString::to_string).collect();
         self.operator
             .run(&["attester", "release"].into_iter().chain(words.iter().map(String::as_str)).collect::<Vec<_>>())
@@ -65,7 +60,8 @@ impl Provider<'_, '_> {
         let shown: BTreeSet<Address> = listed.iter().filter(|key| key.released.is_some()).map(|key| key.address).collect();
         self.outcome.check(format!("one command releases {} keys", shown.len()), shown == released);
 
-        let last_slot = listed.iter().filter_map(|key| key.released).max().context("no key is released")?;
+        let last_slot = listed.iter().filter_map(|key| key.released).min().context("no key is released")?;
+        self.outcome.check(format!("the release after slot {last_slot} cuts no slot short"), last_slot.get() >= slot_being_built);
         self.rollup.wait_for_slot(last_slot.get()).await?;
         self.keys.retain(|key| !released.contains(&key.address));
         Ok(())

@@ -23,8 +23,8 @@ use crate::wait::until;
 
 /// The ids and logins of the nodes. The first signs with the test client, and the second with the official code.
 pub(super) const NODES: [&str; 2] = ["node-1", "node-2"];
-/// The goal for the time until the cluster has admitted a key or a rollup, in seconds. It allows for a kill of the leader.
-const ADMISSION_GOAL_S: u64 = 30;
+/// The goal for the time until the cluster has admitted a key or a rollup, in seconds. It allows for kills and a rolling upgrade.
+const ADMISSION_GOAL_S: u64 = 60;
 
 /// The staking provider, who operates the cluster and the nodes.
 pub(super) struct Provider<'a, 'script> {

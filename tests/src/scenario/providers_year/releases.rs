@@ -6,6 +6,7 @@ use serde_json::json;
 use super::provider::{NODES, Provider, YearFixture};
 use super::{FIRST_KEYS, KEYS_WITH_ROWS};
 use crate::child::run;
+use crate::clock::now_ms;
 use crate::drop_in::statement::Schema;
 use crate::drop_in::{LaterRelease, STEP_TIMEOUT, TestRollup, retry};
 use crate::world::{command, program};
@@ -35,6 +36,7 @@ impl Provider<'_, '_> {
     /// Upgrades one replica after the other to the current build, and then the rules. The cluster then has the keys that the
     /// earlier release did not import.
     pub(super) async fn upgrade_replicas(&mut self, next: &TestRollup) -> Result<()> {
+        let asked_ms = now_ms();
         self.fixture.supervisor.upgrade().await?;
         self.operator.program = program("ollin")?;
         retry("the refusal of a second rollup under the old rules", async || {
@@ -49,8 +51,7 @@ impl Provider<'_, '_> {
             .check(format!("a second rollup waits for `cluster upgrade`, which brings rules version {version}"), is_newest);
 
         self.fixture.stream.stop_node(&self.rollup, NODES[0]).await?;
-        self.use_new_keys(KEYS_WITH_ROWS.end..FIRST_KEYS.end).await?;
-        self.restart_second_node().await
+        self.use_new_keys(KEYS_WITH_ROWS.end..FIRST_KEYS.end, asked_ms).await
     }
 
     /// Runs `ollin node check` on the official `schema.js`, changed to the new schema.
