@@ -59,6 +59,7 @@ fn lines(check: &ReleaseCheck) -> Vec<String> {
         ),
         Some(_) => "Ollin understands this release".to_owned(),
         None if check.statements.is_empty() => format!("No SQL statement was found: name the release's file {FILE_IN_RELEASE}"),
+        None if schema.is_none() => format!("No schema version was found: name the release's file {FILE_IN_RELEASE}"),
         None => "Do not start this release, because it would miss duties. It needs a later release of Ollin".to_owned(),
     });
     lines
