@@ -149,19 +149,24 @@ impl OtherSignerCheck {
         let Some(log) = self.log.on_rollup(self.rollup) else { return false };
         let is_unpermitted = log.evidence_rejection(attestation).is_none_or(|rejection| {
             let is_below_floor = matches!(rejection, CommandRejection::NoEvidence { .. });
-            is_below_floor && self.results.is_only_signer && is_refused_by_admission(&log, &attestation.duty)
+            is_below_floor && self.results.is_only_signer && self.is_refused_by_admission(&log, &attestation.duty)
         });
         // If the root is claimed in another slot, the signature is ours and the endpoint's block time is wrong.
         is_unpermitted && log.drop_in().duty_of(attestation.duty.attester, *attestation.root.get()).is_none()
     }
-}
 
-/// Checks whether `duty` is in one of the slots that the floor of its attester's admission has refused. That floor does not stop
-/// another signer that keeps running (safety rule R30).
-fn is_refused_by_admission(log: &RollupLog, duty: &Duty) -> bool {
-    // Unfreezing replaces the floor of the admission.
-    let floor = log.attester(&duty.attester).filter(|state| state.thawed.is_none()).and_then(|state| state.floor);
-    floor.is_some_and(|floor| duty.slot <= floor && floor < duty.slot.saturating_add(ADMISSION_SLOTS))
+    /// Checks whether `duty` is in one of the slots that the floor of its attester's admission has refused. That floor does not
+    /// stop another signer that keeps running (safety rule R30).
+    fn is_refused_by_admission(&self, log: &RollupLog, duty: &Duty) -> bool {
+        // The floor is measured in slots of the first rollup, so it spans more slots of a rollup whose slots are shorter.
+        let first = self.log.first_rollup().view().and_then(|first| first.parameters);
+        let first = first.map_or(self.schedule, |parameters| parameters.schedule(self.schedule.ethereum_slot_duration));
+        let slots =
+            ADMISSION_SLOTS.saturating_mul(first.slot_duration).div_ceil(self.schedule.slot_duration).max(ADMISSION_SLOTS);
+        // Unfreezing replaces the floor of the admission.
+        let floor = log.attester(&duty.attester).filter(|state| state.thawed.is_none()).and_then(|state| state.floor);
+        floor.is_some_and(|floor| duty.slot <= floor && floor < duty.slot.saturating_add(slots))
+    }
 }
 
 #[cfg(test)]
