@@ -151,12 +151,19 @@ async fn of_validators(chain: &ChainHandles, inserts: &[UnknownAttester]) -> Vec
     confirmed
 }
 
+/// Searches every served rollup for the keys. A rollup whose release cannot be searched blocks admission only while it is the
+/// newest, because a cluster never removes a rollup.
 async fn search_all_rollups(chain: &ChainHandles, keys: &BTreeSet<Address>, begun: Slot) -> Result<RecentUse, CommandRefused> {
     let (mut total, until) = (RecentUse::default(), chain.rollup.schedule().slot_start(begun));
-    for rollup in chain.rollups.all() {
+    let rollups = chain.rollups.all();
+    for rollup in &rollups {
         let found = RecentUse::search(&rollup.l1, keys, until, RECENT_SLOTS).await;
         let found = found.map_err(|error| refused("l1", format!("rollup {} cannot be searched: {error}", rollup.address())))?;
-        let found = found.unwrap_or_else(|| RecentUse { attestations: Vec::new(), uncertain: keys.clone() });
+        if found.is_none() && rollups.iter().all(|other| other.schedule().genesis_time <= rollup.schedule().genesis_time) {
+            let remedy = "upgrade Ollin, or use `ollin attester add`";
+            return Err(refused("release", format!("the release of rollup {} cannot be searched: {remedy}", rollup.address())));
+        }
+        let found = found.unwrap_or_default();
         total.attestations.extend(found.attestations);
         total.uncertain.extend(found.uncertain);
     }
