@@ -56,6 +56,14 @@ impl AdminContext {
                 );
                 Err(refused("last_slot", message))
             }
+            // A later rollup has much smaller slot numbers. Taken for a slot of the first, one would release the key at once.
+            (Some(last_slot), Ok(begun)) if last_slot < begun && self.log.rollups().len() > 1 => {
+                let message = format!(
+                    "--last-slot counts the slots of the cluster's first rollup, in which slot {last_slot} may have begun: name \
+                     slot {begun} or a later one, or none"
+                );
+                Err(refused("last_slot", message))
+            }
             (Some(last_slot), _) => Ok(last_slot),
             (None, begun) => begun,
         }

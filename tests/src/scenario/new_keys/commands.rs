@@ -34,6 +34,7 @@ pub(super) async fn add_and_release(stage: &KeysFixture<'_>, outcome: &mut Scena
         ("a named key that is released", format!("add {stranger},{leaving} --drop-in"), "rejected"),
         ("a named key that the file of --after lacks", format!("add {stranger},{leaving} --after {file} --drop-in"), "file"),
         ("a batch without --drop-in", format!("add {stranger},{kept}"), "native"),
+        ("a last slot that the first rollup has passed", format!("release {kept} --last-slot 1"), "last_slot"),
         ("a release with an unknown key", format!("release {kept},{stranger}"), "rejected"),
     ] {
         let refused = stage.ollin(&format!("attester {line}")).await?;

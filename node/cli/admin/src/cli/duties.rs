@@ -185,8 +185,8 @@ pub struct ReleaseArgs {
     /// The addresses of the attesters to release
     #[arg(value_name = "ATTESTER", value_delimiter = ',', required = true)]
     pub(crate) attesters: Vec<Address>,
-    /// The last slot in which this cluster may still sign for the attester. Defaults to the latest slot that may already have
-    /// begun
+    /// The last slot in which this cluster may still sign for the attesters, as a slot of the cluster's first rollup. Defaults to
+    /// the latest slot that may already have begun
     #[arg(long, value_name = "SLOT")]
     pub(crate) last_slot: Option<u64>,
     #[command(flatten)]

@@ -48,7 +48,7 @@ pub(super) async fn release(ReleaseArgs { attesters, last_slot, admin }: &Releas
 pub(super) fn added_text(AttestersChanged { changed, unchanged, released }: &AttestersChanged) -> String {
     let mut text = format!("{} attesters added, and {} were bound already\n", changed.len(), unchanged.len());
     if let Some(floor) = changed.iter().map(|attester| attester.slot).max() {
-        text += &format!("all added attesters sign after slot {floor}\n");
+        text += &format!("all added attesters sign after slot {floor} of the cluster's first rollup\n");
     }
     if let Some(first) = released.first() {
         text += &format!("{} attesters of the keystore stay released, such as {first}\n", released.len());
@@ -60,7 +60,7 @@ pub(super) fn released_text(AttestersChanged { changed, unchanged, .. }: &Attest
     let all = || changed.iter().chain(unchanged);
     let mut text = format!("{} attesters released, and {} were released already\n", changed.len(), unchanged.len());
     if let Some(last_slot) = all().map(|attester| attester.slot).max() {
-        text += &format!("this cluster never signs for them after slot {last_slot}\n");
+        text += &format!("this cluster never signs for them after slot {last_slot} of its first rollup\n");
     }
     if let Some(end) = all().filter_map(|attester| attester.over_at).max() {
         text += &format!(
