@@ -17,6 +17,8 @@ const RECEIVE_BURST: Duration = Duration::from_secs(16);
 const TOLERATED_EXCESS: u32 = 3;
 /// The rate at which transactions are forwarded. Large proposals have a separate quota of the same size.
 const FORWARDED_BYTES_PER_SECOND: u32 = 2 << 20;
+/// The rate at which padded messages are published again without their padding, summed over all recipients.
+const REPUBLISHED_BYTES_PER_SECOND: u32 = 16 << 20;
 /// The time whose quota may be forwarded at once. It covers the largest message.
 const FORWARD_BURST: Duration = Duration::from_secs(5);
 /// The number of heartbeats per minute in which a peer may be too slow for its gossip without a penalty. A short pause of this
@@ -44,6 +46,7 @@ enum QuotaKey {
     SlowHeartbeats(PeerId),
     ForwardedTransactions,
     ForwardedProposals,
+    Republished,
 }
 
 impl GossipQuotas {
@@ -75,6 +78,13 @@ impl GossipQuotas {
             return self.0.spend(QuotaKey::ForwardedTransactions, cost, FORWARD_BURST, now);
         }
         bytes <= ORDINARY_PROPOSAL_BYTES || self.0.spend(QuotaKey::ForwardedProposals, cost, FORWARD_BURST, now)
+    }
+
+    /// Counts the plain encoding of a padded message, and returns false if it must not be published. It needs a further quota because
+    /// a published message is copied for every peer, and not only for the mesh.
+    pub(crate) fn republish(&mut self, bytes: usize, peers: usize, now: Instant) -> bool {
+        let cost = transfer_time(bytes.saturating_mul(peers), REPUBLISHED_BYTES_PER_SECOND);
+        bytes <= ORDINARY_PROPOSAL_BYTES || self.0.spend(QuotaKey::Republished, cost, FORWARD_BURST, now)
     }
 
     /// Counts a heartbeat in which messages for a peer expired or found its send queue full. Returns false if that happens so often
@@ -126,6 +136,12 @@ mod tests {
         let mut forwarded = |topic, bytes| (0..100).filter(|_| quotas.forward(topic, bytes, now)).count();
         assert_eq!([forwarded(GossipTopic::Tx, 512 << 10), forwarded(GossipTopic::BlockProposal, 10 << 20)], [20, 1]);
         assert_eq!([forwarded(GossipTopic::BlockProposal, 33_000), forwarded(GossipTopic::CheckpointAttestation, 520)], [100; 2]);
+    }
+
+    #[test]
+    fn a_large_message_that_is_published_without_its_padding_counts_once_for_each_peer() {
+        let (mut quotas, now) = (GossipQuotas::new(), Instant::now());
+        assert_eq!([128 << 10, 600].map(|bytes| (0..50).filter(|_| quotas.republish(bytes, 100, now)).count()), [6, 50]);
     }
 
     #[test]

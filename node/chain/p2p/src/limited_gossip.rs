@@ -72,6 +72,9 @@ impl LimitedGossip {
 
     /// Publishes the plain encoding of a valid message that `peer` has delivered with padding.
     fn publish_plain(&mut self, peer: PeerId, topic: GossipTopic, plain: Vec<u8>) {
+        if !self.quotas.republish(plain.len(), self.gossipsub.peer_protocol().count(), Instant::now()) {
+            return count_refusal("forward_quota");
+        }
         let topic = self.topics.named(topic).hash();
         let id = MessageId::new(&message_id(topic.as_str(), &plain));
         match self.gossipsub.publish(topic, plain) {
