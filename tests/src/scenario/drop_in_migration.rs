@@ -20,6 +20,7 @@ use fixture::AdoptionFixture;
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut stage = AdoptionFixture::new(site).await?;
     let native = native::take_over(&mut stage).await?;
+    next_rollup::is_not_admitted_beside_another_signer(&mut stage).await?;
     stage.switch_to_sepolia().await?;
     native::stay_off_public_networks(&mut stage, native).await?;
     let mut cluster = migration::migrate_family_4(&mut stage).await?;

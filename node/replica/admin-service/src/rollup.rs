@@ -69,7 +69,9 @@ fn refusal(error: &RollupAdmissionError) -> CommandRefused {
         RollupAdmissionError::NoAnswer => "l1",
         RollupAdmissionError::Disagreement { .. } => "disagreement",
         RollupAdmissionError::NotARollup { .. } => "not_a_rollup",
-        RollupAdmissionError::SlotDuration { .. } | RollupAdmissionError::NotBegun { .. } => "schedule",
+        RollupAdmissionError::SlotDuration { .. }
+        | RollupAdmissionError::NotBegun { .. }
+        | RollupAdmissionError::FirstSchedule => "schedule",
         RollupAdmissionError::Clock => "clock",
         RollupAdmissionError::Log(LogError::NotLeader { leader }) => {
             return from_command_error(&CommandError::NotLeader { leader: *leader });

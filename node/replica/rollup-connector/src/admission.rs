@@ -1,7 +1,7 @@
 //! Checks a further rollup against every L1 endpoint, and adds it to the signing log with a floor.
 //!
-//! The log converts every closing and release with the recorded schedule, and never replaces that schedule (safety rule R31). One
-//! endpoint's word is therefore not enough.
+//! The log converts every closing and release with the recorded schedule, and never replaces that schedule (safety rule R31). A
+//! single endpoint that disagrees therefore keeps the rollup out.
 
 mod error;
 
@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_consensus::{RollupParameters, SigningLog, Usage};
+use ollin_doppelganger::{RECENT_SLOTS, RecentUse};
 use ollin_l1::{L1Block, L1Error, RollupBasics, ServedRollup};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::schedule::Schedule;
@@ -33,7 +34,7 @@ pub struct RollupAdmission<'a> {
 /// A rollup on whose schedule and circuits all answering endpoints have agreed.
 #[derive(Debug)]
 pub struct CheckedRollup {
-    address: Address,
+    l1: RollupBasics,
     parameters: RollupParameters,
 }
 
@@ -52,7 +53,25 @@ impl RollupAdmission<'_> {
         let votes = l1.vote_contracts().await.unwrap_or_default();
         let parameters = parameters(&l1, votes).ok_or(RollupAdmissionError::NotARollup { address })?;
         self.log.check_new_rollup(address, &parameters).map_err(|refusal| RollupAdmissionError::Log(refusal.into()))?;
-        Ok(CheckedRollup { address, parameters })
+        self.check_first_schedule().await?;
+        Ok(CheckedRollup { l1, parameters })
+    }
+
+    /// Checks that the log, this process and the endpoints have the same schedule for the first rollup. It came from one endpoint,
+    /// and cannot be corrected once the cluster has a second rollup.
+    async fn check_first_schedule(&self) -> Result<(), RollupAdmissionError> {
+        let (first, own) = (self.chain.rollup.rollup().address, self.chain.rollup.schedule());
+        let on_l1 = self.agreed("the first rollup's schedule", |l1, _| async move { l1.read_rollup(first).await }).await?;
+        let recorded = self.log.rollup_parameters().map(|recorded| recorded.schedule(own.ethereum_slot_duration));
+        let is_same = [on_l1.map(|(schedule, _)| schedule), recorded] == [Some(own); 2];
+        if is_same { Ok(()) } else { Err(RollupAdmissionError::FirstSchedule) }
+    }
+
+    /// Returns one of the cluster's unreleased attesters that has recently attested on `rollup`, if L1 shows any.
+    pub(crate) async fn attester_at_work(&self, rollup: &CheckedRollup) -> Result<Option<Address>, L1Error> {
+        let keys = self.log.attesters().into_iter().filter(|(_, state)| state.released.is_none()).map(|(key, _)| key).collect();
+        let found = RecentUse::search(&rollup.l1, &keys, ollin_clock::now().as_secs(), RECENT_SLOTS).await?;
+        Ok(found.and_then(|found| Some(found.attestations.first()?.attester)))
     }
 
     /// Adds `rollup` to the log, with a floor past every slot that may have begun (safety rule R7). Only the leader can.
@@ -63,8 +82,9 @@ impl RollupAdmission<'_> {
         let now = self.chain.horizon.read().undisputed_time().map(|now| now.as_secs());
         let begun = now.and_then(|now| ollin_clock::last_begun_slot(&self.chain.rollup.schedule(), now, now));
         let floor = self.log.with_lookahead(begun.ok_or(RollupAdmissionError::Clock)?, Usage::DropIn);
-        self.log.add_rollup(rollup.address, rollup.parameters, floor, Instant::now() + COMMAND_TIMEOUT).await?;
-        tracing::warn!(rollup = %rollup.address, "rollup added");
+        let address = rollup.l1.rollup().address;
+        self.log.add_rollup(address, rollup.parameters, floor, Instant::now() + COMMAND_TIMEOUT).await?;
+        tracing::warn!(rollup = %address, "rollup added");
         Ok(())
     }
 

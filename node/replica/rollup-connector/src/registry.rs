@@ -1,5 +1,6 @@
 //! Follows the registry's canonical rollup. If the operator allows it, the leader admits the next rollup by itself.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -53,6 +54,13 @@ pub enum NotServed {
          {0} --accept unheard`"
     )]
     SettingOff(Address),
+    #[error(
+        "Attester {attester} already signs there through another cluster or database. If you stop that signer, run `ollin rollup \
+         add {rollup} --accept unheard`"
+    )]
+    AtWork { rollup: Address, attester: Address },
+    #[error("L1 does not show whether the keys already sign there: see this replica's log, or run `ollin rollup add`")]
+    NotSearched,
     #[error("The leader has not added it: see the leader's status, and check that every replica has OLLIN_AUTO_ADMIT")]
     LeftToLeader,
     #[error("It cannot be added, because {0}")]
@@ -62,12 +70,15 @@ pub enum NotServed {
 impl RegistryFollower {
     /// Polls the registry forever, and at once when this replica becomes the leader.
     pub async fn run(self) -> Infallible {
-        let (mut role, mut failed_polls) = (self.log.role(), 0_u32);
+        let (mut role, mut failed_polls, mut at_work) = (self.log.role(), 0_u32, BTreeMap::new());
         loop {
             let term = role.borrow().active_term();
             // The warning `l1_endpoint` reports a failure of L1.
-            if let Ok(address) = self.chain.rollup.canonical_rollup().await {
-                let obstacle = self.follow(address).await.err();
+            if let Some(reported) = self.reported_canonical().await {
+                let (address, obstacle) = match self.follow(reported, &mut at_work).await {
+                    Ok(served) => (served, None),
+                    Err(obstacle) => (reported, Some(obstacle)),
+                };
                 failed_polls = if obstacle.is_some() { failed_polls.saturating_add(1) } else { 0 };
                 let obstacle = obstacle.filter(|_| !self.auto_admit || failed_polls > QUIET_POLLS);
                 self.canonical.send_replace(Some(CanonicalRollup { address, obstacle }));
@@ -79,11 +90,26 @@ impl RegistryFollower {
         }
     }
 
-    /// Admits the canonical rollup if it is not served and every condition holds. `reported` is only one endpoint's answer.
-    async fn follow(&self, reported: Address) -> Result<(), NotServed> {
+    /// Returns the canonical rollup according to one endpoint. With automatic admission, a rollup that is not served takes
+    /// precedence, so that the preferred endpoint cannot hide a change.
+    async fn reported_canonical(&self) -> Option<Address> {
+        let ChainHandles { rollup: l1, rollups, .. } = &self.chain;
+        let preferred = l1.canonical_rollup().await.ok()?;
+        if !self.auto_admit || rollups.get(preferred).is_none() {
+            return Some(preferred);
+        }
+        let responses = l1.query_each_endpoint(|l1| async move { l1.canonical_rollup().await }).await;
+        responses.iter().filter_map(|response| response.answer).find(|named| rollups.get(*named).is_none()).or(Some(preferred))
+    }
+
+    /// Admits the canonical rollup if it is not served and every condition holds, and returns its address.
+    ///
+    /// `at_work` holds an attester for each rollup on which another signer was found. Such a rollup stays refused, because keys that
+    /// are off the committee for a few epochs look idle.
+    async fn follow(&self, reported: Address, at_work: &mut BTreeMap<Address, Address>) -> Result<Address, NotServed> {
         let Self { log, chain, .. } = self;
         if chain.rollups.get(reported).is_some() {
-            return Ok(());
+            return Ok(reported);
         }
         if log.view().phase != SetupPhase::Open {
             return Err(NotServed::NotCreated);
@@ -94,7 +120,7 @@ impl RegistryFollower {
         let admission = RollupAdmission { log, chain };
         let canonical = admission.canonical_successor().await?.ok_or(NotServed::MadeForComingRollup)?;
         if log.on_rollup(canonical).is_some() {
-            return Ok(());
+            return Ok(canonical);
         }
         let rollup = admission.check(canonical).await?;
         if !self.auto_admit {
@@ -103,7 +129,20 @@ impl RegistryFollower {
         if chain.is_witness || log.role().borrow().active_term().is_none() {
             return Err(NotServed::LeftToLeader);
         }
-        Ok(admission.admit(rollup).await?)
+        let search_failed = |error| {
+            tracing::warn!(rollup = %canonical, %error, "cannot search the new rollup for another signer of our keys");
+            NotServed::NotSearched
+        };
+        let attester = match at_work.get(&canonical) {
+            Some(attester) => Some(*attester),
+            None => admission.attester_at_work(&rollup).await.map_err(search_failed)?,
+        };
+        if let Some(attester) = attester {
+            at_work.insert(canonical, attester);
+            return Err(NotServed::AtWork { rollup: canonical, attester });
+        }
+        admission.admit(rollup).await?;
+        Ok(canonical)
     }
 
     fn shortest_slot(&self) -> Duration {

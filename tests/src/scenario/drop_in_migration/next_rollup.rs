@@ -1,5 +1,5 @@
 //! Tests a running cluster while governance adds a new rollup to the registry, which makes that rollup the network's current
-//! ("canonical") one. The move is from 4.x, so it needs a second cluster (safety rule R32).
+//! ("canonical") one. A move from 4.x needs a second cluster (safety rule R32).
 
 use alloy::primitives::Address;
 use anyhow::Result;
@@ -10,10 +10,33 @@ use super::contract::{deploy, deploy_rollup, make_canonical};
 use super::fixture::{AdoptionFixture, contains_object};
 use crate::child::run;
 use crate::drop_in::{DropInCluster, STEP_TIMEOUT, SignerClient, TestDutyKind, TypedDataContracts, attester};
+use crate::wait::until;
 
 const NEXT_ROLLUP: Address = Address::repeat_byte(0x66);
 /// The address of a stub registry contract, which lists only the rollup that this test introduces as the network's next.
 const OTHER_REGISTRY: Address = Address::repeat_byte(0x77);
+
+/// Checks that a cluster does not follow the registry to a rollup on which one of its keys has just attested. A stub registry lists
+/// the development L1's real rollup after a stub rollup.
+pub(super) async fn is_not_admitted_beside_another_signer(stage: &mut AdoptionFixture<'_>) -> Result<()> {
+    let (earlier, registry) = (Address::repeat_byte(0x44), Address::repeat_byte(0x45));
+    deploy_rollup(stage, earlier, stage.site.l1_info().genesis_time).await?;
+    let getters = [("getCanonicalRollup()", stage.rollup.address), ("getRollup(uint256)", earlier)];
+    deploy(&stage.l1, registry, &getters.map(|(getter, rollup)| (getter, rollup.into_word().into()))).await?;
+    let mut cluster = DropInCluster::prepare(stage.site, "earlier", &[]).await?;
+    cluster.set_env("OLLIN_AUTO_ADMIT", "true");
+    cluster.set_env("REGISTRY_CONTRACT_ADDRESS", &registry.to_string());
+    cluster.set_env("ROLLUP_CONTRACT_ADDRESS", &earlier.to_string());
+    cluster.start().await?;
+    cluster.create(Family::V5, &stage.site.l1_info().validators[..1]).await?;
+    let warned = || async {
+        Some(cluster.status(cluster.leader().await.ok()?).await)
+            .filter(|status| status.to_string().contains("already signs there"))
+    };
+    let status = until("the leader's warning about the other signer", STEP_TIMEOUT, warned).await?;
+    stage.outcome.check("a rollup on which another signer uses the keys is not admitted", status["rollups"][1].is_null());
+    Ok(())
+}
 
 /// Adds a new rollup to the registry, and checks that `cluster` still signs for the test key `attester(1)` on the previous
 /// rollup. Afterwards `stage.rollup` refers to the new rollup.

@@ -85,12 +85,12 @@ pub(super) async fn move_to_third_rollup(
     [_, silent, wrong]: &[L1Proxy; 3],
 ) -> Result<()> {
     let started = cluster.status(1).await["replica"]["started_ms"].take();
+    wrong.set(L1ProxyMode::RollupReplaced);
+    stage.check_only_warns(&cluster, "disagree on the canonical rollup", "a cluster with a disputed registry").await?;
     wrong.set(L1ProxyMode::OtherSlotDuration);
     make_canonical(&stage.l1, stage.site.l1_info().registry, THIRD.address).await?;
     stage.check_refused(&cluster, &add_command(THIRD.address), "disagreement", "a disputed schedule").await?;
     stage.check_only_warns(&cluster, "disagree on the rollup's schedule", "a cluster with a disputed schedule").await?;
-    wrong.set(L1ProxyMode::RollupReplaced);
-    stage.check_only_warns(&cluster, "disagree on the canonical rollup", "a cluster with a disputed registry").await?;
 
     silent.set(L1ProxyMode::Down);
     wrong.set(L1ProxyMode::Lag(60));

@@ -26,6 +26,10 @@ pub enum RollupAdmissionError {
          warnings about the clock in `ollin status`"
     )]
     Clock,
+    #[error(
+        "the cluster uses another schedule for its first rollup than L1 reports: check ETHEREUM_HOSTS, and restart the replicas"
+    )]
+    FirstSchedule,
     #[error(transparent)]
     Log(#[from] LogError<RollupRefusal>),
 }
