@@ -626,7 +626,7 @@ mod tests {
     #[test]
     fn every_safety_rule_has_a_planted_fault_that_breaks_it() {
         let broken: BTreeSet<&str> = CATALOGUE.iter().map(|exhibit| exhibit.rule).collect();
-        for rule in (1..=28).map(|number| format!("R{number}")) {
+        for rule in (1..=35).map(|number| format!("R{number}")) {
             assert!(broken.contains(&*rule), "{rule}");
         }
     }
