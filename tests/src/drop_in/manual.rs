@@ -1,4 +1,4 @@
-//! Extracts settings and commands from the manual's page on official nodes, so that tests use exactly what operators are told to
+//! Extracts settings and commands from the manual's pages on official nodes, so that tests use exactly what operators are told to
 //! use.
 
 use std::collections::BTreeMap;
@@ -11,14 +11,18 @@ use super::setup::SigningSetup;
 
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs");
 
+/// The pages that have sections on official nodes, in the order in which they are searched.
+const PAGES: [&str; 5] = ["official-nodes.md", "why.md", "changes.md", "trouble.md", "reference.md"];
+
 /// The text under one heading of the manual. Its methods fail if the text lacks the requested content.
 #[derive(Debug)]
 pub struct ManualSection(String);
 
 impl ManualSection {
-    /// Reads the section under `heading` in `official-nodes.md`, up to the next heading.
+    /// Reads the section under `heading` in the first page on official nodes that has it, up to the next heading.
     pub fn read(heading: &str) -> Result<Self> {
-        Self::read_from("official-nodes.md", heading)
+        let section = PAGES.iter().find_map(|page| Self::read_from(page, heading).ok());
+        section.with_context(|| format!("none of the pages {} has '{heading}'", PAGES.join(", ")))
     }
 
     /// Reads the section under `heading` in the manual's page `file`, up to the next heading.
