@@ -21,6 +21,7 @@ const FILE_IN_RELEASE: &str = "validator-ha-signer/dest/db/schema.js";
 #[derive(Debug, Args)]
 pub struct NodeCheckArgs {
     /// The release's file validator-ha-signer/dest/db/schema.js. It is read as text, and is not run
+    #[arg(value_parser = ollin_console::path::parser())]
     file: PathBuf,
     /// Print the findings as JSON
     #[arg(long)]

@@ -102,6 +102,7 @@ pub struct ImportArgs {
     /// The nodes' keystore file, or their directory of keystores. Its attesters are imported too, because the table lacks those
     /// that had no recent duty. None of them may sign by another database. Only addresses are sent
     #[arg(long, value_name = "PATH", requires = "from_postgres", conflicts_with = "file")]
+    #[arg(value_parser = ollin_console::path::parser())]
     pub(crate) keystore: Option<PathBuf>,
     /// Change nothing, and list the duties in the table that Ollin would have refused. The nodes keep signing. This needs no
     /// replica, and only the privilege SELECT
