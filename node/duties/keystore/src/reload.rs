@@ -11,7 +11,9 @@ use ollin_consensus::format_error_chain;
 use tokio::sync::oneshot;
 
 use crate::fault::KeystoreError;
-use crate::file::{self, FileStamps, KeyCache, KeystorePurpose, KeystoreWarning, LoadDiagnostics, LoadMode, UnboundKeystore};
+use crate::file::{
+    self, FileStamps, KeyCache, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, LoadDiagnostics, LoadMode, UnboundKeystore,
+};
 use crate::keystore::Keystore;
 
 /// The interval between checks of the files. Changed files are read once they have stayed the same for one interval.
@@ -93,9 +95,22 @@ impl KeystoreReloader {
         }
         self.last_read = reading.stamps;
         match outcome {
+            Ok(loaded) if self.loses_sender_to_fault(&loaded, keystore) && !reading.skipped_senders.is_empty() => {
+                self.report_failure(&KeystoreError::Invalid { faults: reading.skipped_senders }, keystore);
+            }
             Ok(loaded) => self.install(loaded, keystore),
             Err(error) => self.report_failure(&error, keystore),
         }
+    }
+
+    /// Checks whether `loaded` lacks a publisher or funding account that is in use, and newly skips such a key. The key's file may
+    /// then be half written. An account that the operator has taken out of the keystore raises no warning.
+    fn loses_sender_to_fault(&self, loaded: &UnboundKeystore, keystore: &Keystore) -> bool {
+        let (earlier, new) = (keystore.keys(), &loaded.keys);
+        let is_lost = earlier.publishers.keys().any(|publisher| !new.publishers.contains_key(publisher))
+            || earlier.funders.keys().any(|funder| !new.funders.contains_key(funder));
+        let mut skipped = loaded.warnings().iter().filter(|warning| warning.code == KeystoreWarningCode::Publisher);
+        is_lost && skipped.any(|warning| !self.logged_warnings.contains(warning))
     }
 
     fn install(&mut self, loaded: UnboundKeystore, keystore: &Keystore) {

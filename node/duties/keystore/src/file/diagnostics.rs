@@ -14,6 +14,8 @@ use crate::fault::{FieldLocation, KeystoreError, KeystoreFault};
 pub(crate) struct LoadDiagnostics {
     pub(super) mode: LoadMode,
     pub(super) faults: Vec<KeystoreFault>,
+    /// The reasons why keys of publishers and funding accounts were skipped. Each is also among the warnings.
+    pub(crate) skipped_senders: Vec<KeystoreFault>,
     pub(crate) warnings: Vec<KeystoreWarning>,
     pub(super) notes: Vec<KeystoreWarning>,
     pub(crate) stamps: FileStamps,

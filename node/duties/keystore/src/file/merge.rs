@@ -148,6 +148,7 @@ fn open_local_keys(accounts: Vec<LocatedAccount>, reading: &mut LoadDiagnostics)
     }
     for fault in skipped {
         reading.warn(KeystoreWarningCode::Publisher, format!("no transaction is signed for this account: {fault}"));
+        reading.skipped_senders.push(fault);
     }
     keys
 }

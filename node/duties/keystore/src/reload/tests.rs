@@ -109,3 +109,20 @@ fn an_encrypted_key_that_arrives_after_its_entry_is_loaded_and_still_needs_its_p
     write(&path, with_password("wrong"));
     assert_eq!(replica.poll(2), Err(2), "a restart would fail with these files");
 }
+
+#[test]
+fn a_publisher_stays_in_use_while_its_key_file_is_half_written_and_can_still_be_removed() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, encrypted) = (directory.path().join("keystore.json"), directory.path().join("key.json"));
+    let mut document: Value = serde_json::from_str(&remote_keys(1)).unwrap();
+    document["validators"][0]["publisher"] = json!({"path": encrypted, "password": "test"});
+    write(&encrypted, KEY_FILE);
+    write(&path, document.to_string());
+    let mut replica = Reloading::start(&path);
+    for invalid in [&KEY_FILE[..100], "", "{}"] {
+        write(&encrypted, invalid);
+        assert_eq!((replica.poll(2), replica.keystore.keys().publishers.len()), (Err(1), 1));
+    }
+    write(&path, remote_keys(1));
+    assert_eq!((replica.poll(2), replica.keystore.keys().publishers.len()), (Ok(1), 0));
+}
