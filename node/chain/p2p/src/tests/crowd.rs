@@ -43,7 +43,7 @@ async fn a_flood_of_messages_that_are_never_rejected_lowers_the_senders_score() 
     for number in 0..250 {
         flooder.handle.publish(GossipTopic::CheckpointProposal, &[number]).await.unwrap();
     }
-    node.until(|view| view.peers[0].score < 0.0).await;
+    node.until(|view| view.peers.iter().any(|peer| peer.score < 0.0)).await;
 }
 
 #[tokio::test]
