@@ -34,7 +34,7 @@ pub struct OfficialNodesSection {
     /// The number of milliseconds by which an official node's recent claim arrived too early, judged by this replica's clock.
     pub asked_early_ms: Option<u64>,
     /// True if this replica watches L1 for foreign signatures, that is, signatures by our attesters that have no claim in the
-    /// signing log. It can do so only if the rollup uses the checkpoint format of Aztec 4.1.2.
+    /// signing log.
     pub looks_for_foreign: bool,
     /// The changes that would make this setup safer. Unlike warnings, they do not lower the replica's health.
     #[serde(default)]
