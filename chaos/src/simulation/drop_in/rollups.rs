@@ -107,7 +107,8 @@ fn run(seed: u64) -> RollupRun {
         log.release_attesters(&[ATTESTER].into(), begun, deadline()).await.unwrap();
         log.add_attesters(&[ATTESTER].into(), Usage::DropIn, begun, deadline()).await.unwrap_err();
     });
-    cluster.run_for(16);
+    // The nodes choose their claims at random, so the slowest rollup needs several slots to get one for the new key.
+    cluster.run_for(32);
     RollupRun { granted: cluster.finish(), rollups_added_at: [fast, slow], key_added_at, released_at }
 }
 
