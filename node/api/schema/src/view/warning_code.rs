@@ -1,5 +1,6 @@
-//! The codes of the status warnings. The comment of each code is also its row in the table of `docs/trouble.md`, so the comment
-//! addresses the operator, and its links are relative to that page.
+//! The codes of the status warnings. The comment of each code is also its row in a table of the manual, so the comment addresses
+//! the operator, and its links are relative to that table's page. The codes that only native mode has are listed in
+//! `docs/reference.md`, and all others in `docs/trouble.md`.
 
 use std::fmt;
 
@@ -66,8 +67,8 @@ warning_codes! {
     /// Within the last 128 slots, L1 has shown an attestation by one of your keys that this cluster did not permit. The cluster
     /// keeps signing. [Find the other signer](#a-key-signs-elsewhere) and stop it now.
     OtherSigner = "other_signer",
-    /// This host's clock and the latest L1 block differ by more than a slot. Check NTP and the L1 endpoint. The skew makes
-    /// Ollin's own sequencer miss slots, but never causes a double signature.
+    /// This host's clock and the latest L1 block differ by more than a slot. Check NTP and the L1 endpoint. The skew can cost
+    /// duties, and a clock that runs ahead [weakens the protection](reliability.md#not-promised) after a loss of data.
     ClockSkew = "clock_skew",
     /// You have drained this replica. Run `ollin cluster drain --undo` when your work on its host is done.
     Drained = "drained",
@@ -110,8 +111,8 @@ warning_codes! {
     /// [full status](reference.md#status) gives the reason. Start or upgrade another full replica, free disk space, or
     /// [restore a backup](archive.md#restore-a-backup).
     ArchiveCopy = "archive_copy",
-    /// This replica cannot sign for an attester. Either it lacks a native attester's key or the flag `--sequencer`, or the remote
-    /// signer does not respond or refuses requests, or the [outlet record](keys.md#the-audit) cannot be written.
+    /// This replica cannot sign for an attester. The message says why, for example that the remote signer does not respond or
+    /// refuses requests, or that the [outlet record](keys.md#the-audit) cannot be written.
     Signer = "signer",
     /// This replica has closed its ports for official nodes, so the nodes must use another replica. The message gives the reason.
     PortsClosed = "ports_closed",
@@ -166,7 +167,7 @@ warning_codes! {
     /// `OLLIN_AUTO_ADMIT` is set, but a new key was not admitted, for the reason in the message. Only the leader shows this
     /// warning.
     NotAdmitted = "not_admitted",
-    /// A publisher account has less than 0.1 ether. [Send ether to it](#a-publisher-runs-out-of-ether).
+    /// A publisher account has less than 0.1 ether. [Send ether to it](run-a-node.md#a-publisher-runs-out-of-ether).
     PublisherBalance = "publisher_balance",
     /// This is advice in [`official_nodes.advice`](reference.md#status), and does not count as a warning. The signing log's rules
     /// are older than version 5, so a node can continue another node's slot by stating its id, and a replica that restarts while
@@ -190,11 +191,34 @@ mod tests {
 
     use super::*;
 
+    /// The codes that a replica for official nodes never shows.
+    const NATIVE_ONLY: &[WarningCode] = &[
+        WarningCode::Archiver,
+        WarningCode::CatchingUp,
+        WarningCode::ArchiveCopy,
+        WarningCode::Verifier,
+        WarningCode::ProofsRefused,
+        WarningCode::P2pOff,
+        WarningCode::NoPeers,
+        WarningCode::PeerKeyShared,
+        WarningCode::PeerRefused,
+        WarningCode::RulesForP2p,
+        WarningCode::RulesForVotes,
+        WarningCode::GovernancePayload,
+        WarningCode::VotePolicy,
+        WarningCode::PublisherBalance,
+    ];
+
+    fn table_of(is_listed: impl Fn(&WarningCode) -> bool) -> String {
+        let listed = WarningCode::DOCUMENTED.iter().filter(|(code, _)| is_listed(code));
+        let rows = Vec::from_iter(listed.map(|(code, text)| format!("| `{code}` | {} |", text.trim())));
+        format!("| Code | Meaning, and what to do |\n|---|---|\n{}", rows.join("\n"))
+    }
+
     #[test]
     fn the_manual_lists_every_warning_code() {
-        let rows = Vec::from_iter(WarningCode::DOCUMENTED.iter().map(|(code, text)| format!("| `{code}` | {} |", text.trim())));
-        let table = format!("| Code | Meaning, and what to do |\n|---|---|\n{}", rows.join("\n"));
-        ollin_manual::assert_current("docs/trouble.md", "warnings", &table);
+        ollin_manual::assert_current("docs/trouble.md", "warnings", &table_of(|code| !NATIVE_ONLY.contains(code)));
+        ollin_manual::assert_current("docs/reference.md", "native warnings", &table_of(|code| NATIVE_ONLY.contains(code)));
     }
 
     #[test]
