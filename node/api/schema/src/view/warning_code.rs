@@ -164,8 +164,8 @@ warning_codes! {
     /// A key has left this replica's keystore, although its attester is not released. Put the key back, or run
     /// `ollin attester release`. If the key has moved to the official nodes, restart the replica.
     KeyRemoved = "key_removed",
-    /// `OLLIN_AUTO_ADMIT` is set, but a new key was not admitted, for the reason in the message. Only the leader shows this
-    /// warning.
+    /// `OLLIN_AUTO_ADMIT` is set, but a new key was not admitted, for the reason in the message. A follower shows this warning
+    /// only for a key in its keystore that has attested elsewhere.
     NotAdmitted = "not_admitted",
     /// A publisher account has less than 0.1 ether. [Send ether to it](run-a-node.md#a-publisher-runs-out-of-ether).
     PublisherBalance = "publisher_balance",
