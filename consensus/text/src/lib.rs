@@ -4,9 +4,12 @@
 //!
 //! 1. [`read`] or [`decode`] converts a file to a string. It skips a UTF-8 byte-order mark, which some editors and shells add.
 //!    For UTF-16 or UTF-32, the error names the encoding.
-//! 2. [`unquoted`] removes quotes that were left around the value of a setting.
+//! 2. [`unquoted`] removes quotes that were left around the value of a setting. [`key`] does so for a file that holds one key.
 
-use std::io::{Error, ErrorKind, Result};
+pub mod key;
+
+use std::fs::File;
+use std::io::{Error, ErrorKind, Read, Result};
 use std::path::Path;
 
 /// Decodes a file's bytes as UTF-8, skipping a byte-order mark.
@@ -35,6 +38,19 @@ pub fn decode(bytes: &[u8]) -> Result<&str> {
 /// An IO error from reading the file, or an error from [`decode`].
 pub fn read(path: &Path) -> Result<String> {
     decode(&std::fs::read(path)?).map(str::to_owned)
+}
+
+/// Reads a file of at most `max_bytes`. The buffer never grows, so it leaves no copies of a secret in freed memory.
+///
+/// # Errors
+/// An IO error from reading the file, or [`ErrorKind::FileTooLarge`].
+pub fn read_bytes(path: &Path, max_bytes: usize) -> Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(max_bytes + 1);
+    if File::open(path)?.take(max_bytes as u64 + 1).read_to_end(&mut bytes)? > max_bytes {
+        let message = format!("it has more than {max_bytes} bytes: check that this is the right file");
+        return Err(Error::new(ErrorKind::FileTooLarge, message));
+    }
+    Ok(bytes)
 }
 
 /// Removes the quotes around a value, or around each item of a comma-separated list. Unlike a shell, `docker run --env-file`,

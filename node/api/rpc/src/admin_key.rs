@@ -23,8 +23,8 @@ use subtle::ConstantTimeEq;
 const DIRECTORY: &str = "admin";
 /// The name of the file that holds the admin key's hash as 64 hex digits.
 const FILE: &str = "api_key_hash";
-/// The maximum number of bytes read from the hash file. A valid file is much shorter.
-const MAX_FILE_BYTES: u64 = 256;
+/// The size limit of the hash file. A valid file is much shorter.
+const MAX_FILE_BYTES: usize = 1 << 16;
 
 /// The SHA-256 hash of the admin API key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,10 +133,10 @@ pub enum AdminKeyError {
     Read { file: PathBuf, source: io::Error },
     /// The hash file exists but does not contain a valid hash.
     #[error(
-        "{} holds {length} bytes, expected 64 lower-case hex digits: restore it, or start once with --reset-admin-api-key",
+        "{} holds {found}, expected 64 lower-case hex digits: restore it, or start once with --reset-admin-api-key",
         file.display()
     )]
-    Damaged { file: PathBuf, length: usize },
+    Damaged { file: PathBuf, found: String },
     /// The hash file cannot be written.
     #[error("cannot write the admin key's hash {}", file.display())]
     Write { file: PathBuf, source: io::Error },
@@ -153,14 +153,14 @@ fn generate() -> Result<SecretString, AdminKeyError> {
 
 fn read(file: &Path) -> Result<Option<KeyHash>, AdminKeyError> {
     let failed = |source| AdminKeyError::Read { file: file.to_owned(), source };
-    let mut text = String::new();
-    match File::open(file) {
-        Ok(handle) => io::Read::read_to_string(&mut io::Read::take(handle, MAX_FILE_BYTES), &mut text).map_err(failed)?,
+    let bytes = match ollin_text::read_bytes(file, MAX_FILE_BYTES) {
+        Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(failed(error)),
     };
-    let hash = KeyHash::from_hex(text.trim());
-    hash.map(Some).ok_or_else(|| AdminKeyError::Damaged { file: file.to_owned(), length: text.len() })
+    let text = ollin_text::key::trimmed(ollin_text::decode(&bytes).map_err(failed)?);
+    let hash = KeyHash::from_hex(text);
+    hash.map(Some).ok_or_else(|| AdminKeyError::Damaged { file: file.to_owned(), found: ollin_text::key::describe(text) })
 }
 
 /// Writes the hash file atomically. The file is readable only by its owner from the moment it is created.
@@ -233,7 +233,14 @@ mod tests {
         fs::create_dir(directory.path().join("admin")).unwrap();
         fs::write(directory.path().join("admin/api_key_hash"), "abc").unwrap();
         let refused = AdminKey::resolve(stored(directory.path(), false)).unwrap_err();
-        assert!(matches!(refused, AdminKeyError::Damaged { length: 3, .. }), "{refused}");
+        assert!(refused.to_string().contains("holds 3 hexadecimal digits"), "{refused}");
+    }
+
+    #[test]
+    fn the_admin_key_hash_file_may_have_a_byte_order_mark_and_quotes() {
+        let (file, hash) = (tempfile::NamedTempFile::new().unwrap(), KeyHash::of("key"));
+        fs::write(file.path(), format!("\u{feff}\"{}\"\r\n", hex::encode(hash.0))).unwrap();
+        assert_eq!(read(file.path()).unwrap(), Some(hash));
     }
 
     #[test]

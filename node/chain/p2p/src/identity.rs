@@ -1,8 +1,8 @@
 //! A node's peer key, and the signed records (ENR) by which nodes are found.
 
 use std::fmt;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
 use std::net::SocketAddrV4;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -17,8 +17,8 @@ use zeroize::Zeroizing;
 
 /// The first bytes of a secp256k1 private key in libp2p's protobuf form.
 const KEY_PREFIX: &str = "08021220";
-/// The maximum number of bytes read from a key file.
-const MAX_KEY_FILE_BYTES: u64 = 1024;
+/// The size limit of a key file.
+const MAX_KEY_FILE_BYTES: usize = 1 << 16;
 /// The key of the ENR entry in which a node states its Aztec network.
 const NETWORK_KEY: &str = "aztec";
 
@@ -40,8 +40,14 @@ pub enum PeerKeyError {
     #[error("a peer key is {KEY_PREFIX} followed by 64 hexadecimal digits")]
     Form,
     /// The file does not contain a valid peer key.
-    #[error("{} holds no peer key ({KEY_PREFIX} and 64 hexadecimal digits): restore it, or move it to a backup to get a new key", .0.display())]
-    Content(PathBuf),
+    #[error(
+        "{path} holds no peer key: it holds {found}, expected 72 hexadecimal digits that start with {KEY_PREFIX}. Correct or \
+         restore it, or move it to a backup to get a new key"
+    )]
+    Content { path: PathBuf, found: String },
+    /// The file is not in UTF-8.
+    #[error("the peer key's file {path} cannot be read")]
+    Encoding { path: PathBuf, source: io::Error },
     /// The file cannot be read or written.
     #[error("the peer key's file {} cannot be used: check its folder and rights, or set PEER_ID_PRIVATE_KEY_PATH", .path.display())]
     File { path: PathBuf, source: io::Error },
@@ -68,17 +74,29 @@ impl PeerKey {
     /// # Errors
     /// [`PeerKeyError`]. An existing file with invalid content is never overwritten.
     pub fn load_or_create(path: &Path) -> Result<Self, PeerKeyError> {
-        let failed = |source| PeerKeyError::File { path: path.to_owned(), source };
-        let mut content = Zeroizing::new(Vec::new());
-        match File::open(path).and_then(|file| file.take(MAX_KEY_FILE_BYTES).read_to_end(&mut content)) {
-            Ok(_) => String::from_utf8_lossy(&content).parse().map_err(|_| PeerKeyError::Content(path.to_owned())),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let key = Self::generate();
-                key.write(path).map_err(failed)?;
-                Ok(key)
-            }
-            Err(error) => Err(failed(error)),
+        if let Some(key) = Self::load(path)? {
+            return Ok(key);
         }
+        let key = Self::generate();
+        key.write(path).map_err(|source| PeerKeyError::File { path: path.to_owned(), source })?;
+        Ok(key)
+    }
+
+    /// Reads the key from `path`, skipping a byte-order mark and quotes. Returns `None` if the file does not exist.
+    ///
+    /// # Errors
+    /// [`PeerKeyError`].
+    pub fn load(path: &Path) -> Result<Option<Self>, PeerKeyError> {
+        let bytes = match ollin_text::read_bytes(path, MAX_KEY_FILE_BYTES) {
+            Ok(bytes) => Zeroizing::new(bytes),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(source) => return Err(PeerKeyError::File { path: path.to_owned(), source }),
+        };
+        let text = ollin_text::decode(&bytes).map_err(|source| PeerKeyError::Encoding { path: path.to_owned(), source })?;
+        let text = ollin_text::key::trimmed(text);
+        text.parse()
+            .map(Some)
+            .map_err(|_| PeerKeyError::Content { path: path.to_owned(), found: ollin_text::key::describe(text) })
     }
 
     /// Returns the secret key as hex text, in the format that official nodes use.
@@ -242,8 +260,31 @@ mod tests {
         assert_eq!(PeerKey::load_or_create(&path).unwrap(), PeerKey::load_or_create(&path).unwrap());
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         fs::write(&path, &KEY[..40]).unwrap();
-        assert!(matches!(PeerKey::load_or_create(&path), Err(PeerKeyError::Content(_))));
+        assert!(matches!(PeerKey::load_or_create(&path), Err(PeerKeyError::Content { .. })));
         assert_eq!(fs::read_to_string(&path).unwrap(), KEY[..40]);
+    }
+
+    #[test]
+    fn a_peer_key_file_that_was_saved_by_hand_is_read_or_refused_with_the_cause() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let load = |bytes: &[u8]| {
+            fs::write(file.path(), bytes).unwrap();
+            PeerKey::load_or_create(file.path())
+        };
+        for text in [format!("\u{feff}{KEY}\r\n"), format!("\"{KEY}\" \r\n"), format!("{KEY}\u{200b}")] {
+            assert_eq!(load(text.as_bytes()).unwrap().expose().as_str(), KEY);
+        }
+        for (text, cause) in [
+            (format!("PEER_ID_PRIVATE_KEY={KEY}"), "NAME=VALUE"),
+            (format!("{KEY}\n{KEY}"), "2 lines"),
+            (format!("0x{}", &KEY[8..]), "0x and 64"),
+            (String::new(), "holds nothing"),
+        ] {
+            let message = load(text.as_bytes()).unwrap_err().to_string();
+            assert!(message.contains(cause) && !message.contains(&KEY[8..20]), "{message}");
+        }
+        let utf_16 = Vec::from_iter(KEY.encode_utf16().flat_map(u16::to_le_bytes));
+        assert!(matches!(load(&utf_16), Err(PeerKeyError::Encoding { .. })));
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! The HTTP client for a running replica's ports, and the commands `ollin status` and `ollin cluster create`.
 
+mod admin_key;
+
 use std::io::{IsTerminal, stdout};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use ollin_console::path::sought_in;
 use ollin_console::{errln, out, outln, output, secret};
 use ollin_schema::view::ClusterStatus;
 use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateRequest};
@@ -176,8 +177,7 @@ fn client() -> anyhow::Result<Client> {
 
 pub(crate) fn with_key(request: RequestBuilder, file: Option<&Path>) -> anyhow::Result<RequestBuilder> {
     let Some(file) = file else { return Ok(request) };
-    let key = ollin_text::read(file).with_context(|| format!("the admin key in {}{}", file.display(), sought_in(file)))?;
-    Ok(request.header("x-api-key", key.trim()))
+    Ok(request.header(admin_key::HEADER, admin_key::read(file)?))
 }
 
 async fn send(request: RequestBuilder, url: &Url) -> anyhow::Result<Response> {
@@ -189,10 +189,15 @@ async fn send(request: RequestBuilder, url: &Url) -> anyhow::Result<Response> {
 }
 
 pub(crate) async fn send_allowing_error_status(request: RequestBuilder, url: &Url) -> anyhow::Result<Response> {
-    let response =
-        request.send().await.with_context(|| format!("no replica answers at {url}: is it running, and is this its port?"))?;
+    let (client, request) = request.build_split();
+    let request = request.with_context(|| format!("no request can be sent to {url}"))?;
+    let key = request.headers().get(admin_key::HEADER).cloned();
+    let response = client
+        .execute(request)
+        .await
+        .with_context(|| format!("no replica answers at {url}: is it running, and is this its port?"))?;
     if response.status() == StatusCode::UNAUTHORIZED {
-        bail!("{url} asks for the admin key: give it with --api-key-file (the replica showed it once, at its first start)");
+        bail!("{url} asks for the admin key: {}", admin_key::advice(key.as_ref()));
     }
     Ok(response)
 }

@@ -43,10 +43,11 @@ pub fn address(text: &str) -> Result<Address, AddressFault> {
 /// [`KeysError::Read`], [`KeysError::Content`].
 pub fn private_key(flag: &'static str, path: &Path) -> Result<PrivateKeySigner, KeysError> {
     let (text, mut bytes) = (text(flag, path)?, Zeroizing::new([0; 32]));
-    let decoded = hex::decode_to_slice(text.trim(), bytes.as_mut_slice()).ok();
+    let text = ollin_text::key::trimmed(&text);
+    let decoded = hex::decode_to_slice(text, bytes.as_mut_slice()).ok();
     decoded.and_then(|()| PrivateKeySigner::from_slice(bytes.as_slice()).ok()).ok_or_else(|| KeysError::Content {
         flag,
-        found: format!("holds {} characters that are not a private key", text.trim().chars().count()),
+        found: format!("holds no private key but {}", ollin_text::key::describe(text)),
         expected: "one private key: 0x and 64 hex digits",
     })
 }

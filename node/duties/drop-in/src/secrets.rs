@@ -60,6 +60,8 @@ pub enum SecretsError {
     TooMany { found: usize, most: usize },
     #[error("line {line}: {rule}")]
     Line { line: usize, rule: &'static str },
+    #[error("line {line} has {found}: write only `NAME SECRET`, in plain UTF-8")]
+    StrayCharacters { line: usize, found: String },
 }
 
 impl Secrets {
@@ -224,7 +226,8 @@ fn parse(text: &str) -> Result<BTreeMap<&str, &str>, SecretsError> {
             [_, _] => "its name already appears in an earlier line: give a new secret a new name",
             _ => "expected `NAME SECRET`",
         };
-        return Err(SecretsError::Line { line, rule });
+        let strays = words.into_iter().find_map(ollin_text::key::stray_characters);
+        return Err(strays.map_or(SecretsError::Line { line, rule }, |found| SecretsError::StrayCharacters { line, found }));
     }
     Ok(secrets)
 }
@@ -287,7 +290,10 @@ mod tests {
         let faults = [
             (OLD.to_owned(), "line 1: expected"),
             (format!("{OLD} node-1"), "line 1: a secret"),
-            (format!("a {OLD}\nb \"{OLD}\""), "line 2: a secret"),
+            (format!("a {OLD}\nb \"{OLD}\""), "line 2 has quotes"),
+            (format!("a {NEW}\n\u{feff}b {OLD}"), "line 2 has a byte-order mark"),
+            (format!("a {OLD}\u{200b}"), "line 1 has the invisible character U+200B"),
+            (format!("a {OLD}\nb\0 \0"), "UTF-16"),
             (format!("a: {OLD}"), "line 1: a name"),
             (format!("a {NEW}\na {OLD}"), "line 2: its name"),
         ];
