@@ -17,6 +17,7 @@ use self::rotation::signing_key;
 pub use self::rotation::{add_authority, renew, retire_authority};
 use crate::cluster_file::{ClusterFile, ClusterFileError, ReplicaAddress};
 use crate::member::{MemberKind, is_address};
+pub use crate::pem_file::{PemError, PemFile};
 use crate::tls::{fingerprint, server_name};
 
 const SECRET: u32 = 0o600;
@@ -52,13 +53,17 @@ pub enum CertificatesError {
     Cluster(#[from] ClusterFileError),
     #[error("cluster.json has no replica {replica}: name one of its replicas, or add a new one with --extend")]
     UnknownReplica { replica: ReplicaId },
-    #[error("{path} holds no usable certificate: copy the file ca.pem of a replica there")]
-    NoAuthority { path: PathBuf },
+    #[error("{path} cannot be used, but every replica has a copy of it")]
+    NoAuthority { path: PathBuf, source: PemError },
+    #[error("{path} cannot be used")]
+    Pem { path: PathBuf, source: PemError },
     #[error("{path} holds two authorities already: renew every replica's certificate, and then give --retire-authority")]
     RotationUnderWay { path: PathBuf },
     #[error("{path} holds only one authority, which must stay: give --new-authority first")]
     NoRotation { path: PathBuf },
-    #[error("ca-key.pem is not the key of the newest authority in {path}: restore both files from one backup")]
+    #[error(
+        "ca-key.pem is not the key of the newest authority, which must be the last in {path}: restore both files from one backup"
+    )]
     ForeignKey { path: PathBuf },
     #[error(
         "the certificate of replica {replica} is from the old authority: renew it with --renew {replica}, or delete its entry in \
@@ -120,7 +125,7 @@ pub fn create(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
 /// [`CertificatesError`]. Files written before the error remain and must be removed by hand.
 pub fn extend(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, CertificatesError> {
     let mut cluster = ClusterFile::load(&out.join(CLUSTER))?;
-    let (ca, ca_key) = (read(out, CA)?, signing_key(out)?);
+    let (ca_key, ca) = (signing_key(out)?, read(out, CA)?);
     let authority = authority()?;
     let leaves = issue(&mut cluster, replicas, &Issuer::from_params(&authority, &ca_key))?;
     write_replica_directories(out, &cluster, &ca, leaves)?;
@@ -227,7 +232,7 @@ fn make_directory(path: &Path) -> Result<(), CertificatesError> {
 
 fn read(out: &Path, file: &str) -> Result<String, CertificatesError> {
     let path = out.join(file);
-    fs::read_to_string(&path).map_err(|source| CertificatesError::Read { path, source })
+    ollin_text::read(&path).map_err(|source| CertificatesError::Read { path, source })
 }
 
 /// Replaces a file in one step, so that an interrupted command leaves either the old or the new contents.

@@ -25,6 +25,7 @@ mod envelope;
 #[cfg(test)]
 mod fuzz;
 mod member;
+mod pem_file;
 mod service;
 mod tls;
 mod tls_wire;
@@ -33,8 +34,9 @@ mod wire;
 pub use cluster_file::{ClusterFile, ClusterFileError, ReplicaAddress};
 pub use envelope::ServiceEnvelope;
 pub use member::{Member, MemberKind, is_address};
+pub use pem_file::read_certificates;
 pub use service::{Audience, Service, ServiceRequest, Services};
-pub use tls::{Fingerprint, TlsError, TlsIdentity, read_certificates, server_name};
+pub use tls::{Fingerprint, TlsError, TlsIdentity, server_name};
 pub use tls_wire::TlsWire;
 pub use wire::{
     Handler, Lane, MAX_ENVELOPE_BYTES, MAX_SNAPSHOT_BYTES, ServeFuture, Wire, WireError, WireRequest, WireRoute, transfer_timeout,

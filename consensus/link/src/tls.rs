@@ -1,7 +1,7 @@
 //! Builds the TLS configuration for connections between replicas. A peer's certificate must both be signed by the cluster's CA
 //! and match the fingerprint in the membership.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ollin_planted::{Fault, planted};
@@ -9,11 +9,12 @@ use ollin_protocol::units::ReplicaId;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme, version};
 use sha2::{Digest, Sha256};
+
+use crate::pem_file::{PemError, PemFile};
 
 /// The application protocol negotiated during the TLS handshake, which is HTTP/2.
 const ALPN: &[u8] = b"h2";
@@ -22,14 +23,10 @@ const ALPN: &[u8] = b"h2";
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read as PEM.
-    #[error("{file} holds no usable {what}")]
-    Pem {
-        file: &'static str,
-        /// The content that the PEM file should hold, either "certificate" or "private key".
-        what: &'static str,
-        #[source]
-        source: pem::Error,
-    },
+    #[error("{path} cannot be used")]
+    Pem { path: PathBuf, source: PemError },
+    #[error("key.pem does not fit {certificate}")]
+    Pair { certificate: PathBuf, source: PemError },
     /// The certificates or the key were rejected by rustls.
     #[error("the replica's certificate and key cannot be used")]
     Rustls(#[from] rustls::Error),
@@ -43,12 +40,6 @@ pub type Fingerprint = [u8; 32];
 
 pub(crate) fn fingerprint(certificate: &CertificateDer<'_>) -> Fingerprint {
     Sha256::digest(certificate).into()
-}
-
-/// Reads all certificates in a PEM file, which must hold at least one.
-pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, pem::Error> {
-    let certificates = CertificateDer::pem_file_iter(path)?.collect::<Result<Vec<_>, _>>()?;
-    if certificates.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(certificates) }
 }
 
 /// Returns the DNS name in a replica's certificate. It is derived from the replica's number, so the certificate stays valid when
@@ -68,15 +59,16 @@ pub struct TlsIdentity {
 impl TlsIdentity {
     /// Reads `ca.pem`, `cert.pem` and `key.pem`. Every authority in `ca.pem` is trusted, so that one can replace another.
     pub fn load(directory: &Path) -> Result<Self, TlsError> {
-        let certificate = CertificateDer::from_pem_file(directory.join("cert.pem"));
-        let certificate = certificate.map_err(|source| TlsError::Pem { file: "cert.pem", what: "certificate", source })?;
-        let key = PrivateKeyDer::from_pem_file(directory.join("key.pem"));
-        let key = key.map_err(|source| TlsError::Pem { file: "key.pem", what: "private key", source })?;
-        let authorities = read_certificates(&directory.join("ca.pem"));
-        let mut roots = RootCertStore::empty();
-        for authority in authorities.map_err(|source| TlsError::Pem { file: "ca.pem", what: "certificate", source })? {
-            roots.add(authority)?;
-        }
+        let unusable = |name: &'static str| move |source| TlsError::Pem { path: directory.join(name), source };
+        let read = |name: &'static str| PemFile::read(&directory.join(name)).map_err(unusable(name));
+        let own = read("cert.pem")?;
+        let certificate = own.first_certificate().map_err(unusable("cert.pem"))?;
+        let key = read("key.pem")?.private_key().map_err(unusable("key.pem"))?;
+        own.check_key(&key).map_err(|source| TlsError::Pair { certificate: directory.join("cert.pem"), source })?;
+        let authorities = read("ca.pem")?;
+        let roots = authorities.authorities().map_err(unusable("ca.pem"))?;
+        own.warn_of_damage();
+        authorities.warn_of_damage();
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         Ok(Self { roots: Arc::new(roots), certificate, key, provider })
     }

@@ -21,6 +21,24 @@ fn import(server: &PostgresTestServer, query: &str, variables: &[(&str, &str)]) 
     if output.status.success() { Ok(()) } else { Err(said(&output)) }
 }
 
+/// Imports with one faulty file at a time from a server that demands a client certificate.
+fn assert_faults_of_files_are_named(server: &PostgresTestServer) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let (path, root) = (file.path().to_str().unwrap(), fixture("root"));
+    let stranger = rcgen::generate_simple_self_signed(Vec::new()).unwrap().cert.pem();
+    for (query, text, cause) in [
+        ("sslrootcert=FILE", &root[..200], "no complete END line"),
+        ("sslrootcert=FILE", &format!("{}{stranger}", &root[200..]), "no complete BEGIN line"),
+        ("sslrootcert=root.pem&sslcert=FILE&sslkey=key.pem", &format!("{stranger}{}", fixture("version-1")), "wrong order"),
+        ("sslrootcert=root.pem&sslcert=key.pem&sslkey=FILE", &root, "swapped"),
+        ("ssl=no-verify", "*\0:\0", "is ignored: it is saved as UTF-16"),
+    ] {
+        std::fs::write(path, text).unwrap();
+        let message = import(server, &query.replace("FILE", path), &[("PGPASSFILE", path)]).unwrap_err();
+        assert!(message.contains(cause), "{cause}: {message}");
+    }
+}
+
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_postgres_import_supports_official_node_tls_urls_and_x509_v1_certificates() {
@@ -46,6 +64,7 @@ fn a_postgres_import_supports_official_node_tls_urls_and_x509_v1_certificates() 
     );
     assert_eq!(import(&server, "sslrootcert=root.pem&sslcert=version-1.pem&sslkey=key.pem", &[]), Ok(()));
     assert!(import(&server, "sslrootcert=root.pem", &[]).is_err());
+    assert_faults_of_files_are_named(&server);
 
     let without_tls = access("hostnossl all aztec 127.0.0.1/32 trust");
     server.reconfigure(&[("pg_hba.conf", &without_tls)], ("ssl_max_protocol_version", "TLSv1.3"));

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use ollin_protocol::units::ReplicaId;
 use rcgen::{Issuer, KeyPair};
 use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
@@ -18,7 +17,7 @@ use super::{
     replace, write, write_replica_directories,
 };
 use crate::cluster_file::ClusterFile;
-use crate::tls::read_certificates;
+use crate::pem_file::{PemError, PemFile};
 
 const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 
@@ -31,7 +30,7 @@ pub fn renew(out: &Path, replica: ReplicaId) -> Result<ClusterFile, Certificates
     let mut cluster = ClusterFile::load(&out.join(CLUSTER))?;
     let position = cluster.replicas.iter().position(|listed| listed.id == replica);
     let old = cluster.replicas.remove(position.ok_or(CertificatesError::UnknownReplica { replica })?);
-    let (ca, ca_key) = (read(out, CA)?, signing_key(out)?);
+    let (ca_key, ca) = (signing_key(out)?, read(out, CA)?);
     let new = NewReplica { replica, address: old.address, kind: old.kind };
     let leaves = issue(&mut cluster, &[new], &Issuer::from_params(&authority()?, &ca_key))?;
     cluster.replicas.sort_by_key(|listed| listed.id);
@@ -72,7 +71,8 @@ pub fn retire_authority(out: &Path) -> Result<(), CertificatesError> {
     let trusted = authorities(out)?;
     let [_, .., newest] = trusted.as_slice() else { return Err(CertificatesError::NoRotation { path: out.join(CA) }) };
     for listed in ClusterFile::load(&out.join(CLUSTER))?.replicas {
-        if !has_issued(newest, &out.join(format!("replica-{}/cert.pem", listed.id))) {
+        let path = out.join(format!("replica-{}/cert.pem", listed.id));
+        if !path.exists() || !has_issued(newest, &path)? {
             return Err(CertificatesError::NotRenewed { replica: listed.id });
         }
     }
@@ -83,7 +83,7 @@ pub fn retire_authority(out: &Path) -> Result<(), CertificatesError> {
 /// Reads `ca-key.pem`, which must be the key of the newest authority in `ca.pem`. Any other key would issue certificates that
 /// nobody trusts, or that are lost with the old authority.
 pub(super) fn signing_key(out: &Path) -> Result<KeyPair, CertificatesError> {
-    let key = KeyPair::from_pem(&read(out, CA_KEY)?)?;
+    let key = read_authority_key(out)?;
     let public_key = key.public_key_raw();
     let holds_key = |authority: &CertificateDer<'_>| authority.windows(public_key.len()).any(|bytes| bytes == public_key);
     if authorities(out)?.last().is_some_and(holds_key) {
@@ -93,20 +93,37 @@ pub(super) fn signing_key(out: &Path) -> Result<KeyPair, CertificatesError> {
     }
 }
 
+fn read_authority_key(out: &Path) -> Result<KeyPair, CertificatesError> {
+    let path = out.join(CA_KEY);
+    let key = match read(out, CA_KEY) {
+        Err(missing) if !path.exists() => return Err(missing),
+        text => text.ok().and_then(|text| KeyPair::from_pem(&text).ok()),
+    };
+    key.ok_or_else(|| {
+        let fault = PemFile::read(&path).and_then(|file| file.private_key()).err();
+        CertificatesError::Pem { path, source: fault.unwrap_or(PemError::NotPkcs8) }
+    })
+}
+
+/// Reads the certificates in `ca.pem`, which must be a file that a replica would accept.
 fn authorities(out: &Path) -> Result<Vec<CertificateDer<'static>>, CertificatesError> {
-    read_certificates(&out.join(CA)).map_err(|_| CertificatesError::NoAuthority { path: out.join(CA) })
+    let path = out.join(CA);
+    let certificates = PemFile::read(&path).and_then(|file| file.authorities().and_then(|_| file.certificates()));
+    certificates.map_err(|source| CertificatesError::NoAuthority { path, source })
 }
 
 /// Checks whether the file at `path` holds a replica's certificate that `authority` has signed.
-fn has_issued(authority: &CertificateDer<'static>, path: &Path) -> bool {
+fn has_issued(authority: &CertificateDer<'static>, path: &Path) -> Result<bool, CertificatesError> {
+    let certificate = PemFile::read(path).and_then(|file| file.first_certificate());
+    let certificate = certificate.map_err(|source| CertificatesError::Pem { path: path.to_owned(), source })?;
     let verify = || {
         let mut roots = RootCertStore::empty();
         roots.add(authority.clone()).ok()?;
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider).build().ok()?;
-        verifier.verify_client_cert(&CertificateDer::from_pem_file(path).ok()?, &[], UnixTime::now()).ok()
+        verifier.verify_client_cert(&certificate, &[], UnixTime::now()).ok()
     };
-    verify().is_some()
+    Ok(verify().is_some())
 }
 
 /// Returns an unused path in the folder `replaced` for the file or directory `name`.
@@ -165,8 +182,8 @@ mod tests {
         }
         retire_authority(out).unwrap();
         let [new] = authorities(out).unwrap().try_into().unwrap();
-        assert!(has_issued(&new, &out.join("replica-1/cert.pem")));
-        assert!(!has_issued(&new, &out.join("replaced/1-replica-1/cert.pem")));
+        assert!(has_issued(&new, &out.join("replica-1/cert.pem")).unwrap());
+        assert!(!has_issued(&new, &out.join("replaced/1-replica-1/cert.pem")).unwrap());
     }
 
     #[test]

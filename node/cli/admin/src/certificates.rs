@@ -6,12 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
-use ollin_consensus::certificates::{self, NewReplica};
+use ollin_consensus::certificates::{self, NewReplica, PemFile};
 use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
 use ollin_console::{errln, outln};
 use ollin_protocol::units::ReplicaId;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use serde::Serialize;
 use x509_cert::Certificate;
 use x509_cert::der::Decode;
@@ -152,11 +150,11 @@ fn old_port_names(out: &Path, replica: ReplicaId) -> anyhow::Result<Vec<String>>
     })
 }
 
-/// Returns the DNS names and IP addresses for which the certificate in a PEM file is valid, or `None` if the file is unreadable
-/// or holds no server's certificate.
-fn host_names(path: &Path) -> Option<Vec<String>> {
-    let certificate = Certificate::from_der(&CertificateDer::from_pem_file(path).ok()?).ok()?;
-    let (_, SubjectAltName(names)) = certificate.tbs_certificate.get().ok()??;
+/// Returns the DNS names and IP addresses for which the first certificate in a PEM file is valid.
+fn host_names(path: &Path) -> anyhow::Result<Vec<String>> {
+    let certificate = Certificate::from_der(&PemFile::read(path)?.first_certificate()?)?;
+    let no_names = "its first certificate names no host, so it is an authority's, or the chain is in the wrong order";
+    let (_, SubjectAltName(names)) = certificate.tbs_certificate.get()?.context(no_names)?;
     let as_text = |name: &GeneralName| {
         if let GeneralName::DnsName(name) = name {
             return Some(name.to_string());
@@ -165,7 +163,7 @@ fn host_names(path: &Path) -> Option<Vec<String>> {
         let (version_4, version_6) = (<[u8; 4]>::try_from(address.as_bytes()), <[u8; 16]>::try_from(address.as_bytes()));
         Some(version_4.map(IpAddr::from).or(version_6.map(IpAddr::from)).ok()?.to_string())
     };
-    Some(names.iter().filter_map(as_text).collect())
+    Ok(names.iter().filter_map(as_text).collect())
 }
 
 #[cfg(test)]

@@ -5,12 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use alloy_primitives::hex;
-use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress, format_error_chain, read_certificates};
+use ollin_consensus::certificates::{PemError, PemFile};
+use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress, format_error_chain};
 use rustls::RootCertStore;
-use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
-use rustls::sign::CertifiedKey;
 use sha2::{Digest, Sha256};
 
 use crate::diagnosis::Diagnosis;
@@ -51,10 +50,8 @@ fn cluster(settings: &DoctorSettings) -> Result<ClusterDirectoryContents, CheckR
     let kind = if settings.witness { MemberKind::Witness } else { MemberKind::Full };
     let own = file.replica(id).filter(|own| own.kind == kind).cloned();
     let own = own.ok_or_else(|| Diagnosis::NotListed.with_message(format!("{} has no {kind} replica {id}", path.display())))?;
-    let mut authority = RootCertStore::empty();
-    for certificate in read_pem(&settings.cluster_directory, "ca.pem", read_certificates)? {
-        authority.add(certificate).map_err(invalid("ca.pem is no authority"))?;
-    }
+    let (authorities, _) = read_pem(&settings.cluster_directory, "ca.pem", PemFile::certificates)?;
+    let authority = authorities.authorities().map_err(invalid("ca.pem is no authority"))?;
     Ok(ClusterDirectoryContents {
         own,
         others: file.replicas.into_iter().filter(|other| other.id != id).collect(),
@@ -66,31 +63,30 @@ fn check_identity(
     directory: &Path,
     ClusterDirectoryContents { own, authority, .. }: &ClusterDirectoryContents,
 ) -> Result<CheckResult, CheckResult> {
-    let certificate: CertificateDer<'static> = pem(directory, "cert.pem")?;
+    let (file, certificate) = read_pem(directory, "cert.pem", PemFile::first_certificate)?;
+    let pair = read_pem(directory, "key.pem", PemFile::private_key).map(|(_, key)| file.check_key(&key));
     if !is_pinned(&certificate, own) {
+        if let Ok(Err(fault)) = pair
+            && !matches!(fault, PemError::OtherKey)
+        {
+            return Err(invalid("cert.pem cannot be used")(fault));
+        }
         return Err(Diagnosis::CertificateForeign
             .with_message(format!("cert.pem is not the one that cluster.json has for replica {}", own.id)));
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(authority), Arc::clone(&provider)).build();
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(authority), provider).build();
     let verifier = verifier.map_err(invalid("ca.pem is no authority"))?;
     verifier.verify_client_cert(&certificate, &[], UnixTime::now()).map_err(invalid("cert.pem is not valid under ca.pem"))?;
-    CertifiedKey::from_der(vec![certificate], pem(directory, "key.pem")?, &provider)
-        .map_err(invalid("key.pem does not fit cert.pem"))?;
+    pair?.map_err(invalid("key.pem does not fit cert.pem"))?;
     Ok(CheckResult::ok("certificates", format!("key, certificate and authority are those of replica {}", own.id)))
 }
 
-fn pem<T: PemObject>(directory: &Path, name: &str) -> Result<T, CheckResult> {
-    read_pem(directory, name, |path| T::from_pem_file(path))
-}
-
-fn read_pem<T>(directory: &Path, name: &str, read: impl Fn(&Path) -> Result<T, PemError>) -> Result<T, CheckResult> {
+/// Reads a PEM file, and returns it together with the item that `parse` takes from it.
+fn read_pem<T>(directory: &Path, name: &str, parse: fn(&PemFile) -> Result<T, PemError>) -> Result<(PemFile, T), CheckResult> {
     let path = directory.join(name);
-    read(&path).map_err(|error| {
-        // Show only I/O errors. The PEM parser's other errors quote the file, which may be a private key.
-        let reason = if let PemError::Io(error) = error { error.to_string() } else { "no usable PEM".to_owned() };
-        Diagnosis::ClusterFiles.with_message(format!("cannot read {}: {reason}", path.display()))
-    })
+    let read = PemFile::read(&path).and_then(|file| parse(&file).map(|item| (file, item)));
+    read.map_err(|fault| Diagnosis::ClusterFiles.with_message(format!("cannot read {}: {fault}", path.display())))
 }
 
 fn invalid<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> CheckResult {

@@ -5,11 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ollin_consensus::read_certificates;
+use ollin_consensus::certificates::{PemError, PemFile};
 use ollin_console::path::sought_in;
 use rustls::ServerConfig;
-use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::pem::{self, PemObject};
 use tokio_rustls::TlsAcceptor;
 
 use crate::database::{NodeSchemas, SchemaFile, SchemaFileError};
@@ -51,10 +49,13 @@ pub enum PortsError {
     #[error("{CERTIFICATE} and {KEY} go together: set both or neither")]
     IncompleteKeyPair,
     /// The certificate file or the key file cannot be read.
-    #[error("{setting} is {}{}, which is not a readable PEM file of that kind: name the file that `ollin cluster certificates` has written", path.display(), sought_in(path))]
-    Pem { setting: &'static str, path: PathBuf, source: pem::Error },
+    #[error("{setting} is {}{}, which cannot be used", path.display(), sought_in(path))]
+    Pem { setting: &'static str, path: PathBuf, source: PemError },
+    /// The first certificate of the chain does not belong to the key.
+    #[error("{CERTIFICATE} is {}, which does not fit {KEY}", path.display())]
+    Chain { path: PathBuf, source: PemError },
     /// The TLS library rejects the combination of certificate and key.
-    #[error("{CERTIFICATE} and {KEY} cannot be used together: name the two files of one pair")]
+    #[error("{CERTIFICATE} and {KEY} cannot be used for TLS, which needs an intact certificate of X.509 version 3")]
     Pair(#[from] rustls::Error),
     #[error("{SECRET_FILE} is {}{}, which cannot be used", path.display(), sought_in(path))]
     Secrets { path: PathBuf, source: SecretsError },
@@ -109,13 +110,16 @@ impl PortsConfig {
             (None, None) => return Ok(None),
             (Some(_), None) | (None, Some(_)) => return Err(PortsError::IncompleteKeyPair),
         };
-        let chain = read_certificates(certificate).map_err(|source| PortsError::Pem {
-            setting: CERTIFICATE,
-            path: certificate.clone(),
+        let unusable = |source| PortsError::Pem { setting: CERTIFICATE, path: certificate.clone(), source };
+        let file = PemFile::read(certificate).map_err(unusable)?;
+        let chain = file.certificates().map_err(unusable)?;
+        let key = PemFile::read(key).and_then(|file| file.private_key()).map_err(|source| PortsError::Pem {
+            setting: KEY,
+            path: key.clone(),
             source,
         })?;
-        let key =
-            PrivateKeyDer::from_pem_file(key).map_err(|source| PortsError::Pem { setting: KEY, path: key.clone(), source })?;
+        file.check_key(&key).map_err(|source| PortsError::Chain { path: certificate.clone(), source })?;
+        file.warn_of_damage();
         let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
         let config = builder.with_safe_default_protocol_versions()?.with_no_client_auth().with_single_cert(chain, key)?;
         Ok(Some(Arc::new(config).into()))

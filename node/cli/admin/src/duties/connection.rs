@@ -7,13 +7,16 @@ mod settings;
 mod tls;
 mod url_parameters;
 
+use std::error::Error;
+use std::io;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use ollin_console::errln;
 use tokio::task::JoinHandle;
-use tokio_postgres::Client;
-use tokio_postgres::config::SslMode;
+use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, Config};
 
 use crate::refusal::CliError;
 use settings::ConnectionSettings;
@@ -38,18 +41,42 @@ pub(super) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client
 /// Returns a client, and the task that drives its connection.
 async fn connect(url: &str) -> Result<(Client, JoinHandle<Result<(), tokio_postgres::Error>>)> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let ConnectionSettings { mut config, tls } = ConnectionSettings::read(url, &variable)?;
-    let tls = tls.connector()?;
+    let ConnectionSettings { mut config, tls: tls_settings } = ConnectionSettings::read(url, &variable)?;
+    let tls = tls_settings.connector()?;
     if config.get_connect_timeout().is_none() {
         config.connect_timeout(ADDRESS_TIMEOUT);
     }
-    let (client, connection) = match config.connect(tls.clone()).await {
+    let connected = match config.connect(tls.clone()).await {
         // Where TLS is optional the nodes use none, so a server whose TLS is unusable works for them.
         Err(first) if config.get_ssl_mode() == SslMode::Prefer && first.code() != Some(&SqlState::INVALID_PASSWORD) => {
             let second = config.ssl_mode(SslMode::Disable).connect(tls).await;
-            second.map_err(|second| if first.code().is_some() { first } else { second })?
+            second.map_err(|second| if first.code().is_some() { first } else { second })
         }
-        connected => connected?,
+        connected => connected,
     };
+    let (client, connection) = connected.map_err(|error| {
+        for fault in tls_settings.file_faults() {
+            errln!("warning: {fault:#}");
+        }
+        explain(error, &config)
+    })?;
     Ok((client, tokio::spawn(connection)))
+}
+
+/// Adds the remedy to an error which shows that the URL leads to the wrong server or database.
+fn explain(error: tokio_postgres::Error, config: &Config) -> anyhow::Error {
+    // The library reports a read-only server as a denied permission that has no error number of the operating system.
+    let io_error = error.source().and_then(|source| source.downcast_ref::<io::Error>());
+    let is_denied =
+        io_error.is_some_and(|error| error.kind() == io::ErrorKind::PermissionDenied && error.raw_os_error().is_none());
+    let advice = if error.code() == Some(&SqlState::CANNOT_CONNECT_NOW) {
+        "the server is a standby, or is starting or stopping, so connect to the running primary that the nodes write to"
+    } else if is_denied && config.get_target_session_attrs() == TargetSessionAttrs::ReadWrite {
+        "the server is a standby, or has default_transaction_read_only on, so connect to the primary that the nodes write to"
+    } else if error.code() == Some(&SqlState::INVALID_CATALOG_NAME) {
+        "name the database of the nodes' VALIDATOR_HA_DATABASE_URL"
+    } else {
+        return error.into();
+    };
+    anyhow::Error::new(error).context(advice)
 }

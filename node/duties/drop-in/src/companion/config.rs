@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 
-use ollin_consensus::read_certificates;
-use rustls::pki_types::{ServerName, pem};
-use rustls::{ClientConfig, RootCertStore};
+use ollin_consensus::certificates::{PemError, PemFile};
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
 use super::replica::{ReplicaClient, ReplicaEndpoint};
@@ -63,11 +63,8 @@ pub enum CompanionError {
         host: ReplicaHost,
     },
     /// The certificate authority's PEM file cannot be read.
-    #[error("OLLIN_PORTS_AUTHORITY is {}, where no certificate is found: name the cluster's ca.pem", path.display())]
-    AuthorityFile { path: PathBuf, source: pem::Error },
-    /// The TLS library rejects the certificate authority's certificate.
-    #[error("OLLIN_PORTS_AUTHORITY is {}, whose certificate cannot be used: name the cluster's ca.pem", path.display())]
-    AuthorityCertificate { path: PathBuf, source: rustls::Error },
+    #[error("OLLIN_PORTS_AUTHORITY must name the cluster's ca.pem, but {} cannot be used", path.display())]
+    AuthorityFile { path: PathBuf, source: PemError },
     /// The secrets file cannot be used, or a port cannot be opened.
     #[error(transparent)]
     Ports(#[from] PortsError),
@@ -131,15 +128,12 @@ impl fmt::Display for ReplicaHost {
 }
 
 fn connector(path: &Path) -> Result<TlsConnector, CompanionError> {
-    let unusable = |source| CompanionError::AuthorityCertificate { path: path.to_owned(), source };
-    let mut roots = RootCertStore::empty();
-    for certificate in
-        read_certificates(path).map_err(|source| CompanionError::AuthorityFile { path: path.to_owned(), source })?
-    {
-        roots.add(certificate).map_err(unusable)?;
-    }
+    let unusable = |source| CompanionError::AuthorityFile { path: path.to_owned(), source };
+    let file = PemFile::read(path).map_err(unusable)?;
+    let roots = file.authorities().map_err(unusable)?;
+    file.warn_of_damage();
     let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let config = builder.with_safe_default_protocol_versions().map_err(unusable)?;
+    let config = builder.with_safe_default_protocol_versions().expect("ring supports the default versions of TLS");
     Ok(Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into())
 }
 

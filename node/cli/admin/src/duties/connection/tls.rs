@@ -4,10 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
+use ollin_consensus::certificates::{PemError, PemFile};
 use ollin_console::path::sought_in;
 use rustls::ClientConfig;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
@@ -48,13 +47,30 @@ impl TlsSettings {
         Ok(MakeRustlsConnect::new(config))
     }
 
+    /// Returns the faults in the files that may explain a failed connection. They do not prevent an attempt, because the server
+    /// may not ask for the client's certificate, and a damaged authority may not be needed.
+    pub(super) fn file_faults(&self) -> Vec<anyhow::Error> {
+        let intact = |file: &PemFile| file.certificates().and_then(|_| file.damage().map_or(Ok(()), Err));
+        let authorities = match (self.verification, &self.roots, &self.extra_roots) {
+            (Verification::None, ..) | (_, None, None) => Ok(()),
+            (_, Some(file), _) => read("sslrootcert", file, intact),
+            (_, None, Some(file)) => read("NODE_EXTRA_CA_CERTS", file, intact),
+        };
+        let pair = self.identity.as_ref().map_or(Ok(()), |(certificate, key)| {
+            let key = read("sslkey", key, PemFile::private_key)?;
+            read("sslcert", certificate, |file| file.check_key(&key).and_then(|()| intact(file)))
+        });
+        [authorities, pair].into_iter().filter_map(Result::err).collect()
+    }
+
     fn verifier(&self) -> Result<ServerVerifier> {
         let (own, system) = match (self.verification, &self.roots) {
             (Verification::None, _) => return Ok(ServerVerifier::new(Verification::None, Vec::new(), Vec::new())),
-            (_, Some(file)) => (certificates("sslrootcert", file)?, Vec::new()),
+            (_, Some(file)) => (read("sslrootcert", file, PemFile::certificates)?, Vec::new()),
             (_, None) => {
                 // Like Node.js, continue without a file of extra authorities that cannot be read.
-                let extra = self.extra_roots.as_ref().and_then(|file| certificates("NODE_EXTRA_CA_CERTS", file).ok());
+                let extra =
+                    self.extra_roots.as_ref().and_then(|file| read("NODE_EXTRA_CA_CERTS", file, PemFile::certificates).ok());
                 (extra.unwrap_or_default(), rustls_native_certs::load_native_certs().certs)
             }
         };
@@ -65,15 +81,11 @@ impl TlsSettings {
 
 /// Loads the client's certificate and key. The server judges the certificate, so it may have any X.509 version.
 fn identity(certificate: &Path, key: &Path) -> Result<SingleCertAndKey> {
-    let unusable = || format!("sslkey {} holds no usable key, expected PEM without a password{}", key.display(), sought_in(key));
-    let key = PrivateKeyDer::from_pem_file(key).with_context(unusable)?;
-    let key = rustls::crypto::ring::sign::any_supported_type(&key).with_context(unusable)?;
-    Ok(CertifiedKey::new(certificates("sslcert", certificate)?, key).into())
+    let key = rustls::crypto::ring::sign::any_supported_type(&read("sslkey", key, PemFile::private_key)?)?;
+    Ok(CertifiedKey::new(read("sslcert", certificate, PemFile::certificates)?, key).into())
 }
 
-fn certificates(parameter: &str, file: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let certificates = read.with_context(|| format!("{parameter} {}{}", file.display(), sought_in(file)))?;
-    ensure!(!certificates.is_empty(), "{parameter} {} holds no certificate, expected PEM", file.display());
-    Ok(certificates)
+fn read<T>(parameter: &str, path: &Path, parse: impl FnOnce(&PemFile) -> Result<T, PemError>) -> Result<T> {
+    let item = PemFile::read(path).and_then(|file| parse(&file));
+    item.with_context(|| format!("{parameter} {}{} cannot be used", path.display(), sought_in(path)))
 }
