@@ -14,6 +14,7 @@ mod node_urls;
 mod nothing_to_import;
 mod server;
 mod whole_table;
+mod wrong_place;
 
 use std::path::Path;
 use std::process::{Command, Output};

@@ -31,13 +31,26 @@ impl Drop for PostgresTestServer {
 
 impl PostgresTestServer {
     pub(crate) fn start() -> Self {
+        Self::start_after(program("initdb").args(["--auth=trust", "--username=postgres", "--encoding=UTF8"]))
+    }
+
+    /// Starts a standby that follows this server by streaming replication.
+    pub(crate) fn standby(&self) -> Self {
+        Self::start_after(program("pg_basebackup").args([
+            "--write-recovery-conf",
+            "--checkpoint=fast",
+            "-d",
+            &self.url("postgres"),
+        ]))
+    }
+
+    /// Starts a server on the data directory that `create` writes.
+    fn start_after(create: &mut Command) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let data = directory.path().join("data");
         own(directory.path());
-        let made =
-            program("initdb").args(["--auth=trust", "--username=postgres", "--encoding=UTF8", "--no-sync"]).arg(&data).output();
-        let made = made.expect("initdb: install postgresql");
-        assert!(made.status.success(), "initdb: {}", String::from_utf8_lossy(&made.stderr));
+        let made = create.args(["--no-sync", "-D"]).arg(&data).output().expect("install postgresql");
+        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         let port = ollin_ports::free_address().unwrap().port();
         let log = File::create(directory.path().join("log")).unwrap();
         let mut command = program("postgres");

@@ -7,6 +7,7 @@
 //! An official signer must write a row before it signs, so it cannot sign anything that the import did not read. If the
 //! connecting role cannot revoke the privileges, nothing is changed and nothing is read.
 
+mod access;
 mod live;
 mod origin;
 mod schema;
@@ -122,8 +123,9 @@ async fn in_transaction(client: &mut Client, rollup: RollupChoice) -> Result<Tab
 /// Checks that the database has the whole official table, and that the current role may revoke privileges on it. Returns the
 /// name of the table's schema and its version.
 async fn check_table_ownership(transaction: &Transaction<'_>) -> Result<(String, TableSchema), CliError> {
-    let found = transaction.query_opt(OWNER_QUERY, &[]).await.map_err(failed)?;
-    let found = found.ok_or_else(|| refused("there is no table validator_duties in this database's search path".to_owned()))?;
+    access::require_writable(transaction).await?;
+    access::require_tables(transaction).await?;
+    let found = transaction.query_one(OWNER_QUERY, &[]).await.map_err(failed)?;
     let (schema, owner, own, may): (String, String, String, bool) = (found.get(0), found.get(1), found.get(2), found.get(3));
     if !may {
         return Err(refused(format!(
@@ -138,6 +140,7 @@ async fn check_table_ownership(transaction: &Transaction<'_>) -> Result<(String,
 /// Installs a trigger that rejects every write, revokes all write privileges, and returns the roles that had them. Creating the
 /// trigger waits for writes in progress, and blocks new writes until the transaction ends.
 async fn lock_out(transaction: &Transaction<'_>, schema: &str) -> Result<Vec<String>, CliError> {
+    access::require_create(transaction, schema).await?;
     let schema = quote_identifier(schema);
     let trigger = format!(
         "CREATE OR REPLACE FUNCTION {schema}.ollin_has_taken_over() RETURNS trigger LANGUAGE plpgsql AS $$

@@ -3,7 +3,7 @@
 
 use tokio_postgres::{Client, IsolationLevel, Row, Transaction};
 
-use super::{ROLLUPS_QUERY, TRANSACTION_SETTINGS, TableSchema, duty_row, failed};
+use super::{ROLLUPS_QUERY, TRANSACTION_SETTINGS, TableSchema, access, duty_row, failed};
 use crate::duties::official::OfficialDutyRow;
 use crate::refusal::CliError;
 
@@ -37,6 +37,7 @@ impl<'a> LiveTable<'a> {
         let builder = client.build_transaction().isolation_level(IsolationLevel::RepeatableRead).read_only(true);
         let transaction = builder.start().await.map_err(failed)?;
         transaction.batch_execute(TRANSACTION_SETTINGS).await.map_err(failed)?;
+        access::require_tables(&transaction).await?;
         let advice = "A dry run reads the tables schema_version and validator_duties of the nodes' database";
         let schema = TableSchema::read(&transaction).await.map_err(|error| error.with_advice(advice))?;
         Ok(Self { transaction, schema })

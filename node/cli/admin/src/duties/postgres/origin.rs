@@ -16,11 +16,7 @@ struct Check {
 }
 
 /// The findings that rule an import out.
-const REFUSALS: [Check; 5] = [
-    Check {
-        query: "SELECT '' WHERE pg_is_in_recovery()",
-        message: "this server is a standby, which holds a copy of validator_duties: connect to the primary that the nodes write to",
-    },
+const REFUSALS: [Check; 4] = [
     Check {
         query: "SELECT '' FROM pg_subscription_rel WHERE srrelid = to_regclass('validator_duties')",
         message: "validator_duties is a copy that a subscription fills by logical replication: connect to the server that the \
