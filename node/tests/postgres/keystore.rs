@@ -57,7 +57,11 @@ async fn an_import_with_a_half_written_keystore_or_an_unknown_column_leaves_the_
     let (shell, line) = shell_with_keystore(&server);
     shell.write("half.json", &shell.read("keys.json")[..500]);
     for name in ["half.json", "missing.json"] {
-        shell.refused(&line.replace("keys.json", name), "keystore").await.assert_contains(name);
+        shell
+            .refused(&line.replace("keys.json", name), "keystore")
+            .await
+            .assert_contains(name)
+            .assert_omits("KEY_STORE_DIRECTORY");
     }
     server.execute("aztec", &format!("{MIGRATION_TO_EXPIRY}; ALTER TABLE validator_duties ADD owner_token text"));
     shell.refused(&line, "postgres").await.assert_contains("unknown column owner_token");

@@ -11,7 +11,7 @@ use ollin_console::path::sought_in;
 #[derive(Debug, thiserror::Error)]
 pub enum KeystoreError {
     /// The path does not exist or cannot be read.
-    #[error("the keystore {} cannot be read{}: check KEY_STORE_DIRECTORY and the owner of the file", path.display(), sought_in(path))]
+    #[error("the keystore {} cannot be read{}: check the path and the owner of the file", path.display(), sought_in(path))]
     Unreadable { path: PathBuf, source: io::Error },
     /// The directory contains no keystore files.
     #[error("{} holds no *.json file, expected at least one keystore file", path.display())]
