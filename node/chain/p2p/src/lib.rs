@@ -7,11 +7,12 @@
 //!
 //! 1. The message is dropped if its sender has no quota left, or no room in the queue for its kind. This happens before gossipsub
 //!    sees the message, so another peer's copy still counts as new.
-//! 2. Gossipsub decompresses the message and discards duplicates. A new message goes, as a [`ReceivedGossip`], into its [`Inbound`]
-//!    queue. Each kind has its own bounded queue, which serves the peers in turn, so a flood displaces no other kind or peer.
+//! 2. Padding is removed. Gossipsub then decompresses the message and discards duplicates. A new message goes, as a
+//!    [`ReceivedGossip`], into its [`Inbound`] queue. Each kind has its own bounded queue, which serves the peers in turn, so a
+//!    flood displaces no other kind or peer. A transaction waits for queued proposals and attestations.
 //! 3. The consumer validates the message and gives a [`GossipVerdict`] to its [`Ticket`].
 //! 4. The message is forwarded to other peers only if the verdict is [`GossipVerdict::Accept`]. A rejection lowers the sender's
-//!    score.
+//!    score. Each peer has a send queue that is limited in bytes, in which transactions come last.
 //!
 //! The event loop itself responds to status handshakes, pings and goodbyes. The `peers` module decides scores, bans and dialling,
 //! without IO.
@@ -19,6 +20,7 @@
 mod behaviour;
 mod codec;
 mod config;
+mod connection_limiter;
 mod discovery;
 mod gossip;
 mod gossip_quota;

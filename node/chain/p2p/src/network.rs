@@ -31,7 +31,7 @@ use crate::identity::{NodeRecord, PeerKey};
 use crate::inbound::{GossipVerdict, Inbound, Queues};
 use crate::inbound_limiter::memory_kib;
 use crate::limited_gossip::LimitedGossip;
-use crate::peers::{Goodbye, PeerAction, PeerEvent, PeerTable};
+use crate::peers::{Goodbye, PeerAction, PeerEvent, PeerTable, Penalty};
 use crate::quota::Quotas;
 use crate::stream_watch::StreamFault;
 use crate::unread::UnreadResponses;
@@ -123,10 +123,13 @@ impl P2pNetwork {
         let view = watch::Sender::new(Arc::new(view));
         let status = watch::Sender::new(StatusMessage { version: version.to_string(), ..StatusMessage::default() });
         let handle = NetworkHandle { commands: sender, view: view.subscribe(), status };
-        let listed = config.listed.iter().chain(&config.preferred).map(|record| (record.peer_id(), record.tcp_address()));
+        let mut peers = PeerTable::new(key.peer_id(), config.max_peers, rand::random());
+        for record in config.listed.iter().chain(&config.preferred) {
+            peers.add_listed(record.peer_id(), record.tcp_address(), Instant::now());
+        }
         let network = Self {
             swarm,
-            peers: PeerTable::new(key.peer_id(), config.max_peers, listed, (Instant::now(), rand::random())),
+            peers,
             topics,
             discovery: Discovery::new(config, key, &record, &version),
             version,
@@ -224,26 +227,43 @@ impl P2pNetwork {
             SwarmEvent::Behaviour(BehaviourEvent::Gossip(event)) => self.handle_peer_event(event),
             SwarmEvent::Behaviour(BehaviourEvent::Server(event)) => self.on_request(event),
             SwarmEvent::Behaviour(BehaviourEvent::Status(event)) => self.on_status(event),
+            SwarmEvent::Behaviour(BehaviourEvent::Ping(event)) => self.on_ping(&event),
             SwarmEvent::Behaviour(BehaviourEvent::BlockTxs(event)) => self.on_block_txs(event),
             SwarmEvent::ConnectionEstablished { peer_id, endpoint, .. } => {
                 tracing::debug!(peer = %peer_id, "peer connected");
                 self.handle_peer_event(PeerEvent::Connected(peer_id, ip_of(endpoint.get_remote_address())));
             }
             SwarmEvent::ConnectionClosed { peer_id, cause, .. } => {
-                if matches!(&cause, Some(ConnectionError::IO(error)) if StreamFault::find_in(error) == Some(StreamFault::Unread))
+                if let Some(ConnectionError::IO(error)) = &cause
+                    && let Some(fault) = StreamFault::find_in(error)
                 {
-                    metrics::counter!("ollin_p2p_refusals_total", "reason" => "unread_gossip").increment(1);
-                    self.handle_peer_event(PeerEvent::Stalled(peer_id));
+                    self.on_stream_fault(peer_id, fault);
                 }
                 tracing::debug!(peer = %peer_id, cause = cause.map(|cause| cause.to_string()), "peer disconnected");
                 self.handle_peer_event(PeerEvent::Disconnected(peer_id));
                 self.refresh_view();
+            }
+            SwarmEvent::IncomingConnectionError { peer_id: Some(peer), .. } if self.swarm.is_connected(&peer) => {
+                self.handle_peer_event(PeerEvent::SecondConnection(peer));
             }
             SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, .. } => {
                 tracing::debug!(%peer, error = printable(&error.to_string()), "a peer cannot be dialled");
                 self.handle_peer_event(PeerEvent::DialFailed(peer));
             }
             _ => {}
+        }
+    }
+
+    fn on_stream_fault(&mut self, peer: PeerId, fault: StreamFault) {
+        match fault {
+            // A stream also ends when the peer closes the connection.
+            StreamFault::Ended => {}
+            StreamFault::Unopened => self.handle_peer_event(PeerEvent::Closing(peer)),
+            StreamFault::Unread => {
+                metrics::counter!("ollin_p2p_refusals_total", "reason" => "unread_gossip").increment(1);
+                self.handle_peer_event(PeerEvent::Closing(peer));
+                self.handle_peer_event(PeerEvent::Penalized(peer, Penalty::Mild));
+            }
         }
     }
 
@@ -266,6 +286,9 @@ impl P2pNetwork {
             PeerAction::RequestStatus(peer) => {
                 let status = self.handle.status().encode();
                 self.swarm.behaviour_mut().status.send_request(&peer, (RequestProtocol::Status, status));
+            }
+            PeerAction::Ping(peer) => {
+                self.swarm.behaviour_mut().ping.send_request(&peer, (RequestProtocol::Ping, b"ping".to_vec()));
             }
             PeerAction::SayGoodbye(peer, reason) => {
                 metrics::counter!("ollin_p2p_goodbyes_total", "reason" => reason.name()).increment(1);

@@ -3,6 +3,7 @@
 //! Scores follow the official ones. Source: npm @aztec/p2p 4.1.2, `src/services/peer-manager`.
 
 pub(crate) mod address;
+mod liveness;
 mod record;
 mod selection;
 #[cfg(test)]
@@ -14,6 +15,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
+use liveness::PingSchedule;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 pub use record::Penalty;
@@ -29,6 +31,9 @@ const BAN_BELOW: f64 = -100.0;
 const MAX_DISCONNECTED_PEERS: usize = 1024;
 /// The number of consecutive failures after which a discovered peer is not dialled for [`UNREACHABLE_BACKOFF`].
 const MAX_FAILED_DIALS: u32 = 3;
+/// The number that replaces [`MAX_FAILED_DIALS`] when a peer closes the connection before the handshake. Such a peer may still hold
+/// a connection from before this node's restart, and needs a few seconds to notice.
+const MAX_DENIED_CONNECTIONS: u32 = 5;
 /// The time for which a peer is not dialled after it was unreachable or turned out to be on another network.
 const UNREACHABLE_BACKOFF: Duration = Duration::from_secs(300);
 /// The time after a peer's authentication challenge within which a disconnect without any gossip counts as a refusal. An official
@@ -66,10 +71,11 @@ pub(crate) enum PeerEvent {
     Disconnected(PeerId),
     Handshake(PeerId, Handshake),
     Penalized(PeerId, Penalty),
-    /// The peer does not read its gossip in time.
-    Slow(PeerId),
-    /// This node is closing the connection, because the peer has stopped reading its gossip.
-    Stalled(PeerId),
+    /// The peer has tried to open a second connection, which this node has refused.
+    SecondConnection(PeerId),
+    AnsweredPing(PeerId),
+    /// This node is closing the connection, because it does not carry gossip in both directions.
+    Closing(PeerId),
     /// The peer has delivered a gossip message.
     Delivered(PeerId),
     /// The peer connects only to validators, and has sent this node an authentication challenge.
@@ -92,6 +98,7 @@ pub(crate) enum Handshake {
 pub(crate) enum PeerAction {
     Dial(PeerId, SocketAddrV4),
     RequestStatus(PeerId),
+    Ping(PeerId),
     /// The event loop sends the peer a goodbye with this reason, and then disconnects.
     SayGoodbye(PeerId, Goodbye),
     Disconnect(PeerId),
@@ -120,15 +127,15 @@ impl Goodbye {
 }
 
 impl PeerTable {
-    pub(crate) fn new(
-        own: PeerId,
-        max_peers: usize,
-        listed: impl Iterator<Item = (PeerId, Option<SocketAddrV4>)>,
-        (now, seed): (Instant, u64),
-    ) -> Self {
-        let records =
-            listed.map(|(peer, address)| (peer, PeerRecord { address, is_listed: true, ..PeerRecord::new(now) })).collect();
-        Self { records, own, max_peers, siblings: Siblings::default(), reconnect: None, random: StdRng::seed_from_u64(seed) }
+    /// Creates a table without peers. `seed` determines its random choices.
+    pub(crate) fn new(own: PeerId, max_peers: usize, seed: u64) -> Self {
+        let random = StdRng::seed_from_u64(seed);
+        Self { records: BTreeMap::new(), own, max_peers, siblings: Siblings::default(), reconnect: None, random }
+    }
+
+    /// Adds a peer that the operator's settings name as a trusted, private or preferred peer.
+    pub(crate) fn add_listed(&mut self, peer: PeerId, address: Option<SocketAddrV4>, now: Instant) {
+        self.records.insert(peer, PeerRecord { address, is_listed: true, ..PeerRecord::new(now) });
     }
 
     pub(crate) fn step(&mut self, now: Instant, event: PeerEvent) -> Vec<PeerAction> {
@@ -142,17 +149,21 @@ impl PeerTable {
             PeerEvent::Connected(peer, ip) => Some(self.connected(peer, ip, now)),
             PeerEvent::Disconnected(peer) => self.disconnected(peer, now),
             PeerEvent::Handshake(peer, outcome) => self.handshake(peer, outcome, now),
-            PeerEvent::Stalled(peer) => {
-                self.update_connection(peer, |connection| connection.is_leaving = true);
-                return self.step(now, PeerEvent::Slow(peer));
+            PeerEvent::SecondConnection(peer) => {
+                self.update_connection(peer, |connection| connection.pings.on_second_connection(now))
             }
-            // A penalty would keep a listed peer out of the gossip mesh for many minutes, and this node may have no other peer.
-            PeerEvent::Slow(peer) if self.is_listed(&peer) => None,
-            PeerEvent::Slow(peer) => return self.step(now, PeerEvent::Penalized(peer, Penalty::Mild)),
+            PeerEvent::AnsweredPing(peer) => self.update_connection(peer, |connection| connection.pings = PingSchedule::new(now)),
+            PeerEvent::Closing(peer) => self.update_connection(peer, |connection| connection.is_leaving = true),
+            // An accident must not keep a listed peer out of the gossip mesh for many minutes, because this node may have no other
+            // peer.
+            PeerEvent::Penalized(peer, Penalty::Mild) if self.is_listed(&peer) => None,
             PeerEvent::Penalized(peer, penalty) => {
                 Some(PeerAction::SetScore(peer, self.record(peer, now).penalize(penalty, now)))
             }
-            PeerEvent::Delivered(peer) => self.update_connection(peer, |connection| connection.has_delivered = true),
+            PeerEvent::Delivered(peer) => self.update_connection(peer, |connection| {
+                connection.has_delivered = true;
+                connection.pings = PingSchedule::new(now);
+            }),
             PeerEvent::Challenged(peer) => self.update_connection(peer, |connection| connection.challenged_at = Some(now)),
             PeerEvent::SaidGoodbye(peer) => self.leave(PeerAction::Disconnect(peer)),
             PeerEvent::Siblings(siblings) => self.set_siblings(siblings, now),
@@ -182,6 +193,7 @@ impl PeerTable {
         let mut leaving = self.unwanted(now);
         leaving.extend(self.reconnect_silent_peers(now));
         let mut actions: Vec<PeerAction> = leaving.into_iter().filter_map(|action| self.leave(action)).collect();
+        actions.extend(self.check_liveness(now));
         let penalized = self.connections().filter(|(_, record, _)| record.was_penalized());
         actions.extend(penalized.map(|(peer, record, _)| PeerAction::SetScore(peer, record.score(now))));
         actions.extend(self.dial(now));
@@ -232,7 +244,7 @@ impl PeerTable {
     fn dial_failed(&mut self, peer: PeerId, now: Instant) -> Option<PeerAction> {
         let record = self.records.get_mut(&peer).filter(|record| record.link == ConnectionState::Dialling)?;
         record.back_off(now, &mut self.random);
-        give_up_after_failures(record, now);
+        give_up_after_failures(record, MAX_FAILED_DIALS, now);
         None
     }
 
@@ -253,7 +265,8 @@ impl PeerTable {
         let record = self.records.get_mut(&peer)?;
         let ConnectionState::Open(connection) = record.link else { return None };
         record.back_off(now, &mut self.random);
-        give_up_after_failures(record, now);
+        let was_denied = !connection.has_passed && connection.challenged_at.is_none();
+        give_up_after_failures(record, if was_denied { MAX_DENIED_CONNECTIONS } else { MAX_FAILED_DIALS }, now);
         // A quick disconnect after a challenge, without any gossip, counts as a refusal. A validator-only node gossips only to
         // peers whose authentication it accepted.
         let is_unanswered = !connection.is_leaving && !connection.has_delivered;
@@ -310,14 +323,19 @@ impl PeerTable {
         self.records.iter().filter_map(|(peer, record)| Some((*peer, record, record.connection()?)))
     }
 
-    /// Returns a peer's record, creating it if needed. If too many records are kept, a disconnected peer's record is evicted, and
-    /// banned peers are evicted last.
+    /// Returns a peer's record, creating it if needed. If too many records are kept, a disconnected peer's record is evicted.
+    ///
+    /// Records with neither an address nor a penalty are evicted first, because one subnet can create any number of them. Banned
+    /// peers are evicted last.
     fn record(&mut self, peer: PeerId, now: Instant) -> &mut PeerRecord {
+        let eviction_rank = |record: &PeerRecord| {
+            let is_blank = record.address.is_none() && record.score(now) >= 0.0;
+            (!record.is_banned(now), !record.has_refused, is_blank, Reverse(record.known_since))
+        };
         let idle = || self.records.iter().filter(|(_, record)| record.link == ConnectionState::None && !record.is_listed);
         if !self.records.contains_key(&peer)
             && idle().count() >= MAX_DISCONNECTED_PEERS
-            && let Some((to_forget, _)) =
-                idle().max_by_key(|(_, record)| (!record.is_banned(now), !record.has_refused, Reverse(record.known_since)))
+            && let Some((to_forget, _)) = idle().max_by_key(|(_, record)| eviction_rank(record))
         {
             let to_forget = *to_forget;
             self.records.remove(&to_forget);
@@ -328,8 +346,8 @@ impl PeerTable {
 
 /// Removes the address of a discovered peer that is repeatedly unreachable or keeps disconnecting. The peer is dialled again only
 /// if discovery finds it again.
-fn give_up_after_failures(record: &mut PeerRecord, now: Instant) {
-    if !record.is_listed && record.failures >= MAX_FAILED_DIALS {
+fn give_up_after_failures(record: &mut PeerRecord, max_failures: u32, now: Instant) {
+    if !record.is_listed && record.failures >= max_failures {
         (record.address, record.next_dial, record.failures) = (None, record.next_dial.max(now + UNREACHABLE_BACKOFF), 0);
     }
 }

@@ -2,6 +2,7 @@
 
 mod crowd;
 mod raw_peer;
+mod reconnection;
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -28,8 +29,17 @@ fn records(nodes: &[&Node]) -> Vec<NodeRecord> {
     nodes.iter().map(|node| node.record()).collect()
 }
 
-fn open(config: &NetworkConfig) -> Result<(P2pNetwork, NetworkHandle, Inbound), NetworkError> {
-    P2pNetwork::open(config, &PeerKey::generate(), (version(), Duration::from_secs(12)), &GossipTopic::ALL)
+fn open(key: &PeerKey, config: &NetworkConfig) -> Result<(P2pNetwork, NetworkHandle, Inbound), NetworkError> {
+    P2pNetwork::open(config, key, (version(), Duration::from_secs(12)), &GossipTopic::ALL)
+}
+
+fn free_port() -> u16 {
+    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+}
+
+/// Repeats `start` until it succeeds, because another test may take a free port first.
+fn retry_ports<T>(start: impl Fn() -> Option<T>) -> T {
+    (0..10).find_map(|_| start()).unwrap()
 }
 
 impl Node {
@@ -45,16 +55,16 @@ impl Node {
             interval: Duration::from_millis(100),
             limits_subnets: false,
         });
-        // Opening is retried, because another test may take the free port first.
-        let attempt = |_| {
-            let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-            let config = NetworkConfig { discovery: discovery.clone(), ..NetworkConfig::on_loopback(port, listed.to_vec()) };
-            Some((open(&config).ok()?, config))
-        };
-        let ((network, handle, inbound), config) = (0..10).find_map(attempt).unwrap();
+        let config =
+            || NetworkConfig { discovery: discovery.clone(), ..NetworkConfig::on_loopback(free_port(), listed.to_vec()) };
+        retry_ports(|| Self::try_start(&PeerKey::generate(), config()))
+    }
+
+    fn try_start(key: &PeerKey, config: NetworkConfig) -> Option<Self> {
+        let (network, handle, inbound) = open(key, &config).ok()?;
         let shutdown = CancellationToken::new();
         tokio::spawn(network.run(shutdown.clone()));
-        Self { handle, inbound, config, _running: shutdown.drop_guard() }
+        Some(Self { handle, inbound, config, _running: shutdown.drop_guard() })
     }
 
     fn record(&self) -> NodeRecord {
@@ -120,6 +130,6 @@ async fn two_nodes_that_know_one_bootnode_find_each_other() {
 
 #[tokio::test]
 async fn a_port_in_use_is_refused_with_the_setting_to_change() {
-    let refused = open(&Node::start(&[], None).config).err().unwrap();
+    let refused = open(&PeerKey::generate(), &Node::start(&[], None).config).err().unwrap();
     assert!(refused.to_string().contains("Set P2P_PORT"), "{refused}");
 }

@@ -90,6 +90,17 @@ impl P2pNetwork {
         self.refresh_view();
     }
 
+    /// Handles the outcome of a ping from this node. Even a refusal of the request shows that the connection works.
+    pub(super) fn on_ping(&mut self, event: &RequestEvent) {
+        if let RequestEvent::Message { peer, .. }
+        | RequestEvent::OutboundFailure {
+            peer, error: OutboundFailure::UnsupportedProtocols | OutboundFailure::Io(_), ..
+        } = event
+        {
+            self.handle_peer_event(PeerEvent::AnsweredPing(*peer));
+        }
+    }
+
     pub(super) fn request_block_txs(
         &mut self,
         peer: PeerId,

@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 
 use rand::Rng;
 
+use super::address::share_subnet;
+use super::liveness::PingSchedule;
+
 /// The fraction of a peer's score that remains after one minute.
 const DECAY_PER_MINUTE: f64 = 0.9;
 /// The duration of a peer's first ban. Each further ban lasts twice as long, up to [`LONGEST_BAN`].
@@ -22,7 +25,7 @@ const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(60);
 /// The amount by which a peer's score is lowered for misbehaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Penalty {
-    /// The peer loses 2 points. This is for faults that an honest peer may commit by accident.
+    /// The peer loses 2 points, unless it is listed. This is for faults that an honest peer may commit by accident.
     Mild,
     /// The peer loses 10 points.
     Moderate,
@@ -69,11 +72,19 @@ pub(super) struct PeerConnection {
     pub(super) challenged_at: Option<Instant>,
     /// True if either side has decided to close the connection.
     pub(super) is_leaving: bool,
+    pub(super) pings: PingSchedule,
 }
 
 impl PeerConnection {
-    pub(super) const fn new(since: Instant) -> Self {
-        Self { since, has_passed: false, has_delivered: false, challenged_at: None, is_leaving: false }
+    pub(super) fn new(since: Instant) -> Self {
+        Self {
+            since,
+            has_passed: false,
+            has_delivered: false,
+            challenged_at: None,
+            is_leaving: false,
+            pings: PingSchedule::new(since),
+        }
     }
 }
 
@@ -101,6 +112,13 @@ impl PeerRecord {
 
     pub(super) fn advertised_ip(&self) -> Option<Ipv4Addr> {
         self.address.map(|address| *address.ip())
+    }
+
+    /// Checks whether the peer is being dialled, or is connected from the subnet that it advertises.
+    pub(super) fn is_address_in_use(&self) -> bool {
+        let is_confirmed =
+            self.advertised_ip().zip(self.connected_ip).is_some_and(|(advertised, real)| share_subnet(advertised, real));
+        self.link == ConnectionState::Dialling || self.connection().is_some() && is_confirmed
     }
 
     pub(super) fn score(&self, now: Instant) -> f64 {

@@ -19,13 +19,20 @@ struct Node {
 
 impl Node {
     fn new() -> Self {
-        let start = Instant::now();
-        Self { peers: PeerTable::new(peer(0), 3, [(peer(1), Some(ADDRESS))].into_iter(), (start, 0)), start }
+        let (mut peers, start) = (PeerTable::new(peer(0), 3, 0), Instant::now());
+        peers.add_listed(peer(1), Some(ADDRESS), start);
+        Self { peers, start }
     }
 
+    /// Applies an event and answers any pings. Returns the other actions, except those that set a score.
     fn at(&mut self, second: u64, event: PeerEvent) -> Vec<PeerAction> {
         let mut actions = self.peers.step(self.start + Duration::from_secs(second), event);
-        actions.retain(|action| !matches!(action, PeerAction::SetScore(..)));
+        for action in &actions {
+            if let PeerAction::Ping(peer) = action {
+                self.at(second, PeerEvent::AnsweredPing(*peer));
+            }
+        }
+        actions.retain(|action| !matches!(action, PeerAction::SetScore(..) | PeerAction::Ping(_)));
         actions
     }
 
@@ -119,16 +126,56 @@ fn a_disconnect_after_receiving_gossip_is_not_treated_as_failed_authentication()
 }
 
 #[test]
-fn a_peer_that_stops_reading_has_not_refused_authentication_and_is_penalized_unless_listed() {
+fn a_connection_that_this_node_closes_is_no_refusal_of_its_authentication() {
+    for cause in [PeerEvent::Closing, PeerEvent::SecondConnection] {
+        let mut node = Node::new();
+        node.connect(0, 1);
+        node.at(0, PeerEvent::Challenged(peer(1)));
+        node.at(0, cause(peer(1)));
+        node.at(3, PeerEvent::Tick);
+        node.at(3, PeerEvent::Disconnected(peer(1)));
+        assert_eq!(node.peers.refused_by(node.start), []);
+    }
+}
+
+#[test]
+fn a_listed_peer_is_exempt_from_mild_penalties_only() {
+    let scores = [Penalty::Mild, Penalty::Moderate].map(|penalty| {
+        let mut node = Node::new();
+        [1, 2].map(|number| {
+            node.at(0, PeerEvent::Penalized(peer(number), penalty));
+            node.peers.records[&peer(number)].score(node.start)
+        })
+    });
+    assert_eq!(scores, [[0.0, -2.0], [-10.0, -10.0]]);
+}
+
+#[test]
+fn a_discovered_peer_that_closes_each_connection_before_the_handshake_is_dialled_five_times() {
     let mut node = Node::new();
-    for number in [1, 2] {
-        node.connect(0, number);
-        for event in [PeerEvent::Challenged, PeerEvent::Stalled, PeerEvent::Disconnected] {
-            node.at(0, event(peer(number)));
+    node.at(0, PeerEvent::Discovered(peer(2), ADDRESS));
+    let mut dials = Vec::new();
+    for second in 0..400 {
+        if node.at(second, PeerEvent::Tick).contains(&PeerAction::Dial(peer(2), ADDRESS)) {
+            node.at(second, PeerEvent::Connected(peer(2), *ADDRESS.ip()));
+            node.at(second, PeerEvent::Disconnected(peer(2)));
+            dials.push(second);
         }
     }
-    assert_eq!(node.peers.refused_by(node.start), []);
-    assert_eq!([1, 2].map(|number| node.peers.records[&peer(number)].score(node.start)), [0.0, -2.0]);
+    assert_eq!(dials, [0, 1, 3, 7, 15]);
+}
+
+#[test]
+fn a_peer_is_redialled_within_a_second_after_each_side_has_closed_a_different_connection() {
+    for events in [[PeerEvent::DialFailed, PeerEvent::Disconnected], [PeerEvent::Disconnected, PeerEvent::DialFailed]] {
+        let mut node = Node::new();
+        node.at(0, PeerEvent::Tick);
+        node.at(0, PeerEvent::Connected(peer(1), *ADDRESS.ip()));
+        for event in events {
+            node.at(0, event(peer(1)));
+        }
+        assert_eq!(node.at(1, PeerEvent::Tick), [PeerAction::Dial(peer(1), ADDRESS)]);
+    }
 }
 
 #[test]
@@ -170,7 +217,7 @@ fn fuzzed_peer_events_never_dial_a_banned_peer_or_exceed_the_peer_limit() {
         let (mut node, mut second) = (Node::new(), 0);
         for [kind, value] in bytes.as_chunks::<2>().0 {
             let id = peer((value % 8).into());
-            let event = match kind % 10 {
+            let event = match kind % 11 {
                 0 => PeerEvent::Tick,
                 1 => PeerEvent::Discovered(id, ADDRESS),
                 2 => PeerEvent::DialFailed(id),
@@ -183,6 +230,7 @@ fn fuzzed_peer_events_never_dial_a_banned_peer_or_exceed_the_peer_limit() {
                 6 => PeerEvent::Penalized(id, Penalty::Severe),
                 7 => PeerEvent::Challenged(id),
                 8 => PeerEvent::SaidGoodbye(id),
+                9 => PeerEvent::SecondConnection(id),
                 _ => PeerEvent::Siblings(Siblings { ids: [id].into(), ..Siblings::default() }),
             };
             let is_tick = matches!(event, PeerEvent::Tick);
