@@ -4,38 +4,54 @@
 //! official node never does, so the connection would stay open without carrying gossip. Closing it leads to a new connection with
 //! a new stream.
 //!
-//! Messages in a peer's send queue expire only when the outbound stream takes them. A peer that refuses that stream, or does not
-//! read it, would therefore hold their memory for as long as it is connected.
+//! The outbound gossip stream accepts every RPC at once, and passes it to a `GossipSender`. The sender bounds the bytes that wait
+//! for the peer, and reports a peer that has stopped reading. The peer's own gossip is read only once that stream is
+//! negotiated. A peer could otherwise subscribe, delay the negotiation, and so fill gossipsub's queue, which has no limit in bytes.
+
+mod send_queue;
+mod sender;
 
 use std::io;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use futures::io::{ReadHalf, WriteHalf};
 use futures::task::AtomicWaker;
-use futures::{AsyncRead, AsyncWrite};
+use futures::{AsyncRead, AsyncReadExt, AsyncWrite};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt, SubstreamBox};
+use sender::GossipSender;
 use tokio::time::{Sleep, sleep};
 
-/// The prefix that all versions of gossipsub's protocol name share. It identifies a stream as carrying gossip.
-const GOSSIP_PROTOCOL: &[u8] = b"/meshsub/";
-/// The number of bytes at the start of a stream that are searched for the name of the protocol that its opener proposes.
+/// The start of the negotiation message that proposes or confirms any version of gossipsub: its length, and the name's prefix.
+const GOSSIP_PROTOCOL: &[u8] = b"\x0f/meshsub/";
+/// The number of bytes at the start of an outbound stream that are searched for the proposed protocol.
 const OPENING_BYTES: usize = 40;
-/// The time that a peer has to read one gossip RPC, or the end of the connection. Reading a part does not extend the time.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(8);
+/// The time that a peer has to open its gossip stream. An official node opens none while it still has a stream on an earlier
+/// connection, which can happen after this node's host has crashed.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time that a peer has to read the end of the connection.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(8);
+
+type StreamSender = GossipSender<WriteHalf<SubstreamBox>>;
 
 /// A stream multiplexer that fails the connection when one of its gossip streams reports a `StreamFault`.
 pub(crate) struct WatchedMuxer {
     inner: StreamMuxerBox,
     streams: Arc<GossipStreams>,
-    closing: WriteTimer,
+    opening: Pin<Box<Sleep>>,
+    closing: Option<Pin<Box<Sleep>>>,
 }
 
 /// A stream of a `WatchedMuxer`. It inspects its first bytes to detect whether it carries gossip.
 pub(crate) struct WatchedStream {
-    inner: SubstreamBox,
+    reader: ReadHalf<SubstreamBox>,
+    /// The writing half, or `None` once a `GossipSender` owns it.
+    writer: Option<WriteHalf<SubstreamBox>>,
+    /// The RPC that gossipsub has written and not yet flushed.
+    unflushed: Vec<u8>,
     streams: Arc<GossipStreams>,
     kind: StreamKind,
 }
@@ -47,36 +63,35 @@ pub(crate) enum StreamFault {
     Ended,
     #[error("the peer does not read its gossip")]
     Unread,
+    #[error("the peer has opened no gossip stream")]
+    Unopened,
 }
 
 #[derive(Default)]
 struct GossipStreams {
     open_inbound: AtomicUsize,
+    /// The sender that the outbound stream fills and the multiplexer polls. Both run in the connection's task, so neither waits
+    /// for the lock.
+    sender: Mutex<Option<StreamSender>>,
     fault: OnceLock<StreamFault>,
     muxer: AtomicWaker,
+    is_outbound_negotiated: AtomicBool,
+    inbound_reader: AtomicWaker,
 }
 
 enum StreamKind {
-    /// The peer opened the stream, and its protocol is not yet known. The value holds the bytes read so far.
-    OpeningInbound(Vec<u8>),
+    /// The peer opened the stream, and this node has not confirmed gossipsub on it.
+    Inbound,
     /// This node opened the stream, and its protocol is not yet known. The value holds the bytes written so far.
     OpeningOutbound(Vec<u8>),
     InboundGossip,
-    OutboundGossip(WriteTimer),
+    OutboundGossip,
     Other,
 }
 
-/// A timer of `WRITE_TIMEOUT` that starts when it is first checked.
-#[derive(Default)]
-struct WriteTimer(Option<Pin<Box<Sleep>>>);
-
 impl WatchedMuxer {
     pub(crate) fn new(inner: StreamMuxerBox) -> Self {
-        Self { inner, streams: Arc::default(), closing: WriteTimer::default() }
-    }
-
-    fn watch(&self, inner: SubstreamBox, kind: StreamKind) -> WatchedStream {
-        WatchedStream { inner, streams: Arc::clone(&self.streams), kind }
+        Self { inner, streams: Arc::default(), opening: Box::pin(sleep(OPEN_TIMEOUT)), closing: None }
     }
 }
 
@@ -85,15 +100,17 @@ impl StreamMuxer for WatchedMuxer {
     type Error = io::Error;
 
     fn poll_inbound(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<WatchedStream>> {
-        self.inner.poll_inbound_unpin(context).map_ok(|stream| self.watch(stream, StreamKind::OpeningInbound(Vec::new())))
+        self.inner.poll_inbound_unpin(context).map_ok(|stream| self.streams.watch(stream, StreamKind::Inbound))
     }
 
     fn poll_outbound(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<WatchedStream>> {
-        self.inner.poll_outbound_unpin(context).map_ok(|stream| self.watch(stream, StreamKind::OpeningOutbound(Vec::new())))
+        self.inner
+            .poll_outbound_unpin(context)
+            .map_ok(|stream| self.streams.watch(stream, StreamKind::OpeningOutbound(Vec::new())))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.closing.has_expired(context) {
+        if self.closing.get_or_insert_with(|| Box::pin(sleep(CLOSE_TIMEOUT))).as_mut().poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         self.inner.poll_close_unpin(context)
@@ -101,6 +118,10 @@ impl StreamMuxer for WatchedMuxer {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<StreamMuxerEvent>> {
         self.streams.muxer.register(context.waker());
+        self.streams.send(context);
+        if self.streams.open_inbound.load(Ordering::Acquire) == 0 && self.opening.as_mut().poll(context).is_ready() {
+            self.streams.fail(StreamFault::Unopened);
+        }
         if let Some(fault) = self.streams.fault.get() {
             return Poll::Ready(Err(io::Error::other(*fault)));
         }
@@ -108,41 +129,31 @@ impl StreamMuxer for WatchedMuxer {
     }
 }
 
-impl WatchedStream {
-    /// Fails the connection if the peer has kept the current gossip RPC waiting for too long.
-    fn on_blocked_write(&mut self, context: &mut Context<'_>) {
-        if let StreamKind::OutboundGossip(timer) = &mut self.kind
-            && timer.has_expired(context)
-        {
-            self.streams.fail(StreamFault::Unread);
-        }
-    }
-}
-
 impl AsyncRead for WatchedStream {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        let count = ready!(Pin::new(&mut self.inner).poll_read(context, buffer))?;
-        if let StreamKind::OpeningInbound(opening) = &mut self.kind {
-            if proposes_gossip(opening, &buffer[..count]) {
-                self.streams.open_inbound.fetch_add(1, Ordering::AcqRel);
-                self.kind = StreamKind::InboundGossip;
-            } else if opening.len() == OPENING_BYTES {
-                self.kind = StreamKind::Other;
-            }
+        if matches!(self.kind, StreamKind::InboundGossip) && !self.streams.is_outbound_negotiated.load(Ordering::Acquire) {
+            self.streams.inbound_reader.register(context.waker());
+            return Poll::Pending;
         }
-        Poll::Ready(Ok(count))
+        Pin::new(&mut self.reader).poll_read(context, buffer)
     }
 }
 
 impl AsyncWrite for WatchedStream {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let Poll::Ready(count) = Pin::new(&mut self.inner).poll_write(context, bytes)? else {
-            self.on_blocked_write(context);
-            return Poll::Pending;
+        let Some(writer) = &mut self.writer else {
+            self.unflushed.extend_from_slice(bytes);
+            return Poll::Ready(Ok(bytes.len()));
         };
-        if let StreamKind::OpeningOutbound(opening) = &mut self.kind {
+        let count = ready!(Pin::new(writer).poll_write(context, bytes))?;
+        if matches!(self.kind, StreamKind::Inbound) && bytes.starts_with(GOSSIP_PROTOCOL) {
+            self.streams.open_inbound.fetch_add(1, Ordering::AcqRel);
+            self.kind = StreamKind::InboundGossip;
+        } else if let StreamKind::OpeningOutbound(opening) = &mut self.kind {
             if proposes_gossip(opening, &bytes[..count]) {
-                self.kind = StreamKind::OutboundGossip(WriteTimer::default());
+                self.kind = StreamKind::OutboundGossip;
+                let sender = self.writer.take().map(GossipSender::new);
+                *self.streams.sender() = sender;
             } else if opening.len() == OPENING_BYTES {
                 self.kind = StreamKind::Other;
             }
@@ -151,18 +162,24 @@ impl AsyncWrite for WatchedStream {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flushed = Pin::new(&mut self.inner).poll_flush(context);
-        if flushed.is_pending() {
-            self.on_blocked_write(context);
-        } else if let StreamKind::OutboundGossip(timer) = &mut self.kind {
-            // Gossipsub flushes the stream after each complete RPC.
-            *timer = WriteTimer::default();
+        if let Some(writer) = &mut self.writer {
+            return Pin::new(writer).poll_flush(context);
         }
-        flushed
+        // Gossipsub flushes the stream after each complete RPC.
+        let rpc = std::mem::take(&mut self.unflushed);
+        if !rpc.is_empty() && !rpc.starts_with(GOSSIP_PROTOCOL) {
+            self.streams.is_outbound_negotiated.store(true, Ordering::Release);
+            self.streams.inbound_reader.wake();
+        }
+        if let Some(sender) = &mut *self.streams.sender() {
+            sender.push(rpc, Instant::now());
+        }
+        self.streams.send(context);
+        Poll::Ready(Ok(()))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_close(context)
+        self.writer.as_mut().map_or(Poll::Ready(Ok(())), |writer| Pin::new(writer).poll_close(context))
     }
 }
 
@@ -170,8 +187,8 @@ impl Drop for WatchedStream {
     fn drop(&mut self) {
         let was_last = match self.kind {
             StreamKind::InboundGossip => self.streams.open_inbound.fetch_sub(1, Ordering::AcqRel) == 1,
-            StreamKind::OutboundGossip(_) => true,
-            StreamKind::OpeningInbound(_) | StreamKind::OpeningOutbound(_) | StreamKind::Other => false,
+            StreamKind::OutboundGossip => true,
+            StreamKind::Inbound | StreamKind::OpeningOutbound(_) | StreamKind::Other => false,
         };
         if was_last {
             self.streams.fail(StreamFault::Ended);
@@ -188,15 +205,25 @@ impl StreamFault {
 }
 
 impl GossipStreams {
+    fn watch(self: &Arc<Self>, stream: SubstreamBox, kind: StreamKind) -> WatchedStream {
+        let (reader, writer) = stream.split();
+        WatchedStream { reader, writer: Some(writer), unflushed: Vec::new(), streams: Arc::clone(self), kind }
+    }
+
+    fn sender(&self) -> MutexGuard<'_, Option<StreamSender>> {
+        self.sender.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Writes waiting gossip to the peer, and fails the connection if that is no longer possible.
+    fn send(&self, context: &mut Context<'_>) {
+        if let Some(Err(fault)) = self.sender().as_mut().map(|sender| sender.send(context, Instant::now())) {
+            self.fail(fault);
+        }
+    }
+
     fn fail(&self, fault: StreamFault) {
         self.fault.get_or_init(|| fault);
         self.muxer.wake();
-    }
-}
-
-impl WriteTimer {
-    fn has_expired(&mut self, context: &mut Context<'_>) -> bool {
-        self.0.get_or_insert_with(|| Box::pin(sleep(WRITE_TIMEOUT))).as_mut().poll(context).is_ready()
     }
 }
 
@@ -204,4 +231,26 @@ impl WriteTimer {
 fn proposes_gossip(opening: &mut Vec<u8>, bytes: &[u8]) -> bool {
     opening.extend(bytes.iter().take(OPENING_BYTES - opening.len()));
     opening.windows(GOSSIP_PROTOCOL.len()).any(|window| window == GOSSIP_PROTOCOL)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::io::Cursor;
+    use futures::{AsyncWriteExt, FutureExt};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_peer_cannot_subscribe_before_it_has_accepted_the_outbound_stream() {
+        let streams = Arc::new(GossipStreams::default());
+        let [mut inbound, mut outbound] = [StreamKind::Inbound, StreamKind::OpeningOutbound(Vec::new())]
+            .map(|kind| streams.watch(SubstreamBox::new(Cursor::new(vec![0; 99])), kind));
+        inbound.write_all(b"\x0f/meshsub/1.1.0\n").await.unwrap();
+        for written in ["\x13/multistream/1.0.0\n\x0f/meshsub/1.2.0\n", "\x0f/meshsub/1.1.0\n", "the first RPC"] {
+            assert!(inbound.read(&mut [0]).now_or_never().is_none());
+            outbound.write_all(written.as_bytes()).await.unwrap();
+            outbound.flush().await.unwrap();
+        }
+        assert!(inbound.read(&mut [0]).now_or_never().is_some());
+    }
 }
