@@ -124,6 +124,11 @@ impl Pool {
         self.verifier.as_ref()
     }
 
+    /// Checks whether the operator's settings permit transactions.
+    pub const fn is_open(&self) -> bool {
+        self.config.is_open
+    }
+
     pub const fn limits(&self) -> ValidatorLimits {
         self.config.limits
     }

@@ -27,10 +27,11 @@ const MAX_CONTROL_BYTES: usize = 128 << 10;
 const MAX_PUBLISHED_BYTES: usize = 1 << 20;
 /// The maximum compressed size of a message that this node forwards, in bytes. With its topic and framing, the message stays
 /// below the 4 MiB that official nodes accept.
-const MAX_FORWARDED_BYTES: usize = (4 << 20) - 256;
+pub(crate) const MAX_FORWARDED_BYTES: usize = (4 << 20) - 256;
 const MAX_MESSAGES_PER_RPC: usize = 500;
 const MAX_SUBSCRIPTIONS_PER_RPC: usize = 16;
-/// The maximum number of outgoing messages queued for one peer.
+/// The maximum number of outgoing messages that gossipsub queues for one peer. They wait there only until the connection's task
+/// moves them to a queue that is limited in bytes.
 const QUEUED_PER_PEER: usize = 256;
 /// The minimum time for which a message id is remembered to detect duplicates.
 const MIN_DUPLICATE_CACHE_TTL: Duration = Duration::from_secs(120);
@@ -150,7 +151,7 @@ fn peer_scores(topics: &Topics, slot: Duration) -> PeerScoreParams {
         behaviour_penalty_decay: 0.2,
         decay_interval: Duration::from_secs(1),
         retain_score: Duration::from_secs(3600),
-        // The peer table penalizes slow peers.
+        // A slow peer is not penalized, because it may be honest, and this node's own link may be the cause.
         slow_peer_weight: 0.0,
         ..PeerScoreParams::default()
     }

@@ -1,7 +1,7 @@
 //! Limits the gossip that each peer may send, and the gossip that this node forwards. The module reads no clock.
 //!
-//! Gossipsub limits its caches of message ids only by time, and its send queues only by time and number of messages. Limits on the
-//! rates therefore bound the size of both.
+//! Gossipsub limits its caches of message ids and of forwarded messages only by time. Limits on the rates therefore bound the size
+//! of both.
 
 use std::time::{Duration, Instant};
 
@@ -15,16 +15,12 @@ use crate::quota::{Quotas, SECOND};
 const RECEIVE_BURST: Duration = Duration::from_secs(16);
 /// The multiple of its quota that a peer may send on top of the quota without a penalty.
 const TOLERATED_EXCESS: u32 = 3;
-/// The rate at which transactions are forwarded. Large proposals have a separate quota of the same size.
-const FORWARDED_BYTES_PER_SECOND: u32 = 2 << 20;
-/// The rate at which padded messages are published again without their padding, summed over all recipients.
-const REPUBLISHED_BYTES_PER_SECOND: u32 = 16 << 20;
-/// The time whose quota may be forwarded at once. It covers the largest message.
-const FORWARD_BURST: Duration = Duration::from_secs(5);
-/// The number of heartbeats per minute in which a peer may be too slow for its gossip without a penalty. A short pause of this
-/// node makes all its peers seem slow.
-const TOLERATED_SLOW_HEARTBEATS: u32 = 6;
-const MINUTE: Duration = Duration::from_secs(60);
+const FORWARDED_TRANSACTION_BYTES_PER_SECOND: u32 = 4 << 20;
+/// The rate at which proposals above `ORDINARY_PROPOSAL_BYTES` are forwarded.
+const FORWARDED_PROPOSAL_BYTES_PER_SECOND: u32 = 2 << 20;
+/// The time whose quota may be forwarded at once. It covers the largest proposal, and all transactions that fit into the shared
+/// places of their inbound queue.
+const FORWARD_BURST: Duration = Duration::from_secs(8);
 
 #[derive(Debug)]
 pub(crate) struct GossipQuotas(Quotas<QuotaKey>);
@@ -43,10 +39,8 @@ enum QuotaKey {
     Received(PeerId, GossipTopic),
     Excess(PeerId, GossipTopic),
     Penalties(PeerId),
-    SlowHeartbeats(PeerId),
     ForwardedTransactions,
     ForwardedProposals,
-    Republished,
 }
 
 impl GossipQuotas {
@@ -73,24 +67,14 @@ impl GossipQuotas {
     /// Counts a valid message against the quota for forwarding, and returns false if it must not be forwarded. Attestations and
     /// ordinary proposals are always forwarded.
     pub(crate) fn forward(&mut self, topic: GossipTopic, bytes: usize, now: Instant) -> bool {
-        let cost = transfer_time(bytes, FORWARDED_BYTES_PER_SECOND);
-        if topic == GossipTopic::Tx {
-            return self.0.spend(QuotaKey::ForwardedTransactions, cost, FORWARD_BURST, now);
-        }
-        bytes <= ORDINARY_PROPOSAL_BYTES || self.0.spend(QuotaKey::ForwardedProposals, cost, FORWARD_BURST, now)
-    }
-
-    /// Counts the plain encoding of a padded message, and returns false if it must not be published. It needs a further quota because
-    /// a published message is copied for every peer, and not only for the mesh.
-    pub(crate) fn republish(&mut self, bytes: usize, peers: usize, now: Instant) -> bool {
-        let cost = transfer_time(bytes.saturating_mul(peers), REPUBLISHED_BYTES_PER_SECOND);
-        bytes <= ORDINARY_PROPOSAL_BYTES || self.0.spend(QuotaKey::Republished, cost, FORWARD_BURST, now)
-    }
-
-    /// Counts a heartbeat in which messages for a peer expired or found its send queue full. Returns false if that happens so often
-    /// that the peer deserves a penalty.
-    pub(crate) fn tolerate_slowness(&mut self, peer: PeerId, now: Instant) -> bool {
-        self.0.spend(QuotaKey::SlowHeartbeats(peer), MINUTE / TOLERATED_SLOW_HEARTBEATS, MINUTE, now)
+        let (key, bytes_per_second) = if topic == GossipTopic::Tx {
+            (QuotaKey::ForwardedTransactions, FORWARDED_TRANSACTION_BYTES_PER_SECOND)
+        } else if bytes > ORDINARY_PROPOSAL_BYTES {
+            (QuotaKey::ForwardedProposals, FORWARDED_PROPOSAL_BYTES_PER_SECOND)
+        } else {
+            return true;
+        };
+        self.0.spend(key, transfer_time(bytes, bytes_per_second), FORWARD_BURST, now)
     }
 
     pub(crate) fn prune(&mut self, now: Instant) {
@@ -134,19 +118,15 @@ mod tests {
     fn forwarded_bytes_are_limited_except_for_attestations_and_ordinary_proposals() {
         let (mut quotas, now) = (GossipQuotas::new(), Instant::now());
         let mut forwarded = |topic, bytes| (0..100).filter(|_| quotas.forward(topic, bytes, now)).count();
-        assert_eq!([forwarded(GossipTopic::Tx, 512 << 10), forwarded(GossipTopic::BlockProposal, 10 << 20)], [20, 1]);
+        assert_eq!([forwarded(GossipTopic::Tx, 512 << 10), forwarded(GossipTopic::BlockProposal, 10 << 20)], [64, 1]);
+        assert_eq!(forwarded(GossipTopic::Tx, 600), 0, "a small transaction is not exempt");
         assert_eq!([forwarded(GossipTopic::BlockProposal, 33_000), forwarded(GossipTopic::CheckpointAttestation, 520)], [100; 2]);
     }
 
     #[test]
-    fn a_large_message_that_is_published_without_its_padding_counts_once_for_each_peer() {
-        let (mut quotas, now) = (GossipQuotas::new(), Instant::now());
-        assert_eq!([128 << 10, 600].map(|bytes| (0..50).filter(|_| quotas.republish(bytes, 100, now)).count()), [6, 50]);
-    }
-
-    #[test]
-    fn a_peer_may_be_slow_in_six_heartbeats_a_minute() {
-        let (mut quotas, peer, start) = (GossipQuotas::new(), PeerId::random(), Instant::now());
-        assert_eq!([start, start + MINUTE].map(|now| (0..9).filter(|_| quotas.tolerate_slowness(peer, now)).count()), [6, 6]);
+    fn a_burst_of_256_ordinary_transactions_is_forwarded_and_then_32_a_second() {
+        let (mut quotas, start) = (GossipQuotas::new(), Instant::now());
+        let forwarded = |now| (0..999).filter(|_| quotas.forward(GossipTopic::Tx, 128 << 10, now)).count();
+        assert_eq!([start, start + SECOND].map(forwarded), [256, 32]);
     }
 }

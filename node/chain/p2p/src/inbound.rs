@@ -1,12 +1,14 @@
 //! The bounded queues that deliver gossip messages and peers' requests from the network's event loop to their consumers.
 
+mod priority;
 mod receiver;
 mod room;
 
 use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
 use libp2p::request_response::{InboundRequestId, ResponseChannel};
-use ollin_protocol::gossip::{GossipTopic, wrap_message};
+use ollin_protocol::gossip::GossipTopic;
+use priority::ConsensusBacklog;
 pub use receiver::GossipReceiver;
 pub(crate) use room::QueuePlace;
 use room::{QueueLimits, QueueRoom};
@@ -50,7 +52,7 @@ pub struct Inbound {
 #[derive(Debug)]
 pub struct ReceivedGossip {
     pub topic: GossipTopic,
-    /// The decompressed message, including its length prefix.
+    /// The decompressed message, with its length prefix and without padding.
     pub bytes: Vec<u8>,
     /// The ticket through which the consumer reports its verdict on the message.
     pub ticket: Ticket,
@@ -72,10 +74,8 @@ pub(crate) struct PendingGossip {
     pub(crate) id: MessageId,
     pub(crate) peer: PeerId,
     pub(crate) topic: GossipTopic,
-    /// The uncompressed size of what is forwarded if the message is accepted, in bytes.
+    /// The uncompressed size of the message, in bytes.
     pub(crate) size: usize,
-    /// The bytes to forward instead of the message, if the message is padded.
-    pub(crate) plain: Option<Vec<u8>>,
 }
 
 /// The result of validating a gossip message.
@@ -104,6 +104,7 @@ pub(crate) struct Queues {
     proposals: Queue,
     attestations: Queue,
     transactions: Queue,
+    backlog: ConsensusBacklog,
     pub(crate) requests: mpsc::Sender<PeerRequest>,
     pub(crate) commands: mpsc::Sender<NetworkCommand>,
 }
@@ -119,14 +120,6 @@ impl Ticket {
         self.peer
     }
 
-    /// Marks the message as padded. Accepting it then publishes `plain`, which is its encoding without padding or length prefix,
-    /// and ignores the padded bytes. The sender is not penalized, because official nodes forward padding.
-    pub fn replace_padded(&mut self, plain: &[u8]) {
-        if let Some(message) = &mut self.message {
-            (message.size, message.plain) = (plain.len(), Some(wrap_message(plain)));
-        }
-    }
-
     /// Reports the result of validating the gossip message. Gossipsub caches a message for only six heartbeats, so a message that
     /// is accepted later than that is no longer forwarded.
     pub fn report(mut self, verdict: GossipVerdict) {
@@ -136,8 +129,8 @@ impl Ticket {
     fn send(&mut self, verdict: GossipVerdict) {
         let Some(message) = self.message.take() else { return };
         let word = match verdict {
-            GossipVerdict::Accept if message.plain.is_none() => "accepted",
-            GossipVerdict::Accept | GossipVerdict::Ignore => "ignored",
+            GossipVerdict::Accept => "accepted",
+            GossipVerdict::Ignore => "ignored",
             GossipVerdict::Reject(_) => "rejected",
         };
         metrics::counter!("ollin_p2p_messages_total", "topic" => message.topic.name(), "verdict" => word).increment(1);
@@ -159,9 +152,10 @@ impl Queues {
     pub(crate) fn new(peers: usize) -> (Self, Inbound, mpsc::Receiver<NetworkCommand>) {
         let (peers, limits) = (peers.min(MAX_PEERS_WITH_PLACES), [PROPOSAL_QUEUE, ATTESTATION_QUEUE, TRANSACTION_QUEUE]);
         let places: usize = limits.iter().map(|limits| limits.places(peers)).sum();
+        let backlog = ConsensusBacklog::default();
         let [proposals, attestations, transactions] = limits.map(|limits| {
             let (sender, receiver) = mpsc::channel(limits.places(peers));
-            (Queue { sender, room: QueueRoom::new(limits, peers) }, GossipReceiver::new(receiver))
+            (Queue { sender, room: QueueRoom::new(limits, peers) }, GossipReceiver::new(receiver, backlog.clone()))
         });
         let (requests, commands) = (mpsc::channel(REQUEST_QUEUE_CAPACITY), mpsc::channel(2 * (places + REQUEST_QUEUE_CAPACITY)));
         (
@@ -169,6 +163,7 @@ impl Queues {
                 proposals: proposals.0,
                 attestations: attestations.0,
                 transactions: transactions.0,
+                backlog,
                 requests: requests.0,
                 commands: commands.0,
             },
@@ -186,6 +181,9 @@ impl Queues {
     pub(crate) fn push(&mut self, message: PendingGossip, bytes: Vec<u8>, place: QueuePlace) {
         let (peer, topic) = (message.peer, message.topic);
         let ticket = Ticket { message: Some(Box::new(message)), peer, commands: self.commands.clone(), _place: place };
+        if topic != GossipTopic::Tx {
+            self.backlog.increment();
+        }
         // The channel has room for every place, so sending fails only if the consumer has stopped.
         drop(self.queue(topic).sender.try_send(ReceivedGossip { topic, bytes, ticket }));
     }
@@ -208,6 +206,8 @@ impl Queues {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
+
     use super::*;
 
     /// Offers `count` messages of `size` bytes, and returns how many are queued.
@@ -215,7 +215,7 @@ mod tests {
         queues.prune();
         let push = |_| {
             let place = queues.reserve(peer, topic, size)?;
-            queues.push(PendingGossip { id: MessageId::new(&[]), peer, topic, size, plain: None }, Vec::new(), place);
+            queues.push(PendingGossip { id: MessageId::new(&[]), peer, topic, size }, Vec::new(), place);
             Some(())
         };
         (0..count).filter_map(push).count()
@@ -250,6 +250,19 @@ mod tests {
         assert_eq!(taken, [20, 20, 20, 20, 4, 4, 0], "new peer ids cannot make the queue grow beyond its limit");
         for peer in peers[..6].iter().cycle().take(24) {
             assert_eq!(inbound.proposals.recv().await.unwrap().ticket.peer(), *peer);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_transaction_waits_for_later_proposals_and_attestations_but_not_forever() {
+        let ((mut queues, mut inbound, _), peer) = (Queues::new(1), PeerId::random());
+        for topic in [GossipTopic::BlockProposal, GossipTopic::CheckpointProposal, GossipTopic::CheckpointAttestation] {
+            offer(&mut queues, peer, GossipTopic::Tx, (2, 600));
+            offer(&mut queues, peer, topic, (1, 600));
+            assert!(inbound.transactions.recv().await.is_some(), "the wait ends although the other message is still queued");
+            assert!(inbound.transactions.recv().now_or_never().is_none());
+            assert!(inbound.proposals.recv().now_or_never().or_else(|| inbound.attestations.recv().now_or_never()).is_some());
+            assert!(inbound.transactions.recv().now_or_never().is_some());
         }
     }
 }

@@ -2,24 +2,31 @@
 //!
 //! Gossipsub remembers every message that it sees, and discards later copies. A message that is dropped before that point can
 //! still arrive from another peer.
+//!
+//! A padded message is replaced by its plain form, as if the peer had sent that. Gossipsub and the consumers therefore treat the
+//! padded copies and the honest copies as one message. The sender is not penalized, because official nodes forward padding.
+
+mod padding;
+#[cfg(test)]
+pub(crate) mod sample;
 
 use std::collections::VecDeque;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
 use libp2p::core::Endpoint;
 use libp2p::core::transport::PortUse;
-use libp2p::gossipsub::{self, Message, MessageAcceptance, MessageId, RawMessage};
+use libp2p::gossipsub::{self, MessageAcceptance, MessageId, RawMessage};
 use libp2p::swarm::{
     ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
 };
 use libp2p::{Multiaddr, PeerId};
-use ollin_protocol::gossip::{GossipTopic, message_id};
+use ollin_protocol::gossip::GossipTopic;
 
 use crate::codec::{compress, decompress};
-use crate::gossip::{Gossipsub, Topics};
+use crate::gossip::{Gossipsub, MAX_FORWARDED_BYTES, Topics};
 use crate::gossip_quota::{GossipQuotas, QuotaUse};
-use crate::inbound::{GossipVerdict, PendingGossip, QueuePlace, Queues};
+use crate::inbound::{GossipVerdict, PendingGossip, Queues};
 use crate::peers::{PeerEvent, Penalty};
 
 /// An event from one connection. Gossipsub does not export the name of this type.
@@ -31,14 +38,21 @@ pub(crate) struct LimitedGossip {
     pub(crate) queues: Queues,
     topics: Topics,
     quotas: GossipQuotas,
-    /// The places of the messages that gossipsub has been given and has not reported yet, in the order of their arrival.
-    admitted: VecDeque<(PeerId, GossipTopic, QueuePlace)>,
-    events: VecDeque<PeerEvent>,
+    /// The events and gossipsub's commands that the swarm has not taken yet.
+    actions: VecDeque<ToSwarm<PeerEvent, THandlerInEvent<Gossipsub>>>,
+}
+
+/// The origin of a received message.
+struct Origin<'a> {
+    peer: PeerId,
+    connection: ConnectionId,
+    /// A function that builds the event for an RPC with just one message.
+    event_with: &'a dyn Fn(RawMessage) -> HandlerEvent,
 }
 
 impl LimitedGossip {
     pub(crate) fn new(gossipsub: Gossipsub, topics: Topics, queues: Queues) -> Self {
-        Self { gossipsub, queues, topics, quotas: GossipQuotas::new(), admitted: VecDeque::new(), events: VecDeque::new() }
+        Self { gossipsub, queues, topics, quotas: GossipQuotas::new(), actions: VecDeque::new() }
     }
 
     /// Removes the accounting of idle peers.
@@ -48,92 +62,91 @@ impl LimitedGossip {
     }
 
     /// Forwards or discards a message according to its verdict.
-    pub(crate) fn apply_verdict(
-        &mut self,
-        PendingGossip { id, peer, topic, size, plain }: PendingGossip,
-        verdict: GossipVerdict,
-    ) {
-        let acceptance = match (verdict, plain) {
-            (GossipVerdict::Ignore, _) => MessageAcceptance::Ignore,
-            (GossipVerdict::Reject(_), _) => MessageAcceptance::Reject,
-            (GossipVerdict::Accept, _) if !self.quotas.forward(topic, size, Instant::now()) => {
+    pub(crate) fn apply_verdict(&mut self, PendingGossip { id, peer, topic, size }: PendingGossip, verdict: GossipVerdict) {
+        let acceptance = match verdict {
+            GossipVerdict::Ignore => MessageAcceptance::Ignore,
+            GossipVerdict::Reject(_) => MessageAcceptance::Reject,
+            GossipVerdict::Accept if self.quotas.forward(topic, size, Instant::now()) => MessageAcceptance::Accept,
+            GossipVerdict::Accept => {
                 count_refusal("forward_quota");
-                MessageAcceptance::Ignore
-            }
-            (GossipVerdict::Accept, None) => MessageAcceptance::Accept,
-            (GossipVerdict::Accept, Some(plain)) => {
-                count_refusal("padded");
-                self.publish_plain(peer, topic, plain);
                 MessageAcceptance::Ignore
             }
         };
         self.gossipsub.report_message_validation_result(&id, &peer, acceptance);
     }
 
-    /// Publishes the plain encoding of a valid message that `peer` has delivered with padding.
-    fn publish_plain(&mut self, peer: PeerId, topic: GossipTopic, plain: Vec<u8>) {
-        if !self.quotas.republish(plain.len(), self.gossipsub.peer_protocol().count(), Instant::now()) {
-            return count_refusal("forward_quota");
-        }
-        let topic = self.topics.named(topic).hash();
-        let id = MessageId::new(&message_id(topic.as_str(), &plain));
-        match self.gossipsub.publish(topic, plain) {
-            Ok(_) => {}
-            // The same bytes have arrived from a peer meanwhile. Their consumer will ignore them because it knows their content,
-            // so they are accepted here.
-            Err(gossipsub::PublishError::Duplicate) => {
-                self.gossipsub.report_message_validation_result(&id, &peer, MessageAcceptance::Accept);
-            }
-            Err(error) => tracing::debug!(%error, "cannot publish a message without its padding"),
-        }
-    }
-
-    /// Takes quota and a place in a queue for a message. Returns false if the message must be dropped.
-    fn admit(&mut self, peer: PeerId, message: &mut RawMessage, now: Instant) -> bool {
+    /// Counts a message against its sender's quota, and passes it on if it is within the quota.
+    fn receive(&mut self, origin: &Origin<'_>, mut message: RawMessage) {
         // Gossipsub penalizes a message with a foreign topic, and does not remember it.
-        let Some(topic) = self.topics.find(&message.topic) else { return true };
-        // A message that declares no valid size is never decompressed.
-        let size = snap::raw::decompress_len(&message.data).ok().filter(|size| *size <= topic.max_bytes()).unwrap_or(0);
-        let quota = self.quotas.receive(peer, topic, size.max(message.data.len()), now);
-        if quota != QuotaUse::Within {
-            self.events.extend((quota == QuotaUse::FarExceeded).then_some(PeerEvent::Penalized(peer, Penalty::Mild)));
-            count_refusal("gossip_quota");
-            return false;
+        let Some(topic) = self.topics.find(&message.topic) else { return drop(self.pass_to_gossipsub(origin, message)) };
+        let size = declared_size(topic, &message);
+        let quota = self.quotas.receive(origin.peer, topic, size.max(message.data.len()), Instant::now());
+        if quota == QuotaUse::FarExceeded {
+            self.actions.push_back(ToSwarm::GenerateEvent(PeerEvent::Penalized(origin.peer, Penalty::Mild)));
         }
-        let Some(place) = self.queues.reserve(peer, topic, size) else {
-            count_refusal("queue_full");
-            return false;
-        };
-        self.admitted.push_back((peer, topic, place));
+        if quota != QuotaUse::Within {
+            return count_refusal("gossip_quota");
+        }
         // Gossipsub forwards the compressed bytes as they arrived, and a wasteful compression can be six times the message's size.
         if message.data.len() > snap::raw::max_compress_len(size)
             && let Ok(compact) = decompress(&message.data, size).and_then(|bytes| compress(&bytes))
         {
             message.data = compact;
         }
-        true
+        self.enqueue(origin, topic, message);
     }
 
-    fn on_gossipsub_event(&mut self, event: gossipsub::Event) {
-        if let gossipsub::Event::Message { propagation_source: peer, message_id, message } = event {
-            self.events.push_back(PeerEvent::Delivered(peer));
-            self.enqueue(peer, message_id, message);
-        } else if let gossipsub::Event::SlowPeer { peer_id: peer, .. } = event
-            && !self.quotas.tolerate_slowness(peer, Instant::now())
-        {
-            self.events.push_back(PeerEvent::Slow(peer));
+    /// Queues a message without its padding, unless its sender has no room or the message is a duplicate.
+    fn enqueue(&mut self, origin: &Origin<'_>, topic: GossipTopic, message: RawMessage) {
+        let peer = origin.peer;
+        let Some(place) = self.queues.reserve(peer, topic, declared_size(topic, &message)) else {
+            return count_refusal("queue_full");
+        };
+        // Gossipsub must see the padded form too. It would otherwise request that form from peers that announce it, and penalize
+        // them for never delivering it.
+        let Some((id, bytes)) = self.pass_to_gossipsub(origin, message) else { return };
+        let Some(plain) = padding::strip(topic, &bytes) else {
+            self.actions.push_back(ToSwarm::GenerateEvent(PeerEvent::Delivered(peer)));
+            return self.queues.push(PendingGossip { id, peer, topic, size: bytes.len() }, bytes, place);
+        };
+        count_refusal("padded");
+        self.gossipsub.report_message_validation_result(&id, &peer, MessageAcceptance::Ignore);
+        drop((place, bytes));
+        if let Some(data) = compress(&plain).ok().filter(|data| data.len() <= MAX_FORWARDED_BYTES) {
+            let hash = self.topics.named(topic).hash();
+            let plain = RawMessage {
+                source: None,
+                data,
+                sequence_number: None,
+                topic: hash,
+                signature: None,
+                key: None,
+                validated: false,
+            };
+            // The plain form has no padding, so the recursion ends there.
+            self.enqueue(origin, topic, plain);
         }
     }
 
-    /// Queues a new message in the first admitted place that fits. Gossipsub reports messages in the order of their arrival, so
-    /// that is the message's own place or that of an earlier duplicate.
-    fn enqueue(&mut self, peer: PeerId, id: MessageId, Message { topic, data, .. }: Message) {
-        let wanted = (peer, self.topics.find(&topic));
-        let position =
-            self.admitted.iter().position(|(peer, topic, place)| (*peer, Some(*topic)) == wanted && place.fits(data.len()));
-        if let Some((_, topic, place)) = position.and_then(|position| self.admitted.remove(position)) {
-            self.queues.push(PendingGossip { id, peer, topic, size: data.len(), plain: None }, data, place);
+    /// Gives one message to gossipsub. Returns its id and its decompressed bytes if it is new.
+    fn pass_to_gossipsub(&mut self, origin: &Origin<'_>, message: RawMessage) -> Option<(MessageId, Vec<u8>)> {
+        self.gossipsub.on_connection_handler_event(origin.peer, origin.connection, (origin.event_with)(message));
+        // No waker is needed, because the swarm polls this behaviour after each event from a connection.
+        self.poll_gossipsub(&mut Context::from_waker(Waker::noop()))
+    }
+
+    /// Collects gossipsub's commands for the swarm, until gossipsub has no more or reports a new message.
+    fn poll_gossipsub(&mut self, context: &mut Context<'_>) -> Option<(MessageId, Vec<u8>)> {
+        while let Poll::Ready(action) = self.gossipsub.poll(context) {
+            let ToSwarm::GenerateEvent(event) = action else {
+                self.actions.push_back(action.map_out(|_| unreachable!("the action is not an event")));
+                continue;
+            };
+            if let gossipsub::Event::Message { message_id, message, .. } = event {
+                return Some((message_id, message.data));
+            }
         }
+        None
     }
 }
 
@@ -168,23 +181,34 @@ impl NetworkBehaviour for LimitedGossip {
 
     fn on_connection_handler_event(&mut self, peer: PeerId, id: ConnectionId, mut event: HandlerEvent) {
         if let HandlerEvent::Message { rpc, .. } = &mut event {
-            let now = Instant::now();
-            rpc.messages.retain_mut(|message| self.admit(peer, message, now));
+            let mut messages = std::mem::take(&mut rpc.messages);
+            messages.sort_by_cached_key(|message| self.topics.find(&message.topic) == Some(GossipTopic::Tx));
+            // Gossipsub does not export the type of an RPC, so a new RPC can only be made from a copy.
+            let mut empty = rpc.clone();
+            (empty.subscriptions, empty.control_msgs) = (Vec::new(), Vec::new());
+            let event_with = |message| {
+                let mut rpc = empty.clone();
+                rpc.messages.push(message);
+                HandlerEvent::Message { rpc, invalid_messages: Vec::new() }
+            };
+            for message in messages {
+                self.receive(&Origin { peer, connection: id, event_with: &event_with }, message);
+            }
         }
         self.gossipsub.on_connection_handler_event(peer, id, event);
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<ToSwarm<PeerEvent, THandlerInEvent<Self>>> {
-        while let Poll::Ready(action) = self.gossipsub.poll(context) {
-            let ToSwarm::GenerateEvent(event) = action else {
-                return Poll::Ready(action.map_out(|_| unreachable!("the action is not an event")));
-            };
-            self.on_gossipsub_event(event);
-        }
-        // Gossipsub has reported all new messages, so the remaining places are those of messages that it has discarded.
-        self.admitted.clear();
-        self.events.pop_front().map_or(Poll::Pending, |event| Poll::Ready(ToSwarm::GenerateEvent(event)))
+        let message = self.poll_gossipsub(context);
+        debug_assert!(message.is_none(), "gossipsub reports each new message as soon as it is given the message");
+        self.actions.pop_front().map_or(Poll::Pending, Poll::Ready)
     }
+}
+
+/// Returns a message's size after decompression. It is 0 if the message declares no valid size, because such a message is never
+/// decompressed.
+fn declared_size(topic: GossipTopic, message: &RawMessage) -> usize {
+    snap::raw::decompress_len(&message.data).ok().filter(|size| *size <= topic.max_bytes()).unwrap_or(0)
 }
 
 fn count_refusal(reason: &'static str) {

@@ -48,6 +48,8 @@ pub struct Post {
     pub(crate) sequence: Option<u64>,
     /// True if the message has arrived from a p2p peer, and not only from another replica. This replica has then forwarded it.
     was_forwarded: bool,
+    /// True if a copy with embedded transactions has arrived.
+    had_txs: bool,
 }
 
 /// The origin of a message: a peer, another replica (through the mirror), or this replica's own outlet.
@@ -151,6 +153,18 @@ impl Board {
         posted
     }
 
+    /// Adds a proposal that has arrived with embedded transactions. The first such copy is new even if the proposal is known,
+    /// because any forwarder can remove the transactions. This holds only for a duty's first signing root.
+    pub(crate) fn post_with_txs(&mut self, recovered: &RecoveredMessage, source: MessageSource) -> PostOutcome {
+        let (posted, SignedPart { duty, root, .. }) = (self.post(recovered, source), &recovered.signer);
+        if !matches!(posted, PostOutcome::New | PostOutcome::Known) {
+            return posted;
+        }
+        let first = self.slots.get_mut(&duty.slot).and_then(|posts| posts.duties.get_mut(duty)?.first_mut());
+        let gains_txs = first.is_some_and(|post| post.root == *root && !std::mem::replace(&mut post.had_txs, true));
+        if gains_txs { PostOutcome::New } else { posted }
+    }
+
     fn posts_of(&self, slot: Slot) -> impl Iterator<Item = &Post> {
         self.slots.get(&slot).into_iter().flat_map(|posts| posts.duties.values().flatten())
     }
@@ -202,7 +216,15 @@ impl SlotPosts {
         }
         self.hash_bytes += hash_bytes;
         let message = Arc::new(message.clone());
-        posts.push(Post { duty: part.duty, root: part.root, message, source, sequence, was_forwarded: by_gossip });
+        posts.push(Post {
+            duty: part.duty,
+            root: part.root,
+            message,
+            source,
+            sequence,
+            was_forwarded: by_gossip,
+            had_txs: false,
+        });
         if posts.len() == 1 { PostOutcome::New } else { PostOutcome::Equivocation }
     }
 }

@@ -4,6 +4,7 @@
 //! The gate never waits for a block's execution. It delays a message only until the slot's committee is fetched, the slot's
 //! gossip window opens, and, for this cluster's own signatures, the local signing log has applied the claim.
 
+mod recent;
 mod rules;
 
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use ollin_consensus::{AccountedSignature, DutyKind, Unaccounted};
 use ollin_p2p::{GossipReceiver, GossipVerdict, ReceivedGossip};
 use ollin_protocol::gossip::{ConsensusMessage, EmbeddedTxs, GossipTopic, unwrap_message};
 use parking_lot::Mutex;
+use recent::RecentMessages;
 use rules::{GateRefusal, check_timing};
 pub(crate) use rules::{RecoveredMessage, SignedPart};
 use tokio::sync::Semaphore;
@@ -24,10 +26,11 @@ use crate::board::{MessageSource, PostOutcome};
 use crate::evidence;
 use crate::gossip::Gossip;
 use crate::outlet::{Release, wait_for_window};
-use crate::padding;
 
 /// The longest wait for the local signing log to apply the claim behind one of this cluster's own signatures.
 pub(crate) const CLAIM_APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// The size up to which decoding a message costs less than passing it to a blocking thread.
+const SMALL_MESSAGE_BYTES: usize = 8 << 10;
 
 /// A decoded message with its signers, and the transactions that are embedded in it.
 type DecodedMessage = (RecoveredMessage, Option<EmbeddedTxs>);
@@ -42,26 +45,22 @@ pub(crate) struct Gate {
     /// The proposer's signature that was embedded in the latest attestation, with its recovered signer. All attestations of a
     /// slot embed the same signature, so caching it saves a recovery each time. The lock is held only to copy the value.
     latest_proposal: Mutex<Option<SignedPart>>,
+    /// The latest small messages. The blocking threads share them, and hold the lock for one lookup or insertion.
+    recent: Arc<Mutex<RecentMessages>>,
 }
 
 impl Gate {
     pub(crate) fn new(gossip: Gossip) -> Self {
         let [proposal_thread, attestation_thread] = [(); 2].map(|()| Arc::new(Semaphore::new(1)));
-        Self { gossip, proposal_thread, attestation_thread, latest_proposal: Mutex::default() }
+        Self { gossip, proposal_thread, attestation_thread, latest_proposal: Mutex::default(), recent: Arc::default() }
     }
 
     /// Validates the messages from `queue`. They are taken and decoded one at a time, so that the queue decides which peer is next.
     /// The later steps run concurrently, and the p2p layer limits how many messages can await a verdict.
     pub(crate) async fn validate_all(&self, queue: GossipReceiver) {
         let decoded = stream::unfold(queue, |mut queue| async move {
-            let ReceivedGossip { topic, bytes, mut ticket } = queue.recv().await?;
-            let size = bytes.len();
+            let ReceivedGossip { topic, bytes, ticket } = queue.recv().await?;
             let decoded = self.decode_and_recover(topic, bytes).await;
-            if let Ok((recovered, embedded)) = &decoded
-                && let Some(plain) = padding::plain_message(&recovered.message, embedded.as_ref(), size)
-            {
-                ticket.replace_padded(&plain);
-            }
             Some(((topic, decoded, ticket), queue))
         });
         let validated = decoded.for_each_concurrent(None, |(topic, decoded, ticket)| async move {
@@ -103,6 +102,7 @@ impl Gate {
             .await
             .map_err(|_| GateRefusal::NoCommittee)?;
         recovered.check_signers(&turn)?;
+        let has_txs = embedded.as_ref().is_some_and(|embedded| !embedded.txs.is_empty());
         if let Some(embedded) = embedded {
             self.store_embedded(&recovered, embedded).await?;
         }
@@ -113,7 +113,7 @@ impl Gate {
         let ours = self.check_own_signatures(&recovered).await?;
         let mut posted = PostOutcome::Known;
         shared.board.send_if_modified(|board| {
-            posted = board.post(&recovered, source);
+            posted = if has_txs { board.post_with_txs(&recovered, source) } else { board.post(&recovered, source) };
             !matches!(posted, PostOutcome::Known | PostOutcome::BoardFull)
         });
         if ours.first().is_some_and(|accounted| *accounted.duty() == recovered.signer.duty) {
@@ -123,7 +123,8 @@ impl Gate {
         }
         check_posted(posted, &recovered)?;
         // This check follows the posting, so that the validator sees the proposal and can say why it does not attest.
-        recovered.check_transaction_count(&shared.parts.mempool.pool().limits())?;
+        let pool = shared.parts.mempool.pool();
+        recovered.check_transaction_count(pool.is_open().then(|| pool.limits()))?;
         if source == MessageSource::Mirror || ours.is_empty() {
             return Ok(());
         }
@@ -139,12 +140,27 @@ impl Gate {
     /// Decodes a message, checks that its slot is current, and recovers its signers.
     async fn decode_and_recover(&self, topic: GossipTopic, wrapped: Vec<u8>) -> Result<DecodedMessage, GateRefusal> {
         let (schedule, domain, known) = (self.gossip.0.schedule, self.gossip.0.domain, *self.latest_proposal.lock());
-        let read = self.blocking(topic, move || {
+        let is_small = wrapped.len() <= SMALL_MESSAGE_BYTES;
+        let decode = move || {
             let (message, embedded) = ConsensusMessage::decode(topic, unwrap_message(&wrapped)?)?;
             check_timing(schedule.timing(message.slot(), ollin_clock::now()))?;
-            Ok((RecoveredMessage::of(message, &domain, known)?, embedded))
+            Ok::<_, GateRefusal>((message, embedded))
+        };
+        // Refusing a small message awaits nothing else, so without this a flood would keep the task from its other work.
+        tokio::task::coop::consume_budget().await;
+        let (message, embedded) = if is_small { decode()? } else { self.blocking(topic, decode).await? };
+        let recent = Arc::clone(&self.recent);
+        let recovery = self.blocking(topic, move || {
+            if let Some(recovered) = recent.lock().find(&message) {
+                return Ok(recovered);
+            }
+            let recovered = RecoveredMessage::of(message, &domain, known)?;
+            if is_small {
+                recent.lock().insert(recovered.clone());
+            }
+            Ok(recovered)
         });
-        let (recovered, embedded) = read.await?;
+        let recovered = recovery.await?;
         if topic == GossipTopic::CheckpointAttestation {
             *self.latest_proposal.lock() = recovered.embedded_signer;
         }

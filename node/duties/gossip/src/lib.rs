@@ -27,7 +27,6 @@ mod gate;
 mod gossip;
 mod mirror;
 mod outlet;
-mod padding;
 #[cfg(test)]
 mod sample;
 mod serve;

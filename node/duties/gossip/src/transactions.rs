@@ -20,7 +20,6 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use crate::gossip::GossipState;
-use crate::padding;
 
 /// The longest time that the verdict on a peer's transaction is delayed while its anchor block (the block whose state it read)
 /// has not arrived.
@@ -28,8 +27,8 @@ const ANCHOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time that official nodes are given to execute a proposed block, before a transaction with that anchor block is gossiped.
 /// If it were sent earlier, they would reject the transaction and penalize this replica.
 const PEER_EXECUTION_DELAY: Duration = Duration::from_secs(2);
-/// The maximum number of peers' transactions that may wait for their anchor block to arrive. Their total size has a separate
-/// limit.
+/// The maximum number of peers' transactions that may wait longer than `ANCHOR_TIMEOUT` for their anchor block. Their total
+/// size has a separate limit.
 const MAX_UNANCHORED: usize = 256;
 const MAX_UNANCHORED_BYTES: usize = 32 << 20;
 /// The maximum number of transactions that are delayed until official nodes have executed their anchor block.
@@ -68,9 +67,6 @@ struct OutgoingTx {
     hash: TxHash,
     anchor: BlockNumber,
     method: SendMethod,
-    /// The tickets of other encodings of the transaction that have arrived meanwhile. They are ignored only after the transaction is
-    /// sent, because an ignored encoding can no longer be forwarded in place of a padded one.
-    copies: Vec<Ticket>,
 }
 
 enum SendMethod {
@@ -114,18 +110,9 @@ pub(crate) async fn run(shared: &GossipState, mut heard: GossipReceiver, mut del
 }
 
 impl Relay<'_> {
-    async fn validate(&mut self, ReceivedGossip { bytes, mut ticket, .. }: ReceivedGossip) {
-        let size = bytes.len();
+    async fn validate(&mut self, ReceivedGossip { bytes, ticket, .. }: ReceivedGossip) {
         match self.shared.parts.mempool.blocking(move |pool| Ok(read(pool, &bytes))).await {
-            Ok(Ok(tx)) => {
-                if let Some(plain) = padding::plain_transaction(&tx, size) {
-                    ticket.replace_padded(&plain);
-                }
-                match self.held_back.iter_mut().find(|outgoing| outgoing.hash == tx.hash) {
-                    Some(outgoing) => outgoing.copies.push(ticket),
-                    None => self.begin_admission(UnanchoredTx { tx, received_at: Instant::now(), ticket: Some(ticket) }).await,
-                }
-            }
+            Ok(Ok(tx)) => self.begin_admission(UnanchoredTx { tx, received_at: Instant::now(), ticket: Some(ticket) }).await,
             Err(_) => ticket.report(GossipVerdict::Ignore),
             Ok(Err(penalty)) => {
                 metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_transaction").increment(1);
@@ -143,8 +130,9 @@ impl Relay<'_> {
             // slot and is read shortly afterwards.
             let may_come = slot_to_build(&self.shared.schedule).is_some_and(|now| slot <= now && now <= slot.saturating_add(1));
             let bytes = self.unanchored.iter().chain([&waiting]).map(|one| one.tx.size()).sum::<usize>();
-            if may_come && self.unanchored.len() < MAX_UNANCHORED && bytes <= MAX_UNANCHORED_BYTES {
-                waiting.ticket = waiting.ticket.filter(|_| waiting.received_at.elapsed() < ANCHOR_TIMEOUT);
+            let waited = waiting.received_at.elapsed();
+            if may_come && has_room_to_wait(waited, self.unanchored.len() + 1, bytes) {
+                waiting.ticket = waiting.ticket.filter(|_| waited < ANCHOR_TIMEOUT);
                 self.unanchored.push(waiting);
             }
             return;
@@ -170,14 +158,14 @@ impl Relay<'_> {
         let (hash, anchor) = (tx.hash, anchor_of(&tx).block_number);
         let is_new = self.shared.parts.mempool.blocking(move |pool| pool.admit(&tx)).await;
         if let (Ok(true), Some(ticket)) = (is_new, ticket) {
-            self.send_to_peers(OutgoingTx { hash, anchor, method: SendMethod::Forward(ticket), copies: Vec::new() }).await;
+            self.send_to_peers(OutgoingTx { hash, anchor, method: SendMethod::Forward(ticket) }).await;
         }
     }
 
     async fn announce(&mut self, hash: TxHash, way: SendMethod) {
         failpoint::reach("before-announcing", slot_to_build(&self.shared.schedule).unwrap_or_default()).await;
         if let Ok(Some(tx)) = self.shared.parts.mempool.blocking(move |pool| Ok(pool.body(hash))).await {
-            self.send_to_peers(OutgoingTx { hash, anchor: anchor_of(&tx).block_number, method: way, copies: Vec::new() }).await;
+            self.send_to_peers(OutgoingTx { hash, anchor: anchor_of(&tx).block_number, method: way }).await;
         }
     }
 
@@ -234,6 +222,12 @@ impl ProposedBlockTimes {
     }
 }
 
+/// Checks whether a transaction may keep waiting for its anchor block, if `count` transactions with `bytes` in total would then
+/// wait. Until `ANCHOR_TIMEOUT` it holds one of its sender's places in the inbound queue, so other peers cannot displace it.
+fn has_room_to_wait(waited: Duration, count: usize, bytes: usize) -> bool {
+    waited < ANCHOR_TIMEOUT || count <= MAX_UNANCHORED && bytes <= MAX_UNANCHORED_BYTES
+}
+
 /// Decodes a gossiped transaction and runs the stateless checks. On failure, returns the penalty for the sending peer.
 fn read(pool: &Pool, wrapped: &[u8]) -> Result<CheckedTx, Penalty> {
     let tx = unwrap_message(wrapped).ok().and_then(|bytes| Tx::from_peer_bytes(bytes).ok()).ok_or(Penalty::Severe)?;
@@ -266,5 +260,12 @@ mod tests {
         // The slot's blocks are discarded, and the next slot proposes different blocks with the same numbers.
         [(5, 12), (6, 13)].into_iter().for_each(|(proposed, second)| shown.follow(&tips(5, proposed), at(second)));
         assert_eq!(known(&shown, 14), [false; 3]);
+    }
+
+    #[test]
+    fn a_flood_of_unanchored_transactions_displaces_none_that_still_awaits_its_verdict() {
+        let has_room = |count, bytes| [Duration::ZERO, ANCHOR_TIMEOUT].map(|waited| has_room_to_wait(waited, count, bytes));
+        assert_eq!(has_room(MAX_UNANCHORED, MAX_UNANCHORED_BYTES), [true, true]);
+        assert_eq!([has_room(MAX_UNANCHORED + 1, 0), has_room(1, MAX_UNANCHORED_BYTES + 1)], [[true, false]; 2]);
     }
 }

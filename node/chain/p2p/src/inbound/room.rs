@@ -8,8 +8,8 @@ use std::sync::Arc;
 use libp2p::PeerId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The number of bytes of each gossip message that do not count towards its queue's byte limit. An attestation or an ordinary
-/// proposal is smaller than this, so it can still be queued when large messages have used up the byte limit.
+/// The number of bytes of each gossip message that do not count towards its queue's byte limit. An attestation or a proposal
+/// with 200 transaction hashes is smaller, so it can still take a shared place when large messages have used up the byte limit.
 const UNCOUNTED_BYTES: usize = 8 << 10;
 /// The divisors that limit one peer to a quarter of a queue's shared places and a third of their bytes.
 const PEER_SHARE_DIVISORS: (usize, usize) = (4, 3);
@@ -34,7 +34,6 @@ pub(super) struct QueueRoom {
 /// The room for one message in a queue. Dropping the value frees the room.
 #[derive(Debug)]
 pub(crate) struct QueuePlace {
-    bytes: usize,
     _permits: Vec<OwnedSemaphorePermit>,
 }
 
@@ -68,18 +67,12 @@ impl QueueRoom {
         let reserved = [(&own.reserved, 1), (&total.reserved, 1)];
         let shared = [(&own.shared, 1), (&total.shared, 1), (&own.shared_bytes, counted), (&total.shared_bytes, counted)];
         let permits = if bytes <= limits.reserved_place_bytes { acquire_all(&reserved) } else { None };
-        Some(QueuePlace { bytes, _permits: permits.or_else(|| acquire_all(&shared))? })
+        Some(QueuePlace { _permits: permits.or_else(|| acquire_all(&shared))? })
     }
 
     /// Forgets the peers that hold no place.
     pub(super) fn prune(&mut self) {
         self.by_peer.retain(|_, own| Arc::strong_count(&own.reserved) > 1 || Arc::strong_count(&own.shared) > 1);
-    }
-}
-
-impl QueuePlace {
-    pub(crate) fn fits(&self, bytes: usize) -> bool {
-        bytes <= self.bytes.max(UNCOUNTED_BYTES)
     }
 }
 

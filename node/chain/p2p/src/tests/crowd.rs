@@ -2,11 +2,13 @@
 
 use futures::future::join_all;
 use libp2p::swarm::SwarmEvent;
+use ollin_protocol::gossip::wrap_message;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
 
 use super::raw_peer::RawPeer;
 use super::*;
+use crate::limited_gossip::sample;
 
 /// Starts a node, and `N` peers that are connected only to that node.
 async fn star<const N: usize>() -> (Node, [Node; N]) {
@@ -16,7 +18,17 @@ async fn star<const N: usize>() -> (Node, [Node; N]) {
     (middle, peers)
 }
 
-/// Publishes an attestation, and returns it once it has reached `receiver`, behind all earlier messages of `sender`.
+/// Waits for the next message in a node's queue for a topic.
+async fn receive(node: &mut Node, topic: GossipTopic) -> ReceivedGossip {
+    let queue = match topic {
+        GossipTopic::Tx => &mut node.inbound.transactions,
+        GossipTopic::BlockProposal | GossipTopic::CheckpointProposal => &mut node.inbound.proposals,
+        GossipTopic::CheckpointAttestation => &mut node.inbound.attestations,
+    };
+    tokio::time::timeout(MAX_WAIT, queue.recv()).await.unwrap().unwrap()
+}
+
+/// Publishes an attestation, and returns it once it has reached `receiver`, behind all earlier proposals of `sender`.
 async fn deliver(sender: &Node, receiver: &mut Node, message: &[u8]) -> ReceivedGossip {
     sender.handle.publish(GossipTopic::CheckpointAttestation, message).await.unwrap();
     receiver.hear().await
@@ -47,16 +59,55 @@ async fn a_flood_of_messages_that_are_never_rejected_lowers_the_senders_score() 
 }
 
 #[tokio::test]
-async fn a_padded_message_is_forwarded_plain_even_if_a_plain_copy_awaits_validation() {
-    let (mut node, [padder, honest, mut far]) = star().await;
-    for (plain, has_copy) in [(&b"first"[..], false), (b"second", true)] {
-        let mut padded = deliver(&padder, &mut node, &[plain, b" and padding"].concat()).await.ticket;
-        let copy = if has_copy { Some(deliver(&honest, &mut node, plain).await) } else { None };
-        padded.replace_padded(plain);
-        padded.report(GossipVerdict::Accept);
-        drop(copy);
-        assert_eq!(unwrap_message(&far.hear().await.bytes), Ok(plain));
+async fn every_padded_message_is_used_and_forwarded_in_its_original_form() {
+    let (mut far, mut node) = RawPeer::with_node();
+    far.join(&node).await;
+    let padder = Node::start(&[&node], None);
+    padder.meshed(1).await;
+    let consensus = [
+        (GossipTopic::BlockProposal, sample::with_transaction(&sample::block())),
+        (GossipTopic::CheckpointProposal, sample::checkpoint()),
+        (GossipTopic::CheckpointAttestation, sample::attestation(1)),
+    ];
+    for (topic, plain) in (0..20).map(|number| (GossipTopic::Tx, sample::transaction(number))).chain(consensus) {
+        padder.handle.publish(topic, &[&plain[..], &[7]].concat()).await.unwrap();
+        let received = receive(&mut node, topic).await;
+        assert!(received.bytes == wrap_message(&plain), "{topic:?}");
+        received.ticket.report(GossipVerdict::Accept);
+        assert!(far.receive().await == received.bytes, "{topic:?}");
     }
+}
+
+#[tokio::test]
+async fn padded_and_plain_copies_are_one_message_in_any_order() {
+    let (mut node, [early, late, mut far]) = star().await;
+    for (number, paddings) in [(1, [1, 0]), (2, [0, 1]), (3, [1, 2])] {
+        let plain = sample::attestation(number);
+        let [first, second] = paddings.map(|bytes| [plain.clone(), vec![7; bytes]].concat());
+        let ticket = deliver(&early, &mut node, &first).await.ticket;
+        late.handle.publish(GossipTopic::CheckpointAttestation, &second).await.unwrap();
+        assert_eq!(deliver(&late, &mut node, &[number]).await.bytes, wrap_message(&[number]), "the second copy is not queued");
+        ticket.report(GossipVerdict::Accept);
+        assert_eq!(far.hear().await.bytes, wrap_message(&plain));
+    }
+}
+
+#[tokio::test]
+async fn a_proposal_overtakes_the_transactions_that_wait_for_a_peer() {
+    const TRANSACTIONS: usize = 60;
+    let (mut peer, node) = RawPeer::with_node();
+    peer.join(&node).await;
+    let (mut random, mut transactions) = (StdRng::seed_from_u64(1), vec![0; TRANSACTIONS << 16]);
+    random.fill_bytes(&mut transactions);
+    for transaction in transactions.chunks(1 << 16) {
+        node.handle.publish(GossipTopic::Tx, transaction).await.unwrap();
+    }
+    node.handle.publish(GossipTopic::BlockProposal, b"proposal").await.unwrap();
+    let mut earlier = 0;
+    while peer.receive().await != wrap_message(b"proposal") {
+        earlier += 1;
+    }
+    assert!(earlier < TRANSACTIONS, "the proposal has arrived last");
 }
 
 #[tokio::test]

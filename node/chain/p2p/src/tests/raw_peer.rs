@@ -17,7 +17,9 @@ impl RawPeer {
     pub(super) fn with_node() -> (Self, Node) {
         let (key, topics) = (PeerKey::generate(), Topics::of(&version()));
         let mut gossip = gossip::behaviour(&topics, MeshConfig::default(), Duration::from_secs(12)).unwrap();
-        gossip.subscribe(topics.named(GossipTopic::Tx)).unwrap();
+        for topic in GossipTopic::ALL {
+            gossip.subscribe(topics.named(topic)).unwrap();
+        }
         let transport = tcp::tokio::Transport::default()
             .upgrade(Version::V1)
             .authenticate(noise::Config::new(&key.keypair()).unwrap())
@@ -38,7 +40,17 @@ impl RawPeer {
         self.until(|event| matches!(event, SwarmEvent::Behaviour(gossipsub::Event::Subscribed { .. }))).await;
         tokio::select! {
             () = self.until(|_| false) => {}
-            () = node.until(|view| view.peers.len() == 1 && view.mesh.get(&GossipTopic::Tx) == Some(&1)) => {}
+            () = node.until(|view| view.peers.len() == 1 && view.mesh.values().all(|peers| *peers == 1)) => {}
+        }
+    }
+
+    /// Returns the decompressed bytes of the next message, including any padding.
+    pub(super) async fn receive(&mut self) -> Vec<u8> {
+        loop {
+            let event = tokio::time::timeout(MAX_WAIT, self.0.select_next_some()).await.unwrap();
+            if let SwarmEvent::Behaviour(gossipsub::Event::Message { message, .. }) = event {
+                return message.data;
+            }
         }
     }
 

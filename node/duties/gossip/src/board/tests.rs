@@ -64,3 +64,16 @@ fn the_gossip_board_limits_blocks_transactions_and_retained_slots() {
     }
     assert_eq!(board.posts().map(|post| post.duty.slot.get()).collect::<Vec<_>>(), [16, 17, 18, 19]);
 }
+
+#[test]
+fn a_proposal_with_its_transactions_is_forwarded_once_even_after_a_copy_without_them() {
+    for proposal in [ConsensusMessage::Block(block_of(0, 1)), checkpoint(PROPOSER, terms(0), Some(block_of(0, 1)))] {
+        let (mut knowing, source) = (Board::default(), MessageSource::Peer(PeerId::random()));
+        hear(&mut knowing, proposal.clone());
+        for mut board in [knowing, Board::default()] {
+            let posted = [(); 2].map(|()| board.post_with_txs(&recovered(proposal.clone()), source));
+            assert_eq!(posted, [PostOutcome::New, PostOutcome::Known]);
+            assert_eq!(hear(&mut board, proposal.clone()), PostOutcome::Known);
+        }
+    }
+}

@@ -152,10 +152,12 @@ impl RecoveredMessage {
     }
 
     /// Checks the number of transactions in a proposed block. An official node with the same limits penalizes a peer that forwards a
-    /// larger block. Without a limit for blocks, it applies the limit for checkpoints to each block.
-    pub(crate) fn check_transaction_count(&self, limits: &ValidatorLimits) -> Result<(), GateRefusal> {
+    /// larger block. Without a limit for blocks, it applies the limit for checkpoints to each block. `limits` is `None` if
+    /// transactions are disabled.
+    pub(crate) fn check_transaction_count(&self, limits: Option<ValidatorLimits>) -> Result<(), GateRefusal> {
         let count = self.message.block().map_or(0, |block| block.tx_hashes.len());
-        let is_allowed = limits.txs_per_block.or(limits.txs_per_checkpoint).is_none_or(|most| count <= most);
+        let most = limits.map_or(Some(0), |limits| limits.txs_per_block.or(limits.txs_per_checkpoint));
+        let is_allowed = most.is_none_or(|most| count <= most);
         if is_allowed { Ok(()) } else { Err(GateRefusal::TooManyTransactions) }
     }
 
@@ -249,11 +251,13 @@ mod tests {
         for proposal in [ConsensusMessage::Block(block.clone()), checkpoint(PROPOSER, terms(0), Some(block))].map(recovered) {
             let check = |(txs_per_block, txs_per_checkpoint)| {
                 let limits = ValidatorLimits { txs_per_block, txs_per_checkpoint, ..ValidatorLimits::default() };
-                proposal.check_transaction_count(&limits).map_err(|refusal| refusal.verdict(proposal.message.topic()))
+                proposal.check_transaction_count(Some(limits)).map_err(|refusal| refusal.verdict(proposal.message.topic()))
             };
             assert_eq!([(None, None), (Some(3), Some(2)), (None, Some(3))].map(check), [Ok(()); 3]);
             assert_eq!([(Some(2), Some(9)), (None, Some(2))].map(check), [Err(GossipVerdict::Ignore); 2]);
+            assert_eq!(proposal.check_transaction_count(None), Err(GateRefusal::TooManyTransactions));
         }
+        assert_eq!(recovered(attestation(2, PROPOSER, terms(0))).check_transaction_count(None), Ok(()));
     }
 
     #[test]
