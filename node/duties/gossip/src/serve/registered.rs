@@ -8,11 +8,11 @@ use std::pin::pin;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use ollin_l1::L1;
 use ollin_l1::staking::StakeState;
 use ollin_l1::staking::abi::IStaking;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The time allowed for all L1 requests of one choice. With the time for signing, it stays below a request's timeout.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,8 +28,11 @@ pub(super) async fn choose_attester<F: Future<Output = Option<bool>>>(
     replica: usize,
     is_registered: impl Fn(Address) -> F,
 ) -> Option<Address> {
-    let answers = stream::iter(candidates.clone()).map(is_registered).buffered(CONCURRENT_LOOKUPS);
-    let mut answers = pin!(stream::iter(candidates.clone()).zip(answers).take_until(sleep(LOOKUP_TIMEOUT)));
+    // Each lookup has its own timeout, so that a silent lookup does not hide the answers that follow it.
+    let deadline = Instant::now() + LOOKUP_TIMEOUT;
+    let look_up = |attester| timeout_at(deadline, is_registered(attester)).map(move |answer| (attester, answer.ok().flatten()));
+    let lookups = stream::iter(candidates.clone()).take_until(sleep_until(deadline)).map(look_up);
+    let mut answers = pin!(lookups.buffered(CONCURRENT_LOOKUPS));
     let mut registered = Vec::new();
     while registered.len() <= replica
         && let Some((attester, answer)) = answers.next().await
@@ -77,5 +80,12 @@ mod tests {
     async fn a_challenge_is_still_answered_when_l1_fails_or_is_silent() {
         assert_eq!(choices(&[Some(false), None]).await, [Some(1); 3]);
         assert_eq!(choose_attester(vec![Address::ZERO], 1, |_| pending()).await, Some(Address::ZERO));
+    }
+
+    #[tokio::test]
+    async fn a_silent_lookup_does_not_hide_later_answers() {
+        let [silent, unlisted, listed] = [0, 1, 2].map(Address::repeat_byte);
+        let look_up = |attester| async move { if attester == silent { pending().await } else { Some(attester == listed) } };
+        assert_eq!(choose_attester(vec![silent, unlisted, listed], 1, look_up).await, Some(listed));
     }
 }
