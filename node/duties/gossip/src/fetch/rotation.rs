@@ -35,8 +35,8 @@ impl PeerRotation {
 
     /// Returns the peers to ask now. The peer that delivered the block is asked whenever it has no open request.
     ///
-    /// The other peers take turns in a random order, because a peer can choose its id. Penalized peers come last, and they include
-    /// every peer that has recently let a request time out.
+    /// The other peers take turns in a random order, because a peer can choose its id. In each round, penalized peers come last.
+    /// They include every unlisted peer that has recently let a request time out.
     pub(super) fn choose(&mut self, connected: &[PeerView], now: Instant) -> Vec<PeerId> {
         let pinned = self.delivered_by.filter(|pinned| connected.iter().any(|peer| peer.id == *pinned));
         let is_overdue = |stage: &RequestStage| matches!(stage, RequestStage::SentAt(at) if now >= *at + OVERDUE_AFTER);
