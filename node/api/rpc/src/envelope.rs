@@ -75,13 +75,18 @@ impl JsonRpcResponse {
         Self::failed(Self::version(), Some(Value::Null), code, message)
     }
 
+    /// Creates the official server's response to a request without a method, and adds `cause` to its message.
+    pub(crate) fn invalid_request(cause: &str) -> Self {
+        Self::failed(Self::version(), None, -32600, format!("Invalid request: {cause}"))
+    }
+
     fn failed(jsonrpc: Value, id: Option<Value>, code: i32, message: impl Into<String>) -> Self {
         Self { jsonrpc, id, result: None, error: Some(JsonRpcErrorObject { code, message: message.into() }) }
     }
 }
 
-/// Executes the call or the batch in a decoded request body. `body` is `None` if the content type was not JSON, which the
-/// official server treats as `{}`.
+/// Executes the call or the batch in a decoded request body. `body` is `None` if it was empty, which the official server
+/// treats as `{}`.
 pub(crate) async fn answer<A: Api>(
     api: &A,
     body: Option<Value>,

@@ -22,6 +22,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 const JSON: &str = "content-type: application/json\r\n";
+const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
+const CURL_REMEDY: &str = "with curl, add -H 'Content-Type: application/json'";
 
 struct RawHttpResponse {
     status: u16,
@@ -261,7 +263,8 @@ async fn a_request_body_needs_a_json_content_type_a_known_encoding_and_at_most_1
     for content_type in ["", "content-type: text/plain\r\n", "content-type: application/x-www-form-urlencoded\r\n"] {
         let answer = server.send("POST /", content_type, body).await;
         assert_eq!(answer.status, 400, "{content_type}");
-        assert_eq!(answer.json(), json!({"jsonrpc": "2.0", "error": {"code": -32600, "message": "Invalid request"}}));
+        let message = format!("Invalid request: the request's content type is not JSON: {CURL_REMEDY}");
+        assert_eq!(answer.json(), json!({"jsonrpc": "2.0", "error": {"code": -32600, "message": message}}));
     }
     for content_type in ["application/json; charset=utf-8", "APPLICATION/JSON", "application/json-patch+json"] {
         assert_eq!(server.send("POST /", &format!("content-type: {content_type}\r\n"), body).await.status, 200, "{content_type}");
@@ -414,6 +417,29 @@ async fn cluster_status_shows_host_addresses_only_on_the_admin_port() {
     let whole = admin.send("GET /cluster/status", "x-api-key: k\r\n", b"").await;
     assert!(whole.body.contains("replica-one:7000") && whole.body.contains("endpoint.example"));
     admin.stop().await;
+}
+
+#[tokio::test]
+async fn the_admin_port_refuses_a_body_of_another_content_type_with_the_remedy() {
+    let (server, _) = RpcTestServer::admin(AdminKeySource::Given(KeyHash::of("k"))).await;
+    for path in ["/", "/cluster/create", "/cluster/leadership", "/cluster/members", "/nodes/drain", "/duties"] {
+        for content_type in ["", FORM, "content-type: text/plain\r\n", "content-type: json\r\n"] {
+            let answer = server.send(&format!("POST {path}"), &format!("x-api-key: k\r\n{content_type}"), br#"{"a":1}"#).await;
+            assert!(answer.status == 400 && answer.body.contains(CURL_REMEDY), "{path} {content_type}: {}", answer.body);
+        }
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_request_to_create_a_cluster_without_options_needs_no_content_type() {
+    let (server, mut commands) = RpcTestServer::admin(AdminKeySource::Given(KeyHash::of("k"))).await;
+    commands.close();
+    for body in ["", "{}", "{ }\n"] {
+        let answer = server.send("POST /cluster/create", &format!("x-api-key: k\r\n{FORM}"), body.as_bytes()).await;
+        assert_eq!(answer.json()["code"], "stopping", "the command reaches the closed channel");
+    }
+    server.stop().await;
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Duration, timeout};
 
-use super::request::{BodyError, read_body};
+use super::request::{BodyError, NOT_JSON, is_blank, is_json, read_body};
 use super::response;
 use crate::limit::Limits;
 use ollin_schema::{AdminCommand, CommandRefused, CommandReply};
@@ -28,11 +28,18 @@ pub(super) async fn read<T: DeserializeOwned>(
     empty: Option<Value>,
     what: &str,
 ) -> Result<T, Box<Response>> {
-    let order = match read_body(request, limits).await {
+    let body = if empty.is_some() && !is_json(request.headers()) {
+        // A request for the default needs no content type, but the default must never replace options that were sent.
+        if is_blank(request.into_body(), limits).await { Ok(None) } else { Err(BodyError::ContentType) }
+    } else {
+        read_body(request, limits).await
+    };
+    let order = match body {
         Ok(body) => match body.or(empty) {
             Some(body) => serde_json::from_value(body).map_err(|error| error.to_string()),
-            None => Err("a JSON object is expected, with the content type application/json".to_owned()),
+            None => Err("the body is empty, and a JSON object is expected".to_owned()),
         },
+        Err(BodyError::ContentType) => Err(NOT_JSON.to_owned()),
         Err(BodyError::Malformed(message) | BodyError::Unread(message)) => Err(message),
     };
     order.map_err(|message| Box::new(refuse(StatusCode::BAD_REQUEST, "malformed", &format!("not {what}: {message}"))))

@@ -27,7 +27,7 @@ use crate::listener;
 use crate::node_api::NodeApi;
 use crate::port::{AdminViews, Views};
 use ollin_schema::AdminCommand;
-use request::{BodyError, HttpRoute, read_body_within_budget};
+use request::{BodyError, HttpRoute, NOT_JSON, read_body_within_budget};
 
 /// The HTML page that shows the live cluster status. It is self-contained, and polls `/cluster/status` on the port that served
 /// it.
@@ -133,6 +133,10 @@ async fn json_rpc<A: Api>(api: &A, limits: &Limits, mut share: MemoryReservation
         Ok(body) => body,
         Err(refusal) => {
             let (status, code, message) = match refusal {
+                BodyError::ContentType => {
+                    let reply = JsonRpcReply::Single(JsonRpcResponse::invalid_request(NOT_JSON));
+                    return response::rpc(StatusCode::BAD_REQUEST, &reply, share);
+                }
                 BodyError::Malformed(message) => (StatusCode::BAD_REQUEST, -32700, format!("Parse error: {message}")),
                 BodyError::Unread(message) => (StatusCode::INTERNAL_SERVER_ERROR, -32600, message),
             };

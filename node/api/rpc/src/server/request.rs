@@ -25,6 +25,12 @@ const JSON_TYPES: [&str; 5] = [
     "application/scim+json",
 ];
 
+/// The fault and the remedy for a request without one of the `JSON_TYPES`. Such a request must stay refused, because any web page
+/// can make a browser send it.
+pub(super) const NOT_JSON: &str = "the request's content type is not JSON: with curl, add -H 'Content-Type: application/json'";
+/// The maximum size of a body that counts as blank.
+const MAX_BLANK_BYTES: usize = 64;
+
 /// An HTTP endpoint of the public port or the admin port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HttpRoute {
@@ -136,6 +142,8 @@ impl HttpRoute {
 /// An error from reading or parsing a request body.
 #[derive(Debug)]
 pub(crate) enum BodyError {
+    /// The content type is missing or is not JSON, so the body was not read.
+    ContentType,
     /// The body is not JSON, or is JSON but neither an object nor an array.
     Malformed(String),
     /// The body is too large, arrived too slowly, has an unsupported encoding, or is truncated.
@@ -151,7 +159,7 @@ impl From<DecodeError> for BodyError {
     }
 }
 
-/// Reads and parses a JSON request body. Returns `None` if the body is empty or its content type is not JSON.
+/// Reads and parses a JSON request body. Returns `None` if the body is empty.
 pub(crate) async fn read_body(request: Request<Body>, limits: &Limits) -> Result<Option<Value>, BodyError> {
     decode(&read_text(request, limits).await?)
 }
@@ -170,9 +178,16 @@ pub(crate) async fn read_body_within_budget(
     }
 }
 
+/// Checks whether a body is empty or `{}`, apart from whitespace.
+pub(super) async fn is_blank(body: Body, limits: &Limits) -> bool {
+    let Ok(Ok(mut bytes)) = timeout(limits.body_timeout, collect(body, MAX_BLANK_BYTES)).await else { return false };
+    bytes.retain(|byte| !byte.is_ascii_whitespace());
+    bytes.is_empty() || bytes == b"{}"
+}
+
 async fn read_text(request: Request<Body>, limits: &Limits) -> Result<String, BodyError> {
     if !is_json(request.headers()) {
-        return Ok(String::new());
+        return Err(BodyError::ContentType);
     }
     let encoding = ContentEncoding::of(request.headers())?;
     let collected = timeout(limits.body_timeout, collect(request.into_body(), limits.body_bytes)).await;
@@ -215,7 +230,7 @@ pub(crate) fn decode(text: &str) -> Result<Option<Value>, BodyError> {
     serde_json::from_str(text).map(Some).map_err(|error| BodyError::Malformed(error.to_string()))
 }
 
-fn is_json(headers: &HeaderMap) -> bool {
+pub(super) fn is_json(headers: &HeaderMap) -> bool {
     let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let essence = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     JSON_TYPES.contains(&essence.as_str())
