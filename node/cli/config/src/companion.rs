@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
+use ollin_console::path::PathArgument;
 use ollin_drop_in::{CompanionConfig, ReplicaHost};
 
 use crate::fault::{ConfigError, ExpectedValue};
@@ -10,6 +11,7 @@ use crate::layer::MergedSettings;
 use crate::reader::SettingsReader;
 use crate::request::Environment;
 use crate::section::LogConfig;
+use crate::setting::SettingNature::{self, Endpoints, InputFile, Portable, PublishedAddress};
 use crate::setting::{SettingFlags, SettingSpec, SettingsTable, text};
 use crate::{parse, print};
 
@@ -22,11 +24,12 @@ const NON_SETTING_VARIABLES: [&str; 3] = ["OLLIN_CONFIG", "OLLIN_CACHE", "OLLIN_
 
 /// All settings of a companion, in the order in which they are printed and their errors are reported.
 pub(crate) static SETTINGS: SettingsTable = &[
-    setting("log.level", "LOG_LEVEL", "The log level, with the same filters as on a replica.").default("info"),
-    setting("log.json", "LOG_JSON", "If `true`, each log line is a JSON object.").switch().default("false"),
+    setting("log.level", "LOG_LEVEL", Portable, "The log level, with the same filters as on a replica.").default("info"),
+    setting("log.json", "LOG_JSON", Portable, "If `true`, each log line is a JSON object.").switch().default("false"),
     setting(
         "companion.replica_hosts",
         "OLLIN_REPLICA_HOSTS",
+        Endpoints,
         "The hosts of the replicas, separated by commas. Write each as it was given to `ollin cluster certificates`, but \
          without the port. Do not list witnesses.",
     )
@@ -36,6 +39,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     setting(
         "companion.replica_database_port",
         "OLLIN_REPLICA_DATABASE_PORT",
+        Portable,
         "The replicas' database port, which is their `OLLIN_DATABASE_PORT`.",
     )
     .number()
@@ -44,6 +48,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     setting(
         "companion.replica_signer_port",
         "OLLIN_REPLICA_SIGNER_PORT",
+        Portable,
         "The replicas' signer port, which is their `OLLIN_SIGNER_PORT`. Without this setting, the companion opens no signer \
          port.",
     )
@@ -53,6 +58,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     setting(
         "companion.database_name",
         "OLLIN_DATABASE_NAME",
+        Portable,
         "The name of the cluster's database. `ollin cluster create` prints it, and `ollin status` shows it.",
     )
     .flag("database-name")
@@ -60,6 +66,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     setting(
         "ports.authority",
         "OLLIN_PORTS_AUTHORITY",
+        InputFile,
         "The cluster's `ca.pem`. The companion trusts no other certificate authority.",
     )
     .flag("authority")
@@ -67,6 +74,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     setting(
         "ports.secret_file",
         "OLLIN_PORTS_SECRET_FILE",
+        InputFile,
         "A file with this node's line `NAME SECRET`. It may have two such lines while you replace the secret. The companion \
          reads the file again when it changes.",
     )
@@ -75,6 +83,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     setting(
         "ports.listen_address",
         "OLLIN_PORTS_LISTEN_ADDRESS",
+        PublishedAddress,
         "The address on which the companion's three ports listen. These ports have no TLS, so any other address causes a \
          warning.",
     )
@@ -82,21 +91,30 @@ pub(crate) static SETTINGS: SettingsTable = &[
     setting(
         "ports.database_port",
         "OLLIN_DATABASE_PORT",
+        Portable,
         "The companion's database port. Use it in the node's `VALIDATOR_HA_DATABASE_URL`.",
     )
     .number()
     .default("15432"),
-    setting("ports.signer_port", "OLLIN_SIGNER_PORT", "The companion's signer port. Use it in the node's `remoteSigner`.")
+    setting(
+        "ports.signer_port",
+        "OLLIN_SIGNER_PORT",
+        Portable,
+        "The companion's signer port. Use it in the node's `remoteSigner`.",
+    )
+    .number()
+    .default("19000"),
+    setting("rpc.port", "AZTEC_PORT", Portable, "The port that serves `/status` and `/metrics`.")
         .number()
-        .default("19000"),
-    setting("rpc.port", "AZTEC_PORT", "The port that serves `/status` and `/metrics`.").number().flag("port").default("18080"),
+        .flag("port")
+        .default("18080"),
 ];
 
 /// Declares a companion setting. If its value is invalid, the error message hides anything that looks like the official node's
 /// login secret. That secret is kept in or next to the companion's `.env` file, so it could be pasted into any setting by
 /// mistake.
-const fn setting(key: &'static str, env: &'static str, description: &'static str) -> SettingSpec {
-    text(key, env, description).hiding_port_secrets()
+const fn setting(key: &'static str, env: &'static str, nature: SettingNature, description: &'static str) -> SettingSpec {
+    text(key, env, nature, description).hiding_port_secrets()
 }
 
 /// The complete, validated configuration of a companion.
@@ -114,8 +132,8 @@ pub struct CompanionSettings {
 #[derive(Clone, Debug, Default, Args)]
 pub struct CompanionRequest {
     /// TOML file with settings [env: OLLIN_CONFIG]
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
+    config: Option<PathArgument>,
     #[command(flatten)]
     flags: CompanionFlags,
 }
@@ -132,7 +150,7 @@ impl CompanionSettings {
     pub fn load(request: &CompanionRequest, environment: &Environment) -> Result<Self, ConfigError> {
         let environment = &environment.iter().map(|(name, value)| (name.clone(), ollin_text::unquoted(value))).collect();
         let (mut faults, mut notes) = (Vec::new(), unknown_variables(environment));
-        let layers = MergedSettings::merge(SETTINGS, (&request.flags.0, request.config.as_deref()), environment, &mut faults);
+        let layers = MergedSettings::merge(SETTINGS, (&request.flags.0, request.config.as_deref()), environment, &mut faults)?;
         let mut reader = SettingsReader::new(&layers, &mut faults);
         let (log, companion) = (LogConfig::read(&mut reader, &mut notes), read(&mut reader));
         let Some((log, companion)) = log.zip(companion).filter(|_| faults.is_empty()) else { return Err(ConfigError { faults }) };
@@ -203,7 +221,7 @@ fn hosts(text: &str) -> Result<Vec<ReplicaHost>, ExpectedValue> {
             Err(ExpectedValue::rule("each host once").remedy("name every replica by its own host"))
         }
         1..=MAX_REPLICA_HOSTS => Ok(hosts),
-        _ => Err(ExpectedValue::rule(format!("at most {MAX_REPLICA_HOSTS} hosts"))),
+        count => Err(ExpectedValue::rule(format!("at most {MAX_REPLICA_HOSTS} hosts, not {count}"))),
     }
 }
 

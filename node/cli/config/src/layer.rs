@@ -1,10 +1,11 @@
 //! Merges flags, environment, configuration file and defaults into one value per setting, and records where each value came from.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 
-use crate::fault::ConfigFault;
+use crate::fault::{ConfigError, ConfigFault};
 use crate::origin::SettingOrigin;
 use crate::request::Environment;
 use crate::setting::{SettingFlags, SettingSpec, SettingsTable};
@@ -31,14 +32,21 @@ type Values = BTreeMap<&'static str, SourcedValue>;
 impl MergedSettings {
     /// Merges the sources in order of precedence: flags, environment, file, defaults. An empty environment variable counts as
     /// unset, because `NAME=${NAME}` in a Compose file yields an empty value for a missing variable.
+    ///
+    /// # Errors
+    /// If the file cannot be read. No setting can be judged then, because the file may hold any of them.
     pub(crate) fn merge(
         table: SettingsTable,
         (flags, file): (&SettingFlags, Option<&Path>),
         environment: &Environment,
         faults: &mut Vec<ConfigFault>,
-    ) -> Self {
+    ) -> Result<Self, ConfigError> {
         let named = environment.get("OLLIN_CONFIG").filter(|path| !path.is_empty()).map(Path::new);
-        let from_file = file.or(named).map(|path| read_file(table, path, faults)).unwrap_or_default();
+        let mut from_file = Values::new();
+        if let Some(path) = file.or(named) {
+            let content = load(path).map_err(|fault| ConfigError { faults: faults.drain(..).chain([fault]).collect() })?;
+            flatten((table, path), "", &content, &mut from_file, faults);
+        }
         let strongest = |setting: &'static SettingSpec| {
             let flag = setting.flag.and_then(|flag| {
                 let text = ollin_text::unquoted(flags.get(setting.key)?);
@@ -52,7 +60,7 @@ impl MergedSettings {
             let value = flag.or_else(environment).or_else(|| from_file.get(setting.key).cloned()).or_else(default)?;
             Some((setting.key, value))
         };
-        Self { table, values: table.iter().filter_map(strongest).collect() }
+        Ok(Self { table, values: table.iter().filter_map(strongest).collect() })
     }
 
     /// Sets the setting of the environment variable `variable`, if it is unset or has its default. Does nothing if no setting has
@@ -69,33 +77,28 @@ impl MergedSettings {
     }
 }
 
-fn read_file(settings: SettingsTable, path: &Path, faults: &mut Vec<ConfigFault>) -> Values {
-    let mut values = BTreeMap::new();
-    match load(path) {
-        Ok(table) => flatten((settings, path), "", &table, &mut values, faults),
-        Err(fault) => faults.push(fault),
-    }
-    values
-}
-
 fn load(path: &Path) -> Result<toml::Table, ConfigFault> {
-    let failed =
-        |error: std::io::Error| ConfigFault::plain(format!("the configuration file {} cannot be read: {error}", path.display()));
-    let length = fs::metadata(path).map_err(failed)?.len();
-    if length > MAX_FILE_BYTES {
-        return Err(ConfigFault::plain(format!(
-            "the configuration file {} has {length} bytes, expected at most {MAX_FILE_BYTES}",
-            path.display()
-        )));
+    let fault = |problem: String| ConfigFault::plain(format!("the configuration file {} {problem}", path.display()));
+    let failed = |error| fault(format!("cannot be read: {error}{}", ollin_console::sandbox::advice(path, &error)));
+    let mut bytes = Vec::new();
+    let length = File::open(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)).map_err(failed)?;
+    if length as u64 > MAX_FILE_BYTES {
+        return Err(fault(format!("has more than {MAX_FILE_BYTES} bytes: check that it is the right file")));
     }
-    parse(path, &ollin_text::read(path).map_err(failed)?)
+    parse(path, ollin_text::decode(&bytes).map_err(failed)?)
 }
 
 fn parse(path: &Path, text: &str) -> Result<toml::Table, ConfigFault> {
     toml::from_str(text).map_err(|error| {
         // Report only the line number and the short message. The parser's full error quotes the line, which may contain a secret.
         let line = error.span().map_or(0, |span| 1 + text[..span.start.min(text.len())].matches('\n').count());
-        ConfigFault::plain(format!("the configuration file {} is not TOML at line {line}: {}", path.display(), error.message()))
+        let is_hexadecimal = error.span().and_then(|span| text.get(span.start..)).is_some_and(|rest| rest.starts_with("0x"));
+        let remedy = if is_hexadecimal { ": put an address or a key in quotes" } else { "" };
+        ConfigFault::plain(format!(
+            "the configuration file {} is not TOML at line {line}: {}{remedy}",
+            path.display(),
+            error.message()
+        ))
     })
 }
 

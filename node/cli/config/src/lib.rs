@@ -14,12 +14,14 @@
 //!    them.
 //! 5. The result is a [`NodeConfig`], or a [`ConfigError`] that lists every invalid setting.
 //!
-//! All errors are reported at once, and nothing that an operator sets is silently ignored.
+//! All errors are reported at once, unless the TOML file cannot be read. Nothing that an operator sets is silently ignored.
 
+mod bracketed_list;
 mod cluster_listen;
 mod companion;
 mod fault;
 mod layer;
+mod local_address;
 mod log_filter;
 mod markdown;
 mod network;
@@ -40,16 +42,18 @@ mod votes;
 
 use std::path::PathBuf;
 
+pub use bracketed_list::{LIST_REMEDY, is_bracketed_list};
 pub use companion::{CompanionRequest, CompanionSettings};
 use fault::ExpectedValue;
 pub use fault::{ConfigError, ConfigFault};
+pub use local_address::{LocalEndpoint, is_local_host};
 pub use markdown::without_links;
 pub use network::{NetworkSettings, is_public_chain};
 pub use p2p::P2pConfig;
 pub use proofs::ProofsConfig;
 pub use request::{Environment, Modules, StartRequest};
 pub use section::{ClusterConfig, L1Config, LogConfig, PublishingConfig, RpcConfig, SequencerConfig};
-pub use setting::SettingFlags;
+pub use setting::{SettingFlags, SettingNature};
 pub use value_check::environment;
 
 use layer::MergedSettings;
@@ -110,6 +114,8 @@ pub struct NodeConfig {
     pub notes: Vec<String>,
     /// The summary of the network's defaults, and the warnings about them.
     pub network: NetworkSettings,
+    /// The settings that name an endpoint on the local machine.
+    pub local_endpoints: Vec<LocalEndpoint>,
     printed: String,
 }
 
@@ -128,7 +134,7 @@ impl NodeConfig {
         let mut faults = Vec::new();
         faults.extend(request.modules.check());
         let mut layers =
-            MergedSettings::merge(setting::SETTINGS, (&request.flags, request.file.as_deref()), environment, &mut faults);
+            MergedSettings::merge(setting::SETTINGS, (&request.flags, request.file.as_deref()), environment, &mut faults)?;
         network::add_defaults(&mut layers, request.modules, file);
         let mut notes = unused::check(environment, &mut faults);
         let mut reader = SettingsReader::new(&layers, &mut faults);
@@ -240,6 +246,7 @@ impl NodeConfig {
             rules,
             notes,
             network,
+            local_endpoints: local_address::find(&layers),
             printed,
         })
     }
@@ -252,5 +259,7 @@ impl NodeConfig {
 
 #[cfg(test)]
 mod fuzz;
+#[cfg(test)]
+mod message_tests;
 #[cfg(test)]
 mod tests;

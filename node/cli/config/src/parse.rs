@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::SupportedRules;
+use ollin_console::path::PathArgument;
 use ollin_console::secret;
 use ollin_leader_policy::TimerProfile;
 use reqwest::Url;
@@ -18,12 +19,12 @@ const MAX_URLS: usize = 16;
 
 /// Parses a path. Rejects an empty value, a key, and any path that is not sound and does not exist.
 pub(crate) fn path(text: &str) -> Result<PathBuf, ExpectedValue> {
-    let (path, rule) = (PathBuf::from(text), ExpectedValue::rule("a path"));
-    match ollin_console::path::check(&path) {
+    let rule = ExpectedValue::rule("a path");
+    match PathArgument::try_from(PathBuf::from(text)) {
+        _ if text.is_empty() => Err(rule),
         Err(mistake) => Err(rule.remedy(mistake.to_string())),
-        Ok(()) if secret::is_key(text) && !path.exists() => Err(rule.remedy("keys belong into a keystore file")),
-        Ok(()) if text.is_empty() => Err(rule),
-        Ok(()) => Ok(path),
+        Ok(path) if secret::is_key(text) && !path.exists() => Err(rule.remedy("keys belong into a keystore file")),
+        Ok(path) => Ok(path.into()),
     }
 }
 

@@ -1,8 +1,10 @@
 //! Parses the merged settings into typed values and collects all errors.
 
+use crate::bracketed_list::{LIST_REMEDY, is_bracketed_list};
 use crate::fault::{ConfigFault, ExpectedValue};
 use crate::layer::MergedSettings;
-use crate::setting::{Secrecy, SettingSpec};
+use crate::origin::SettingOrigin;
+use crate::setting::{Secrecy, SettingSpec, ValueKind};
 use crate::{redaction, value_check};
 
 /// A reader that parses settings one at a time. It records each error and continues, so that all errors are reported together.
@@ -34,6 +36,12 @@ impl<'a> SettingsReader<'a> {
     /// Parses a setting that may be absent. An invalid value is recorded as an error and returned as `None`.
     pub(crate) fn optional<T>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, ExpectedValue>) -> Option<T> {
         let value = self.layers.get(key)?;
+        // A list of API keys would parse with its brackets, and wrong keys would be sent.
+        let is_list = SettingSpec::find(self.layers.table, key).is_some_and(|setting| setting.form == ValueKind::List);
+        if is_list && is_bracketed_list(&value.text) && value.text != "[]" {
+            self.refuse(key, ExpectedValue::rule("items separated by commas"));
+            return None;
+        }
         match value_check::check(&value.text).and_then(|()| parse(&value.text)) {
             Ok(parsed) => Some(parsed),
             Err(expected) => {
@@ -72,12 +80,25 @@ impl<'a> SettingsReader<'a> {
             self.faults.push(ConfigFault::plain(format!("{key} is not set, expected {expected}")));
             return;
         };
-        let is_placeholder = value.text.starts_with('[') && value.text.ends_with(']');
-        let expected = match is_placeholder {
-            true => expected.remedy("this is the guide's placeholder, put your own value in its place"),
-            false => expected,
+        let setting = SettingSpec::find(self.layers.table, key);
+        if is_bracketed_list(&value.text) {
+            let expected = match setting.map(|setting| setting.form) {
+                _ if value.text == "[]" => expected.remedy("leave an empty list unset"),
+                Some(ValueKind::List) => expected.remedy(LIST_REMEDY),
+                _ => expected.remedy("write the value without brackets and quotes"),
+            };
+            self.faults.push(ConfigFault::invalid_value(key, &value.origin, "a JSON list", &expected));
+            return;
+        }
+        let is_number_in_file = matches!(value.origin, SettingOrigin::File(_)) && value.text.parse::<i64>().is_ok();
+        let expected = if value.text.starts_with('[') && value.text.ends_with(']') {
+            expected.remedy("this is the guide's placeholder, put your own value in its place")
+        } else if is_number_in_file && setting.is_some_and(|setting| !setting.takes_number) {
+            expected.remedy("put the value in quotes, because without them TOML reads it as a number")
+        } else {
+            expected
         };
-        let secrecy = SettingSpec::find(self.layers.table, key).map_or(Secrecy::Hidden, |setting| setting.secrecy);
+        let secrecy = setting.map_or(Secrecy::Hidden, |setting| setting.secrecy);
         let shown = redaction::show_refused(secrecy, &value.text);
         self.faults.push(ConfigFault::invalid_value(key, &value.origin, &shown, &expected));
     }

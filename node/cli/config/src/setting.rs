@@ -1,6 +1,7 @@
 //! The definition of a setting: its flag, environment variable, file key, default and description. The command line, `--help` and
 //! the manual's tables are made from these definitions.
 
+mod nature;
 mod replica;
 
 use std::collections::BTreeMap;
@@ -8,6 +9,7 @@ use std::collections::BTreeMap;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 use crate::markdown::without_links;
+pub use nature::SettingNature;
 pub(crate) use replica::SETTINGS;
 
 /// The list of settings that one command accepts.
@@ -18,10 +20,13 @@ pub(crate) struct SettingSpec {
     /// The key in the TOML file, in the form `section.name`.
     pub(crate) key: &'static str,
     pub(crate) env: &'static str,
+    nature: SettingNature,
     /// The command-line flag, without the leading dashes.
     pub(crate) flag: Option<&'static str>,
     /// The kind of value, which determines how it is written in the TOML file.
     pub(crate) form: ValueKind,
+    /// True if a bare number can be a valid value. For any other setting, a number in YAML or TOML is text that lacks its quotes.
+    pub(crate) takes_number: bool,
     pub(crate) secrecy: Secrecy,
     /// The default value. `None` if a default would mask a missing setting, or if it depends on another setting.
     pub(crate) default: Option<&'static str>,
@@ -59,12 +64,14 @@ pub(crate) enum Secrecy {
     Hidden,
 }
 
-pub(crate) const fn text(key: &'static str, env: &'static str, description: &'static str) -> SettingSpec {
+pub(crate) const fn text(key: &'static str, env: &'static str, nature: SettingNature, description: &'static str) -> SettingSpec {
     SettingSpec {
         key,
         env,
+        nature,
         flag: None,
         form: ValueKind::Text,
+        takes_number: false,
         secrecy: Secrecy::Open,
         default: None,
         when_unset: None,
@@ -91,11 +98,15 @@ impl SettingSpec {
     }
 
     pub(crate) const fn number(self) -> Self {
-        Self { form: ValueKind::Number, ..self }
+        Self { form: ValueKind::Number, ..self.or_number() }
+    }
+
+    const fn or_number(self) -> Self {
+        Self { takes_number: true, ..self }
     }
 
     pub(crate) const fn switch(self) -> Self {
-        Self { form: ValueKind::Switch, ..self }
+        Self { form: ValueKind::Switch, ..self.or_number() }
     }
 
     pub(crate) const fn list(self) -> Self {

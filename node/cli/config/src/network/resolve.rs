@@ -109,7 +109,8 @@ impl FileSources {
     fn of(request: &StartRequest, environment: &Environment) -> Option<Self> {
         let environment = environment.iter().map(|(name, value)| (name.clone(), ollin_text::unquoted(value))).collect();
         let layers =
-            MergedSettings::merge(setting::SETTINGS, (&request.flags, request.file.as_deref()), &environment, &mut Vec::new());
+            MergedSettings::merge(setting::SETTINGS, (&request.flags, request.file.as_deref()), &environment, &mut Vec::new())
+                .ok()?;
         let network = super::joined(&layers, request.modules)?;
         let named = layers.get("network_file").map(|value| Location::parse(&value.text)).transpose().ok()?;
         let directory = layers.get("data_directory").and_then(|value| parse::path(&value.text).ok());

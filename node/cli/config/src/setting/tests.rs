@@ -1,5 +1,7 @@
+use super::SettingNature::*;
 use super::*;
-use crate::companion;
+use crate::tests::{guide_environment, request};
+use crate::{NodeConfig, companion};
 
 fn markdown_table<'a>(settings: impl IntoIterator<Item = &'a SettingSpec>) -> String {
     let row = |setting: &SettingSpec| {
@@ -31,6 +33,47 @@ fn the_manual_lists_the_settings_of_a_companion() {
 }
 
 #[test]
+fn the_helm_chart_has_the_current_declaration_of_every_setting() {
+    let line = |SettingSpec { env, key, nature, takes_number, default, .. }: &SettingSpec| {
+        let default = default.unwrap_or_default();
+        format!("{env}: {{key: {key}, nature: {nature:?}, takesNumber: {takes_number}, default: \"{default}\"}}\n")
+    };
+    let update = "OLLIN_UPDATE_MANUAL=1 cargo test --workspace the_helm_chart_has";
+    let lines: String = released_settings().map(line).collect();
+    let generated = format!("# Generated from node/cli/config/src/setting/replica.rs by `{update}`.\n{lines}");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/helm/ollin/settings.yaml");
+    if std::env::var_os("OLLIN_UPDATE_MANUAL").is_some_and(|value| value == "1") {
+        std::fs::write(path, &generated).unwrap();
+    }
+    assert!(std::fs::read_to_string(path).unwrap() == generated, "the chart's settings.yaml is outdated: run `{update}`");
+}
+
+/// Returns the replica's message about one value, which is empty if the value is accepted.
+fn refusal(setting: &SettingSpec, value: &str) -> String {
+    let mut environment = guide_environment();
+    environment.extend([("P2P_ENABLED".to_owned(), "true".to_owned()), (setting.env.to_owned(), value.to_owned())]);
+    NodeConfig::load(&request(), &environment).err().map(|error| error.to_string()).unwrap_or_default()
+}
+
+#[test]
+fn a_setting_that_is_parsed_as_a_path_or_an_address_is_declared_as_one() {
+    let messages: Vec<_> = released_settings().map(|setting| (setting, refusal(setting, "~/invalid"))).collect();
+    for (rule, natures) in [
+        ("expected a path", &[InputFile, IdentityFile, InstalledPath, OutputPath][..]),
+        ("http or https URL", &[Endpoints]),
+        ("node records", &[Endpoints]),
+        ("IPv6 address", &[Identity, ListenAddress, PublishedAddress]),
+        ("an address and port", &[ListenAddress]),
+    ] {
+        let parsed: Vec<_> = messages.iter().filter(|(_, message)| message.contains(rule)).collect();
+        assert!(!parsed.is_empty(), "no message says `{rule}`");
+        for (setting, message) in parsed {
+            assert!(natures.contains(&setting.nature), "{} is declared as {:?}, but {message}", setting.env, setting.nature);
+        }
+    }
+}
+
+#[test]
 fn the_operators_compose_file_passes_on_every_setting() {
     let file = include_str!("../../../../../deploy/compose.operator.yml");
     let lines = file.lines().filter_map(|line| line.split('#').next());
@@ -44,10 +87,10 @@ fn the_operators_compose_file_passes_on_every_setting() {
 #[test]
 fn the_help_shows_the_first_sentence_and_the_default_and_no_setting_of_test_builds() {
     static TABLE: SettingsTable = &[
-        text("a", "A", "The path of [`bb` 4.1.2](install.md). Omitted detail.").flag("a").default("/bb"),
-        text("b", "B", "The port.").when_unset("off"),
-        text("c", "C", "The host.").when_unset("required"),
-        text("d", "D", "Omitted setting.").only_in_test_builds(),
+        text("a", "A", Portable, "The path of [`bb` 4.1.2](install.md). Omitted detail.").flag("a").default("/bb"),
+        text("b", "B", Portable, "The port.").when_unset("off"),
+        text("c", "C", Portable, "The host.").when_unset("required"),
+        text("d", "D", Portable, "Omitted setting.").only_in_test_builds(),
     ];
     let help = SettingFlags::declare(TABLE, Command::new("ollin")).render_help().to_string();
     for line in ["The path of `bb` 4.1.2 [default: /bb] [env: A]\n", "The port [default: off]\n", "The host [required]\n"] {
