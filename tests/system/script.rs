@@ -27,6 +27,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("doctests", "The examples in the Rust documentation pass"),
     ("profiles", "Every test belongs to a nextest profile"),
     ("resume", "An interrupted full run resumes without repeating the partitions that passed"),
+    ("chart", "The Helm chart refuses values that cannot work, and warns of doubtful ones"),
     ("offline", "Plain cargo test passes without a network or further programs"),
 ];
 

@@ -11,8 +11,13 @@ image: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Environment variables from docs/reference.md#settings, such as NETWORK. They are the same for all replicas.
+# Environment variables from docs/reference.md#settings, such as NETWORK. They are the same for all replicas. Put addresses,
+# keys and large numbers in quotes.
 settings: {}
+
+# The names of further files that each replica's Secret holds. A replica finds its own in /var/lib/cluster. If settings.toml is among
+# them, the replica reads its own settings from that file, such as `p2p.private_key`. The settings for all replicas override that file.
+replicaFiles: []
 
 # The names of Secrets that you create. An empty name stands for the default, in which RELEASE is the name of the Helm release.
 secrets:

@@ -8,6 +8,22 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
+{{- define "ollin.settingsSecret" -}}
+{{ .Values.secrets.settings | default (printf "%s-settings" .Release.Name) }}
+{{- end }}
+
+{{- define "ollin.replicaPrefix" -}}
+{{ .Values.secrets.replicaPrefix | default (printf "%s-replica" .Release.Name) }}
+{{- end }}
+
+{{/* Checks the values, and gives the warnings about them as YAML comments. */}}
+{{- define "ollin.warnings" -}}
+{{- include "ollin.checkQuoting" . }}
+{{- range print (include "ollin.numericKeys" .) (include "ollin.checkSettings" .) | splitList "\n" | compact }}
+# warning: {{ . }}
+{{- end }}
+{{- end }}
+
 {{/* Gives "true" if the replicas have a keystore, and nothing otherwise. */}}
 {{- define "ollin.hasKeystore" -}}
 {{- if or (eq .Values.use "sequencer") .Values.signing.holdsKeys }}true{{ end }}
@@ -23,6 +39,9 @@ OLLIN_CLUSTER_DIRECTORY: /var/lib/cluster
 KEY_STORE_DIRECTORY: {{ if include "ollin.hasKeystore" . }}/var/lib/keystore{{ else }}""{{ end }}
 AZTEC_PORT: "8080"
 AZTEC_ADMIN_PORT: "8880"
+{{- if has "settings.toml" (.Values.replicaFiles | default list) }}
+OLLIN_CONFIG: /var/lib/cluster/settings.toml
+{{- end }}
 {{- if eq .Values.use "sequencer" }}
 P2P_ENABLED: {{ .Values.p2p.enabled | quote }}
 P2P_PORT: {{ .Values.p2p.port | quote }}
@@ -49,10 +68,6 @@ OLLIN_SIGNER_PORT: {{ if .Values.signing.holdsKeys }}"9000"{{ else }}""{{ end }}
 {{- range $name, $value := .Values.settings }}
 {{- if or (hasKey $fixed $name) (eq $name "OLLIN_REPLICA_ID") }}
 {{- fail (printf "settings.%s is set by the chart: remove it, and see values.yaml for what can be changed" $name) }}
-{{- end }}
-{{- /* YAML reads an unquoted address as a number, and keeps only the first digits of a large number. */}}
-{{- if and (kindIs "float64" $value) (ge $value 1e15) }}
-{{- fail (printf "settings.%s was read as the number %v: put its value in quotes" $name $value) }}
 {{- end }}
 {{- /* toJson writes 11155111 without an exponent. Kubernetes would replace $(NAME) unless the dollar sign is doubled. */}}
 - {name: {{ $name | quote }}, value: {{ ternary $value (toJson $value) (kindIs "string" $value) | replace "$" "$$" | quote }}}

@@ -1,9 +1,11 @@
+{{- include "ollin.warnings" . }}
 {{- $signing := eq .Values.use "signing" }}
 {{- $hasKeystore := include "ollin.hasKeystore" . }}
 {{- $files := list "cluster.json" "ca.pem" "cert.pem" "key.pem" }}
 {{- if $signing }}
 {{- $files = concat $files (list "ports-cert.pem" "ports-key.pem") }}
 {{- end }}
+{{- $files = concat $files (.Values.replicaFiles | default list) | uniq }}
 {{- if and $signing .Values.p2p.enabled }}
 {{- fail "p2p.enabled is true, but replicas with `use: signing` have no p2p: set it to false" }}
 {{- end }}
@@ -57,7 +59,7 @@ spec:
           imagePullPolicy: {{ .Values.imagePullPolicy }}
           args: [start, --node{{ if not $signing }}, --archiver, --sequencer{{ end }}]
           envFrom:
-            - secretRef: {name: {{ .Values.secrets.settings | default (printf "%s-settings" .Release.Name) | quote }}}
+            - secretRef: {name: {{ include "ollin.settingsSecret" . | quote }}}
           env: {{- include "ollin.environment" . | nindent 12 }}
           ports:
             - {name: http, containerPort: 8080}
@@ -117,13 +119,13 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              {{- $prefix := .Values.secrets.replicaPrefix | default (printf "%s-replica" .Release.Name) }}
+              {{- $prefix := include "ollin.replicaPrefix" . }}
               {{- range $id := untilStep 1 (add1 .Values.replicas | int) 1 }}
               - secret:
                   name: {{ printf "%s-%d" $prefix $id | quote }}
                   items:
                     {{- range $files }}
-                    - {key: {{ . }}, path: replica-{{ $id }}/{{ . }}}
+                    - {key: {{ quote . }}, path: replica-{{ $id }}/{{ . }}}
                     {{- end }}
               {{- end }}
         {{- if $hasKeystore }}
