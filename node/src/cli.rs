@@ -1,12 +1,14 @@
 //! Defines and parses the command line of `ollin`.
 
-use std::any::TypeId;
-use std::path::PathBuf;
+mod path;
 
-use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
+use std::any::TypeId;
+
+use clap::builder::{StringValueParser, TypedValueParser};
 use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use ollin_config::{Modules, SettingFlags, StartRequest};
 use ollin_consensus::{FRAME_VERSION, SupportedRules};
+use ollin_console::path::PathArgument;
 use ollin_text::unquoted;
 
 /// A highly available sequencer for Aztec: several replicas, one identity.
@@ -21,7 +23,10 @@ pub(crate) struct Cli {
 impl Cli {
     /// Parses this process's command line and environment variables.
     pub(crate) fn read() -> Result<Self, clap::Error> {
-        Self::from_arg_matches(&with_settings(Self::command()).try_get_matches()?)
+        let command = with_settings(Self::command());
+        let matches = command.clone().try_get_matches()?;
+        path::explain_missing_inputs(&command, &matches);
+        Self::from_arg_matches(&matches)
     }
 }
 
@@ -35,8 +40,9 @@ fn as_setting(argument: Arg) -> Arg {
     let Some(name) = argument.get_env() else { return argument };
     let is_empty = std::env::var(name).is_ok_and(|value| unquoted(&value).is_empty());
     let argument = if is_empty { argument.env(None) } else { argument.hide_env_values(true) };
-    if argument.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
-        argument.value_parser(PathBufValueParser::new().map(|path| path.to_str().map(unquoted).map_or(path, PathBuf::from)))
+    if argument.get_value_parser().type_id() == TypeId::of::<PathArgument>() {
+        // The parser of a path strips the quotes itself.
+        argument
     } else {
         argument.value_parser(StringValueParser::new().map(|text| unquoted(&text)))
     }
@@ -76,8 +82,7 @@ pub(crate) enum OllinCommand {
     /// Write a man page for each command
     ManPages {
         /// The folder for the pages, such as /usr/local/share/man/man1
-        #[arg(value_parser = ollin_console::path::parser())]
-        directory: PathBuf,
+        directory: PathArgument,
     },
 }
 
@@ -94,8 +99,8 @@ pub(crate) struct StartArgs {
     #[arg(long)]
     sequencer: bool,
     /// TOML file with settings [env: OLLIN_CONFIG]
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
+    config: Option<PathArgument>,
     /// Print the effective settings, with secrets hidden, and exit
     #[arg(long)]
     pub(crate) print_config: bool,
@@ -112,7 +117,7 @@ impl StartArgs {
                 archiver: self.archiver,
                 sequencer: self.sequencer || (self.print_config && !self.node),
             },
-            file: self.config.clone(),
+            file: self.config.clone().map(Into::into),
             flags: self.settings.clone(),
         }
     }
@@ -133,7 +138,7 @@ mod tests {
         while let Some(command) = commands.pop() {
             for argument in command.get_arguments().filter(|argument| argument.get_env().is_some()) {
                 let read = argument.get_value_parser().type_id();
-                assert!(read == TypeId::of::<PathBuf>() || read == TypeId::of::<String>(), "{}", argument.get_id());
+                assert!(read == TypeId::of::<PathArgument>() || read == TypeId::of::<String>(), "{}", argument.get_id());
             }
             commands.extend(command.get_subcommands().cloned());
         }

@@ -5,16 +5,25 @@
 //! by single spaces. A word has letters and digits of any script and `. _ - + @`, and does not start with `-`. A few more
 //! characters may stand inside a word, and a word after the first may be a dash or start with a part in parentheses.
 
-use std::path::{Component, Path, PathBuf};
+mod argument;
 
-use clap::builder::{PathBufValueParser, TypedValueParser};
+use std::net::Ipv4Addr;
+use std::path::{Component, Path};
+
 use unicode_normalization::char::is_combining_mark;
+
+use crate::sandbox::Restriction;
+pub use argument::{PathArgument, PathParser};
 
 /// The reason why a path is not sound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PathMistake {
     #[error("no shell has expanded it, write it in full")]
     Unexpanded,
+    #[error("it is a URL, write the path of a file or folder on this host")]
+    Url,
+    #[error("the part before its `:` looks like another host, write the path of a file or folder on this host")]
+    Remote,
     #[error("a quote ({0}) has become a part of it, write it without quotes")]
     Quote(char),
     #[error("a comment has become a part of it")]
@@ -33,10 +42,18 @@ pub enum PathMistake {
 /// # Errors
 /// The first [`PathMistake`].
 pub fn check(path: &Path) -> Result<(), PathMistake> {
+    check_form(new_part(path)?)
+}
+
+/// Returns the part of a path that does not exist yet. Fails if that part names a place outside this host.
+fn new_part(path: &Path) -> Result<&Path, PathMistake> {
+    if !path.exists() {
+        check_local(path)?;
+    }
     // An earlier mistake may have left a folder such as `~` or `“` here. Such a folder does not excuse a new path inside it.
     let starts_soundly = path.to_string_lossy().starts_with(|first: char| first.is_ascii_alphanumeric() || "./".contains(first));
     let existing = path.ancestors().find(|above| (starts_soundly || *above == path) && above.exists());
-    check_form(existing.and_then(|existing| path.strip_prefix(existing).ok()).unwrap_or(path))
+    Ok(existing.and_then(|existing| path.strip_prefix(existing).ok()).unwrap_or(path))
 }
 
 /// Checks every name in a path, whether or not it exists.
@@ -48,18 +65,30 @@ pub fn check_form(path: &Path) -> Result<(), PathMistake> {
     names.try_for_each(|name| check_name(&name.as_os_str().to_string_lossy()))
 }
 
-/// Returns the parser for an argument that names a file or folder to be written.
-pub fn parser() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().try_map(|path| check(&path).map(|()| path))
-}
-
 /// Returns a remark, to follow a message about a file that cannot be read, that names the folder in which a relative path is
-/// sought. The remark is empty for an absolute path.
+/// sought, or the setting of systemd that may hide the file. The remark is empty if neither applies.
 pub fn sought_in(path: &Path) -> String {
+    if let Some(restriction) = Restriction::on_reading(path).filter(|_| path.is_absolute()) {
+        return format!(" ({restriction})");
+    }
     let folder = std::env::current_dir().ok().filter(|_| path.is_relative());
     folder
         .map(|folder| format!(" (a relative path is sought in the working directory, {})", folder.display()))
         .unwrap_or_default()
+}
+
+/// Refuses a URL, and the `host:path` of tools such as `scp`.
+fn check_local(path: &Path) -> Result<(), PathMistake> {
+    let text = path.to_string_lossy();
+    let Some((host, rest)) = text.split_once(':') else { return Ok(()) };
+    let is_host = !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-+@[".contains(&byte));
+    let is_time_of_day = host.ends_with(|last: char| last.is_ascii_digit())
+        && rest.bytes().take_while(u8::is_ascii_digit).count() == 2
+        && host.parse::<Ipv4Addr>().is_err();
+    if !is_host || is_time_of_day {
+        return Ok(());
+    }
+    Err(if rest.starts_with("//") { PathMistake::Url } else { PathMistake::Remote })
 }
 
 fn check_name(name: &str) -> Result<(), PathMistake> {
@@ -152,7 +181,13 @@ mod tests {
             ("/data;", "`;`"),
             ("/data,/other", "`,`"),
             ("/data:/var/lib/data", "`:`"),
-            ("file:///data", "`:`"),
+            ("file:///data", "a URL"),
+            ("s3://bucket/data", "a URL"),
+            ("nas:data", "another host"),
+            ("ollin@nas1:2026/data", "another host"),
+            ("10.0.0.1:22/data", "another host"),
+            ("[fd00::1]:/data", "another host"),
+            ("~ollin/data", "no shell"),
             ("DATA_DIRECTORY=/data", "`=`"),
             ("<your folder>", "`<`"),
             ("{{ .Values.data }}", "`{`"),

@@ -1,13 +1,13 @@
 //! Implements `ollin archive save`, which makes a backup of a replica's archive. The command runs on the replica's host, and only
 //! reads the archive's files, so the replica may be running or stopped.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::{Args, Subcommand};
 use ollin_archiver::{ArchiveSnapshot, DiskReserve, ProgressMeter, SnapshotError, SnapshotRequest, format_bytes};
-use ollin_console::{errln, outln};
+use ollin_console::path::PathArgument;
+use ollin_console::{errln, outln, sandbox};
 use serde_json::json;
 
 use crate::refusal::{CliError, exit, require_access};
@@ -24,11 +24,11 @@ pub enum ArchiveCommand {
 #[derive(Debug, Args)]
 pub struct SaveArgs {
     /// New or empty directory for the backup. On the archive's own file system, the backup shares most files by hard links
-    #[arg(value_name = "DIR")]
-    directory: PathBuf,
+    #[arg(value_name = "DIR", value_parser = PathArgument::backup())]
+    directory: PathArgument,
     /// The replica's data directory
-    #[arg(long, value_name = "DIRECTORY", env = "DATA_DIRECTORY")]
-    data_directory: PathBuf,
+    #[arg(long, value_name = "DIRECTORY", env = "DATA_DIRECTORY", value_parser = PathArgument::input())]
+    data_directory: PathArgument,
     /// Print the result, or the error, as one JSON object
     #[arg(long)]
     json: bool,
@@ -68,7 +68,10 @@ fn refusal(error: SnapshotError) -> CliError {
         SnapshotError::NotEmpty(_) => "not_empty",
         SnapshotError::LowDisk(_) => "disk_full",
         SnapshotError::Unreadable(_) => "unreadable",
-        SnapshotError::Changing | SnapshotError::Io { .. } => return anyhow::Error::new(error).into(),
+        SnapshotError::Io { destination, error: cause, .. } => {
+            return anyhow::anyhow!("{error}{}", sandbox::advice(destination, cause)).into();
+        }
+        SnapshotError::Changing => return anyhow::Error::new(error).into(),
     };
     CliError::new(code, format!("no backup was made: {error}"))
 }

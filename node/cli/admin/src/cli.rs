@@ -6,10 +6,9 @@ mod members;
 pub(crate) mod node;
 mod recover;
 
-use std::path::PathBuf;
-
 use alloy_primitives::Address;
 use clap::{Args, Subcommand};
+use ollin_console::path::PathArgument;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::ReplicaId;
 use reqwest::Url;
@@ -53,8 +52,8 @@ pub struct ClusterStatusArgs {
     #[arg(long, default_value = "http://127.0.0.1:8080", value_parser = parse_http_url)]
     pub(crate) url: Url,
     /// File that holds the admin key
-    #[arg(long, value_name = "FILE")]
-    pub(crate) api_key_file: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
+    pub(crate) api_key_file: Option<PathArgument>,
     /// Print the JSON document as the replica sent it
     #[arg(long)]
     pub(crate) json: bool,
@@ -93,8 +92,8 @@ pub enum ClusterCommand {
 #[derive(Debug, Args)]
 pub struct CertificatesArgs {
     /// Output directory. It gets one subdirectory to copy to each replica, and ca-key.pem, which you keep off the replicas
-    #[arg(long, value_name = "DIRECTORY", value_parser = ollin_console::path::parser())]
-    pub(crate) out: PathBuf,
+    #[arg(long, value_name = "DIRECTORY")]
+    pub(crate) out: PathArgument,
     /// A replica's id and the address at which the other replicas reach it, such as 1=replica-one:7000. Repeat for each replica
     #[arg(long = "replica", value_name = "ID=HOST:PORT", required_unless_present_any = ["witnesses", "ports", "rotation"], value_parser = parse_replica_address)]
     pub(crate) replicas: Vec<(ReplicaId, String)>,

@@ -244,7 +244,8 @@ fn invalid_table_refusal(fault: OfficialTableError) -> CliError {
 }
 
 fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
-    let verified = verify(&arguments.paths, arguments.head.as_ref())?.requiring_files_of(&arguments.rollups);
+    let paths: Vec<_> = arguments.paths.iter().map(|path| path.to_path_buf()).collect();
+    let verified = verify(&paths, arguments.head.as_ref())?.requiring_files_of(&arguments.rollups);
     if arguments.json {
         outln!("{}", serde_json::to_string_pretty(&verified)?);
     } else {

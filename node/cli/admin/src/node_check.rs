@@ -2,13 +2,13 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 use clap::Args;
 use ollin_console::outln;
-use ollin_console::path::sought_in;
+use ollin_console::path::{PathArgument, sought_in};
 use ollin_drop_in::{ReleaseCheck, StatementMeaning};
 
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
@@ -21,8 +21,7 @@ const FILE_IN_RELEASE: &str = "validator-ha-signer/dest/db/schema.js";
 #[derive(Debug, Args)]
 pub struct NodeCheckArgs {
     /// The release's file validator-ha-signer/dest/db/schema.js. It is read as text, and is not run
-    #[arg(value_parser = ollin_console::path::parser())]
-    file: PathBuf,
+    file: PathArgument,
     /// Print the findings as JSON
     #[arg(long)]
     json: bool,

@@ -38,8 +38,8 @@ async fn recover(arguments: &RecoverArgs) -> Result<RecoveredCluster, CliError> 
     let nowhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let store = data_directory.join("consensus");
     require_owner(&store)?;
-    let mut config = ConsensusConfig::new(store, cluster_directory.clone(), *replica, nowhere);
-    config.anchor_directory = arguments.anchor_directory.clone().or_else(default_anchor_directory);
+    let mut config = ConsensusConfig::new(store, cluster_directory.to_path_buf(), *replica, nowhere);
+    config.anchor_directory = arguments.anchor_directory.clone().map(Into::into).or_else(default_anchor_directory);
     let audit = audit(arguments)?;
     let confirmed =
         OperatorConfirmation { lost: confirm_lost.iter().copied().collect(), audit_ahead: arguments.accept_audit_ahead };

@@ -9,6 +9,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
 
+use ollin_console::sandbox::Restriction;
 use ollin_console::{errln, outln};
 use serde::Serialize;
 
@@ -79,7 +80,8 @@ impl CliError {
 impl From<anyhow::Error> for CliError {
     /// Converts a general failure, such as an unreachable replica or an unreadable file, into an error with the code `failed`.
     fn from(error: anyhow::Error) -> Self {
-        Self { code: "failed".to_owned(), message: format!("{error:#}"), exit: EXIT_FAILED }
+        let advice = Restriction::of_error(error.as_ref()).map(|restriction| format!("; {restriction}")).unwrap_or_default();
+        Self { code: "failed".to_owned(), message: format!("{error:#}{advice}"), exit: EXIT_FAILED }
     }
 }
 
@@ -107,6 +109,12 @@ pub fn exit(json: bool, outcome: Result<ExitCode, CliError>) -> ExitCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failure_on_a_read_only_file_system_names_the_setting_of_systemd() {
+        let error = anyhow::Error::new(std::io::Error::from(ErrorKind::ReadOnlyFilesystem)).context("/backup cannot be written");
+        assert!(CliError::from(error).message.contains("ReadWritePaths="));
+    }
 
     #[test]
     fn an_error_with_an_uncertain_outcome_exits_as_failed_rather_than_refused() {

@@ -1,8 +1,8 @@
 //! The `ollin keys check` command, which loads a keystore as a replica would and reports its faults and warnings.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
+use ollin_console::path::PathArgument;
 use ollin_keystore::{Keystore, KeystoreError, KeystoreFault, KeystorePurpose};
 use serde_json::{Value, json};
 
@@ -15,8 +15,8 @@ const INVALID_EXIT_CODE: u8 = 3;
 #[derive(Debug, clap::Args)]
 pub(crate) struct CheckArgs {
     /// Keystore file, or directory of keystore files
-    #[arg(env = "KEY_STORE_DIRECTORY", hide_env_values = true, default_value = "keys")]
-    keystore: PathBuf,
+    #[arg(env = "KEY_STORE_DIRECTORY", hide_env_values = true, default_value = "keys", value_parser = PathArgument::input())]
+    keystore: PathArgument,
     /// Also require what only a replica with --sequencer needs: a key on this host that pays on L1
     #[arg(long)]
     sequencer: bool,

@@ -1,10 +1,9 @@
 //! The `ollin keys list` command, which shows the attesters of a keystore and can write their staker output.
 
 use std::fs::File;
-use std::path::PathBuf;
 
 use alloy::primitives::Address;
-use ollin_console::path::sought_in;
+use ollin_console::path::{PathArgument, sought_in};
 use ollin_console::secret;
 use ollin_keystore::{AttesterEntry, BlsSource, Keystore, KeystorePurpose, UnboundKeystore};
 use serde_json::{Value, json};
@@ -18,12 +17,11 @@ use crate::{input, key_file};
 #[derive(Debug, clap::Args)]
 pub(crate) struct KeysListArgs {
     /// Keystore file, or directory of keystore files
-    #[arg(env = "KEY_STORE_DIRECTORY", hide_env_values = true, default_value = "keys")]
-    keystore: PathBuf,
+    #[arg(env = "KEY_STORE_DIRECTORY", hide_env_values = true, default_value = "keys", value_parser = PathArgument::input())]
+    keystore: PathArgument,
     /// Write the public keys needed for registration to this file as well (staker_output.json if no name is given)
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = Registration::FILE)]
-    #[arg(value_parser = ollin_console::path::parser())]
-    staker_output: Option<PathBuf>,
+    staker_output: Option<PathArgument>,
 }
 
 pub(crate) fn run(arguments: &KeysListArgs, json: bool) -> Result<(), KeysError> {

@@ -1,9 +1,8 @@
 //! The `ollin keys new` command, which derives keys from a mnemonic and writes them as a keystore.
 
-use std::path::PathBuf;
-
 use alloy::primitives::{Address, hex};
 use alloy::signers::local::PrivateKeySigner;
+use ollin_console::path::PathArgument;
 use ollin_protocol::field::Fr;
 use serde_json::{Value, json};
 
@@ -29,29 +28,28 @@ pub(crate) struct NewArgs {
     #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
     coinbase: Option<Address>,
     /// Directory to write keystore.json to
-    #[arg(long, value_name = "DIRECTORY", default_value = "keys", value_parser = ollin_console::path::parser())]
-    out: PathBuf,
+    #[arg(long, value_name = "DIRECTORY", default_value = "keys")]
+    out: PathArgument,
     /// Number of attesters to create; each gets its own publisher
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     count: u32,
     /// Derive the keys from the mnemonic in this file (- for standard input) instead of generating one. Use the same --count as
     /// before, or some keys switch between the attester and publisher roles
-    #[arg(long, value_name = "FILE", requires = "count")]
-    from_mnemonic: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", requires = "count", value_parser = PathArgument::input())]
+    from_mnemonic: Option<PathArgument>,
     /// Store the keys in encrypted files; keystore.json then holds their paths and the password
     #[arg(long)]
     encrypted: bool,
     /// File that holds the password for --encrypted; by default a random password is generated
-    #[arg(long, value_name = "FILE", requires = "encrypted")]
-    password_file: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", requires = "encrypted", value_parser = PathArgument::input())]
+    password_file: Option<PathArgument>,
     /// Path at which the node will see the --out directory, such as /var/lib/keystore in a container
-    #[arg(long, value_name = "DIRECTORY", requires = "encrypted", value_parser = ollin_console::path::parser())]
-    mounted_at: Option<PathBuf>,
+    #[arg(long, value_name = "DIRECTORY", requires = "encrypted")]
+    mounted_at: Option<PathArgument>,
     /// Derive BLS keys as well, and write the public keys needed for registration to this file (staker_output.json if no name is
     /// given)
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = Registration::FILE)]
-    #[arg(value_parser = ollin_console::path::parser())]
-    staker_output: Option<PathBuf>,
+    staker_output: Option<PathArgument>,
 }
 
 pub(crate) fn run(arguments: &NewArgs, json: bool) -> Result<(), KeysError> {
@@ -117,7 +115,8 @@ impl KeyEntryWriter<'_> {
         // Store an absolute path, because a node resolves a relative path against its working directory and not against the
         // keystore.
         let seen = std::path::absolute(mounted_at.as_ref().unwrap_or(out).join(ENCRYPTED_DIRECTORY).join(name));
-        let seen = seen.and_then(|path| Ok(serde_json::to_value(path)?)).map_err(|error| KeysError::Write(out.clone(), error))?;
+        let seen =
+            seen.and_then(|path| Ok(serde_json::to_value(path)?)).map_err(|error| KeysError::Write(out.to_path_buf(), error))?;
         Ok(json!({"path": seen, "password": password.text.as_str()}))
     }
 }

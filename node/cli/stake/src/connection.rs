@@ -1,10 +1,10 @@
 //! Connection to L1 and lookup of the rollup for the staking commands. The flags and environment variables have the same names as
 //! in `ollin start`.
 
-use std::path::Path;
 use std::time::Duration;
 
 use alloy::primitives::{Address, address};
+use ollin_console::path::PathArgument;
 use ollin_keys::{KeysError, input};
 use ollin_keystore::AttesterEntry;
 use ollin_l1::diagnostics::ExecutionEndpoint;
@@ -29,7 +29,7 @@ const REGISTRIES: [(u64, Address); 3] = [
     (31_337, address!("610178da211fef7d417bc0e6fed39f05609ad788")),
 ];
 
-// The fields are strings that are parsed later, because an error from clap would print a URL together with its API key.
+// The text fields are parsed later, because an error from clap would print a URL together with its API key.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Network")]
 pub(crate) struct ConnectionArgs {
@@ -47,7 +47,8 @@ pub(crate) struct ConnectionArgs {
     rollup_version: Option<String>,
     /// Keystore that lists your attesters and publishers
     #[arg(long, global = true, value_name = "PATH", env = "KEY_STORE_DIRECTORY", hide_env_values = true)]
-    key_store_directory: Option<String>,
+    #[arg(value_parser = PathArgument::input_or_empty())]
+    key_store_directory: Option<PathArgument>,
 }
 
 /// The context of a staking command: the L1 connection, the rollup's staking parameters and the operator's attesters.
@@ -69,6 +70,12 @@ impl ConnectionArgs {
     pub(crate) async fn connect(&self, need: KeystoreNeed) -> Result<StakeContext, StakeError> {
         const URLS: &str = "--l1-rpc-urls (ETHEREUM_HOSTS)";
         const REGISTRY: &str = "--registry-address (REGISTRY_CONTRACT_ADDRESS)";
+        if non_empty(&self.l1_rpc_urls).is_some_and(|text| text.starts_with('[') && text.ends_with(']')) {
+            return Err(invalid_setting(
+                URLS,
+                "this is a JSON list: write the items as first,second without brackets and quotes",
+            ));
+        }
         let url = |text| Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let rpc_urls: Option<Vec<Url>> = non_empty(&self.l1_rpc_urls).and_then(|text| text.split(',').map(url).collect());
         let rpc_urls = rpc_urls.ok_or_else(|| invalid_setting(URLS, "expected L1 endpoints, each with http:// or https://"))?;
@@ -79,7 +86,8 @@ impl ConnectionArgs {
         let rollup_version = non_empty(&self.rollup_version).filter(|text| *text != "canonical").map(str::parse).transpose();
         let rollup_version = rollup_version
             .map_err(|_| invalid_setting("--rollup-version (ROLLUP_VERSION)", "expected a number or `canonical`"))?;
-        let ours = non_empty(&self.key_store_directory).map(|path| need.read_attesters(Path::new(path)));
+        let keystore = self.key_store_directory.as_deref().filter(|path| !path.as_os_str().is_empty());
+        let ours = keystore.map(|path| need.read_attesters(path));
         let ours = ours.transpose().map_err(KeysError::from)?.unwrap_or_default();
 
         let chain_id = self.chain_id(&rpc_urls).await?;

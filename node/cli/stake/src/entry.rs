@@ -1,10 +1,9 @@
 //! The `ollin sequencer register` and `flush` commands. `register` puts attesters in the rollup's entry queue, and `flush` moves
 //! them from there to the validator set.
 
-use std::path::PathBuf;
-
 use alloy::primitives::{Address, U256};
 use ollin_console::errln;
+use ollin_console::path::PathArgument;
 use ollin_keys::{Registration, input};
 use ollin_l1::staking::StakeState;
 use ollin_l1::staking::abi::{IErc20, IStaking};
@@ -22,8 +21,8 @@ const ADMISSIONS_PER_FLUSH_MAX: u64 = 10;
 #[derive(Debug, clap::Args)]
 pub(crate) struct RegisterArgs {
     /// File written by `ollin keys new --staker-output`
-    #[arg(long, value_name = "FILE", default_value = Registration::FILE)]
-    staker_output: PathBuf,
+    #[arg(long, value_name = "FILE", default_value = Registration::FILE, value_parser = PathArgument::input())]
+    staker_output: PathArgument,
     /// The only account that can withdraw the stake; keep its key off the replicas
     #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
     withdrawer: Address,

@@ -2,7 +2,6 @@
 //! confirmed by the operator, sent and awaited.
 
 use std::io::{self, BufRead, Read};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use alloy::consensus::{SignableTransaction, TxEip1559};
@@ -10,6 +9,7 @@ use alloy::eips::Encodable2718;
 use alloy::primitives::{Address, B256, U256};
 use alloy::signers::SignerSync;
 use alloy::signers::local::PrivateKeySigner;
+use ollin_console::path::PathArgument;
 use ollin_console::{errln, output};
 use ollin_keys::input;
 use ollin_l1::simulation::TRANSACTION_GAS_LIMIT;
@@ -31,8 +31,8 @@ const RECEIPT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, clap::Args)]
 pub(crate) struct WalletArgs {
     /// File that holds the sender's private key (- for standard input, which also needs --yes)
-    #[arg(long, value_name = "FILE", required_unless_present = "print")]
-    pub(crate) key_file: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", required_unless_present = "print", value_parser = PathArgument::input())]
+    pub(crate) key_file: Option<PathArgument>,
     /// Print the calldata for a hardware wallet or a Safe instead of sending anything
     #[arg(long, conflicts_with_all = ["key_file", "yes"])]
     print: bool,

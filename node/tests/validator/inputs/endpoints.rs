@@ -143,3 +143,9 @@ async fn the_doctor_command_reports_the_error_message_of_a_remote_signer_that_re
         };
     }
 }
+
+#[tokio::test]
+async fn a_staking_command_explains_endpoints_that_are_written_as_a_json_list() {
+    let host = replica_shell().with("ETHEREUM_HOSTS", r#"["http://127.0.0.1:1/SwordFish"]"#);
+    host.refused("sequencer status", "setting").await.assert_contains("a JSON list").assert_omits("SwordFish");
+}

@@ -1,9 +1,8 @@
 //! The command-line arguments of `ollin duties` and `ollin attester`.
 
-use std::path::PathBuf;
-
 use alloy_primitives::Address;
 use clap::{Args, Subcommand};
+use ollin_console::path::PathArgument;
 use ollin_protocol::official::Family;
 
 use super::AdminAccess;
@@ -42,7 +41,8 @@ pub(crate) struct SourceArgs {
     /// Read a stopped replica's data directory (DATA_DIRECTORY) instead of querying a running replica. The directory is not
     /// modified
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["admin_url", "api_key_file"])]
-    pub(crate) data_directory: Option<PathBuf>,
+    #[arg(value_parser = PathArgument::input())]
+    pub(crate) data_directory: Option<PathArgument>,
     /// The rollup whose duties are meant, if the cluster serves several. Defaults to the cluster's first rollup
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) rollup: Option<Address>,
@@ -73,8 +73,8 @@ pub struct ExportArgs {
     #[arg(long = "attester", value_name = "ADDRESS", value_delimiter = ',')]
     pub(crate) attesters: Vec<Address>,
     /// File to write instead of standard output. An existing file is not overwritten
-    #[arg(long, value_name = "FILE", value_parser = ollin_console::path::parser())]
-    pub(crate) out: Option<PathBuf>,
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: Option<PathArgument>,
 }
 
 /// The arguments of `ollin duties import`.
@@ -82,8 +82,8 @@ pub struct ExportArgs {
 #[command(group(clap::ArgGroup::new("chain_or_dry_run").args(["l1_chain_id", "dry_run"]).multiple(true)))]
 pub struct ImportArgs {
     /// The interchange file to import
-    #[arg(required_unless_present = "from_postgres", conflicts_with = "from_postgres")]
-    pub(crate) file: Option<PathBuf>,
+    #[arg(required_unless_present = "from_postgres", conflicts_with = "from_postgres", value_parser = PathArgument::input())]
+    pub(crate) file: Option<PathArgument>,
     /// Import from the official HA signers' PostgreSQL table validator_duties instead of a file. One transaction revokes their
     /// write privileges and reads the table. Connect as the table's owner or as a superuser. The URL and the PG* variables
     /// mean the same as for the official nodes
@@ -97,13 +97,12 @@ pub struct ImportArgs {
     pub(crate) rollup: Option<Address>,
     /// Write the duties from PostgreSQL to this interchange file instead of sending them to a replica. An existing file is not
     /// overwritten
-    #[arg(long, value_name = "FILE", requires = "from_postgres", value_parser = ollin_console::path::parser())]
-    pub(crate) out: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", requires = "from_postgres")]
+    pub(crate) out: Option<PathArgument>,
     /// The nodes' keystore file, or their directory of keystores. Its attesters are imported too, because the table lacks those
     /// that had no recent duty. None of them may sign by another database. Only addresses are sent
     #[arg(long, value_name = "PATH", requires = "from_postgres", conflicts_with = "file")]
-    #[arg(value_parser = ollin_console::path::parser())]
-    pub(crate) keystore: Option<PathBuf>,
+    pub(crate) keystore: Option<PathArgument>,
     /// Change nothing, and list the duties in the table that Ollin would have refused. The nodes keep signing. This needs no
     /// replica, and only the privilege SELECT
     #[arg(long, requires = "from_postgres", conflicts_with_all = ["file", "out"])]
@@ -132,8 +131,8 @@ pub struct ImportArgs {
 pub struct VerifyArgs {
     /// Interchange files, audit segment files, audit directories or data directories to verify. Multiple audits must agree with
     /// each other
-    #[arg(required = true)]
-    pub(crate) paths: Vec<PathBuf>,
+    #[arg(required = true, value_parser = PathArgument::input())]
+    pub(crate) paths: Vec<PathArgument>,
     /// A hash that must appear in the hash chain of every audit, such as the audit head that `ollin duties list` shows
     #[arg(long, value_name = "HASH", value_parser = parse_hash)]
     pub(crate) head: Option<[u8; 32]>,
@@ -159,12 +158,12 @@ pub struct AddAttesterArgs {
     #[arg(value_name = "ATTESTER", value_delimiter = ',', required_unless_present = "keystore")]
     pub(crate) attesters: Vec<Address>,
     /// Add the attesters of this keystore file or folder that the cluster does not know yet. Only their addresses are sent
-    #[arg(long, value_name = "PATH", value_parser = ollin_console::path::parser())]
-    pub(crate) keystore: Option<PathBuf>,
+    #[arg(long, value_name = "PATH")]
+    pub(crate) keystore: Option<PathArgument>,
     /// Interchange file from the cluster that released the attester, or from the official nodes' table. Nothing is signed at or
     /// below the attester's stop line in that file
-    #[arg(long, value_name = "FILE")]
-    pub(crate) after: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
+    pub(crate) after: Option<PathArgument>,
     /// Register the attester as drop-in, so that official nodes perform its duties
     #[arg(long)]
     pub(crate) drop_in: bool,

@@ -1,8 +1,7 @@
 //! The command-line arguments of `ollin cluster transfer`, `drain`, `proceed-without` and `upgrade`.
 
-use std::path::PathBuf;
-
 use clap::Args;
+use ollin_console::path::PathArgument;
 use ollin_protocol::units::ReplicaId;
 use reqwest::Url;
 
@@ -14,8 +13,8 @@ pub(crate) struct AdminAccess {
     #[arg(long, default_value = "http://127.0.0.1:8880", value_parser = super::parse_http_url)]
     pub(crate) admin_url: Url,
     /// File that holds the admin key
-    #[arg(long, value_name = "FILE")]
-    pub(crate) api_key_file: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
+    pub(crate) api_key_file: Option<PathArgument>,
     /// Print the result, or the error, as one JSON object
     #[arg(long)]
     pub(crate) json: bool,

@@ -1,8 +1,7 @@
 //! The command-line arguments of `ollin cluster add`, `promote`, `demote`, `remove`, `replace`, `move`, `heal` and `discard`.
 
-use std::path::PathBuf;
-
 use clap::{Args, Subcommand};
+use ollin_console::path::PathArgument;
 use ollin_protocol::units::ReplicaId;
 
 use super::AdminAccess;
@@ -43,8 +42,8 @@ pub(crate) struct MembershipOptions {
 pub(crate) struct NewReplicaArgs {
     /// A cluster.json that lists the new replica's address and certificate. Use the new replica's copy, or the copy next to
     /// ca-key.pem
-    #[arg(long, value_name = "FILE")]
-    pub(crate) cluster_file: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
+    pub(crate) cluster_file: Option<PathArgument>,
 }
 
 /// The arguments of `ollin cluster add`.
@@ -98,8 +97,8 @@ pub struct ReplaceArgs {
 #[derive(Debug, Args)]
 pub struct DiscardArgs {
     /// The replica's data directory (DATA_DIRECTORY). The replica must be stopped
-    #[arg(long, value_name = "DIRECTORY")]
-    pub(crate) data_directory: PathBuf,
+    #[arg(long, value_name = "DIRECTORY", value_parser = PathArgument::input())]
+    pub(crate) data_directory: PathArgument,
     /// The id of the replica that owns the store, as a confirmation
     #[arg(long, value_name = "REPLICA", value_parser = parse_member_id)]
     pub(crate) confirm: ReplicaId,

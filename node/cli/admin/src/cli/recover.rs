@@ -1,8 +1,7 @@
 //! The command-line arguments of `ollin cluster recover`.
 
-use std::path::PathBuf;
-
 use clap::Args;
+use ollin_console::path::PathArgument;
 use ollin_protocol::units::ReplicaId;
 
 use super::leadership::parse_replica_id;
@@ -17,14 +16,14 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "REPLICA", value_parser = parse_replica_id)]
     pub(crate) replica: ReplicaId,
     /// The surviving replica's data directory (DATA_DIRECTORY)
-    #[arg(long, value_name = "DIRECTORY")]
-    pub(crate) data_directory: PathBuf,
+    #[arg(long, value_name = "DIRECTORY", value_parser = PathArgument::input())]
+    pub(crate) data_directory: PathArgument,
     /// The surviving replica's cluster directory (OLLIN_CLUSTER_DIRECTORY). The cluster.json in it is rewritten
-    #[arg(long, value_name = "DIRECTORY")]
-    pub(crate) cluster_directory: PathBuf,
+    #[arg(long, value_name = "DIRECTORY", value_parser = PathArgument::input())]
+    pub(crate) cluster_directory: PathArgument,
     /// The surviving replica's anchor directory, if it runs with OLLIN_ANCHOR_DIRECTORY set
-    #[arg(long, value_name = "DIRECTORY", value_parser = ollin_console::path::parser())]
-    pub(crate) anchor_directory: Option<PathBuf>,
+    #[arg(long, value_name = "DIRECTORY")]
+    pub(crate) anchor_directory: Option<PathArgument>,
     /// The ids of all other voters, separated by commas. This confirms that they will never run again with their old data
     /// directories
     #[arg(long, value_name = "REPLICAS", value_delimiter = ',', value_parser = parse_replica_id)]
