@@ -8,6 +8,7 @@ mod http;
 mod log;
 mod official;
 mod p2p;
+mod sandbox;
 mod task;
 mod transactions;
 
@@ -34,6 +35,7 @@ use engines::Engines;
 use http::HttpPorts;
 use official::OfficialPortsHandle;
 use p2p::P2pResources;
+use sandbox::SandboxFaults;
 pub(crate) use task::{ShutdownReason, Signals};
 use task::{Tasks, ok, spawn};
 
@@ -78,6 +80,11 @@ struct ShutdownHandles {
 /// Returns the error that prevented the start, or the error of the task that failed.
 pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -> anyhow::Result<ShutdownReason> {
     log_config_warnings(&config);
+    let faults = SandboxFaults::find(&config);
+    open_and_run(config, http, p2p).await.map_err(|error| faults.explain(error))
+}
+
+async fn open_and_run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -> anyhow::Result<ShutdownReason> {
     // Install the signal handlers first, so that no stop signal is lost while startup waits, even as process 1 of a container.
     let mut signals = Signals::listen()?;
     // Check now whether another process uses the data directory. Otherwise the error would come from whichever store is opened
@@ -87,7 +94,7 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
     log::check_kind(&config.cluster)?;
     let mut resources = StartupResources {
         outlets: config.outlet_record.as_deref().map(OutletRecord::open).transpose().context("OLLIN_OUTLET_RECORD")?,
-        keystore: load_keystore(&config)?,
+        keystore: load_keystore(&config).context("KEY_STORE_DIRECTORY cannot be used")?,
         http: HttpPorts::bind(&config, http).await?,
         ports: config.ports.clone().map(Ports::open).transpose().context("the ports for official nodes")?,
         p2p: config.p2p.as_ref().zip(p2p).map(|(config, runtime)| P2pResources::prepare(config, runtime)).transpose()?,

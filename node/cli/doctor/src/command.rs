@@ -1,19 +1,14 @@
 //! The `ollin doctor` command. It loads the settings of `ollin start` and passes them to the checks.
 
-use std::fs::File;
-use std::io::{ErrorKind, Read};
 use std::net::SocketAddrV4;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use ollin_config::{Modules, NodeConfig, P2pConfig, SettingFlags, StartRequest};
+use ollin_console::path::PathArgument;
 use ollin_p2p::{NodeRecord, PeerKey};
-use secrecy::zeroize::Zeroizing;
 
-use crate::{DiskRequirements, DoctorSettings, ListedPeer, P2pCheckSettings, RollupSettings};
-
-/// Maximum number of bytes read from the peer key file. `ollin start` uses the same limit.
-const MAX_KEY_FILE_BYTES: u64 = 1024;
+use crate::{DiskRequirements, DoctorSettings, ListedPeer, P2pCheckSettings, RollupSettings, WrittenPath};
 
 /// The arguments of `ollin doctor`.
 #[derive(Debug, clap::Args)]
@@ -27,8 +22,8 @@ pub struct DoctorArgs {
     #[arg(long)]
     sequencer: bool,
     /// TOML file with settings [env: OLLIN_CONFIG]
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
+    config: Option<PathArgument>,
     #[command(flatten)]
     settings: SettingFlags,
 }
@@ -36,17 +31,19 @@ pub struct DoctorArgs {
 /// Runs the doctor's checks on this host. Invalid settings are reported as findings, like any other problem.
 pub async fn run(arguments: &DoctorArgs) -> ExitCode {
     let modules = Modules { node: true, archiver: true, sequencer: arguments.sequencer || !arguments.node };
-    let request = StartRequest { modules, file: arguments.config.clone(), flags: arguments.settings.clone() };
+    let request = StartRequest { modules, file: arguments.config.clone().map(Into::into), flags: arguments.settings.clone() };
     let loaded = NodeConfig::resolve(&request, &ollin_config::environment()).await;
     let loaded = loaded.map(settings).map_err(|error| error.faults.iter().map(ToString::to_string).collect());
     crate::examine_and_print(loaded, &arguments.output).await
 }
 
 fn settings(config: NodeConfig) -> DoctorSettings {
+    let written_paths = WrittenPath::all(&config);
     let rollup = config.l1.map(|l1| RollupSettings { l1: l1.client(), address: l1.rollup_address, genesis: l1.genesis });
     DoctorSettings {
         replica: config.cluster.replica,
         data_directory: config.data_directory,
+        written_paths,
         disk: DiskRequirements::from_timers(config.cluster.timers),
         keystore: config.keystore_path,
         network: config.network.summary,
@@ -80,13 +77,5 @@ fn p2p(P2pConfig { network, key, key_path }: &P2pConfig) -> P2pCheckSettings {
 /// Returns the reason why the peer key file cannot be used, if there is one. A missing file is not a problem, because the replica
 /// creates it at startup.
 fn key_fault(path: &Path) -> Option<String> {
-    let mut content = Zeroizing::new(Vec::new());
-    match File::open(path).and_then(|file| file.take(MAX_KEY_FILE_BYTES).read_to_end(&mut content)) {
-        Ok(_) => {
-            let error = String::from_utf8_lossy(&content).parse::<PeerKey>().err()?;
-            Some(format!("{} holds no peer key: {error}", path.display()))
-        }
-        Err(error) if error.kind() == ErrorKind::NotFound => None,
-        Err(error) => Some(format!("the peer key's file {} cannot be read: {error}", path.display())),
-    }
+    PeerKey::load(path).err().map(|error| ollin_consensus::format_error_chain(&error))
 }

@@ -46,7 +46,7 @@ diagnoses! {
         Warn NetworkSetting: "correct the setting that the line names; for the network's file, check NETWORK_CONFIG_LOCATION",
     }
     "disk" {
-        Fail DiskUnwritable: "give DATA_DIRECTORY to the replica's user (10001 in the image), and run the doctor as that user",
+        Fail DiskUnwritable: "let the replica's user (10001 in the image) write there, and run the doctor as that user",
         Fail DiskFull: "free some space now, or move DATA_DIRECTORY to a larger disk",
         Warn DiskLow: "free some space before it runs out",
         Fail DiskSlow: "use a local SSD, or set OLLIN_TIMER_PROFILE=multi-region on all replicas",

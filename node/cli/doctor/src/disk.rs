@@ -9,21 +9,27 @@ use nix::sys::statvfs::statvfs;
 
 use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
+use crate::sandbox::WrittenPath;
 use crate::settings::DiskRequirements;
 
 const SYNC_SAMPLES: usize = 9;
 /// The timeout for the disk check. It is needed because a system call on a hung disk never returns.
 const DISK_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(crate) fn examine(directory: &Path, needs: &DiskRequirements) -> Vec<CheckResult> {
+pub(crate) fn examine(directory: &Path, written: &[WrittenPath], needs: &DiskRequirements) -> Vec<CheckResult> {
     let (send, receive) = std::sync::mpsc::sync_channel(1);
-    let (path, needs) = (directory.to_owned(), *needs);
+    let (path, written, needs) = (directory.to_owned(), written.to_vec(), *needs);
     // The thread is never joined, because it may block forever on a hung disk.
-    std::thread::spawn(move || send.send(measure(&path, &needs)));
+    std::thread::spawn(move || {
+        let faults = written.iter().filter_map(WrittenPath::fault);
+        let faults: Vec<_> = faults.map(|fault| Diagnosis::DiskUnwritable.with_message(fault)).collect();
+        send.send(if faults.is_empty() { measure(&path, &needs) } else { Ok(faults) })
+    });
     match receive.recv_timeout(DISK_CHECK_TIMEOUT) {
         Ok(Ok(lines)) => lines,
         Ok(Err(error)) => {
-            vec![Diagnosis::DiskUnwritable.with_message(format!("{} cannot be written: {error}", directory.display()))]
+            let advice = ollin_console::sandbox::advice(directory, &error);
+            vec![Diagnosis::DiskUnwritable.with_message(format!("{} cannot be written: {error}{advice}", directory.display()))]
         }
         Err(_) => vec![Diagnosis::DiskSlow.with_message(format!(
             "{} does not answer within {} s",

@@ -35,6 +35,7 @@ mod port;
 mod replica;
 mod report;
 mod rollup;
+mod sandbox;
 mod settings;
 mod stake;
 mod validity;
@@ -48,6 +49,7 @@ use ollin_console::{out, secret};
 pub use command::{DoctorArgs, run};
 pub use diagnosis::{Diagnosis, Severity};
 pub use report::{CheckResult, DoctorReport};
+pub use sandbox::WrittenPath;
 pub use settings::{DiskRequirements, DoctorSettings, ListedPeer, P2pCheckSettings, RollupSettings};
 pub use validity::CertificateValidity;
 
@@ -92,7 +94,7 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
     let mut lines = vec![CheckResult::ok("settings", format!("those of replica {} are valid", settings.replica))];
     lines.extend(settings.network.iter().map(|summary| CheckResult::ok("settings", summary.clone())));
     lines.extend(settings.network_warnings.iter().map(|warning| Diagnosis::NetworkSetting.with_message(warning)));
-    lines.extend(disk::examine(&settings.data_directory, &settings.disk));
+    lines.extend(disk::examine(&settings.data_directory, &settings.written_paths, &settings.disk));
     let attesters = keystore::examine(settings, &mut lines).await;
     if let Some(config) = &settings.verifier {
         lines.push(verifier::examine(config).await);

@@ -10,6 +10,8 @@ use ollin_l1::L1ClientConfig;
 use ollin_protocol::genesis::GenesisSettings;
 use ollin_protocol::units::ReplicaId;
 
+use crate::sandbox::WrittenPath;
+
 /// The settings of `ollin start` that the doctor can check against the host, the network and L1.
 #[derive(Clone, Debug)]
 pub struct DoctorSettings {
@@ -17,6 +19,8 @@ pub struct DoctorSettings {
     pub replica: ReplicaId,
     /// The directory that holds the replica's stores.
     pub data_directory: PathBuf,
+    /// The paths that the replica must be able to write.
+    pub written_paths: Vec<WrittenPath>,
     pub disk: DiskRequirements,
     /// True if the replica is a witness (`OLLIN_WITNESS`).
     pub witness: bool,

@@ -35,6 +35,7 @@ pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .
         let settings = DoctorSettings {
             replica: ReplicaId::new(1),
             data_directory: host.path("data"),
+            written_paths: Vec::new(),
             disk,
             witness: true,
             signs_only: false,
