@@ -28,6 +28,7 @@ mod start;
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
+use clap::CommandFactory;
 use cli::{Cli, OllinCommand};
 use ollin_admin::refusal;
 use ollin_config::NodeConfig;
@@ -46,7 +47,7 @@ fn main() -> ExitCode {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let cli = match Cli::read() {
         Ok(cli) => cli,
-        Err(error) => return ollin_usage::report(error),
+        Err(error) => return ollin_usage::report(error, &Cli::command()),
     };
     let outcome = run(cli).and_then(|code| match output::failure() {
         Some(error) if code == ExitCode::SUCCESS => Err(anyhow::anyhow!("standard output cannot be written: {error}")),

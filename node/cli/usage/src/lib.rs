@@ -7,27 +7,55 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod official;
+mod suggestion;
 
+use std::error::Error;
 use std::process::ExitCode;
 
+use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use ollin_console::path::PathMistake;
 use ollin_console::{errln, secret};
+
+use suggestion::{Likeness, Suggestion};
 
 /// Prints a command-line error, the help or the version, and returns the exit code. Help and version go to standard output and
 /// exit with 0. A usage error exits with 2, or with 1 for `ollin status`, where 2 means that the quorum is lost.
-pub fn report(mut error: clap::Error) -> ExitCode {
+pub fn report(error: clap::Error, program: &Command) -> ExitCode {
     if !error.use_stderr() {
         // If standard output cannot be written, there is nowhere to report the error.
         let _ = error.print();
         return ExitCode::SUCCESS;
     }
     let arguments: Vec<String> = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned()).collect();
-    let hidden = hide_offending_argument(&mut error, &arguments);
-    explain_official_argument(&mut error, &arguments);
-    // The error of a value's own parser may quote the value too.
-    let message = hidden.iter().fold(error.to_string(), |message, text| message.replace(&format!("{text:?}"), "<hidden>"));
-    errln!("{}", secret::hide_arguments(message.trim_end()));
+    errln!("{}", secret::hide_arguments(describe(error, program, &arguments).trim_end()));
     ExitCode::from(if arguments.first().is_some_and(|command| command == "status") { 1 } else { 2 })
+}
+
+fn describe(mut error: clap::Error, program: &Command, arguments: &[String]) -> String {
+    let word = error.get(ContextKind::InvalidSubcommand).filter(|_| error.kind() == ErrorKind::InvalidSubcommand);
+    let mut suggestion = word.and_then(|word| Suggestion::find(program, &word.to_string()));
+    // The first word of a mnemonic may resemble a command, and a tip would give that word away.
+    if word.is_some() && holds_mnemonic(arguments) {
+        suggestion = None;
+        error.remove(ContextKind::SuggestedSubcommand);
+    }
+    let resembles_command = suggestion.as_ref().is_some_and(|suggestion| suggestion.likeness <= Likeness::OneTypingError);
+    let hidden = if resembles_command { None } else { hide_offending_argument(&mut error, arguments) };
+    if let Some(suggestion) = suggestion {
+        suggest(&mut error, &suggestion, program);
+    }
+    explain_official_argument(&mut error, arguments);
+    // The error of a value's own parser may quote the value too.
+    hidden.iter().fold(error.to_string(), |message, text| message.replace(&format!("{text:?}"), "<hidden>"))
+}
+
+/// Adds a tip with the commands that may be meant. The guesses of clap are dropped if the word is the name of a command.
+fn suggest(error: &mut clap::Error, suggestion: &Suggestion, program: &Command) {
+    if suggestion.likeness == Likeness::Same {
+        error.remove(ContextKind::SuggestedSubcommand);
+    }
+    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![suggestion.tip(program).into()]));
 }
 
 /// Replaces the argument that the error is about, unless it is harmless. Returns the text that was replaced.
@@ -38,6 +66,8 @@ fn hide_offending_argument(error: &mut clap::Error, arguments: &[String]) -> Opt
         // A word that resembles no subcommand may be a password, or the beginning of a mnemonic.
         let is_typing_error = error.get(ContextKind::SuggestedSubcommand).is_some();
         (ContextKind::InvalidSubcommand, if is_typing_error { is_word } else { |_| false })
+    } else if error.source().is_some_and(|source| source.is::<PathMistake>()) {
+        (ContextKind::InvalidValue, |text| is_word(text) || is_plain_path(text))
     } else {
         (ContextKind::InvalidValue, |text| is_word(text) || is_number_or_switch(text) || is_address(text))
     };
@@ -70,6 +100,24 @@ fn explain_official_argument(error: &mut clap::Error, arguments: &[String]) {
         }
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
+}
+
+fn holds_mnemonic(arguments: &[String]) -> bool {
+    let words: Vec<&str> = arguments.iter().map(String::as_str).take_while(|argument| !argument.starts_with('-')).collect();
+    secret::holds_key(&words.join(" "))
+}
+
+/// Checks whether the text is a path of short plain names, such as `~/backup`, `$HOME/backup` or `s3://bucket/2026-01-01`.
+fn is_plain_path(text: &str) -> bool {
+    let is_plain = |name: &str| {
+        let letters: String = name
+            .trim_start_matches('~')
+            .trim_end_matches(':')
+            .split(|character: char| character.is_ascii_digit() || character == '.')
+            .collect();
+        matches!(name, "$HOME" | "${HOME}") || (name.len() <= 16 && is_word(&letters))
+    };
+    text == "~" || (text.contains('/') && text.split('/').all(is_plain))
 }
 
 fn is_flag(text: &str) -> bool {
