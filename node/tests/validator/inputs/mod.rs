@@ -2,8 +2,12 @@
 
 mod closed_output;
 mod endpoints;
+mod key_files;
 mod keystores;
+mod paths;
+mod sandbox;
 mod secrets;
+mod suggestions;
 
 use crate::host::OperatorShell;
 
