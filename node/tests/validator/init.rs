@@ -1,5 +1,7 @@
 //! Tests `ollin cluster init` without an L1. `tests/manual` and `tests/package` start the folders that it writes.
 
+mod settings;
+
 use std::os::unix::fs::PermissionsExt;
 
 use serde_json::json;

@@ -2,15 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
-use std::path::PathBuf;
 
 use alloy_primitives::Address;
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
+use ollin_config::{LIST_REMEDY, is_bracketed_list};
+use ollin_console::path::PathArgument;
+use ollin_keystore::KeystorePurpose;
 use rustls::pki_types::ServerName;
 use url::Url;
 
-use crate::settings::AUTO_ADMIT;
+use crate::assignment::Assignment;
+use crate::runtime::Runtime;
 
 /// The port on which replicas reach each other, unless a host names another one.
 pub(crate) const DEFAULT_CLUSTER_PORT: u16 = 7000;
@@ -28,10 +31,10 @@ pub struct InitArgs {
     #[arg(long, value_name = "HOST,...", required = true, value_delimiter = ',', value_parser = Host::parse)]
     pub(crate) hosts: Vec<Host>,
     /// A keystore file, or a folder of them. With --use signing, leave it out to keep the keys on the official nodes
-    #[arg(long, value_name = "PATH", required_if_eq("usage", "sequencer"))]
-    pub(crate) keystore: Option<PathBuf>,
+    #[arg(long, value_name = "PATH", required_if_eq("usage", "sequencer"), value_parser = PathArgument::input())]
+    pub(crate) keystore: Option<PathArgument>,
     /// The L1 execution endpoints, as the hosts reach them
-    #[arg(long, value_name = "URL,...", required = true, value_delimiter = ',')]
+    #[arg(long, value_name = "URL,...", required = true, value_delimiter = ',', value_parser = parse_url)]
     pub(crate) l1_rpc_urls: Vec<Url>,
     /// The chain id of L1. By default, the endpoints are asked for it
     #[arg(long, value_name = "ID")]
@@ -53,14 +56,17 @@ pub struct InitArgs {
     #[arg(long)]
     pub(crate) only_signer: bool,
     /// Another setting for all replicas, such as OLLIN_TIMER_PROFILE=multi-region. Repeatable
-    #[arg(long = "set", value_name = "VARIABLE=VALUE", value_parser = parse_setting)]
-    pub(crate) settings: Vec<(String, String)>,
+    #[arg(long = "set", value_name = "VARIABLE=VALUE", value_parser = Assignment::parse_for_all)]
+    pub(crate) settings: Vec<Assignment>,
+    /// A setting for one host, which overrides --set and --l1-rpc-urls. HOST is a name from --hosts, or its number. Repeatable
+    #[arg(long = "set-on", value_name = "HOST:VARIABLE=VALUE", value_parser = Assignment::parse_for_one)]
+    host_settings: Vec<Assignment>,
     /// Write the files for systemd instead of those for Compose
     #[arg(long)]
     pub(crate) systemd: bool,
     /// The folder in which the hosts' folders are written
-    #[arg(long, value_name = "DIRECTORY", default_value = ".", value_parser = ollin_console::path::parser())]
-    pub(crate) out: PathBuf,
+    #[arg(long, value_name = "DIRECTORY", default_value = ".")]
+    pub(crate) out: PathArgument,
     /// Print the result, or the error, as one JSON object
     #[arg(long)]
     pub json: bool,
@@ -92,6 +98,20 @@ impl InitArgs {
         }
     }
 
+    pub(crate) const fn runtime(&self) -> Runtime {
+        if self.systemd { Runtime::Systemd } else { Runtime::Compose }
+    }
+
+    /// Returns the values of `--set` and `--set-on`.
+    pub(crate) fn assignments(&self) -> impl Iterator<Item = &Assignment> {
+        self.settings.iter().chain(&self.host_settings)
+    }
+
+    /// Returns the values of `--set-on` for `host`, whose number is `id`.
+    pub(crate) fn assignments_of(&self, id: u64, host: &Host) -> impl Iterator<Item = &Assignment> {
+        self.host_settings.iter().filter(move |assignment| assignment.names_host(id, host))
+    }
+
     /// Checks the rules that concern several arguments or several items of a list.
     pub(crate) fn check(&self) -> Result<()> {
         let count = self.hosts.len();
@@ -102,9 +122,6 @@ impl InitArgs {
         if let Some(node) = first_repeated(self.node_names()) {
             anyhow::bail!("--nodes lists {node} twice: give each official node a name of its own");
         }
-        if let Some(variable) = first_repeated(self.settings.iter().map(|(variable, _)| variable.as_str())) {
-            anyhow::bail!("--set names {variable} twice: give it once");
-        }
         ensure!(
             self.usage == ClusterUse::Signing || (self.nodes.is_empty() && self.port_names.is_empty()),
             "--nodes and --port-name are for official nodes: leave them out, or give --use signing"
@@ -113,15 +130,39 @@ impl InitArgs {
             self.usage == ClusterUse::Signing || !self.only_signer,
             "--only-signer is for official nodes: leave it out, or give --use signing"
         );
-        ensure!(
-            self.settings.iter().all(|(variable, _)| variable != AUTO_ADMIT),
-            "--set names {AUTO_ADMIT}: give --only-signer instead, if nothing else signs with the official nodes' keys"
-        );
-        Ok(())
+        self.check_assignments()
+    }
+
+    fn check_assignments(&self) -> Result<()> {
+        if let Some(variable) = first_repeated(self.settings.iter().map(|given| given.variable.as_str())) {
+            anyhow::bail!("--set names {variable} twice: give it once, or for each host with --set-on HOST:{variable}=VALUE");
+        }
+        let hosts = (1..).zip(&self.hosts);
+        for (id, host) in hosts.clone() {
+            if let Some(variable) = first_repeated(self.assignments_of(id, host).map(|given| given.variable.as_str())) {
+                anyhow::bail!("--set-on names {variable} twice for {}: give it once", host.name);
+            }
+        }
+        for given in &self.host_settings {
+            ensure!(
+                hosts.clone().any(|(id, host)| given.names_host(id, host)),
+                "--set-on names the host `{}`, expected a name from --hosts or a number from 1 to {}",
+                given.host.as_deref().unwrap_or_default(),
+                self.hosts.len()
+            );
+        }
+        self.assignments().try_for_each(|given| given.check(self.runtime()))
     }
 }
 
 impl ClusterUse {
+    pub(crate) const fn keystore_purpose(self) -> KeystorePurpose {
+        match self {
+            Self::Sequencer => KeystorePurpose::Sequencing,
+            Self::Signing => KeystorePurpose::Signing,
+        }
+    }
+
     /// Returns the name of the replica's folder in the home directory of its host.
     pub(crate) const fn remote_folder(self) -> &'static str {
         match self {
@@ -136,7 +177,8 @@ impl Host {
         self.name.starts_with('[')
     }
 
-    fn parse(text: &str) -> Result<Self, &'static str> {
+    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
+        refuse_json_list(text)?;
         let text = text.trim().to_ascii_lowercase();
         let has_no_port = text.ends_with(']') || text.parse::<Ipv6Addr>().is_ok();
         let (name, port) = match text.rsplit_once(':').filter(|_| !has_no_port) {
@@ -145,7 +187,7 @@ impl Host {
         };
         let port = port.ok_or("expected HOST or HOST:PORT, with a port from 1 to 65535")?;
         let name = parse_host_name(name.trim_matches(['[', ']']))?;
-        Ok(Self { name: if name.contains(':') { format!("[{name}]") } else { name }, port })
+        Ok(Self { name: name.parse::<Ipv6Addr>().map_or(name, |address| format!("[{address}]")), port })
     }
 }
 
@@ -160,6 +202,7 @@ fn parse_host_name(text: &str) -> Result<String, &'static str> {
 
 /// Parses a node's name, which is both its user at the replicas and the name of its folder.
 fn parse_node_name(text: &str) -> Result<String, &'static str> {
+    refuse_json_list(text)?;
     let is_plain = text.starts_with(|first: char| first.is_ascii_alphanumeric())
         && text.len() <= 32
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
@@ -172,10 +215,13 @@ fn parse_node_name(text: &str) -> Result<String, &'static str> {
     Ok(text.to_owned())
 }
 
-fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
-    let is_variable = |name: &str| !name.is_empty() && name.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));
-    let (variable, value) = text.split_once('=').filter(|(name, _)| is_variable(name)).ok_or("expected VARIABLE=VALUE")?;
-    Ok((variable.to_owned(), value.to_owned()))
+fn parse_url(text: &str) -> Result<Url> {
+    ensure!(!is_bracketed_list(text), LIST_REMEDY);
+    Ok(text.parse()?)
+}
+
+fn refuse_json_list(text: &str) -> Result<(), &'static str> {
+    if is_bracketed_list(text) && text.contains(['"', '\'']) { Err(LIST_REMEDY) } else { Ok(()) }
 }
 
 #[cfg(test)]
@@ -188,6 +234,7 @@ mod tests {
             ("One.example", "one.example", 7000),
             ("10.0.0.1:7001", "10.0.0.1", 7001),
             ("fd00::1", "[fd00::1]", 7000),
+            ("fd00:0::01", "[fd00::1]", 7000),
             ("[fd00::1]", "[fd00::1]", 7000),
             ("[fd00::1]:7001", "[fd00::1]", 7001),
         ] {

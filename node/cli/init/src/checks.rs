@@ -1,35 +1,56 @@
-//! Checks the keystore, the L1 endpoints and the settings of a new cluster, as far as the operator's own machine can.
+//! Checks the keystore, the L1 endpoints and the hosts of a new cluster, as far as the operator's own machine can.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ollin_config::{Environment, Modules, NodeConfig, StartRequest};
+use ollin_config::is_local_host;
 use ollin_consensus::format_error_chain;
-use ollin_keystore::{Keystore, KeystorePurpose};
+use ollin_keystore::Keystore;
 use ollin_l1::diagnostics::ExecutionEndpoint;
+use url::Url;
 
-use crate::arguments::{ClusterUse, Host, InitArgs};
-use crate::settings::{COMPOSE_VARIABLES, Variables, cluster_directory};
+use crate::arguments::{Host, InitArgs};
+use crate::settings::L1_ENDPOINTS;
 
 const L1_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Loads the keystore as the replicas will, and returns the warnings about it.
 pub(crate) fn keystore(arguments: &InitArgs) -> Result<Vec<String>> {
     let Some(path) = &arguments.keystore else { return Ok(Vec::new()) };
-    let purpose = match arguments.usage {
-        ClusterUse::Sequencer => KeystorePurpose::Sequencing,
-        ClusterUse::Signing => KeystorePurpose::Signing,
-    };
-    let mut warnings: Vec<_> =
-        Keystore::load_for(path, purpose)?.warnings().iter().map(|warning| warning.message.clone()).collect();
+    let keystore = Keystore::load_for(path, arguments.usage.keystore_purpose())?;
+    let mut warnings: Vec<_> = keystore.warnings().iter().map(|warning| warning.message.clone()).collect();
+    for file in keystores_with_references(path)? {
+        warnings.push(format!("{} refers to other files, which were not copied: put them on each host", file.display()));
+    }
     for file in keystore_files(path)? {
-        if String::from_utf8_lossy(&fs::read(&file)?).contains(r#""path""#) {
-            warnings.push(format!("{} refers to other files, which were not copied: put them on each host", file.display()));
+        if let Some(host) = local_signer(&file)?.filter(|_| !arguments.systemd) {
+            warnings.push(format!(
+                "{} names a remote signer at {host}, which in a container is the container itself: name the signer by its \
+                 address in your network, or use --systemd",
+                file.display()
+            ));
         }
     }
     Ok(warnings)
+}
+
+/// Returns the keystore files at `path` that refer to key files.
+pub(crate) fn keystores_with_references(path: &Path) -> Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for file in keystore_files(path)? {
+        if String::from_utf8_lossy(&fs::read(&file)?).contains(r#""path""#) {
+            found.push(file);
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the host of a remote signer on the local machine. The only URLs in a keystore file are those of remote signers.
+fn local_signer(file: &Path) -> Result<Option<String>> {
+    let host_of = |text: &str| Url::parse(text).ok()?.host_str().map(str::to_owned);
+    Ok(String::from_utf8_lossy(&fs::read(file)?).split('"').filter_map(host_of).find(|host| is_local_host(host)))
 }
 
 /// Returns the file at `path`, or the JSON files in the folder at `path`.
@@ -47,7 +68,10 @@ pub(crate) fn keystore_files(path: &Path) -> Result<Vec<PathBuf>> {
 pub(crate) async fn chain_id(arguments: &InitArgs, warnings: &mut Vec<String>) -> Result<u64> {
     let mut known = arguments.l1_chain_id.map(|id| (id, "--l1-chain-id".to_owned()));
     let mut failures = Vec::new();
-    for url in &arguments.l1_rpc_urls {
+    // An invalid URL is reported later, by the replica's reader.
+    let own = arguments.assignments().filter(|given| given.host.is_some() && given.variable == L1_ENDPOINTS);
+    let own: Vec<Url> = own.flat_map(|given| given.value.split(',')).filter_map(|url| url.parse().ok()).collect();
+    for url in arguments.l1_rpc_urls.iter().chain(&own) {
         let client = ExecutionEndpoint::new(url, L1_TIMEOUT)?;
         let endpoint = format!("the L1 endpoint {}", client.name);
         match client.chain_id().await {
@@ -73,7 +97,8 @@ pub(crate) fn compose(arguments: &InitArgs) -> Vec<String> {
                 .to_owned(),
         );
     }
-    if let Some((_, image)) = arguments.settings.iter().find(|(name, value)| name == "OLLIN_IMAGE" && value != "ollin:latest") {
+    for given in arguments.assignments().filter(|given| given.variable == "OLLIN_IMAGE" && given.value != "ollin:latest") {
+        let image = &given.value;
         warnings.push(format!(
             "start-hosts copies only the image ollin:latest: make sure that each host has or can pull {image}, which the replicas run"
         ));
@@ -81,19 +106,10 @@ pub(crate) fn compose(arguments: &InitArgs) -> Vec<String> {
     warnings
 }
 
-/// Validates a host's `variables` as `ollin start` will, with the files in the host's `folder`. Returns the warnings.
-pub(crate) async fn settings(arguments: &InitArgs, variables: &Variables, folder: &Path) -> Result<Vec<String>> {
-    let path_of = |name: &str| folder.join(name).display().to_string();
-    let for_replica = variables.iter().filter(|(name, value)| !COMPOSE_VARIABLES.contains(&name.as_str()) && !value.is_empty());
-    let mut environment: Environment = for_replica
-        .map(|(name, value)| (name.clone(), value.replace(cluster_directory(arguments), &path_of("cluster"))))
-        .collect();
-    environment.insert("DATA_DIRECTORY".to_owned(), path_of("data"));
-    environment.insert("OLLIN_CLUSTER_DIRECTORY".to_owned(), path_of("cluster"));
-    if arguments.keystore.is_some() {
-        environment.insert("KEY_STORE_DIRECTORY".to_owned(), path_of("keys"));
-    }
-    let modules = Modules { node: true, archiver: false, sequencer: arguments.usage == ClusterUse::Sequencer };
-    let config = NodeConfig::resolve(&StartRequest { modules, ..StartRequest::default() }, &environment).await;
-    Ok(config.context("a replica would refuse the settings, so correct them with a flag or --set")?.network.warnings)
+/// Returns a warning if a host is named by an address that leads each replica to itself.
+pub(crate) fn local_host(arguments: &InitArgs) -> Option<String> {
+    let Host { name, .. } = arguments.hosts.iter().find(|host| is_local_host(&host.name))?;
+    Some(format!(
+        "--hosts lists {name}, which no other host or container can reach: name the host by its address in your network"
+    ))
 }

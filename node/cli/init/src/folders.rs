@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 
 use crate::arguments::{ClusterUse, InitArgs};
 use crate::checks::keystore_files;
-use crate::settings::{self, DATABASE_PORT, SIGNER_PORT, SharedValues, Variables};
+use crate::settings::{self, DATABASE_PORT, HostSettings, SIGNER_PORT, SharedValues};
 
 pub(crate) const COMPOSE_FILE: &str = include_str!("../../../../deploy/compose.operator.yml");
 const COMPOSE_SIGNING: &str = include_str!("../../../../deploy/compose.signing.yml");
@@ -35,7 +35,8 @@ const EXECUTABLE_MODE: u32 = 0o700;
 
 pub(crate) struct WrittenCluster {
     pub(crate) id: String,
-    pub(crate) first_host_settings: Variables,
+    /// The settings of each host, in the order of `--hosts`.
+    pub(crate) settings: Vec<HostSettings>,
 }
 
 /// An official node with the secret by which it logs in.
@@ -62,16 +63,20 @@ pub(crate) fn write(root: &Path, arguments: &InitArgs, chain_id: u64) -> Result<
     let shared = SharedValues { chain_id, admin_key_hash: hex::encode(Sha256::digest(&admin_key)) };
     let nodes: Vec<_> = arguments.node_names().into_iter().map(|name| Node { name, secret: random_secret() }).collect();
 
-    let mut first_host_settings = None;
+    let mut written = Vec::new();
     for (id, host) in hosts {
-        let (folder, variables) = (root.join(format!("host-{id}")), settings::of_host(arguments, &shared, id, host)?);
-        write_file(&folder.join(".env"), FILE_MODE, settings::format(&variables)?)?;
+        let (folder, own) = (root.join(format!("host-{id}")), settings::of_host(arguments, &shared, id, host)?);
+        write_file(&folder.join(".env"), FILE_MODE, settings::format(&own.variables)?)?;
         write_file(&folder.join("admin.key"), FILE_MODE, &admin_key)?;
         for certificate in fs::read_dir(authority.join(format!("replica-{id}")))? {
             copy_into(&certificate?.path(), &folder.join("cluster"))?;
         }
         write_host_files(&folder, arguments, &nodes)?;
-        first_host_settings.get_or_insert(variables);
+        for copy in &own.copies {
+            let unreadable = || format!("{} names {}, which cannot be read", copy.variable, copy.source.display());
+            write_file(&folder.join("cluster").join(copy.name()), FILE_MODE, fs::read(&copy.source).with_context(unreadable)?)?;
+        }
+        written.push(own);
     }
     for node in &nodes {
         let folder = root.join(node.name);
@@ -79,7 +84,7 @@ pub(crate) fn write(root: &Path, arguments: &InitArgs, chain_id: u64) -> Result<
         write_node_files(&folder, arguments, node, &database_name(&cluster.cluster_id))?;
     }
     write_file(&root.join("start-hosts"), EXECUTABLE_MODE, start_hosts_script(arguments))?;
-    Ok(WrittenCluster { id: cluster.cluster_id, first_host_settings: first_host_settings.context("there is no host")? })
+    Ok(WrittenCluster { id: cluster.cluster_id, settings: written })
 }
 
 /// Returns the script that copies the folders to the hosts. A host's name needs no quotes, because it is a DNS name or an IP

@@ -1,16 +1,23 @@
 //! Implements `ollin cluster init`, which writes a ready folder for each host of a new cluster, and for each official node.
 //!
 //! 1. `checks` loads the keystore, and asks the L1 endpoints for their chain id.
-//! 2. `folders` writes all files into a temporary folder.
-//! 3. `checks` validates the settings as `ollin start` will.
+//! 2. `settings` derives each host's variables, by the nature that each setting declares. `folders` writes all files into a
+//!    temporary folder.
+//! 3. `validation` reads those files as the replicas and the companions will.
 //! 4. The finished folders are moved into place, so a command that is refused leaves no files.
 
+mod address;
 mod arguments;
+mod assignment;
 mod checks;
+mod file;
 mod folders;
 mod report;
+mod runtime;
 mod settings;
+mod validation;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -26,14 +33,19 @@ pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
     arguments.check()?;
     let mut warnings = checks::keystore(arguments)?;
     warnings.extend(checks::compose(arguments));
+    warnings.extend(checks::local_host(arguments));
     let chain_id = checks::chain_id(arguments, &mut warnings).await?;
 
-    let out = &arguments.out;
+    let out: &Path = &arguments.out;
     let unwritable = || format!("the folder {} cannot be written", out.display());
     fs::create_dir_all(out).with_context(unwritable)?;
     let staging = tempfile::Builder::new().prefix(".ollin-init").tempdir_in(out).with_context(unwritable)?;
     let cluster = folders::write(staging.path(), arguments, chain_id)?;
-    warnings.extend(checks::settings(arguments, &cluster.first_host_settings, &staging.path().join("host-1")).await?);
+    validation::keystore(staging.path(), arguments)?;
+    validation::companions(staging.path(), arguments)?;
+    warnings.extend(validation::hosts(staging.path(), arguments, &cluster.settings).await?);
+    let mut seen = BTreeSet::new();
+    warnings.retain(|warning| seen.insert(warning.clone()));
     move_entries(staging.path(), out)?;
     Ok(InitReport::new(arguments, cluster.id, warnings))
 }

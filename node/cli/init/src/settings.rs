@@ -1,14 +1,20 @@
 //! Derives the variables in a host's `.env`.
 
 use anyhow::{Result, bail, ensure};
+use ollin_config::SettingNature;
 use url::Url;
 
+use crate::address;
 use crate::arguments::{ClusterUse, DEFAULT_CLUSTER_PORT, Host, InitArgs};
-use crate::folders::COMPOSE_FILE;
+use crate::assignment::Assignment;
+use crate::file::{self, CopiedFile};
+use crate::runtime::Runtime;
 
 pub(crate) const DATABASE_PORT: u16 = 5432;
 pub(crate) const SIGNER_PORT: u16 = 9000;
 pub(crate) const AUTO_ADMIT: &str = "OLLIN_AUTO_ADMIT";
+pub(crate) const L1_ENDPOINTS: &str = "ETHEREUM_HOSTS";
+pub(crate) const CONTAINER_KEYSTORE: &str = "OLLIN_CONTAINER_KEYSTORE";
 /// The variables that only the Compose file reads.
 pub(crate) const COMPOSE_VARIABLES: [&str; 4] = ["OLLIN_IMAGE", "OLLIN_MEMORY", "OLLIN_CPUS", "OLLIN_CLUSTER_PORT"];
 /// The variables that `--set` may not name, because the other files and the printed commands rely on them.
@@ -24,19 +30,66 @@ pub(crate) struct SharedValues {
     pub(crate) admin_key_hash: String,
 }
 
-/// Returns the folder in which a running replica finds its certificates.
-pub(crate) fn cluster_directory(arguments: &InitArgs) -> &'static str {
-    if arguments.systemd { "/etc/ollin/cluster" } else { "/var/lib/cluster" }
+/// The variables of one host, with the files that they need and the warnings about them.
+pub(crate) struct HostSettings {
+    pub(crate) variables: Variables,
+    pub(crate) copies: Vec<CopiedFile>,
+    pub(crate) warnings: Vec<String>,
 }
 
-pub(crate) fn of_host(arguments: &InitArgs, shared: &SharedValues, id: u64, host: &Host) -> Result<Variables> {
+impl HostSettings {
+    /// Adds a value of `--set` or `--set-on`, as the setting's nature demands.
+    fn assign(&mut self, given: &Assignment, runtime: Runtime) -> Result<()> {
+        let (flag, name) = (given.flag(), &given.variable);
+        if given.host.is_some() && name == L1_ENDPOINTS {
+            self.variables.retain(|(own, _)| own != name);
+        }
+        if FIXED_VARIABLES.contains(&name.as_str()) || self.has(name) {
+            bail!("{flag} names {name}, which this command decides: use its own flag if it has one, or edit .env afterwards");
+        }
+        if let Some(copy) = CopiedFile::of(given, runtime) {
+            let (source, path) = (copy.source.display(), format!("{}/{}", runtime.cluster_directory(), copy.name()));
+            self.warnings.push(format!("{name} names {source}, which was copied: a replica reads only its copy, at {path}"));
+            self.variables.push((name.clone(), path));
+            self.copies.push(copy);
+        } else {
+            self.warnings.extend(check_nature(given, runtime)?);
+            self.variables.push((name.clone(), given.value.clone()));
+        }
+        Ok(())
+    }
+
+    fn has(&self, variable: &str) -> bool {
+        self.variables.iter().any(|(name, _)| name == variable)
+    }
+}
+
+pub(crate) fn of_host(arguments: &InitArgs, shared: &SharedValues, id: u64, host: &Host) -> Result<HostSettings> {
+    let mut settings = HostSettings { variables: decided(arguments, shared, id, host), copies: Vec::new(), warnings: Vec::new() };
+    let own = || arguments.assignments_of(id, host);
+    let for_all = arguments.settings.iter().filter(|given| own().all(|own| own.variable != given.variable));
+    for given in for_all.chain(own()) {
+        settings.assign(given, arguments.runtime())?;
+    }
+    let all_interfaces = if host.is_ipv6() { "::" } else { "0.0.0.0" };
+    let ports_address = (arguments.usage == ClusterUse::Signing).then_some(("OLLIN_PORTS_LISTEN_ADDRESS", all_interfaces));
+    for (name, default) in [("OLLIN_LISTEN_ADDRESS", "127.0.0.1")].into_iter().chain(ports_address) {
+        if !settings.has(name) {
+            settings.variables.push((name.to_owned(), default.to_owned()));
+        }
+    }
+    Ok(settings)
+}
+
+/// Returns the variables that follow from the command's own flags.
+fn decided(arguments: &InitArgs, shared: &SharedValues, id: u64, host: &Host) -> Variables {
     let mut variables = Variables::new();
     let mut set = |name: &str, value: &dyn ToString| variables.push((name.to_owned(), value.to_string()));
     set("OLLIN_REPLICA_ID", &id);
     set("AZTEC_ADMIN_API_KEY_HASH", &shared.admin_key_hash);
     set("NETWORK", &arguments.network);
     set("L1_CHAIN_ID", &shared.chain_id);
-    set("ETHEREUM_HOSTS", &arguments.l1_rpc_urls.iter().map(Url::as_str).collect::<Vec<_>>().join(","));
+    set(L1_ENDPOINTS, &arguments.l1_rpc_urls.iter().map(Url::as_str).collect::<Vec<_>>().join(","));
     if let Some(registry) = arguments.registry_contract_address {
         set("REGISTRY_CONTRACT_ADDRESS", &registry);
     }
@@ -44,47 +97,40 @@ pub(crate) fn of_host(arguments: &InitArgs, shared: &SharedValues, id: u64, host
         set("OLLIN_CLUSTER_PORT", &host.port);
     }
     if arguments.usage == ClusterUse::Signing {
-        let cluster = cluster_directory(arguments);
+        let cluster = arguments.runtime().cluster_directory();
         set("OLLIN_DATABASE_PORT", &DATABASE_PORT);
         set("OLLIN_PORTS_SECRET_FILE", &format!("{cluster}/secrets"));
         set("OLLIN_PORTS_CERTIFICATE", &format!("{cluster}/ports-cert.pem"));
         set("OLLIN_PORTS_KEY", &format!("{cluster}/ports-key.pem"));
         match arguments.keystore {
             Some(_) => set("OLLIN_SIGNER_PORT", &SIGNER_PORT),
-            None => set(if arguments.systemd { "KEY_STORE_DIRECTORY" } else { "OLLIN_CONTAINER_KEYSTORE" }, &""),
+            None => set(if arguments.systemd { "KEY_STORE_DIRECTORY" } else { CONTAINER_KEYSTORE }, &""),
         }
     }
     if arguments.only_signer {
         set(AUTO_ADMIT, &true);
     }
-    add_operator_settings(&mut variables, arguments)?;
-    let all_interfaces = if host.is_ipv6() { "::" } else { "0.0.0.0" };
-    let ports_address = (arguments.usage == ClusterUse::Signing).then_some(("OLLIN_PORTS_LISTEN_ADDRESS", all_interfaces));
-    for (name, default) in [("OLLIN_LISTEN_ADDRESS", "127.0.0.1")].into_iter().chain(ports_address) {
-        if !variables.iter().any(|(given, _)| given == name) {
-            variables.push((name.to_owned(), default.to_owned()));
-        }
-    }
-    Ok(variables)
+    variables
 }
 
-/// Adds the variables of `--set`.
-fn add_operator_settings(variables: &mut Variables, arguments: &InitArgs) -> Result<()> {
-    for (name, value) in &arguments.settings {
-        if FIXED_VARIABLES.contains(&name.as_str()) || variables.iter().any(|(own, _)| own == name) {
-            bail!("--set names {name}, which this command decides: use its own flag if it has one, or edit .env afterwards");
+/// Checks that a value can be written unchanged for the hosts that it is given to. Returns a warning if there is one.
+fn check_nature(given: &Assignment, runtime: Runtime) -> Result<Option<String>> {
+    let (flag, name) = (given.flag(), &given.variable);
+    match given.nature() {
+        SettingNature::Membership => bail!(
+            "{flag} names {name}, which must agree with one host's entry in cluster.json, and this command makes only full \
+             replicas: leave it out, and make other members with `ollin cluster certificates`"
+        ),
+        SettingNature::Identity if given.host.is_none() => {
+            bail!("--set gives every host the same {name}, which belongs to one host: leave it out, or {}", given.remedy("VALUE"))
         }
-        ensure!(
-            !name.ends_with("_LISTEN_ADDRESS") || ["127.0.0.1", "0.0.0.0", "::"].contains(&value.as_str()),
-            "--set gives {name} an address that cannot fit all hosts: use 127.0.0.1, 0.0.0.0 or ::, or edit each .env afterwards"
-        );
-        // The Compose file passes on every setting of a replica, so it serves as their list.
-        let is_known = [":", "-"].iter().any(|after| COMPOSE_FILE.contains(&format!("${{{name}{after}")));
-        let is_for_compose_only = arguments.systemd && COMPOSE_VARIABLES.contains(&name.as_str());
-        ensure!(is_known && !is_for_compose_only, "--set names {name}, which is not a setting: see docs/reference.md#settings");
-        variables.push((name.clone(), value.clone()));
+        // Endpoints are checked once the settings are read, because flags and the network's file name some too.
+        SettingNature::Portable | SettingNature::Identity | SettingNature::Endpoints => Ok(None),
+        SettingNature::ListenAddress | SettingNature::PublishedAddress => address::check_listener(given, runtime),
+        SettingNature::IdentityFile => file::check_identity(given, runtime),
+        SettingNature::InputFile | SettingNature::InstalledPath => Ok(Some(file::not_copied_warning(given, runtime))),
+        SettingNature::OutputPath => Ok(file::unwritable_warning(given, runtime)),
     }
-    Ok(())
 }
 
 /// Formats variables as a file that Compose and systemd read in the same way.

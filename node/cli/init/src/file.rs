@@ -1,0 +1,83 @@
+//! Decides whether a file that a setting names is copied to the host, refused, or left to the operator with a warning.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use ollin_config::SettingNature;
+use ollin_console::secret;
+use url::Url;
+
+use crate::assignment::Assignment;
+use crate::runtime::Runtime;
+
+/// The maximum size of a file that is copied. It is the limit of the largest such file, which is the network's.
+const MAX_COPIED_BYTES: u64 = 1 << 20;
+
+/// A file of the operator's machine that is copied into a host's folder `cluster`.
+pub(crate) struct CopiedFile {
+    pub(crate) variable: String,
+    pub(crate) source: PathBuf,
+}
+
+impl CopiedFile {
+    /// Returns the file that `assignment` names, if it is on this machine and the hosts may have a copy. A path in the
+    /// replica's own folder `cluster` is meant for the hosts, even if this machine has such a folder too.
+    pub(crate) fn of(assignment: &Assignment, runtime: Runtime) -> Option<Self> {
+        let (nature, source) = (assignment.nature(), path_of(assignment));
+        let may_copy = (nature == SettingNature::InputFile && !source.starts_with(runtime.cluster_directory()))
+            || (nature == SettingNature::IdentityFile && assignment.host.is_some());
+        let is_small_file = source.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_COPIED_BYTES);
+        (may_copy && is_small_file).then(|| Self { variable: assignment.variable.clone(), source })
+    }
+
+    /// Returns the name of the copy. It is made from the variable, so it differs from every other name in the folder.
+    pub(crate) fn name(&self) -> String {
+        self.variable.to_ascii_lowercase().replace('_', "-")
+    }
+}
+
+/// Checks the path of a file that belongs to one host and is not copied. Returns a warning if there is one.
+pub(crate) fn check_identity(assignment: &Assignment, runtime: Runtime) -> Result<Option<String>> {
+    let (path, subject) = (path_of(assignment), subject(assignment));
+    if path.exists() && !path.starts_with(runtime.data_directory()) && assignment.host.is_none() {
+        let remedy = format!("leave it out, so that each replica makes one, or {}", assignment.remedy("FILE"));
+        ensure!(runtime.can_read(&path), "{subject}, a file that only one host may have: {remedy}");
+        return Ok(Some(format!("{subject}, which was not copied, because only one host may have that file: {remedy}")));
+    }
+    let is_created_by_replica = runtime.can_write(&path) && assignment.host.is_none();
+    Ok((!is_created_by_replica).then(|| {
+        let remedy = assignment.remedy("FILE");
+        format!("{subject}, which is not a file on this machine, so nothing was copied: leave it out, or {remedy}")
+    }))
+}
+
+/// Returns the warning about a path that a replica reads, and that is not copied.
+pub(crate) fn not_copied_warning(assignment: &Assignment, runtime: Runtime) -> String {
+    let remedy = match (runtime, runtime.can_read(&path_of(assignment))) {
+        (_, true) => "make sure that each replica has it at that path",
+        (Runtime::Compose, false) => "unless the image has it, add it under `volumes` in each host's docker-compose.yml",
+        (Runtime::Systemd, false) => "put it on each host, and name it by a full path outside /home, /root and /tmp",
+    };
+    format!("{}, which was not copied: {remedy}", subject(assignment))
+}
+
+/// Returns a warning if a replica cannot write the path that `assignment` names.
+pub(crate) fn unwritable_warning(assignment: &Assignment, runtime: Runtime) -> Option<String> {
+    let remedy = match runtime {
+        Runtime::Compose => "add its folder under `volumes` in each host's docker-compose.yml",
+        Runtime::Systemd => "add its folder to ReadWritePaths with `systemctl edit ollin` on each host",
+    };
+    let (subject, data) = (subject(assignment), runtime.data_directory());
+    (!runtime.can_write(&path_of(assignment)))
+        .then(|| format!("{subject}, but a replica can keep files only in {data} and /dev/shm: name a path there, or {remedy}"))
+}
+
+fn subject(assignment: &Assignment) -> String {
+    format!("{} names {}", assignment.variable, secret::hide(&assignment.value))
+}
+
+/// Returns the path that the value names, directly or as a `file:` URL.
+fn path_of(assignment: &Assignment) -> PathBuf {
+    let url = Url::parse(&assignment.value).ok().filter(|url| url.scheme() == "file");
+    url.and_then(|url| url.to_file_path().ok()).unwrap_or_else(|| Path::new(&assignment.value).to_owned())
+}
