@@ -39,7 +39,7 @@ function filler() {
 }
 
 class Peer {
-  counts = { goodbyes: 0, padded: 0, attestations: 0 };
+  seen = { goodbyes: 0, padded: 0, attestations: [] };
   droppedBy = new Set();
 
   async start(role, peerId) {
@@ -65,7 +65,7 @@ class Peer {
     this.gossip = this.node.services.pubsub;
     const respond = (status, ...body) => ({ stream }) => void stream.sink([Buffer.from([status]), ...body]).catch(() => {});
     await this.node.handle('/aztec/req/status/1.0.0', respond(SUCCESS, compressSync(STATUS)));
-    await this.node.handle('/aztec/req/goodbye/1.0.0', () => this.counts.goodbyes++);
+    await this.node.handle('/aztec/req/goodbye/1.0.0', () => this.seen.goodbyes++);
     // A misbehaving peer leaves the replicas' requests for transactions unanswered.
     await this.node.handle(['/aztec/req/block_txs/1.0.0', '/aztec/req/tx/1.0.0'], request => {
       if (role === 'honest' || request.connection.remotePeer.toString() === official.id) respond(NOT_FOUND)(request);
@@ -81,8 +81,8 @@ class Peer {
   }
 
   onMessage(name, data) {
-    if (data.length > 4 + data.readUInt32BE(0)) return void this.counts.padded++;
-    if (name === 'checkpoint_attestation') this.counts.attestations++;
+    if (data.length > 4 + data.readUInt32BE(0)) return void this.seen.padded++;
+    if (this.role === 'twice' && name === 'checkpoint_attestation') this.seen.attestations.push(data.toString('hex'));
     if (this.role === 'padder') this.send(name, [padded(name, data)]);
     if (this.role === 'filler' && name.endsWith('proposal')) {
       this.send('block_proposal', Array.from({ length: 20 }, filler));
@@ -124,7 +124,7 @@ class Peer {
 
   report() {
     const connections = replicas.map(replica => this.connections(replica));
-    return { id: this.node.peerId.toString(), role: this.role, connections, dropped_by: [...this.droppedBy], ...this.counts };
+    return { id: this.node.peerId.toString(), role: this.role, connections, dropped_by: [...this.droppedBy], ...this.seen };
   }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use alloy::primitives::Bytes;
 use anyhow::{Context, Result};
 use ollin_p2p::NodeRecord;
 use ollin_protocol::tx::Tx;
@@ -16,8 +17,8 @@ use crate::rpc::Rpc;
 use crate::wait::until;
 use crate::world::World;
 
-/// The time allowed for all peers to start and connect.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
+/// The time allowed for all peers to start and connect. Their 150 handshakes take minutes on a busy machine.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The running peers, each of which keeps dialling every replica. They stop when this value is dropped.
 #[derive(Debug)]
@@ -55,7 +56,8 @@ pub struct CrowdPeer {
     pub goodbyes: usize,
     /// The number of messages that arrived with padding.
     pub padded: usize,
-    pub attestations: usize,
+    /// The attestations that have arrived, each with its length prefix. Only a peer that dials twice keeps them.
+    pub attestations: Vec<Bytes>,
 }
 
 impl Crowd {
@@ -98,12 +100,20 @@ impl Crowd {
     /// When that does not happen in time.
     pub async fn wait_until_connected(&self) -> Result<Vec<CrowdPeer>> {
         let connected = until("one connection from each peer of the crowd to each replica", JOIN_TIMEOUT, || async {
-            let peers: Vec<CrowdPeer> = self.rpc.call("report", json!([])).await.ok()?;
+            let peers = self.peers().await.ok()?;
             let welcome = peers.iter().filter(|peer| matches!(peer.role, CrowdRole::Honest | CrowdRole::Twice));
             let is_connected = welcome.flat_map(|peer| &peer.connections).all(|count| *count == 1);
             is_connected.then_some(peers)
         });
         connected.await.with_context(|| self.child.tail(20))
+    }
+
+    /// Returns what each peer has observed so far.
+    ///
+    /// # Errors
+    /// When the crowd does not respond.
+    pub async fn peers(&self) -> Result<Vec<CrowdPeer>> {
+        self.rpc.call("report", json!([])).await.context("the crowd does not report")
     }
 
     /// Lets one peer gossip a transaction with padding to the replicas.
