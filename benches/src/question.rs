@@ -56,6 +56,8 @@ pub(crate) enum Benchmark {
     ManyKeys,
     /// The time from a proposal to its attestation, compared with an official validator.
     Attestations,
+    /// Only the rows of `attestations` that show the cost of 50 further peers.
+    AttestationsCrowd,
     /// Throughput of transfers from `sendTx` to L1, compared with an official sequencer.
     Throughput,
     /// The time to admit a transaction, build a block and read state, with a small archive and pool and with ten times as much
@@ -80,7 +82,8 @@ impl Benchmark {
             Self::OfficialNodes => official_nodes::answer(setting),
             Self::Regions => regions::answer(setting),
             Self::ManyKeys => many_keys::answer(setting),
-            Self::Attestations => attestations::answer(setting),
+            Self::Attestations => attestations::answer(setting, attestations::Extent::All),
+            Self::AttestationsCrowd => attestations::answer(setting, attestations::Extent::Crowd),
             Self::Throughput => throughput::answer(setting),
             Self::Growth => growth::answer(setting),
         }

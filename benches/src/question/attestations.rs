@@ -28,11 +28,22 @@ use crate::setting::BenchSettings;
 
 /// The number of transactions in a full block.
 const FULL_BLOCK: usize = 32;
-/// The number of slots in which attestation delays are measured, for each size of block.
-const SLOTS: u64 = 5;
+/// The number of slots that are observed for each row. Only those in which an official validator proposes can be measured.
+const OBSERVED_SLOTS: u64 = 10;
+/// The minimum number of measured slots in a row. Further slots are observed until it is reached, up to `MAX_OBSERVED_SLOTS`.
+const MIN_MEASURED_SLOTS: u64 = 4;
+const MAX_OBSERVED_SLOTS: u64 = 40;
 const KILLS: u64 = 3;
 /// The time allowed for the replicas to elect a leader and catch up.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The part of the benchmark that is run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Extent {
+    All,
+    /// Only empty blocks are measured, without the crowd and with it.
+    Crowd,
+}
 
 /// The times from one slot's checkpoint proposal to its attestations, in microseconds.
 struct SlotDelays {
@@ -44,27 +55,32 @@ struct SlotDelays {
     delays_us: Option<(u64, u64)>,
 }
 
-pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
-    let mut section = ReportSection::new("attestations");
+pub(super) fn answer(setting: &BenchSettings, extent: Extent) -> Result<ReportSection> {
+    let mut section = ReportSection::new(match extent {
+        Extent::All => "attestations",
+        Extent::Crowd => "attestations-crowd",
+    });
     if setting.peers.is_none() {
         section.line("Nothing is measured without official validators.");
         return Ok(section);
     }
     // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
-    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(measure(setting, &mut section))?;
+    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(measure(setting, extent, &mut section))?;
     Ok(section)
 }
 
-async fn measure(setting: &BenchSettings, section: &mut ReportSection) -> Result<()> {
+async fn measure(setting: &BenchSettings, extent: Extent, section: &mut ReportSection) -> Result<()> {
     let mut world = World::unstarted(RollupProfile::Committee, &setting.path("attestations")).await?;
     let peering = MixedCommittee::start(&mut world, 2, &[], &[]).await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     peering.join_mesh(&world).await?;
     let mut listener = listen_to_all(&world, &peering).await?;
 
-    section.line(format!("Medians of {} slots.", setting.repetitions(SLOTS)));
-    section.head(["from the proposal to the attestation, median ms", "Ollin", "official validator", "times faster"]);
+    if cfg!(debug_assertions) {
+        section.line("These figures are from a development build, in which libp2p and most of Ollin are not optimised.");
+    }
+    section.head(["from the proposal to the attestation, median ms", "Ollin", "official validator", "times faster", "slots"]);
     let quiet = add_row(&world, &mut listener, (setting, section), ("an empty block", 0)).await?;
     let crowd = Crowd::join(&world, &peering).await?;
     // The messages that arrived while the crowd joined were not timed, so they are discarded.
@@ -73,24 +89,20 @@ async fn measure(setting: &BenchSettings, section: &mut ReportSection) -> Result
     }
     let crowded = add_row(&world, &mut listener, (setting, section), ("an empty block, among 50 further peers", 0)).await?;
     drop(crowd);
-    add_row(&world, &mut listener, (setting, section), ("32 transfers", FULL_BLOCK)).await?;
-    section.line(format!(
-        "\nAmong the further peers, Ollin takes {} times as long. The goal is at most 1.5.",
-        ratio(crowded, quiet)
-    ));
+    if extent == Extent::All {
+        add_row(&world, &mut listener, (setting, section), ("32 transfers", FULL_BLOCK)).await?;
+    }
+    let (ours, theirs) = (ratio(crowded.0, quiet.0), ratio(crowded.1, quiet.1));
+    section
+        .line(format!("\nAmong the further peers, Ollin takes {ours} times as long, and the official validator {theirs} times."));
     drop(listener);
 
     let ours = largest_peak_mib(world.replicas().iter().filter_map(|replica| Some(replica.child()?.pid())))?;
     let theirs = largest_peak_mib(peering.validators.iter().map(|(official, _)| official.pid()))?;
     section.line(format!("\nPeak resident memory: {ours} MiB for a replica, {theirs} MiB for an official validator."));
-    let mut recoveries = Vec::new();
-    for _ in 0..setting.repetitions(KILLS) {
-        recoveries.push(kill_while_collecting(&mut world, &peering).await?.to_string());
+    if extent == Extent::All {
+        add_recoveries(&mut world, &peering, (setting, section)).await?;
     }
-    section.line(format!(
-        "From the kill of a leader that collects attestations to the signed bundle: {} ms.",
-        recoveries.join(", ")
-    ));
     for (official, _) in &peering.validators {
         let offences = official.offences().await?;
         ensure!(offences.is_empty(), "an official validator lists offences: {offences:?}");
@@ -99,19 +111,37 @@ async fn measure(setting: &BenchSettings, section: &mut ReportSection) -> Result
     world.stop().await
 }
 
-/// Measures blocks of `size` transactions, and adds their row. Returns Ollin's median, in microseconds.
+/// Measures blocks of `size` transactions, and adds their row. Returns the medians of Ollin and of the official validator, in
+/// microseconds.
 async fn add_row(
     world: &World,
     listener: &mut HarnessPeer,
     (setting, section): (&BenchSettings, &mut ReportSection),
     (name, size): (&str, usize),
-) -> Result<u64> {
-    let (ours, theirs): (Vec<u64>, Vec<u64>) =
-        delays(world, listener, size, setting.repetitions(SLOTS)).await?.into_iter().unzip();
+) -> Result<(u64, u64)> {
+    let (ours, theirs): (Vec<u64>, Vec<u64>) = delays(world, listener, size, setting).await?.into_iter().unzip();
+    let slots = ours.len();
     let (ours, theirs) = median(ours).zip(median(theirs)).context("no slot was measured")?;
     println!("{name}: medians of {} ms and {} ms", ms(ours), ms(theirs));
-    section.row([name.to_owned(), ms(ours), ms(theirs), ratio(theirs, ours)]);
-    Ok(ours)
+    section.row([name.to_owned(), ms(ours), ms(theirs), ratio(theirs, ours), slots.to_string()]);
+    Ok((ours, theirs))
+}
+
+/// Kills several leaders, and adds a line with the times that their successors needed.
+async fn add_recoveries(
+    world: &mut World,
+    peering: &MixedCommittee,
+    (setting, section): (&BenchSettings, &mut ReportSection),
+) -> Result<()> {
+    let mut recoveries = Vec::new();
+    for _ in 0..setting.repetitions(KILLS) {
+        recoveries.push(kill_while_collecting(world, peering).await?.to_string());
+    }
+    section.line(format!(
+        "From the kill of a leader that collects attestations to the signed bundle: {} ms.",
+        recoveries.join(", ")
+    ));
+    Ok(())
 }
 
 async fn listen_to_all(world: &World, peering: &MixedCommittee) -> Result<HarnessPeer> {
@@ -122,17 +152,19 @@ async fn listen_to_all(world: &World, peering: &MixedCommittee) -> Result<Harnes
     HarnessPeer::join(world.l1_info(), records).await
 }
 
-/// Measures `count` slots in which an official validator proposed a block of `size` transactions, after discarding one such slot
-/// as a warm-up. Returns, for each slot, the microseconds until the cluster and the other official validator attested.
-async fn delays(world: &World, listener: &mut HarnessPeer, size: usize, count: u64) -> Result<Vec<(u64, u64)>> {
+/// Measures the slots in which an official validator proposes a block of `size` transactions, after one slot of warm-up. Returns,
+/// for each slot, the microseconds until the cluster and the other official validator attested.
+async fn delays(world: &World, listener: &mut HarnessPeer, size: usize, setting: &BenchSettings) -> Result<Vec<(u64, u64)>> {
     let mut measured = Vec::new();
-    for _ in 0..8 * count {
+    for observed in 0..=MAX_OBSERVED_SLOTS {
         let round = tokio::time::timeout(world.clock().slots(8), next_round(world.l1_info(), listener)).await;
         let round = round.with_context(|| format!("no slot got its four attestations\n{}", world.log_tails(8)))??;
         println!("slot {}: {} transactions, microseconds {:?}", round.slot, round.transactions, round.delays_us);
-        measured.extend(round.delays_us.filter(|_| round.transactions == size));
-        if u64::try_from(measured.len())? > count {
-            return Ok(measured.split_off(1));
+        measured.extend(round.delays_us.filter(|_| observed > 0 && round.transactions == size));
+        if observed >= setting.repetitions(OBSERVED_SLOTS)
+            && u64::try_from(measured.len())? >= setting.repetitions(MIN_MEASURED_SLOTS)
+        {
+            return Ok(measured);
         }
         if proposer(world, round.slot + 1).await?.0 == KeyOwner::Official {
             let txs: Vec<_> = (0..size).map(|_| traffic::build_tx(world, |_| ())).collect();
