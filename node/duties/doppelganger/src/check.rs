@@ -112,7 +112,11 @@ impl DoppelgangerCheck<'_> {
         let Some(first) = rollups.first().map(ServedRollup::schedule) else { return Ok(()) };
         for rollup in &rollups {
             let found = RecentUse::search(&rollup.l1, &keys, first.slot_start(begun), slots).await.map_err(|error| {
-                CommandRefused::new("l1", format!("L1 cannot be read to check whether the keys are in use elsewhere: {error}"))
+                let message = format!(
+                    "L1 cannot be read to check whether the keys are in use elsewhere: {error}. Check ETHEREUM_HOSTS. If you know \
+                     that nothing else signs with them, give the command again with `--accept {AT_WORK}`"
+                );
+                CommandRefused::new("l1", message)
             })?;
             match found {
                 Some(found) => check_l1_attestations(found, &self.history.on_schedule(&first, &rollup.schedule()), slots)?,

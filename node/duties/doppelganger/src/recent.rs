@@ -7,6 +7,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use ollin_archiver::{ObservedAttestation, find_recent_attestations};
 use ollin_consensus::{ForeignSignature, Sighting};
 use ollin_l1::{CheckpointProposed, L1, L1Error, LogCheck, RollupBasics};
+use ollin_protocol::field::Fr;
 use ollin_protocol::units::Slot;
 
 use crate::checkpoint::Checkpoint;
@@ -30,7 +31,7 @@ impl RecentUse {
     /// the functions that the search needs.
     ///
     /// # Errors
-    /// [`L1Error`] if L1 cannot be read.
+    /// [`L1Error`] if L1 cannot be read, gives a malformed answer, or reverts a call that an endpoint can answer.
     pub async fn search(
         rollup: &RollupBasics,
         keys: &BTreeSet<Address>,
@@ -44,10 +45,12 @@ impl RecentUse {
             let uncertain = if found.is_partial { keys.clone() } else { BTreeSet::new() };
             return Ok(Some(Self { attestations: found.events, uncertain }));
         }
-        match l1 {
-            Err(error) if error.is_revert_or_missing_contract() || matches!(error, L1Error::Malformed { .. }) => Ok(None),
-            l1 => Self::search_later_release(&l1?, keys, since).await.map(Some),
+        if let Err(error) = &l1
+            && is_caused_by_release(rollup, error).await
+        {
+            return Ok(None);
         }
+        Self::search_later_release(&l1?, keys, since).await.map(Some)
     }
 
     async fn search_later_release(l1: &L1, keys: &BTreeSet<Address>, since: Slot) -> Result<Self, L1Error> {
@@ -83,3 +86,16 @@ impl RecentUse {
         Ok(Self { attestations: found.iter().map(|one| observed(one.evidence)).collect(), uncertain: BTreeSet::new() })
     }
 }
+
+/// Checks whether an error from reading the rollup's constants comes from its release, and not from a faulty endpoint.
+async fn is_caused_by_release(rollup: &RollupBasics, error: &L1Error) -> bool {
+    // A release with another storage layout may hold any words in the place of the circuits.
+    if rollup.circuits().iter().any(|word| Fr::from_be_bytes(&word.0).is_err()) {
+        return true;
+    }
+    error.is_revert_or_missing_contract()
+        && rollup.query_each_endpoint(L1::from_basics).await.iter().all(|response| response.answer.is_none())
+}
+
+#[cfg(test)]
+mod tests;
