@@ -67,11 +67,11 @@ impl RollupAdmission<'_> {
         if is_same { Ok(()) } else { Err(RollupAdmissionError::FirstSchedule) }
     }
 
-    /// Returns one of the cluster's unreleased attesters that has recently attested on `rollup`, if L1 shows any.
-    pub(crate) async fn attester_at_work(&self, rollup: &CheckedRollup) -> Result<Option<Address>, L1Error> {
+    /// Searches `rollup` for recent attestations by the cluster's unreleased attesters. Returns `None` if its release cannot be
+    /// searched.
+    pub(crate) async fn recent_use(&self, rollup: &CheckedRollup) -> Result<Option<RecentUse>, L1Error> {
         let keys = self.log.attesters().into_iter().filter(|(_, state)| state.released.is_none()).map(|(key, _)| key).collect();
-        let found = RecentUse::search(&rollup.l1, &keys, ollin_clock::now().as_secs(), RECENT_SLOTS).await?;
-        Ok(found.and_then(|found| Some(found.attestations.first()?.attester)))
+        RecentUse::search(&rollup.l1, &keys, ollin_clock::now().as_secs(), RECENT_SLOTS).await
     }
 
     /// Adds `rollup` to the log, with a floor past every slot that may have begun (safety rule R7). Only the leader can.

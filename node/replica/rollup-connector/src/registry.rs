@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::{SetupPhase, SigningLog};
+use ollin_doppelganger::RecentUse;
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
 use tokio::sync::watch;
@@ -61,6 +62,12 @@ pub enum NotServed {
     AtWork { rollup: Address, attester: Address },
     #[error("L1 does not show whether the keys already sign there: see this replica's log, or run `ollin rollup add`")]
     NotSearched,
+    #[error(
+        "Some of its recent logs or checkpoints cannot be read, so the keys may already sign there. Add an endpoint that keeps \
+         receipts to ETHEREUM_HOSTS. If no other cluster or database serves that rollup with these keys, run `ollin rollup add \
+         {0} --accept unheard`"
+    )]
+    Inconclusive(Address),
     #[error("The leader has not added it: see the leader's status, and check that every replica has OLLIN_AUTO_ADMIT")]
     LeftToLeader,
     #[error("It cannot be added, because {0}")]
@@ -105,7 +112,7 @@ impl RegistryFollower {
     /// Admits the canonical rollup if it is not served and every condition holds, and returns its address.
     ///
     /// `at_work` holds an attester for each rollup on which another signer was found. Such a rollup stays refused, because keys that
-    /// are off the committee for a few epochs look idle.
+    /// are off the committee for a few epochs look idle. Followers search too, so that the refusal outlasts a failover.
     async fn follow(&self, reported: Address, at_work: &mut BTreeMap<Address, Address>) -> Result<Address, NotServed> {
         let Self { log, chain, .. } = self;
         if chain.rollups.get(reported).is_some() {
@@ -126,7 +133,7 @@ impl RegistryFollower {
         if !self.auto_admit {
             return Err(NotServed::SettingOff(canonical));
         }
-        if chain.is_witness || log.role().borrow().active_term().is_none() {
+        if chain.is_witness {
             return Err(NotServed::LeftToLeader);
         }
         let search_failed = |error| {
@@ -135,11 +142,14 @@ impl RegistryFollower {
         };
         let attester = match at_work.get(&canonical) {
             Some(attester) => Some(*attester),
-            None => admission.attester_at_work(&rollup).await.map_err(search_failed)?,
+            None => attester_at_work(canonical, admission.recent_use(&rollup).await.map_err(search_failed)?)?,
         };
         if let Some(attester) = attester {
             at_work.insert(canonical, attester);
             return Err(NotServed::AtWork { rollup: canonical, attester });
+        }
+        if log.role().borrow().active_term().is_none() {
+            return Err(NotServed::LeftToLeader);
         }
         admission.admit(rollup).await?;
         Ok(canonical)
@@ -148,5 +158,34 @@ impl RegistryFollower {
     fn shortest_slot(&self) -> Duration {
         let slots = self.chain.rollups.all().into_iter().map(|rollup| rollup.schedule().slot_duration);
         Duration::from_secs(slots.fold(self.chain.rollup.schedule().slot_duration, u64::min))
+    }
+}
+
+/// Returns an attester that the search of `rollup` has `found` at work, or `None` if the search permits admission.
+///
+/// An incomplete search is an obstacle until a later one is complete. A release that cannot be searched at all is no obstacle,
+/// because waiting would lose all its duties, and the operator has declared that there is no other signer.
+fn attester_at_work(rollup: Address, found: Option<RecentUse>) -> Result<Option<Address>, NotServed> {
+    let Some(found) = found else {
+        tracing::warn!(%rollup, "the new rollup's release cannot be searched for another signer of our keys");
+        return Ok(None);
+    };
+    match found.attestations.first() {
+        Some(attestation) => Ok(Some(attestation.attester)),
+        None if found.uncertain.is_empty() => Ok(None),
+        None => Err(NotServed::Inconclusive(rollup)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_incomplete_search_keeps_a_rollup_out_and_a_release_that_cannot_be_searched_does_not() {
+        let incomplete = RecentUse { uncertain: [Address::repeat_byte(1)].into(), ..RecentUse::default() };
+        assert!(matches!(attester_at_work(Address::ZERO, Some(incomplete)), Err(NotServed::Inconclusive(_))));
+        assert!(matches!(attester_at_work(Address::ZERO, Some(RecentUse::default())), Ok(None)));
+        assert!(matches!(attester_at_work(Address::ZERO, None), Ok(None)));
     }
 }

@@ -10,7 +10,6 @@ use super::contract::{deploy, deploy_rollup, make_canonical};
 use super::fixture::{AdoptionFixture, contains_object};
 use crate::child::run;
 use crate::drop_in::{DropInCluster, STEP_TIMEOUT, SignerClient, TestDutyKind, TypedDataContracts, attester};
-use crate::wait::until;
 
 const NEXT_ROLLUP: Address = Address::repeat_byte(0x66);
 /// The address of a stub registry contract, which lists only the rollup that this test introduces as the network's next.
@@ -29,12 +28,13 @@ pub(super) async fn is_not_admitted_beside_another_signer(stage: &mut AdoptionFi
     cluster.set_env("ROLLUP_CONTRACT_ADDRESS", &earlier.to_string());
     cluster.start().await?;
     cluster.create(Family::V5, &stage.site.l1_info().validators[..1]).await?;
-    let warned = || async {
-        Some(cluster.status(cluster.leader().await.ok()?).await)
-            .filter(|status| status.to_string().contains("already signs there"))
-    };
-    let status = until("the leader's warning about the other signer", STEP_TIMEOUT, warned).await?;
-    stage.outcome.check("a rollup on which another signer uses the keys is not admitted", status["rollups"][1].is_null());
+    let mut is_admitted = false;
+    for id in 1..=3 {
+        let is_warned = |status: &Value| status.to_string().contains("already signs there");
+        is_admitted |=
+            cluster.wait_for_status(id, "the warning about the other signer", is_warned).await?["rollups"][1].is_object();
+    }
+    stage.outcome.check("every replica refuses a rollup on which another signer uses the keys", !is_admitted);
     Ok(())
 }
 
