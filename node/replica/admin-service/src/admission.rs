@@ -2,6 +2,9 @@
 //!
 //! Once a second, the leader collects the unknown attesters in its keystore and in official nodes' inserts. The `policy` selects
 //! among them. One search of each rollup then shows which keys are at work elsewhere, and the others are added with a floor.
+//!
+//! The log does not record a refusal. Each follower therefore searches for the unknown keys in its own keystore, because the
+//! attestation that the leader has found may be too old to find after a failover.
 
 #[cfg(test)]
 mod model;
@@ -26,6 +29,7 @@ use policy::{AdmissionPolicy, AdmissionRound, INSERT_QUOTA, RESERVED_PLACES};
 
 /// The pause between two rounds. It also limits the requests to L1 that a client can cause by naming unknown attesters.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+const AT_WORK_REASON: &str = "their keys are at work elsewhere: stop the other signer, then run `ollin attester add`";
 
 /// The task that admits new keys while this replica leads.
 pub struct KeyAdmission {
@@ -47,14 +51,19 @@ impl KeyAdmission {
         let Some(chain) = self.context.chain().ok().filter(|_| self.policy.is_allowed()).cloned() else {
             return std::future::pending().await;
         };
+        let mut next_follower_search = Instant::now();
         loop {
             sleep(ROUND_INTERVAL).await;
             let Some(term) = self.leading_term() else {
-                self.warnings.send_replace(Vec::new());
+                if next_follower_search <= Instant::now() {
+                    self.search_as_follower(&chain).await;
+                    next_follower_search = Instant::now() + Duration::from_secs(chain.rollup.schedule().slot_duration);
+                }
+                self.warnings.send_replace(self.follower_warnings(&chain));
                 continue;
             };
             let outcome = self.admit(&chain, term).await;
-            self.warnings.send_replace(self.current_warnings(outcome.as_ref().err()));
+            self.warnings.send_replace(self.leader_warnings(current_slot(&chain), outcome.as_ref().err()));
             if let Err(refusal) = outcome {
                 tracing::warn!(reason = refusal.message, "new keys cannot be admitted, retrying");
                 sleep(Duration::from_secs(chain.rollup.schedule().ethereum_slot_duration)).await;
@@ -64,8 +73,25 @@ impl KeyAdmission {
 
     /// Returns the term if this replica leads a cluster that is created and signs for official nodes.
     fn leading_term(&self) -> Option<u64> {
-        let (drop_in, role) = (self.context.log.drop_in(), *self.context.log.role().borrow());
-        role.active_term().filter(|_| drop_in.ready().is_ok() && drop_in.family().is_some()).map(|term| term.get())
+        let role = *self.context.log.role().borrow();
+        role.active_term().filter(|_| self.signs_for_official_nodes()).map(|term| term.get())
+    }
+
+    fn signs_for_official_nodes(&self) -> bool {
+        let drop_in = self.context.log.drop_in();
+        drop_in.ready().is_ok() && drop_in.family().is_some()
+    }
+
+    async fn search_as_follower(&mut self, chain: &ChainHandles) {
+        let unknown = chain.keystore.attesters().map(|entry| entry.address).filter(|key| self.is_unknown(key)).collect();
+        let selected = self.policy.select_as_follower(unknown);
+        if selected.is_empty() || !self.signs_for_official_nodes() {
+            return;
+        }
+        match search_all_rollups(chain, &selected, current_slot(chain)).await {
+            Ok(used) => self.policy.conclude_as_follower(selected, &used),
+            Err(refusal) => tracing::warn!(reason = refusal.message, "cannot check whether new keys are at work, retrying"),
+        }
     }
 
     async fn admit(&mut self, chain: &ChainHandles, term: u64) -> Result<(), CommandRefused> {
@@ -109,27 +135,42 @@ impl KeyAdmission {
         self.context.log.attester(attester).is_none()
     }
 
-    fn current_warnings(&self, failure: Option<&CommandRefused>) -> Vec<StatusWarning> {
-        let describe = |keys: Vec<&Address>, reason: &str| {
-            let mut unknown = keys.into_iter().filter(|attester| self.is_unknown(attester));
-            let first = unknown.next()?;
-            Some(format!("{} attester(s), such as {first}, are not admitted, because {reason}", unknown.count() + 1))
-        };
-        let at_work = "their keys are at work elsewhere: stop the other signer, then run `ollin attester add`";
+    /// Returns the warning's message for those of `keys` that are still unknown, if there are any.
+    fn describe<'a>(&self, keys: impl IntoIterator<Item = &'a Address>, reason: &str) -> Option<String> {
+        let mut unknown = keys.into_iter().filter(|attester| self.is_unknown(attester));
+        let first = unknown.next()?;
+        Some(format!("{} attester(s), such as {first}, are not admitted, because {reason}", unknown.count() + 1))
+    }
+
+    fn follower_warnings(&self, chain: &ChainHandles) -> Vec<StatusWarning> {
+        let keystore = chain.keystore.attesters().map(|entry| entry.address).collect();
+        self.describe(self.policy.at_work().intersection(&keystore), AT_WORK_REASON).into_iter().map(not_admitted).collect()
+    }
+
+    fn leader_warnings(&self, now: Slot, failure: Option<&CommandRefused>) -> Vec<StatusWarning> {
         let uncertain = "L1 does not show whether their keys are at work: check ETHEREUM_HOSTS, or run `ollin attester add`";
         let limited = format!(
             "a login's inserts admit at most {INSERT_QUOTA} attesters in an epoch, and leave {RESERVED_PLACES} places free: run `ollin \
              attester add` if the keys are yours, and replace the nodes' secrets if they are not"
         );
         let messages = [
-            describe(self.policy.at_work().iter().collect(), at_work),
-            describe(self.postponed.keys().collect(), uncertain),
-            describe(self.policy.over_limit().iter().collect(), &limited),
+            self.describe(self.policy.at_work(), AT_WORK_REASON),
+            self.describe(self.postponed.keys(), uncertain),
+            self.describe(self.policy.over_limit(now), &limited),
             // The refusal's message may name an endpoint, and warnings are public.
             failure.map(|refusal| format!("new keys cannot be admitted ({}): see this replica's log", refusal.code)),
         ];
-        messages.into_iter().flatten().map(|message| StatusWarning { code: WarningCode::NotAdmitted, message }).collect()
+        messages.into_iter().flatten().map(not_admitted).collect()
     }
+}
+
+const fn not_admitted(message: String) -> StatusWarning {
+    StatusWarning { code: WarningCode::NotAdmitted, message }
+}
+
+/// Returns the first rollup's slot by this machine's clock. It is not verified against L1, so it must not become a floor.
+fn current_slot(chain: &ChainHandles) -> Slot {
+    chain.rollup.schedule().slot_at(ollin_clock::now().as_secs()).unwrap_or_default()
 }
 
 /// Returns the inserts whose attester is a validator of the insert's rollup. If a rollup cannot be read, its inserts are left

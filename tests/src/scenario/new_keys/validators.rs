@@ -6,7 +6,7 @@ use ollin_dev_l1::DevAccount;
 use ollin_protocol::blob::BlobCommitment;
 
 use super::fixture::KeysFixture;
-use crate::drop_in::{SigningOutcome, TestDuty, TestDutyKind, attester, retry};
+use crate::drop_in::{SigningOutcome, TestDuty, TestDutyKind, attester, keystore, retry};
 use crate::report::ScenarioOutcome;
 use crate::scenario::hostile_checkpoints::proposal::{CorruptedField, HostileProposal, ProposalRoute, read};
 
@@ -33,6 +33,9 @@ pub(super) async fn admit_and_watch(stage: &KeysFixture<'_>, outcome: &mut Scena
     outcome.check("an admitted key signs no block that another signer may have signed", is_refused && block.slot <= floor);
     outcome.check("a key that is at work is not admitted", stage.floor(busy.address).await?.is_none());
     outcome.check("an address without stake is not admitted", stage.floor(stranger.address).await?.is_none());
+    stage.cluster.write_keystore(&keystore(&[&stage.keys[..], std::slice::from_ref(&busy)].concat()))?;
+    let warning = stage.cluster.wait_for_warning("not_admitted").await?;
+    outcome.check("the followers also find a key of their keystore at work", warning.contains(&busy.address.to_string()));
 
     stage.site.wait_for_slot(floor).await?;
     outcome.check("no other signer is reported yet", !stage.leader_status().await?.to_string().contains("other_signer"));

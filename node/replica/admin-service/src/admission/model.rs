@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::{Address, B256};
+use ollin_archiver::ObservedAttestation;
 use ollin_consensus::UnknownAttester;
 use ollin_doppelganger::RecentUse;
 use ollin_guard::limit::MAX_ATTESTERS;
 use ollin_guard::{Binding, Duty, DutyKind, Guard, GuardCommand, GuardReply, Usage};
 use ollin_protocol::schedule::Schedule;
-use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -164,4 +165,30 @@ fn beside_native_attesters_only_an_insert_shows_that_a_key_is_for_official_nodes
     apply(&mut cluster.guard, &GuardCommand::AddAttester { attester: key(9), usage: Usage::Native, floor: Slot::new(1) });
     cluster.keystore.insert(key(1));
     assert_eq!([cluster.round("node", []), cluster.round("node", [1])], [0, 1]);
+}
+
+#[test]
+fn a_new_leader_refuses_a_key_that_it_found_at_work_as_a_follower_although_l1_no_longer_shows_that() {
+    let mut cluster = ModelCluster::new(AdmissionPolicy::new(true));
+    let [busy, uncertain, idle] = [1, 2, 3].map(key);
+    cluster.keystore = [busy, uncertain, idle].into();
+    let (root, l1_block) = (SigningRoot::new(B256::ZERO), L1BlockNumber::new(1));
+    let attestations = vec![ObservedAttestation { attester: busy, slot: Slot::new(1), root, l1_block, transaction: B256::ZERO }];
+    let selected = cluster.policy.select_as_follower(cluster.keystore.clone());
+    cluster.policy.conclude_as_follower(selected, &RecentUse { attestations, uncertain: [uncertain].into() });
+    assert_eq!(cluster.policy.select_as_follower(cluster.keystore.clone()), BTreeSet::from([uncertain]));
+
+    cluster.round("node", [1]);
+    assert_eq!([1, 2, 3].map(|number| cluster.signs(number, cluster.begun().get() + 1)), [false, true, true]);
+}
+
+#[test]
+fn keys_over_the_quota_are_reported_for_one_epoch_whether_or_not_further_rounds_run() {
+    let mut cluster = ModelCluster::new(AdmissionPolicy::new(true));
+    cluster.round("stolen", 1..=50);
+    cluster.round("honest", [50]);
+    cluster.now += EPOCH_S;
+    assert_eq!(Vec::from_iter(cluster.policy.over_limit(cluster.begun())), [&key(49)]);
+    cluster.now += SCHEDULE.slot_duration;
+    assert_eq!(cluster.policy.over_limit(cluster.begun()).count(), 0);
 }

@@ -23,9 +23,11 @@ pub(super) struct AdmissionPolicy {
     /// The keys that were found at work elsewhere. They stay refused, because a key that is off the committee for a few epochs
     /// looks idle although its signer still runs.
     at_work: BTreeSet<Address>,
+    /// The keys that this replica has found idle as a follower. This only saves searches, and a leader searches again.
+    idle_as_follower: BTreeSet<Address>,
     quota: Option<InsertQuota>,
-    /// The validators of the latest round for which the quota or the list had no room.
-    over_limit: BTreeSet<Address>,
+    /// The validators for which the quota or the list had no room, each with the last slot in which it is reported.
+    over_limit: BTreeMap<Address, Slot>,
 }
 
 /// The facts on which one round of admission is decided. Slots and epochs are those of the cluster's first rollup.
@@ -67,8 +69,21 @@ impl AdmissionPolicy {
         &self.at_work
     }
 
-    pub(super) const fn over_limit(&self) -> &BTreeSet<Address> {
-        &self.over_limit
+    /// Returns the validators for which the quota or the list had no room, up to the length of an epoch before `now`.
+    pub(super) fn over_limit(&self, now: Slot) -> impl Iterator<Item = &Address> {
+        self.over_limit.iter().filter(move |(_, last)| now <= **last).map(|(attester, _)| attester)
+    }
+
+    /// Returns those of the keystore's `unknown` keys that a follower has yet to search for.
+    pub(super) fn select_as_follower(&mut self, unknown: BTreeSet<Address>) -> BTreeSet<Address> {
+        self.idle_as_follower.retain(|key| unknown.contains(key));
+        unknown.into_iter().filter(|key| !self.at_work.contains(key) && !self.idle_as_follower.contains(key)).collect()
+    }
+
+    /// Records a follower's search, so that a key at work stays refused if this replica becomes the leader.
+    pub(super) fn conclude_as_follower(&mut self, selected: BTreeSet<Address>, used: &RecentUse) {
+        let idle = self.record_search(selected, used);
+        self.idle_as_follower.extend(idle);
     }
 
     /// Returns the keys that may be admitted unless they are at work elsewhere. An insert uses its login's quota even if its key
@@ -82,13 +97,14 @@ impl AdmissionPolicy {
         let has_native = round.known.values().any(|state| state.usage == Usage::Native && state.released.is_none());
         let mut selected: BTreeSet<_> = round.keystore.iter().copied().filter(|key| !has_native && is_new(key)).collect();
         let mut quota = InsertQuota::for_round(self.quota.take(), round);
-        self.over_limit.clear();
+        self.over_limit.retain(|_, last| round.begun <= *last);
         for insert in round.inserts.iter().filter(|insert| is_new(&insert.attester)) {
             let has_room = selected.len() + RESERVED_PLACES < round.room;
             if selected.contains(&insert.attester) || has_room && quota.charge(insert) {
                 selected.insert(insert.attester);
+                self.over_limit.remove(&insert.attester);
             } else {
-                self.over_limit.insert(insert.attester);
+                self.over_limit.insert(insert.attester, round.begun.saturating_add(round.schedule.epoch_duration));
             }
         }
         self.quota = Some(quota);
@@ -100,14 +116,20 @@ impl AdmissionPolicy {
     /// The floor is needed even so. Another signer may have signed a block seconds ago, which no checkpoint shows yet.
     pub(super) fn conclude(
         &mut self,
-        mut selected: BTreeSet<Address>,
+        selected: BTreeSet<Address>,
         used: &RecentUse,
         begun: Slot,
     ) -> Option<(BTreeSet<Address>, Slot)> {
+        let idle = self.record_search(selected, used);
+        let floor = if planted(Fault::AdmittedWithoutFloor) { Slot::default() } else { begun };
+        (!idle.is_empty()).then_some((idle, floor))
+    }
+
+    /// Remembers the keys that are at work, and returns the `selected` keys that are idle.
+    fn record_search(&mut self, mut selected: BTreeSet<Address>, used: &RecentUse) -> BTreeSet<Address> {
         self.at_work.extend(used.attestations.iter().map(|attestation| attestation.attester));
         selected.retain(|attester| !self.at_work.contains(attester) && !used.uncertain.contains(attester));
-        let floor = if planted(Fault::AdmittedWithoutFloor) { Slot::default() } else { begun };
-        (!selected.is_empty()).then_some((selected, floor))
+        selected
     }
 }
 
