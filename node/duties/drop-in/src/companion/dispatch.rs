@@ -23,6 +23,8 @@ pub(super) struct Dispatch {
     /// which the request was last sent.
     next_in_turn: usize,
     is_answered: bool,
+    /// True once a replica lacks the request's account. Failures are then not retried, so that the node gets that refusal soon.
+    is_account_missing: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,8 +33,8 @@ enum CopyState {
     Free { from: Duration },
     /// The replica was sent a copy of the request, and has not responded yet.
     InFlight,
-    /// The replica does not match the companion's secret, certificate authority or database name, so a retry would not help.
-    Misconfigured,
+    /// The replica gets no further copy of this request.
+    Excluded,
 }
 
 /// The result of sending a copy of the request to one replica.
@@ -40,6 +42,8 @@ enum CopyState {
 pub(super) enum CopyOutcome {
     /// The replica gave a response that is passed to the official node. It may be a refusal.
     Answered,
+    /// The replica's keystore lacks an account. Its refusal is passed to the official node unless another replica answers.
+    AccountMissing,
     /// The connection failed, or the replica responded that it is unavailable.
     Unavailable,
     /// The companion's secret, certificate authority or database name does not match this replica.
@@ -61,19 +65,26 @@ pub(super) enum DispatchAction {
 impl Dispatch {
     pub(super) fn new(replicas: usize, copy_delay: Duration) -> Self {
         let replicas = vec![CopyState::Free { from: Duration::ZERO }; replicas];
-        Self { replicas, copy_delay, next_copy_at: Duration::ZERO, next_in_turn: 0, is_answered: false }
+        Self {
+            replicas,
+            copy_delay,
+            next_copy_at: Duration::ZERO,
+            next_in_turn: 0,
+            is_answered: false,
+            is_account_missing: false,
+        }
     }
 
     /// Returns the caller's next action, given the time since the request arrived.
     pub(super) fn next(&mut self, now: Duration) -> DispatchAction {
-        let is_hopeless = self.replicas.iter().all(|state| *state == CopyState::Misconfigured);
+        let is_hopeless = self.replicas.iter().all(|state| *state == CopyState::Excluded);
         if (self.is_answered && !planted(Fault::AsksOnAfterRefusal)) || is_hopeless || now >= FORWARD_TIMEOUT {
             return DispatchAction::Stop;
         }
         let in_turn = (0..self.replicas.len()).map(|step| (self.next_in_turn + step) % self.replicas.len());
         let due = |replica| match self.replicas[replica] {
             CopyState::Free { from } => Some((replica, from.max(self.next_copy_at).max(now))),
-            CopyState::InFlight | CopyState::Misconfigured => None,
+            CopyState::InFlight | CopyState::Excluded => None,
         };
         match in_turn.filter_map(due).min_by_key(|(_, at)| *at) {
             Some((replica, at)) if at == now => {
@@ -89,10 +100,15 @@ impl Dispatch {
     /// Records the result of sending the request to `replica`. `now` is the time since the request arrived.
     pub(super) fn report(&mut self, replica: usize, outcome: CopyOutcome, now: Duration) {
         self.next_copy_at = now;
+        self.is_account_missing |= outcome == CopyOutcome::AccountMissing;
         match outcome {
             CopyOutcome::Answered => self.is_answered = true,
-            CopyOutcome::Unavailable => self.replicas[replica] = CopyState::Free { from: now + RETRY_BACKOFF },
-            CopyOutcome::Misconfigured => self.replicas[replica] = CopyState::Misconfigured,
+            CopyOutcome::Unavailable if !self.is_account_missing => {
+                self.replicas[replica] = CopyState::Free { from: now + RETRY_BACKOFF }
+            }
+            CopyOutcome::Unavailable | CopyOutcome::AccountMissing | CopyOutcome::Misconfigured => {
+                self.replicas[replica] = CopyState::Excluded
+            }
         }
     }
 }
@@ -141,8 +157,12 @@ mod tests {
                     dispatch.report(replica, outcome, now);
                     match outcome {
                         CopyOutcome::Answered => run.answered_by.push(replica),
-                        CopyOutcome::Unavailable => may_be_asked_from[replica] = now + RETRY_BACKOFF,
-                        CopyOutcome::Misconfigured => may_be_asked_from[replica] = Duration::MAX,
+                        CopyOutcome::Unavailable if !dispatch.is_account_missing => {
+                            may_be_asked_from[replica] = now + RETRY_BACKOFF
+                        }
+                        CopyOutcome::Unavailable | CopyOutcome::AccountMissing | CopyOutcome::Misconfigured => {
+                            may_be_asked_from[replica] = Duration::MAX
+                        }
                     }
                 }
                 DispatchAction::Stop => {
@@ -176,6 +196,12 @@ mod tests {
     #[test]
     fn forwarding_fails_without_delay_if_every_replica_reports_misconfiguration() {
         assert_eq!(simulate(3, &[(2, CopyOutcome::Misconfigured)]).stopped_at, Duration::from_millis(6));
+    }
+
+    #[test]
+    fn a_replica_that_is_down_does_not_hold_back_the_refusal_for_a_missing_account() {
+        let run = simulate(3, &[(2, CopyOutcome::AccountMissing), (2, CopyOutcome::Unavailable)]);
+        assert_eq!((run.copies, run.stopped_at), (vec![(0, 0), (2, 1), (4, 2)], Duration::from_millis(6)));
     }
 
     fn ending() -> impl Strategy<Value = (u64, CopyOutcome)> {

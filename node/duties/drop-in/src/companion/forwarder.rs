@@ -46,6 +46,7 @@ impl Forwarder {
     }
 
     /// Sends `request` to one replica after another, and returns the first response other than "this replica is unavailable".
+    /// A refusal for a missing account is returned only if no replica gives another response.
     pub(super) async fn forward<C: ReplicaConnection>(
         &self,
         login: &Login,
@@ -54,7 +55,7 @@ impl Forwarder {
         let (order, started, answered) = (self.order(), Instant::now(), CancellationToken::new());
         let mut dispatch = Dispatch::new(order.len(), self.copy_delay());
         let (mut copies, mut failures, mut answer) = (FuturesUnordered::new(), vec![None; order.len()], None);
-        let mut is_first = true;
+        let (mut is_first, mut account_refusal) = (true, None);
         loop {
             match dispatch.next(started.elapsed()) {
                 DispatchAction::Send(turn) => {
@@ -72,8 +73,9 @@ impl Forwarder {
                 DispatchAction::WaitUntil(until) => tokio::select! {
                     biased;
                     Some((turn, Some(outcome), sent)) = copies.next() => {
-                        dispatch.report(turn, outcome.as_ref().map_or_else(ForwardFailure::outcome, |_| CopyOutcome::Answered), started.elapsed());
+                        dispatch.report(turn, classify::<C>(&outcome), started.elapsed());
                         match outcome {
+                            Ok(given) if C::lacks_account(&given) => account_refusal = Some(given),
                             Ok(given) => answer = Some((turn, given, sent)),
                             Err(failure) => failures[turn] = Some(failure),
                         }
@@ -88,6 +90,9 @@ impl Forwarder {
             self.finish_in_background(copies.for_each(async |_| ()));
         }
         let Some((turn, answer, sent)) = answer else {
+            if let Some(refusal) = account_refusal {
+                return Ok(refusal);
+            }
             metrics::counter!("ollin_companion_unanswered_total", "port" => C::PORT).increment(1);
             let hosts = order.iter().map(|index| self.replicas[*index].endpoint.host.to_string());
             return Err(NoFinalResponse { failures: hosts.zip(failures).collect() });
@@ -152,5 +157,13 @@ impl fmt::Display for NoFinalResponse {
             Some(failure) => write!(f, "; {host}: {failure}"),
             None => write!(f, "; {host}: no answer"),
         })
+    }
+}
+
+fn classify<C: ReplicaConnection>(result: &Result<C::Answer, ForwardFailure>) -> CopyOutcome {
+    match result {
+        Ok(answer) if C::lacks_account(answer) => CopyOutcome::AccountMissing,
+        Ok(_) => CopyOutcome::Answered,
+        Err(failure) => failure.outcome(),
     }
 }

@@ -35,6 +35,11 @@ pub(super) trait ReplicaConnection: Sized + Send + 'static {
         false
     }
 
+    /// Checks whether `answer` is a refusal for an account that another replica's keystore may have.
+    fn lacks_account(_answer: &Self::Answer) -> bool {
+        false
+    }
+
     /// Checks whether the connection is still open and has no unread data.
     fn is_reusable(&mut self) -> bool;
 }

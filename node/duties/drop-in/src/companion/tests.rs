@@ -1,6 +1,8 @@
 //! Tests of a complete companion against mock replicas. Each test supplies the responses by hand, in an order that real replicas
 //! cannot be forced to follow.
 
+mod signer;
+
 use std::net::Ipv4Addr;
 use std::time::Duration;
 

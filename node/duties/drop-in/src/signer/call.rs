@@ -19,6 +19,9 @@ pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
 const NEEDS_SECRET: &str = "a transaction needs the node's secret, and the URL has only its token: sign through the companion";
 /// The JSON-RPC error code that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: i32 = -32002;
+/// The `data` of a JSON-RPC error that tells a companion that this replica's keystore lacks an account. Another replica may
+/// already have loaded it. An older companion passes the refusal on.
+pub(crate) const ACCOUNT_MISSING: &str = "account_missing";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SignerCall {
@@ -62,6 +65,17 @@ pub(super) enum SignerCallError {
 }
 
 impl SignerCallError {
+    /// Returns the body of the JSON-RPC error for the given kind of client.
+    pub(super) fn body(&self, id: &Value, client: ClientKind) -> Bytes {
+        let mut response = error_response(id, self.code(client), &self.to_string());
+        let is_missing =
+            matches!(self, Self::Transaction(NodeTransactionError::UnknownSender(_) | NodeTransactionError::Recipient { .. }));
+        if is_missing && client == ClientKind::Companion {
+            response["error"]["data"] = ACCOUNT_MISSING.into();
+        }
+        response.to_string().into()
+    }
+
     /// Returns the JSON-RPC error code for the given kind of client.
     pub(super) fn code(&self, client: ClientKind) -> i32 {
         match self {
@@ -112,7 +126,11 @@ pub(crate) fn call_id(body: &[u8]) -> Value {
 }
 
 pub(crate) fn error_body(id: &Value, code: i32, message: &str) -> Bytes {
-    json!({"jsonrpc": "2.0", "id": id, "error": {"code": code, "message": message}}).to_string().into()
+    error_response(id, code, message).to_string().into()
+}
+
+fn error_response(id: &Value, code: i32, message: &str) -> Value {
+    json!({"jsonrpc": "2.0", "id": id, "error": {"code": code, "message": message}})
 }
 
 fn id(request: &Value) -> Value {
@@ -148,7 +166,7 @@ fn call(request: &Value) -> Result<SignerCall, SignerCallError> {
 #[cfg(test)]
 mod tests {
     use ollin_consensus::{Duty, DutyKind, HoldRefusal, LogError, Refusal};
-    use ollin_keystore::SignError;
+    use ollin_keystore::{SignError, SpendingRefusal};
     use ollin_protocol::units::Slot;
 
     use super::*;
@@ -178,5 +196,20 @@ mod tests {
             SignRequestError::Log(HoldRefusal::TooEarly { slot, horizon: Some(slot) }.into()),
         ];
         assert_eq!(verdicts.map(codes), [[-32000; 2]; 5]);
+    }
+
+    #[test]
+    fn a_companion_is_told_of_a_missing_account_but_a_refusal_by_a_rule_or_a_cap_stays_final() {
+        let is_marked = |error: NodeTransactionError| {
+            let error = SignerCallError::from(error);
+            let response = |client| serde_json::from_slice::<Value>(&error.body(&Value::Null, client)).unwrap();
+            [ClientKind::Direct, ClientKind::Companion].map(|client| response(client)["error"]["data"] == ACCOUNT_MISSING)
+        };
+        let from = Address::ZERO;
+        let missing = [NodeTransactionError::UnknownSender(from), NodeTransactionError::Recipient { from, recipient: from }];
+        assert_eq!(missing.map(is_marked), [[false, true]; 2]);
+        let cap = SpendingRefusal::Amount { account: from, what: "the fee", setting: "the cap", wei: 2, limit_wei: 1 };
+        let refused = [NodeTransactionError::Attester(from), NodeTransactionError::NativePublisher(from), cap.into()];
+        assert_eq!(refused.map(is_marked), [[false; 2]; 3]);
     }
 }

@@ -20,7 +20,7 @@ use tokio::sync::SetOnce;
 use tokio::time::timeout;
 
 use super::body::{CallBody, CallScope};
-use super::call::{SignerCallError, error_body};
+use super::call::SignerCallError;
 use crate::activity::PortActivity;
 use crate::client_kind::{ClientKind, EXPOSED_SECRET_HEADER};
 use crate::listener::{AcceptedConnection, AccessControl, ByteStream};
@@ -164,7 +164,7 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
 /// Counts and logs a refused call, and returns the body of its JSON-RPC error.
 pub(super) fn refuse(activity: &PortActivity, caller: &Caller, id: &Value, error: &SignerCallError) -> Bytes {
     activity.record_refusal(error.reason(), &format!("a call of {} at the signer port: {error}", caller.name));
-    error_body(id, error.code(caller.kind), &error.to_string())
+    error.body(id, caller.kind)
 }
 
 pub(crate) fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
