@@ -63,7 +63,7 @@ impl Ports {
         let serving = async {
             // The recorder stops once `service` is dropped at the end of this block.
             let service = Arc::new(service);
-            let reloading = Arc::clone(&self.database_state).refresh_forever(&service);
+            let reloading = Arc::clone(&self.database_state).refresh_forever(&service, access.secrets.as_ref());
             tokio::select! {
                 never = reloading => match never {},
                 () = self.serve_and_drain(&service, &stop) => {}

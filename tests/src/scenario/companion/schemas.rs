@@ -36,6 +36,8 @@ pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()
     setup.cluster.write_file("schemas", "node-1")?;
     setup.cluster.wait_for_status(1, "a warning", |status| status["warnings"].to_string().contains("SCHEMA_FILE")).await?;
     setup.outcome.check("an invalid schema file leaves the node's version in effect", later.start().await.is_ok());
+    setup.cluster.write_file("schemas", "node1 3")?;
+    setup.cluster.wait_for_status(1, "a mistyped login", |status| status["warnings"].to_string().contains("is no login")).await?;
     set_schema(setup, "", "2").await
 }
 

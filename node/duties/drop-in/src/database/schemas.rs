@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 use ollin_protocol::official::Family;
 use parking_lot::Mutex;
 
+use crate::secrets::Secrets;
+
 const MAX_FILE_BYTES: u16 = u16::MAX;
 /// The name that stands for every node without a line of its own.
 const ALL_OTHERS: &str = "*";
@@ -39,10 +41,16 @@ pub(super) struct NodeSchema {
     pub(super) migrations: Vec<String>,
 }
 
+#[derive(Clone, Debug)]
+struct SchemaEntry {
+    line: usize,
+    schema: NodeSchema,
+}
+
 #[derive(Default)]
 struct LoadedEntries {
-    in_effect: BTreeMap<String, NodeSchema>,
-    last_read: BTreeMap<String, NodeSchema>,
+    in_effect: BTreeMap<String, SchemaEntry>,
+    last_read: BTreeMap<String, SchemaEntry>,
 }
 
 /// An error from loading the schema file. The message never quotes the file, which may be the secrets file by mistake.
@@ -89,11 +97,24 @@ impl NodeSchemas {
         Ok(())
     }
 
+    /// Returns a warning about the first line whose name is no login. Such a line does not make the file invalid, because the
+    /// other nodes must keep their versions when one login is revoked. The name is not quoted, because it may be a secret.
+    pub(super) fn unknown_login_warning(&self, secrets: Option<&Secrets>) -> Option<String> {
+        let (SchemaFile::Named(path) | SchemaFile::Default(path)) = &self.file else { return None };
+        let is_unknown = |name: &str| name != ALL_OTHERS && secrets.is_none_or(|secrets| secrets.login(name).is_none());
+        let line = self.loaded.lock().last_read.iter().filter(|(name, _)| is_unknown(name)).map(|(_, entry)| entry.line).min()?;
+        Some(format!(
+            "line {line} of the schema file {} (OLLIN_PORTS_SCHEMA_FILE) has no effect, because its name is no login of \
+             OLLIN_PORTS_SECRET_FILE: correct the name, write `*` for all other nodes, or remove the line",
+            path.display()
+        ))
+    }
+
     /// Returns the schema for the node that has logged in as `login`.
     pub(super) fn of(&self, login: Option<&str>, family: Family) -> NodeSchema {
         let loaded = self.loaded.lock();
         let entry = login.into_iter().chain([ALL_OTHERS]).find_map(|name| loaded.in_effect.get(name));
-        entry.filter(|_| family == Family::V5).cloned().unwrap_or_else(|| NodeSchema::first_of(family))
+        entry.filter(|_| family == Family::V5).map_or_else(|| NodeSchema::first_of(family), |entry| entry.schema.clone())
     }
 }
 
@@ -110,7 +131,7 @@ pub fn family_of_schema(version: i32) -> Option<Family> {
     [Family::V5, Family::V4].into_iter().find(|family| version >= family.schema_version())
 }
 
-fn read(path: &Path) -> Result<BTreeMap<String, NodeSchema>, SchemaFileFault> {
+fn read(path: &Path) -> Result<BTreeMap<String, SchemaEntry>, SchemaFileFault> {
     let mut bytes = Vec::new();
     // Check the kind of file first, because opening a named pipe would block.
     if !fs::metadata(path)?.is_file()
@@ -121,7 +142,7 @@ fn read(path: &Path) -> Result<BTreeMap<String, NodeSchema>, SchemaFileFault> {
     parse(ollin_text::decode(&bytes)?)
 }
 
-fn parse(text: &str) -> Result<BTreeMap<String, NodeSchema>, SchemaFileFault> {
+fn parse(text: &str) -> Result<BTreeMap<String, SchemaEntry>, SchemaFileFault> {
     let is_plain =
         |word: &str| word.len() <= 63 && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
     let is_migration =
@@ -142,7 +163,7 @@ fn parse(text: &str) -> Result<BTreeMap<String, NodeSchema>, SchemaFileFault> {
         let version = version.parse().ok().filter(|version| *version >= schema.version);
         schema.version = version.ok_or_else(|| fault("expected the version that `ollin node check` prints, at least 2"))?;
         schema.migrations.extend(migrations.iter().map(ToString::to_string));
-        if entries.insert(name.to_owned(), schema).is_some() {
+        if entries.insert(name.to_owned(), SchemaEntry { line, schema }).is_some() {
             return Err(fault("its name already appears in an earlier line: keep one line for each node"));
         }
     }

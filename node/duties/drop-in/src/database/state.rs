@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use super::cache::StatementCache;
 use super::schemas::NodeSchemas;
+use crate::secrets::Secrets;
 use crate::signing_service::SigningService;
 
 const SCHEMAS_RELOAD_INTERVAL: Duration = Duration::from_secs(1);
@@ -28,11 +29,13 @@ impl DatabaseState {
     }
 
     /// Reloads the schema file every second, so that a node can be upgraded without restarting a replica.
-    pub(crate) async fn refresh_forever(self: Arc<Self>, service: &SigningService) -> Infallible {
+    pub(crate) async fn refresh_forever(self: Arc<Self>, service: &SigningService, secrets: Option<&Secrets>) -> Infallible {
         loop {
             let (state, family) = (Arc::clone(&self), service.parts.log.drop_in().family());
             if let Ok(Err(error)) = spawn_blocking(move || state.schemas.refresh(family)).await {
                 service.activity.record_refusal("schema_file", &format!("{error}. The previous versions stay in effect"));
+            } else if let Some(warning) = self.schemas.unknown_login_warning(secrets) {
+                service.activity.record_refusal("schema_file", &warning);
             }
             sleep(SCHEMAS_RELOAD_INTERVAL).await;
         }

@@ -25,8 +25,28 @@ fn each_node_gets_its_own_schema_version_and_keeps_it_while_the_file_is_invalid_
 }
 
 #[test]
+fn a_line_that_names_no_login_is_reported_and_the_other_lines_take_effect() {
+    let (directory, secret) = (tempfile::tempdir().unwrap(), "0123456789abcdef0123456789abcdef");
+    let [path, secrets_path] = ["schemas", "secrets"].map(|name| directory.path().join(name));
+    fs::write(&secrets_path, format!("node-1 {secret}")).unwrap();
+    let (schemas, secrets) = (NodeSchemas::new(SchemaFile::Default(path.clone())), Secrets::open(&secrets_path, 1).unwrap());
+    let warning_for = |name: &str| {
+        fs::write(&path, format!("node-1 3\n{name} 4")).unwrap();
+        schemas.refresh(None).unwrap();
+        assert_eq!(schemas.of(Some("node-1"), Family::V5).version, 3);
+        schemas.unknown_login_warning(Some(&secrets))
+    };
+    for name in ["node1", "Node-1", "node_1", "node-2", secret] {
+        let warning = warning_for(name).unwrap();
+        assert!(warning.starts_with("line 2 ") && !warning.contains(secret), "{warning}");
+    }
+    assert_eq!(warning_for("*"), None);
+    assert!(schemas.unknown_login_warning(None).unwrap().starts_with("line 1 "), "without secrets, no node has a login");
+}
+
+#[test]
 fn migrations_in_a_line_follow_those_of_schema_2() {
-    let migrations = &parse("a 3 3_add-expiry").unwrap()["a"].migrations;
+    let migrations = &parse("a 3 3_add-expiry").unwrap()["a"].schema.migrations;
     assert_eq!(migrations, &["1_initial-schema", "2_add-checkpoint-number", "3_add-expiry"]);
 }
 
@@ -55,6 +75,6 @@ fn a_schema_file_error_gives_the_line_and_rule_but_does_not_quote_the_file() {
 #[test]
 fn a_fuzzed_schema_file_never_yields_a_version_below_2() {
     Fuzz::new("port-schemas").seeds([b"a 3 3_b\n# c\n* 2\n".to_vec()]).run(|bytes| {
-        assert!(parse(&String::from_utf8_lossy(bytes)).into_iter().flatten().all(|(_, schema)| schema.version >= 2));
+        assert!(parse(&String::from_utf8_lossy(bytes)).into_iter().flatten().all(|(_, entry)| entry.schema.version >= 2));
     });
 }
