@@ -179,7 +179,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: In several recent slots, no follower could have finished the leader's checkpoint.
-              runbook: docs/trouble.md#unprotected-slots
+              runbook: docs/run-a-node.md#unprotected-slots
 
   - name: one poor publisher is a warning, and the last one pages
     interval: 1m
@@ -191,7 +191,7 @@ tests:
         eval_time: 9m
         exp_alerts:
           - exp_labels: {severity: warning, publisher: "0xa"}
-            exp_annotations: {summary: Publisher 0xa has 0.005 ether., runbook: docs/trouble.md#a-publisher-runs-out-of-ether}
+            exp_annotations: {summary: Publisher 0xa has 0.005 ether., runbook: docs/run-a-node.md#a-publisher-runs-out-of-ether}
       - {alertname: OllinPublishersEmpty, eval_time: 9m}
       - alertname: OllinPublishersEmpty
         eval_time: 16m
@@ -199,7 +199,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: No publisher has 0.01 ether, so the next checkpoint may not be paid for.
-              runbook: docs/trouble.md#a-publisher-runs-out-of-ether
+              runbook: docs/run-a-node.md#a-publisher-runs-out-of-ether
 
   # The test's clock starts at 0, and this certificate expires after 30 days and two minutes.
   - name: a certificate is reported 30 days ahead

@@ -82,7 +82,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A node was refused a duty of an attester that was never added. `ollin status` names it.
-          runbook: docs/trouble.md#warnings
+          runbook: docs/trouble.md#a-new-key-or-rollup-does-not-sign
 
       - alert: OllinReplicaDown
         expr: up{job="ollin"} == 0
@@ -172,7 +172,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: In several recent slots, no follower could have finished the leader's checkpoint.
-          runbook: docs/trouble.md#unprotected-slots
+          runbook: docs/run-a-node.md#unprotected-slots
 
       - alert: OllinPublisherLow
         expr: min by (cluster, publisher) (ollin_publisher_balance_ether) < 0.1
@@ -180,7 +180,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Publisher {{ $labels.publisher }} has {{ $value | printf "%.3f" }} ether.
-          runbook: docs/trouble.md#a-publisher-runs-out-of-ether
+          runbook: docs/run-a-node.md#a-publisher-runs-out-of-ether
 
       - alert: OllinPublishersEmpty
         expr: max by (cluster) (ollin_publisher_balance_ether) < 0.01
@@ -188,7 +188,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No publisher has 0.01 ether, so the next checkpoint may not be paid for.
-          runbook: docs/trouble.md#a-publisher-runs-out-of-ether
+          runbook: docs/run-a-node.md#a-publisher-runs-out-of-ether
 
       - alert: OllinCertificateExpires
         expr: ollin_certificate_expiry_timestamp_seconds - time() < 30 * 86400

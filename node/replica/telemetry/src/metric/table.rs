@@ -52,7 +52,7 @@ pub static REPLICA: &[MetricSpec] = &[
     counter("ollin_slots_missed_total", "Slots whose checkpoint was claimed for publication but did not reach L1."),
     counter(
         "ollin_slots_unprotected_total",
-        "[Unprotected slots](trouble.md#unprotected-slots), in which no follower executed a block or checkpoint in time.",
+        "[Unprotected slots](run-a-node.md#unprotected-slots), in which no follower executed a block or checkpoint in time.",
     ),
     summary(
         "ollin_ready_seconds",
