@@ -10,9 +10,9 @@ use serde_json::Value;
 use crate::child::{Child, ProcessSpec};
 use crate::network::which;
 use crate::port;
+use crate::replica::ReplicaProcess;
 use crate::rpc::Rpc;
 use crate::wait::until;
-use crate::world::World;
 
 /// The folder with the example configuration, the alert rules and the dashboard.
 pub const MONITORING_DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring");
@@ -27,17 +27,17 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts Prometheus with the example configuration. Only the targets and the intervals differ: it scrapes the replicas of
-    /// `world` and evaluates the rules every second.
+    /// Starts Prometheus with the example configuration. Only the targets and the intervals differ: it scrapes the three
+    /// `replicas` and evaluates the rules every second. Its files go into a new folder in `parent`.
     ///
     /// # Errors
     /// When Prometheus is not installed (Debian: `prometheus`) or does not become ready.
-    pub async fn start(world: &World) -> Result<Self> {
-        let (source, directory) = (Path::new(MONITORING_DIRECTORY), world.directory().join("prometheus"));
+    pub async fn start(parent: &Path, replicas: &[ReplicaProcess]) -> Result<Self> {
+        let (source, directory) = (Path::new(MONITORING_DIRECTORY), parent.join("prometheus"));
         std::fs::create_dir_all(&directory)?;
         std::fs::copy(source.join("alerts.yml"), directory.join("alerts.yml"))?;
         let mut config = std::fs::read_to_string(source.join("prometheus.yml"))?.replace("15s", "1s");
-        for (name, replica) in ["one", "two", "three"].into_iter().zip(world.replicas()) {
+        for (name, replica) in ["one", "two", "three"].into_iter().zip(replicas) {
             config = config.replace(&format!("{name}.example:8080"), replica.public().url().trim_start_matches("http://"));
         }
         ensure!(!config.contains(".example"), "the example configuration has a target that is not a test replica:\n{config}");
@@ -67,10 +67,24 @@ impl Prometheus {
     /// # Errors
     /// When Prometheus refuses the expression.
     pub async fn query(&self, expression: &str) -> Result<Vec<Value>> {
-        let mut url = Url::parse(self.api.url())?;
-        url.query_pairs_mut().append_pair("query", expression);
-        let response: Value = self.api.get(&format!("/api/v1/query?{}", url.query().unwrap_or_default())).await?;
-        let series = response["data"]["result"].as_array().with_context(|| format!("{expression}: {response}"))?;
+        let data = self.get("query", ("query", expression)).await?;
+        let series = data["result"].as_array().with_context(|| format!("{expression}: {data}"))?;
         Ok(series.iter().map(|one| one["metric"].clone()).collect())
+    }
+
+    /// Returns the values that `label` has in the series that match `selector`.
+    ///
+    /// # Errors
+    /// When Prometheus refuses the selector.
+    pub async fn label_values(&self, selector: &str, label: &str) -> Result<Vec<String>> {
+        Ok(serde_json::from_value(self.get(&format!("label/{label}/values"), ("match[]", selector)).await?)?)
+    }
+
+    /// Calls a route of the HTTP API with one parameter, and returns the data of the response.
+    async fn get(&self, route: &str, parameter: (&str, &str)) -> Result<Value> {
+        let url = Url::parse_with_params(self.api.url(), [parameter])?;
+        let mut response: Value = self.api.get(&format!("/api/v1/{route}?{}", url.query().unwrap_or_default())).await?;
+        ensure!(response["status"] == "success", "{}: {response}", parameter.1);
+        Ok(response["data"].take())
     }
 }

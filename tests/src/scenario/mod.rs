@@ -9,6 +9,7 @@ mod cold_restart;
 mod commands;
 mod companion;
 mod contracts;
+mod dashboard;
 mod dead_endpoint;
 mod drop_in_migration;
 mod failover;

@@ -1,4 +1,4 @@
-//! The scenario that tests the alert rules and the dashboard of `deploy/monitoring` with a real Prometheus.
+//! The scenario that tests the alert rules of `deploy/monitoring` with a real Prometheus.
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const PAGES: &str = r#"ALERTS{severity="critical", alertstate="firing"}"#;
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("monitoring", &[]);
     test_rules(world, &mut outcome).await?;
-    let prometheus = Prometheus::start(world).await?;
+    let prometheus = Prometheus::start(world.directory(), world.replicas()).await?;
     wait_for(&prometheus, "count(ollin_health == 0) == 3").await?;
 
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
@@ -50,8 +50,6 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     outcome.check("a publisher without funds pages, with the reason", missed.is_ok());
     let is_pending = !prometheus.query(r#"ALERTS{alertname="OllinPublishersEmpty"}"#).await?.is_empty();
     outcome.check("the alert about its balance is pending", is_pending);
-    // The panel of warnings has data only while a replica warns, so the dashboard is checked before the publisher is refilled.
-    check_dashboard(&prometheus, &mut outcome).await?;
     world.l1().set_balance(publisher, U256::from(10).pow(U256::from(20))).await?;
     outcome.check("the page ends after a refill", wait_for(&prometheus, &format!("absent({PAGES})")).await.is_ok());
     let expiring = prometheus.query(r#"ALERTS{alertname="OllinCertificateExpires"}"#).await?;
@@ -69,18 +67,6 @@ async fn test_rules(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> 
     };
     let (status, output) = run(promtool, QUERY_TIMEOUT).await?;
     outcome.check(format!("promtool test rules: {}", output.split_whitespace().collect::<Vec<_>>().join(" ")), status.success());
-    Ok(())
-}
-
-async fn check_dashboard(prometheus: &Prometheus, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let dashboard: Value = serde_json::from_slice(&std::fs::read(Path::new(MONITORING_DIRECTORY).join("dashboard.json"))?)?;
-    for panel in dashboard["panels"].as_array().context("a dashboard without panels")? {
-        for target in panel["targets"].as_array().context("a panel without queries")? {
-            let expression = target["expr"].as_str().context("a query without an expression")?.replace("$cluster", "main");
-            let series = prometheus.query(&expression).await?.len();
-            outcome.check(format!("the panel {} has {series} series", panel["title"]), series > 0);
-        }
-    }
     Ok(())
 }
 

@@ -8,7 +8,9 @@ use ollin_protocol::official::Family;
 
 use super::{check_creation_is_quiet, check_doctor, check_healthy, check_missed, missed_in_a_row};
 use crate::drop_in::{DropInCluster, SignerClient, TestChain, TestDuty, TestDutyKind, new_lock_token};
+use crate::prometheus::Prometheus;
 use crate::report::ScenarioOutcome;
+use crate::scenario::dashboard::{self, ScrapedReplicas};
 
 pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("official-health", &[]);
@@ -16,6 +18,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     let mut cluster = DropInCluster::prepare(site, "cluster", slice::from_ref(validator)).await?;
     cluster.start().await?;
     let floor = cluster.create(Family::V4, slice::from_ref(validator)).await?;
+    let prometheus = Prometheus::start(&site.directory, &cluster.replicas).await?;
 
     // No node runs yet.
     check_missed(&cluster.replicas, "not_asked", &mut outcome).await?;
@@ -47,6 +50,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     node.insert(&attestation, &token).await?;
     node.delete(&attestation, &token).await?;
     check_missed(&cluster.replicas, "not_signed", &mut outcome).await?;
+    dashboard::check_queries(&prometheus, ScrapedReplicas::OnlySigning, &mut outcome).await?;
 
     cluster.restart(1).await?;
     check_healthy(&cluster.replicas[..1], "a restart ends the warning", &mut outcome).await?;
