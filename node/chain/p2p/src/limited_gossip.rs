@@ -87,6 +87,10 @@ impl LimitedGossip {
         if quota != QuotaUse::Within {
             return count_refusal("gossip_quota");
         }
+        // Gossipsub would cache a message of a topic that this node has not subscribed to, outside the limits of the queues.
+        if !self.gossipsub.topics().any(|subscribed| *subscribed == message.topic) {
+            return;
+        }
         // Gossipsub forwards the compressed bytes as they arrived, and a wasteful compression can be six times the message's size.
         if message.data.len() > snap::raw::max_compress_len(size)
             && let Ok(compact) = decompress(&message.data, size).and_then(|bytes| compress(&bytes))
