@@ -10,12 +10,14 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// The room that each peer has for each kind of RPC, and that no other peer can take.
 const RESERVED_BYTES: usize = 192 << 10;
-/// The further room that all peers share for proposals and attestations. Transactions have as much again.
+/// The further room that all peers share for proposals and attestations. Transactions have a separate room of this size.
 const SHARED_BYTES: usize = 32 << 20;
 /// The smallest size with which an RPC is counted. It covers the RPC's entry in the queue.
 const MIN_COUNTED_BYTES: usize = 128;
 /// The time after which a waiting message is discarded. Official nodes penalize a peer that delivers messages of a past slot.
 const MESSAGE_LIFETIME: Duration = Duration::from_secs(5);
+/// The longest time for which a partly written RPC may keep shared room from the other peers.
+pub(super) const SHARED_ROOM_TIMEOUT: Duration = Duration::from_secs(120);
 /// The Protocol Buffers tag of a message in an RPC.
 const MESSAGE_TAG: u8 = 0x12;
 const TOPIC_PREFIX: &[u8] = b"/aztec/";
@@ -96,6 +98,10 @@ impl SharedRoom {
 impl QueuedRpc {
     pub(super) fn new(rpc: Vec<u8>, now: Instant) -> Self {
         Self { bytes: rpc.into(), queued_at: now, shared_room: None }
+    }
+
+    pub(super) fn has_held_shared_room_too_long(&self, now: Instant) -> bool {
+        self.shared_room.is_some() && now >= self.queued_at + SHARED_ROOM_TIMEOUT
     }
 
     fn counted_bytes(&self) -> usize {

@@ -54,6 +54,9 @@ impl<W: AsyncWrite + Unpin> GossipSender<W> {
             self.deadline = None;
             return written.map_err(|_| StreamFault::Ended);
         }
+        if self.current.as_ref().is_some_and(|(rpc, _)| rpc.has_held_shared_room_too_long(now)) {
+            return Err(StreamFault::Unread);
+        }
         if self.deadline.is_none() || self.progress_bytes >= MIN_PROGRESS_BYTES {
             (self.deadline, self.progress_bytes) = (Some(now + STALL_TIMEOUT), 0);
             self.timer.as_mut().reset((now + STALL_TIMEOUT).into());
@@ -89,6 +92,7 @@ mod tests {
     use std::task::Waker;
 
     use super::*;
+    use crate::stream_watch::send_queue::SHARED_ROOM_TIMEOUT;
 
     /// A stream that accepts this many more bytes.
     struct Window(usize);
@@ -122,7 +126,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_reader_of_large_proposals_stays_and_a_reader_of_a_few_bytes_is_disconnected() {
-        assert_eq!([16 << 10, 400 << 10].map(disconnected_after), [None; 2]);
+        assert_eq!([40 << 10, 400 << 10].map(disconnected_after), [None; 2]);
+        assert_eq!([8 << 10, 16 << 10].map(disconnected_after), [Some(SHARED_ROOM_TIMEOUT); 2]);
         assert_eq!([0, 1, 1_000].map(disconnected_after), [Some(STALL_TIMEOUT); 3]);
     }
 
