@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 /// The longest time that the next transaction waits. The limit keeps a flood of proposals from stopping all transactions.
-const MAX_DELAY: Duration = Duration::from_millis(50);
+const MAX_DELAY: Duration = Duration::from_millis(10);
 
 /// The number of queued proposals and attestations that no consumer has taken yet. Clones share the number.
 #[derive(Clone, Debug, Default)]
