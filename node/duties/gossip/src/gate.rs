@@ -125,8 +125,12 @@ impl Gate {
         // This check follows the posting, so that the validator sees the proposal and can say why it does not attest.
         let pool = shared.parts.mempool.pool();
         recovered.check_transaction_count(pool.is_open().then(|| pool.limits()))?;
-        if source == MessageSource::Mirror || ours.is_empty() {
+        if source == MessageSource::Mirror {
             return Ok(());
+        }
+        if ours.is_empty() {
+            // The slot may have ended during the validation, and official nodes penalize a peer that forwards late messages.
+            return check_timing(shared.schedule.timing(slot, ollin_clock::now()));
         }
         // Forwarding one of this cluster's own signatures counts as publishing it. It must therefore wait for the gossip window
         // and be written to the outlet record.
