@@ -1,15 +1,16 @@
 //! A peer of the Aztec p2p network. It uses libp2p for gossip and requests, and discv5 to find other peers.
 //!
-//! This crate only transports bytes, and depends on neither L1 nor the pool. [`P2pNetwork::open`] returns the task to run, a
-//! [`NetworkHandle`] for publishing and sending requests, and the [`Inbound`] queues.
+//! This crate decodes gossip only to remove padding, and depends on neither L1 nor the pool. [`P2pNetwork::open`] returns the
+//! task to run, a [`NetworkHandle`] for publishing and sending requests, and the [`Inbound`] queues.
 //!
 //! A gossip message goes through these steps:
 //!
 //! 1. The message is dropped if its sender has no quota left, or no room in the queue for its kind. This happens before gossipsub
 //!    sees the message, so another peer's copy still counts as new.
-//! 2. Padding is removed. Gossipsub then decompresses the message and discards duplicates. A new message goes, as a
-//!    [`ReceivedGossip`], into its [`Inbound`] queue. Each kind has its own bounded queue, which serves the peers in turn, so a
-//!    flood displaces no other kind or peer. A transaction waits for queued proposals and attestations.
+//! 2. Gossipsub decompresses the message and discards duplicates. A padded message is replaced by its plain form, which is
+//!    checked for duplicates too. A new message goes, as a [`ReceivedGossip`], into its [`Inbound`] queue. Each kind has its own
+//!    bounded queue, which serves the peers in turn, so a flood displaces no other kind or peer. A transaction
+//!    waits for queued proposals and attestations.
 //! 3. The consumer validates the message and gives a [`GossipVerdict`] to its [`Ticket`].
 //! 4. The message is forwarded to other peers only if the verdict is [`GossipVerdict::Accept`]. A rejection lowers the sender's
 //!    score. Each peer has a send queue that is limited in bytes, in which transactions come last.

@@ -31,8 +31,8 @@ const BAN_BELOW: f64 = -100.0;
 const MAX_DISCONNECTED_PEERS: usize = 1024;
 /// The number of consecutive failures after which a discovered peer is not dialled for [`UNREACHABLE_BACKOFF`].
 const MAX_FAILED_DIALS: u32 = 3;
-/// The number that replaces [`MAX_FAILED_DIALS`] when a peer closes the connection before the handshake. Such a peer may still hold
-/// a connection from before this node's restart, and needs a few seconds to notice.
+/// The number of failures in a row after which dialling pauses, if the peer closed the last connection before the handshake. Such a
+/// peer may still hold a connection from before this node's restart, and needs a few seconds to notice.
 const MAX_DENIED_CONNECTIONS: u32 = 5;
 /// The time for which a peer is not dialled after it was unreachable or turned out to be on another network.
 const UNREACHABLE_BACKOFF: Duration = Duration::from_secs(300);
