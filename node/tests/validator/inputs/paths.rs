@@ -12,8 +12,9 @@ async fn a_mistaken_backup_path_is_refused_even_if_an_earlier_backup_left_its_fo
         [("~", UNEXPANDED), ("~ollin", UNEXPANDED), ("$HOME", UNEXPANDED), ("s3://bucket", "a URL"), ("nas:", "another host")]
     {
         host.write(&format!("{folder}/old/CURRENT"), "");
-        let path = format!("{folder}/new");
-        host.run(&format!("archive save {path}")).await.assert_exit(2).assert_contains(cause).assert_contains(&path);
+        for path in [format!("{folder}/new"), format!("{folder}/old")] {
+            host.run(&format!("archive save {path}")).await.assert_exit(2).assert_contains(cause).assert_contains(&path);
+        }
     }
     host.run("archive save sftp://ollin:swordfish@nas/new").await.assert_exit(2).assert_omits("swordfish");
     host.refused("archive save ./~/other", "no_archive").await.assert_omits(UNEXPANDED);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::builder::{PathBufValueParser, TypedValueParser, ValueParserFactory};
 use clap::{Arg, Command};
 
-use super::{PathMistake, check, check_form, new_part};
+use super::{PathMistake, check, check_form, check_local, new_part};
 
 /// A path from the command line. Unless its argument names another parser, a path that fails [`check`] is a usage error.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,6 +112,11 @@ impl TypedValueParser for PathParser {
 
 /// Checks a path like [`check`], after replacing the punctuation that is usual in generated names.
 fn check_backup(path: &Path) -> Result<(), PathMistake> {
+    // A script that runs `mkdir -p` first has already made the mistaken folder, so its existence does not excuse these mistakes.
+    if path.to_string_lossy().starts_with(['~', '$']) {
+        return Err(PathMistake::Unexpanded);
+    }
+    check_local(path)?;
     let new = new_part(path)?.to_string_lossy();
     // In a shell too, `./~` is the way to name a folder that is called `~`.
     let new = if path.to_string_lossy().starts_with("./~") { new.trim_start_matches('~') } else { &new };
