@@ -85,7 +85,8 @@ fn check_local(path: &Path) -> Result<(), PathMistake> {
     let is_time_of_day = host.ends_with(|last: char| last.is_ascii_digit())
         && rest.bytes().take_while(u8::is_ascii_digit).count() == 2
         && host.parse::<Ipv4Addr>().is_err();
-    if !is_host || is_time_of_day {
+    let is_date_or_number = !rest.is_empty() && rest.bytes().all(|byte| byte.is_ascii_digit() || b"-_:TZ".contains(&byte));
+    if !is_host || is_time_of_day || is_date_or_number {
         return Ok(());
     }
     Err(if rest.starts_with("//") { PathMistake::Url } else { PathMistake::Remote })

@@ -149,7 +149,18 @@ mod tests {
 
     #[test]
     fn a_backup_may_have_a_generated_name() {
-        for text in ["./~", "./~/b", "./nas:b", "b~", "b(1)", "/b/date=2026-01-01", "10:00:00,5", "/b/Thu Jan  1 10:00:00"] {
+        for text in [
+            "./~",
+            "./~/b",
+            "./nas:b",
+            "b:1",
+            "b:2026-01-01",
+            "b~",
+            "b(1)",
+            "/b/date=2026-01-01",
+            "10:00:00,5",
+            "/b/Thu Jan  1 10:00:00",
+        ] {
             assert_eq!(parse(PathArgument::backup(), text).as_deref(), Some(Path::new(text)));
         }
     }
