@@ -69,7 +69,7 @@ pub(crate) fn unwritable_warning(assignment: &Assignment, runtime: Runtime) -> O
     };
     let (subject, data) = (subject(assignment), runtime.data_directory());
     (!runtime.can_write(&path_of(assignment)))
-        .then(|| format!("{subject}, but a replica can keep files only in {data} and /dev/shm: name a path there, or {remedy}"))
+        .then(|| format!("{subject}, but a replica can write only in {data} and /dev/shm: name a path there, or {remedy}"))
 }
 
 fn subject(assignment: &Assignment) -> String {
