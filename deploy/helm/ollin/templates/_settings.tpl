@@ -17,7 +17,9 @@ replica, and gives a line for each warning. Helm can read the Secret only if it 
 {{- range $name, $entry := omit $given "OLLIN_REPLICA_ID" }}
   {{- $setting := get $declared $name }}
   {{- $value := trim $entry.value | trimAll "\"'" }}
-  {{- if and $setting $value (not (hasKey $fixed $name)) (ne $value $setting.default) }}
+  {{- /* Replicas that only sign ignore the p2p settings, which may have been copied from an official node. */}}
+  {{- $isIgnored := and $setting (eq $.Values.use "signing") (hasPrefix "p2p." $setting.key) }}
+  {{- if and $setting $value (not $isIgnored) (not (hasKey $fixed $name)) (ne $value $setting.default) }}
     {{- /* A nature for which there is no template below is an error. */}}
     {{- with include (print "ollin.check" $setting.nature) (dict "subject" $entry.subject "value" $value "key" $setting.key "root" $) }}
       {{- printf "%s %s\n" $entry.subject . }}
@@ -98,7 +100,7 @@ names a file that the chart does not put into the pods: {{ include "ollin.fileRe
 {{- end }}
 
 {{- define "ollin.checkIdentityFile" -}}
-{{- $remedy := printf "remove it, or use the path /var/lib/cluster/NAME, %s" (include "ollin.fileRemedy" .) }}
+{{- $remedy := printf "remove the setting. To give each replica a file, set it to /var/lib/cluster/NAME instead. Then %s" (include "ollin.fileRemedy" .) }}
 {{- if regexMatch "^/var/lib/(keystore|nodes)/" (clean .value) }}
   {{- fail (printf "%s names a file that all pods share, but each replica needs its own: %s" .subject $remedy) }}
 {{- else if and (include "ollin.checkOutputPath" .) (not (include "ollin.isReplicaFile" .)) -}}
