@@ -93,8 +93,22 @@ async fn is_caused_by_release(rollup: &RollupBasics, error: &L1Error) -> bool {
     if rollup.circuits().iter().any(|word| Fr::from_be_bytes(&word.0).is_err()) {
         return true;
     }
-    error.is_revert_or_missing_contract()
-        && rollup.query_each_endpoint(L1::from_basics).await.iter().all(|response| response.answer.is_none())
+    error.is_revert_or_missing_contract() && endpoints_agree_on_revert(rollup).await
+}
+
+/// Checks whether most endpoints revert when asked for the rollup's constants, and none returns them. An endpoint that is down
+/// confirms nothing.
+async fn endpoints_agree_on_revert(rollup: &RollupBasics) -> bool {
+    let reverts = |endpoint: RollupBasics| async move {
+        match L1::from_basics(endpoint).await {
+            Ok(_) => Ok(false),
+            Err(error) if error.is_revert_or_missing_contract() => Ok(true),
+            Err(error) => Err(error),
+        }
+    };
+    let responses = rollup.query_each_endpoint(reverts).await;
+    let count = |reverted: bool| responses.iter().filter(|response| response.answer == Some(reverted)).count();
+    count(false) == 0 && count(true) > responses.len() / 2
 }
 
 #[cfg(test)]

@@ -72,6 +72,13 @@ async fn a_revert_that_another_endpoint_contradicts_fails_the_search() {
 }
 
 #[tokio::test]
+async fn a_revert_skips_the_search_only_if_most_endpoints_confirm_it() {
+    let faulty = || json!({"result": "busy"});
+    assert!(search(B256::ZERO, &[reverted(), faulty()]).await.is_err());
+    assert!(search(B256::ZERO, &[reverted(), reverted(), faulty()]).await.unwrap().is_none());
+}
+
+#[tokio::test]
 async fn a_release_that_lacks_the_functions_or_has_another_storage_layout_is_skipped() {
     assert!(search(B256::ZERO, &[reverted(), reverted()]).await.unwrap().is_none());
     assert!(search(B256::repeat_byte(0xff), &[answered()]).await.unwrap().is_none());
