@@ -44,6 +44,8 @@ fn describe(mut error: clap::Error, program: &Command, arguments: &[String]) -> 
     let hidden = if resembles_command { None } else { hide_offending_argument(&mut error, arguments) };
     if let Some(suggestion) = suggestion {
         suggest(&mut error, &suggestion, program);
+    } else if error.kind() == ErrorKind::InvalidSubcommand && hidden.is_some() && !holds_mnemonic(arguments) {
+        list_commands(&mut error, program, arguments);
     }
     explain_official_argument(&mut error, arguments);
     // The error of a value's own parser may quote the value too.
@@ -56,6 +58,15 @@ fn suggest(error: &mut clap::Error, suggestion: &Suggestion, program: &Command) 
         error.remove(ContextKind::SuggestedSubcommand);
     }
     error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![suggestion.tip(program).into()]));
+}
+
+/// Adds a tip with the commands that could stand in the place of an unknown word.
+fn list_commands(error: &mut clap::Error, program: &Command, arguments: &[String]) {
+    let mut words = arguments.iter();
+    let parent = std::iter::successors(Some(program), |command| command.find_subcommand(words.next()?)).last().unwrap_or(program);
+    let names: Vec<&str> = parent.get_subcommands().filter(|command| !command.is_hide_set()).map(Command::get_name).collect();
+    let tip = format!("the commands of `{}` are: {}", parent.get_name(), names.join(", "));
+    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
 }
 
 /// Replaces the argument that the error is about, unless it is harmless. Returns the text that was replaced.

@@ -31,6 +31,13 @@ async fn a_mistyped_or_misplaced_command_is_suggested() {
 }
 
 #[tokio::test]
+async fn a_word_that_resembles_no_command_is_answered_with_the_commands_of_its_level() {
+    let host = OperatorShell::new();
+    host.run("backup").await.assert_exit(2).assert_contains("the commands of `ollin` are").assert_contains("archive");
+    host.run("keys generate").await.assert_exit(2).assert_contains("the commands of `keys` are").assert_omits("generate");
+}
+
+#[tokio::test]
 async fn a_secret_that_resembles_a_command_stays_hidden() {
     let host = OperatorShell::new();
     for line in ["initSwordFish", "init SwordFish"] {
