@@ -53,6 +53,8 @@ add the file to each Secret {{ include "ollin.replicaPrefix" .root }}-N, and lis
 
 {{- define "ollin.checkPortable" }}{{ end }}
 
+{{- define "ollin.checkChain" }}{{ end }}
+
 {{- define "ollin.checkMembership" -}}
 {{- if not (has .value (list "0" "FALSE")) }}
   {{- fail (printf "%s belongs to one member of cluster.json, and the chart runs only full replicas: remove it" .subject) }}

@@ -8,17 +8,6 @@ use crate::folders::COMPOSE_FILE;
 use crate::runtime::Runtime;
 use crate::settings::{AUTO_ADMIT, COMPOSE_VARIABLES, CONTAINER_KEYSTORE};
 
-/// The variables that select the chain, on which all replicas must agree.
-const CHAIN_VARIABLES: [&str; 7] = [
-    "REGISTRY_CONTRACT_ADDRESS",
-    "ROLLUP_VERSION",
-    "ROLLUP_CONTRACT_ADDRESS",
-    "ETHEREUM_SLOT_DURATION",
-    "TEST_ACCOUNTS",
-    "SPONSORED_FPC",
-    "PREFUND_ADDRESSES",
-];
-
 #[derive(Clone, Debug)]
 pub(crate) struct Assignment {
     /// The host's name, or its number in `--hosts`. `None` stands for all hosts.
@@ -68,9 +57,6 @@ impl Assignment {
         let (flag, name) = (self.flag(), self.variable.as_str());
         if name == AUTO_ADMIT {
             bail!("{flag} names {name}: give --only-signer instead, if nothing else signs with the official nodes' keys");
-        }
-        if self.host.is_some() && CHAIN_VARIABLES.contains(&name) {
-            bail!("{flag} names {name}, on which all replicas must agree: give it with --set");
         }
         // The Compose file passes on every setting of a replica, so it serves as their list.
         let is_known = [":", "-"].iter().any(|after| COMPOSE_FILE.contains(&format!("${{{name}{after}")));

@@ -124,8 +124,11 @@ fn check_nature(given: &Assignment, runtime: Runtime) -> Result<Option<String>> 
         SettingNature::Identity if given.host.is_none() => {
             bail!("--set gives every host the same {name}, which belongs to one host: leave it out, or {}", given.remedy("VALUE"))
         }
+        SettingNature::Chain if given.host.is_some() => {
+            bail!("{flag} names {name}, on which all replicas must agree: give it with --set")
+        }
         // Endpoints are checked once the settings are read, because flags and the network's file name some too.
-        SettingNature::Portable | SettingNature::Identity | SettingNature::Endpoints => Ok(None),
+        SettingNature::Portable | SettingNature::Chain | SettingNature::Identity | SettingNature::Endpoints => Ok(None),
         SettingNature::ListenAddress | SettingNature::PublishedAddress => address::check_listener(given, runtime),
         SettingNature::IdentityFile => file::check_identity(given, runtime),
         SettingNature::InputFile | SettingNature::InstalledPath => Ok(Some(file::not_copied_warning(given, runtime))),

@@ -118,6 +118,7 @@ async fn cluster_init_writes_nothing_that_a_replica_or_a_companion_could_not_use
         (sequencer("--set-on 1:LOG_LEVEL=warn --set-on one.example:LOG_LEVEL=info"), "twice for one.example"),
         (sequencer("--set-on 1:OLLIN_AUTO_ADMIT=true"), "--only-signer"),
         (sequencer("--set-on 1:ROLLUP_VERSION=5"), "all replicas must agree"),
+        (sequencer("--set TEST_ACCOUNTS=true --set-on 1:TEST_ACCOUNTS=false"), "all replicas must agree"),
         (sequencer("--set-on 1:OLLIN_WITNESS=true"), "only full replicas"),
         (sequencer("--set-on 2:P2P_LISTEN_ADDR=10.0.0.2"), "a container cannot listen"),
         (sequencer(r#"--set BOOTSTRAP_NODES=["enr:a"]"#), "a JSON list"),

@@ -8,6 +8,8 @@ use super::{SETTINGS, SettingSpec};
 pub enum SettingNature {
     /// The value means the same on every host.
     Portable,
+    /// The value selects the chain, and must be the same on every host.
+    Chain,
     /// The value belongs to one host, and must agree with that host's entry in `cluster.json`.
     Membership,
     /// The value belongs to one host, and identifies that host to others.
@@ -37,10 +39,12 @@ impl SettingNature {
 }
 
 impl SettingSpec {
-    /// Returns the nature of one value. An empty value and the default fit every host, and a file at a URL is on a server.
+    /// Returns the nature of one value. An empty value and the default fit every host unless they select the chain, and a file
+    /// at a URL is on a server.
     pub(crate) fn nature_of(&self, value: &str) -> SettingNature {
         let is_off_by_default = self.default == Some("false") && crate::parse::switch(value) == Ok(false);
-        if value.is_empty() || self.default == Some(value) || is_off_by_default {
+        let is_default = value.is_empty() || self.default == Some(value) || is_off_by_default;
+        if is_default && self.nature != SettingNature::Chain {
             SettingNature::Portable
         } else if self.nature == SettingNature::InputFile && value.contains("://") && !value.starts_with("file:") {
             SettingNature::Endpoints

@@ -1,7 +1,7 @@
 //! The table of a replica's settings. Links in the descriptions are relative to `docs/reference.md`.
 
 use super::SettingNature::{
-    Endpoints, Identity, IdentityFile, InputFile, InstalledPath, ListenAddress, Membership, OutputPath, Portable,
+    Chain, Endpoints, Identity, IdentityFile, InputFile, InstalledPath, ListenAddress, Membership, OutputPath, Portable,
     PublishedAddress,
 };
 use super::{SettingsTable, text};
@@ -11,7 +11,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "network",
         "NETWORK",
-        Portable,
+        Chain,
         "The Aztec network: `local`, `mainnet`, `testnet` or another official name. With `--sequencer`, a network [changes some \
          defaults](networks.md).",
     )
@@ -149,18 +149,18 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "l1.chain_id",
         "L1_CHAIN_ID",
-        Portable,
+        Chain,
         "The chain id of L1. It must match `NETWORK`: 1 for `mainnet`, and 11155111 for the other public networks.",
     )
     .number()
     .flag("l1-chain-id")
     .default("31337"),
-    text("l1.registry_address", "REGISTRY_CONTRACT_ADDRESS", Portable, "The address of Aztec's registry contract on L1.")
+    text("l1.registry_address", "REGISTRY_CONTRACT_ADDRESS", Chain, "The address of Aztec's registry contract on L1.")
         .flag("registry-address"),
     text(
         "l1.rollup_version",
         "ROLLUP_VERSION",
-        Portable,
+        Chain,
         "Selects a rollup from the registry until the cluster is bound to one. After that, a replica always uses the bound \
          rollup, and does not start if the registry lacks it.",
     )
@@ -170,17 +170,17 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "l1.rollup_address",
         "ROLLUP_CONTRACT_ADDRESS",
-        Portable,
+        Chain,
         "Names the rollup by address instead of by `ROLLUP_VERSION`, and works only without `--sequencer`. Use it for a rollup \
          that the registry does not list yet, and keep it set until the registry does.",
     ),
-    text("l1.slot_duration_s", "ETHEREUM_SLOT_DURATION", Portable, "The number of seconds between L1 blocks.")
+    text("l1.slot_duration_s", "ETHEREUM_SLOT_DURATION", Chain, "The number of seconds between L1 blocks.")
         .number()
         .default("12"),
     text(
         "genesis.test_accounts",
         "TEST_ACCOUNTS",
-        Portable,
+        Chain,
         "States that the rollup's genesis funds the test accounts. If the genesis root on L1 contradicts this, the replica \
          warns and follows the root.",
     )
@@ -189,13 +189,13 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "genesis.sponsored_fpc",
         "SPONSORED_FPC",
-        Portable,
+        Chain,
         "States that the genesis funds the sponsored fee payer. If the genesis root on L1 contradicts this, the replica warns \
          and follows the root.",
     )
     .switch()
     .default("false"),
-    text("genesis.prefund_addresses", "PREFUND_ADDRESSES", Portable, "Further addresses that the genesis funds.").list(),
+    text("genesis.prefund_addresses", "PREFUND_ADDRESSES", Chain, "Further addresses that the genesis funds.").list(),
     text(
         "archive.cache_mib",
         "OLLIN_ARCHIVE_CACHE_MIB",
