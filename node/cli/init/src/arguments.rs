@@ -143,11 +143,12 @@ impl InitArgs {
                 anyhow::bail!("--set-on names {variable} twice for {}: give it once", host.name);
             }
         }
+        // The host is not shown, because it holds the value if the parts were given in the wrong order.
         for given in &self.host_settings {
             ensure!(
                 hosts.clone().any(|(id, host)| given.names_host(id, host)),
-                "--set-on names the host `{}`, expected a name from --hosts or a number from 1 to {}",
-                given.host.as_deref().unwrap_or_default(),
+                "--set-on gives {} to an unknown host, expected a name from --hosts or a number from 1 to {}",
+                given.variable,
                 self.hosts.len()
             );
         }

@@ -114,6 +114,7 @@ async fn cluster_init_writes_nothing_that_a_replica_or_a_companion_could_not_use
         (sequencer("--set-on 1:P2P_IP=203.0.113.7 --set-on 2:P2P_IP=203.0.113.7"), "both have the address"),
         (sequencer("--set-on 3:PEER_ID_PRIVATE_KEY_PATH=damaged"), "damaged"),
         (sequencer("--set-on 3:P2P_IP=nowhere"), "the replica on [fd00::3] would refuse"),
+        (sequencer(&format!("--set-on {PEER_KEY}:PEER_ID_PRIVATE_KEY=1")), "gives PEER_ID_PRIVATE_KEY to an unknown host"),
         (sequencer("--set-on 4:LOG_LEVEL=warn"), "a number from 1 to 3"),
         (sequencer("--set-on 1:LOG_LEVEL=warn --set-on one.example:LOG_LEVEL=info"), "twice for one.example"),
         (sequencer("--set-on 1:OLLIN_AUTO_ADMIT=true"), "--only-signer"),
