@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::RaftMetrics;
+use openraft::metrics::WaitError;
 use openraft::raft::TransferLeaderRequest;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -118,8 +119,13 @@ impl LeaderExitDetector {
         let started = runtime::now();
         while runtime::elapsed(started) + pause < *lease {
             let wait = raft.wait(Some(pause));
-            let is_led = wait.metrics(|now| now.vote.committed && now.vote != seen.vote, "a successor").await.is_ok();
-            if is_led || *stalled.borrow() || raft.trigger().elect(true).await.is_err() {
+            match wait.metrics(|now| now.vote.committed && now.vote != seen.vote, "a successor").await {
+                Ok(_) | Err(WaitError::ShuttingDown) => return,
+                Err(WaitError::Timeout(..)) => {}
+            }
+            // A stalled disk skips only this round, because it may recover long before the election timeout.
+            let is_stalled = *stalled.borrow();
+            if !is_stalled && raft.trigger().elect(true).await.is_err() {
                 return;
             }
         }

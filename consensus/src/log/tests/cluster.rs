@@ -204,6 +204,13 @@ impl Cluster {
         leader
     }
 
+    /// Ends the cluster without a hand-over, for which the last leader would wait twice its lease.
+    pub(super) async fn kill_all(mut self) {
+        while let Some(&id) = self.running.keys().next() {
+            self.kill(ReplicaId::new(id)).await;
+        }
+    }
+
     pub(super) async fn shutdown(mut self) {
         for replica in self.ids() {
             if let Some(log) = self.running.remove(&replica.get()) {

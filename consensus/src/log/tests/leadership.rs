@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use super::cluster::{self, Cluster, SECOND, attestation, request};
 use crate::leadership::{HandOverError, HandOverRefusal, LeaderExitDetector};
 use crate::log::ClaimError;
+use crate::store::SyncClock;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_leadership_transfer_elects_the_chosen_replica_in_the_next_term() {
@@ -123,7 +124,26 @@ async fn a_killed_leader_is_replaced_without_waiting_for_the_election_timeout() 
     println!("{} ms from the leader's death to its successor's first act", took.as_millis());
     assert!(took < SECOND * 10, "nobody waited for a timer: {took:?}");
     cluster::claim_one(&successor, &attestation(10, 1)).await.unwrap();
-    cluster.shutdown().await;
+    cluster.kill_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn followers_whose_disks_stall_when_the_leader_is_killed_campaign_as_soon_as_they_recover() {
+    let mut cluster = Cluster::with_timers(Duration::from_millis(100), SECOND * 20, SECOND * 21).await;
+    let leader = cluster.leader().await.replica();
+    let followers: Vec<_> = cluster.logs().into_iter().filter(|log| log.replica() != leader).collect();
+    let clocks: Vec<_> = followers.iter().map(|log| log.leadership().inner.sync_clock.clone()).collect();
+    let syncs: Vec<_> = clocks.iter().map(SyncClock::begin).collect();
+    cluster::until(|| followers.iter().all(|log| *log.leadership().inner.stalled.borrow())).await;
+    let died = Instant::now();
+    cluster.kill(leader).await;
+    // The stall outlasts the quick rounds of pre-votes and the first slow round.
+    cluster::until(|| clocks.iter().all(|clock| clock.age() > Some(SECOND * 4))).await;
+    drop(syncs);
+    cluster.leader().await;
+    assert!(died.elapsed() < SECOND * 15, "the followers waited for the election timeout: {:?}", died.elapsed());
+    drop(followers);
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
