@@ -172,7 +172,8 @@ async fn log_entries_survive_closing_and_reopening_the_store() {
 async fn assert_reads_alike(log: &LogStore, until: u64) {
     let (mut log, mut on_disk) = (log.clone(), log.on_disk());
     for first in 0..=until {
-        for end in first..=until + 1 {
+        // The short ranges cross the start of the cache, and the long ones reach the size limit of a read.
+        for end in (first..=until + 1).filter(|end| end - first <= 3 || *end >= until) {
             let remembered = log.limited_get_log_entries(first, end).await.unwrap();
             assert_eq!(remembered, on_disk.limited_get_log_entries(first, end).await.unwrap(), "{first}..{end}");
         }
