@@ -1,116 +1,116 @@
 # Generated from node/cli/config/src/setting/replica.rs by `OLLIN_UPDATE_MANUAL=1 cargo test --workspace the_helm_chart_has`.
-NETWORK: {key: network, nature: Chain, takesNumber: false, default: "local"}
-NETWORK_CONFIG_LOCATION: {key: network_file, nature: InputFile, takesNumber: false, default: ""}
-DATA_DIRECTORY: {key: data_directory, nature: OutputPath, takesNumber: false, default: ""}
-OLLIN_OUTLET_RECORD: {key: outlet_record, nature: OutputPath, takesNumber: false, default: ""}
-OLLIN_AUTO_ADMIT: {key: auto_admit, nature: Portable, takesNumber: true, default: "false"}
-KEY_STORE_DIRECTORY: {key: keystore.path, nature: InstalledPath, takesNumber: false, default: ""}
-LOG_LEVEL: {key: log.level, nature: Portable, takesNumber: false, default: "info"}
-LOG_JSON: {key: log.json, nature: Portable, takesNumber: true, default: "false"}
-OLLIN_LISTEN_ADDRESS: {key: rpc.listen_address, nature: PublishedAddress, takesNumber: false, default: "0.0.0.0"}
-AZTEC_PORT: {key: rpc.port, nature: Portable, takesNumber: true, default: "8080"}
-AZTEC_ADMIN_PORT: {key: rpc.admin_port, nature: Portable, takesNumber: true, default: "8880"}
-RPC_MAX_BATCH_SIZE: {key: rpc.max_batch_size, nature: Portable, takesNumber: true, default: "100"}
-RPC_MAX_BODY_SIZE: {key: rpc.max_body_size, nature: Portable, takesNumber: true, default: "1mb"}
-AZTEC_ADMIN_API_KEY_HASH: {key: rpc.admin_api_key_hash, nature: Portable, takesNumber: false, default: ""}
-AZTEC_DISABLE_ADMIN_API_KEY: {key: rpc.disable_admin_api_key, nature: Portable, takesNumber: true, default: "false"}
-AZTEC_RESET_ADMIN_API_KEY: {key: rpc.reset_admin_api_key, nature: Portable, takesNumber: true, default: "false"}
-ETHEREUM_HOSTS: {key: l1.rpc_urls, nature: Endpoints, takesNumber: false, default: ""}
-L1_CONSENSUS_HOST_URLS: {key: l1.consensus_urls, nature: Endpoints, takesNumber: false, default: ""}
-L1_CONSENSUS_HOST_API_KEYS: {key: l1.consensus_api_keys, nature: Portable, takesNumber: true, default: ""}
-L1_CONSENSUS_HOST_API_KEY_HEADERS: {key: l1.consensus_api_key_headers, nature: Portable, takesNumber: false, default: ""}
-ETHEREUM_DEBUG_HOSTS: {key: l1.trace_urls, nature: Endpoints, takesNumber: false, default: ""}
-BLOB_FILE_STORE_URLS: {key: l1.blob_file_store_urls, nature: Endpoints, takesNumber: false, default: ""}
-OLLIN_L1_REQUEST_TIMEOUT_MS: {key: l1.request_timeout_ms, nature: Portable, takesNumber: true, default: "4000"}
-L1_CHAIN_ID: {key: l1.chain_id, nature: Chain, takesNumber: true, default: "31337"}
-REGISTRY_CONTRACT_ADDRESS: {key: l1.registry_address, nature: Chain, takesNumber: false, default: ""}
-ROLLUP_VERSION: {key: l1.rollup_version, nature: Chain, takesNumber: true, default: "canonical"}
-ROLLUP_CONTRACT_ADDRESS: {key: l1.rollup_address, nature: Chain, takesNumber: false, default: ""}
-ETHEREUM_SLOT_DURATION: {key: l1.slot_duration_s, nature: Chain, takesNumber: true, default: "12"}
-TEST_ACCOUNTS: {key: genesis.test_accounts, nature: Chain, takesNumber: true, default: "false"}
-SPONSORED_FPC: {key: genesis.sponsored_fpc, nature: Chain, takesNumber: true, default: "false"}
-PREFUND_ADDRESSES: {key: genesis.prefund_addresses, nature: Chain, takesNumber: false, default: ""}
-OLLIN_ARCHIVE_CACHE_MIB: {key: archive.cache_mib, nature: Portable, takesNumber: true, default: "64"}
-OLLIN_ARCHIVE_COPY_KIB_PER_SECOND: {key: archive.copy_kib_per_second, nature: Portable, takesNumber: true, default: "16384"}
-OLLIN_ARCHIVE_MIN_FREE_MIB: {key: archive.min_free_mib, nature: Portable, takesNumber: true, default: ""}
-TRANSACTIONS_DISABLED: {key: pool.disabled, nature: Portable, takesNumber: true, default: "false"}
-P2P_MAX_PENDING_TX_COUNT: {key: pool.max_pending, nature: Portable, takesNumber: true, default: "1000"}
-P2P_TX_POOL_DELETE_TXS_AFTER_REORG: {key: pool.drop_after_reorg, nature: Portable, takesNumber: true, default: "false"}
-P2P_MIN_TX_POOL_AGE_MS: {key: pool.min_age_ms, nature: Portable, takesNumber: true, default: "2000"}
-P2P_RPC_PRICE_BUMP_PERCENTAGE: {key: pool.price_bump_percent, nature: Portable, takesNumber: true, default: "10"}
-TX_PUBLIC_SETUP_ALLOWLIST: {key: pool.setup_allow_list, nature: Portable, takesNumber: false, default: ""}
-PROVER_REAL_PROOFS: {key: proofs.real, nature: Portable, takesNumber: true, default: "false"}
-DEBUG_FORCE_TX_PROOF_VERIFICATION: {key: proofs.force_verification, nature: Portable, takesNumber: true, default: "false"}
-BB_BINARY_PATH: {key: proofs.bb_path, nature: InstalledPath, takesNumber: false, default: "/usr/lib/ollin/bb"}
-BB_NUM_IVC_VERIFIERS: {key: proofs.processes, nature: Portable, takesNumber: true, default: ""}
-BB_IVC_CONCURRENCY: {key: proofs.threads, nature: Portable, takesNumber: true, default: "1"}
-SEQ_BUILD_CHECKPOINT_IF_EMPTY: {key: sequencer.build_checkpoint_if_empty, nature: Portable, takesNumber: true, default: "true"}
-SEQ_MIN_TX_PER_BLOCK: {key: sequencer.min_txs_per_block, nature: Portable, takesNumber: true, default: "1"}
-SEQ_MAX_TX_PER_BLOCK: {key: sequencer.max_txs_per_block, nature: Portable, takesNumber: true, default: ""}
-SEQ_MAX_TX_PER_CHECKPOINT: {key: sequencer.max_txs_per_checkpoint, nature: Portable, takesNumber: true, default: ""}
-SEQ_MAX_L2_BLOCK_GAS: {key: sequencer.max_l2_block_gas, nature: Portable, takesNumber: true, default: ""}
-SEQ_MAX_DA_BLOCK_GAS: {key: sequencer.max_da_block_gas, nature: Portable, takesNumber: true, default: ""}
-SEQ_BLOCK_DURATION_MS: {key: sequencer.block_duration_ms, nature: Portable, takesNumber: true, default: ""}
-SEQ_PER_BLOCK_ALLOCATION_MULTIPLIER: {key: sequencer.block_allocation, nature: Portable, takesNumber: true, default: "1.2"}
-SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT: {key: sequencer.l1_publishing_time_s, nature: Portable, takesNumber: true, default: ""}
-SEQ_ATTESTATION_PROPAGATION_TIME: {key: sequencer.attestation_propagation_time_s, nature: Portable, takesNumber: true, default: "2"}
-GOVERNANCE_PROPOSER_PAYLOAD_ADDRESS: {key: votes.governance_payload, nature: Portable, takesNumber: false, default: ""}
-SLASH_VALIDATORS_ALWAYS: {key: votes.slash_always, nature: Portable, takesNumber: false, default: ""}
-SLASH_VALIDATORS_NEVER: {key: votes.slash_never, nature: Portable, takesNumber: false, default: ""}
-SLASH_PROPOSE_INVALID_ATTESTATIONS_PENALTY: {key: votes.penalty, nature: Portable, takesNumber: true, default: "10000000000000000000"}
-SLASH_GRACE_PERIOD_L2_SLOTS: {key: votes.grace_slots, nature: Portable, takesNumber: true, default: "0"}
-SLASH_MAX_PAYLOAD_SIZE: {key: votes.max_slashes, nature: Portable, takesNumber: true, default: "50"}
-SLASH_EXECUTE_ROUNDS_LOOK_BACK: {key: votes.look_back_rounds, nature: Portable, takesNumber: true, default: "4"}
-VALIDATOR_MAX_L2_BLOCK_GAS: {key: validator.max_l2_block_gas, nature: Portable, takesNumber: true, default: ""}
-VALIDATOR_MAX_DA_BLOCK_GAS: {key: validator.max_da_block_gas, nature: Portable, takesNumber: true, default: ""}
-VALIDATOR_MAX_TX_PER_BLOCK: {key: validator.max_txs_per_block, nature: Portable, takesNumber: true, default: ""}
-VALIDATOR_MAX_TX_PER_CHECKPOINT: {key: validator.max_txs_per_checkpoint, nature: Portable, takesNumber: true, default: ""}
-L1_GAS_PRICE_MAX: {key: publisher.gas_price_max_gwei, nature: Portable, takesNumber: true, default: "2000"}
-L1_BLOB_FEE_PER_GAS_MAX: {key: publisher.blob_fee_max_gwei, nature: Portable, takesNumber: true, default: "3000"}
-L1_MINIMUM_PRIORITY_FEE_PER_GAS_GWEI: {key: publisher.priority_fee_min_gwei, nature: Portable, takesNumber: true, default: "0"}
-OLLIN_L1_TX_FEE_CAP: {key: publisher.transaction_fee_cap_ether, nature: Portable, takesNumber: true, default: "1"}
-L1_TX_MONITOR_STALL_TIME_MS: {key: publisher.stall_ms, nature: Portable, takesNumber: true, default: ""}
-L1_TX_MONITOR_MAX_ATTEMPTS: {key: publisher.max_raises, nature: Portable, takesNumber: true, default: "3"}
-OLLIN_REPLICA_ID: {key: cluster.replica_id, nature: Membership, takesNumber: true, default: ""}
-OLLIN_WITNESS: {key: cluster.witness, nature: Membership, takesNumber: true, default: "false"}
-OLLIN_CLUSTER_DIRECTORY: {key: cluster.directory, nature: InstalledPath, takesNumber: false, default: ""}
-OLLIN_CLUSTER_LISTEN: {key: cluster.listen, nature: ListenAddress, takesNumber: false, default: ""}
-OLLIN_TIMER_PROFILE: {key: cluster.timer_profile, nature: Portable, takesNumber: false, default: "shared-hosts"}
-OLLIN_HEARTBEAT_INTERVAL_MS: {key: cluster.heartbeat_interval_ms, nature: Portable, takesNumber: true, default: ""}
-OLLIN_ELECTION_TIMEOUT_MS: {key: cluster.election_timeout_ms, nature: Portable, takesNumber: true, default: ""}
-OLLIN_HAND_OVER_PATIENCE_MS: {key: cluster.hand_over_patience_ms, nature: Portable, takesNumber: true, default: "10000"}
-OLLIN_ANCHOR_DIRECTORY: {key: cluster.anchor_directory, nature: OutputPath, takesNumber: false, default: ""}
-OLLIN_SNAPSHOT_EVERY: {key: cluster.snapshot_every, nature: Portable, takesNumber: true, default: "5000"}
-OLLIN_DATABASE_PORT: {key: ports.database_port, nature: Portable, takesNumber: true, default: ""}
-OLLIN_SIGNER_PORT: {key: ports.signer_port, nature: Portable, takesNumber: true, default: ""}
-OLLIN_PORTS_LISTEN_ADDRESS: {key: ports.listen_address, nature: PublishedAddress, takesNumber: false, default: "127.0.0.1"}
-OLLIN_PORTS_SECRET_FILE: {key: ports.secret_file, nature: InputFile, takesNumber: false, default: ""}
-OLLIN_PORTS_SCHEMA_FILE: {key: ports.schema_file, nature: InputFile, takesNumber: false, default: ""}
-OLLIN_PORTS_CERTIFICATE: {key: ports.certificate, nature: InputFile, takesNumber: false, default: ""}
-OLLIN_PORTS_KEY: {key: ports.key, nature: InputFile, takesNumber: false, default: ""}
-OLLIN_MAX_TRANSACTION_FEE_ETH: {key: ports.max_transaction_fee_ether, nature: Portable, takesNumber: true, default: "0.25"}
-OLLIN_MAX_DAILY_FEES_ETH: {key: ports.max_daily_fees_ether, nature: Portable, takesNumber: true, default: "10"}
-OLLIN_MAX_DAILY_FUNDING_ETH: {key: ports.max_daily_funding_ether, nature: Portable, takesNumber: true, default: "2"}
-P2P_ENABLED: {key: p2p.enabled, nature: Portable, takesNumber: true, default: "false"}
-P2P_IP: {key: p2p.ip, nature: Identity, takesNumber: false, default: ""}
-P2P_QUERY_FOR_IP: {key: p2p.query_for_ip, nature: Portable, takesNumber: true, default: "false"}
-P2P_PORT: {key: p2p.port, nature: Portable, takesNumber: true, default: "40400"}
-P2P_BROADCAST_PORT: {key: p2p.broadcast_port, nature: Portable, takesNumber: true, default: ""}
-P2P_LISTEN_ADDR: {key: p2p.listen_address, nature: ListenAddress, takesNumber: false, default: "0.0.0.0"}
-PEER_ID_PRIVATE_KEY: {key: p2p.private_key, nature: Identity, takesNumber: false, default: ""}
-PEER_ID_PRIVATE_KEY_PATH: {key: p2p.private_key_path, nature: IdentityFile, takesNumber: false, default: ""}
-BOOTSTRAP_NODES: {key: p2p.bootstrap_nodes, nature: Endpoints, takesNumber: false, default: ""}
-P2P_BOOTSTRAP_NODES_AS_FULL_PEERS: {key: p2p.bootstrap_nodes_as_full_peers, nature: Portable, takesNumber: true, default: "false"}
-P2P_BOOTSTRAP_NODE_ENR_VERSION_CHECK: {key: p2p.bootstrap_node_version_check, nature: Portable, takesNumber: true, default: "false"}
-P2P_DISCOVERY_DISABLED: {key: p2p.discovery_disabled, nature: Portable, takesNumber: true, default: "false"}
-P2P_PEER_CHECK_INTERVAL_MS: {key: p2p.peer_check_interval_ms, nature: Portable, takesNumber: true, default: "30000"}
-P2P_MAX_PEERS: {key: p2p.max_peers, nature: Portable, takesNumber: true, default: "100"}
-P2P_TRUSTED_PEERS: {key: p2p.trusted_peers, nature: Endpoints, takesNumber: false, default: ""}
-P2P_PRIVATE_PEERS: {key: p2p.private_peers, nature: Endpoints, takesNumber: false, default: ""}
-P2P_PREFERRED_PEERS: {key: p2p.preferred_peers, nature: Endpoints, takesNumber: false, default: ""}
-P2P_ALLOW_ONLY_VALIDATORS: {key: p2p.allow_only_validators, nature: Portable, takesNumber: true, default: ""}
-P2P_GOSSIPSUB_D: {key: p2p.gossipsub_d, nature: Portable, takesNumber: true, default: "8"}
-P2P_GOSSIPSUB_DLO: {key: p2p.gossipsub_dlo, nature: Portable, takesNumber: true, default: "4"}
-P2P_GOSSIPSUB_DHI: {key: p2p.gossipsub_dhi, nature: Portable, takesNumber: true, default: "12"}
-P2P_GOSSIPSUB_DLAZY: {key: p2p.gossipsub_dlazy, nature: Portable, takesNumber: true, default: "8"}
-P2P_GOSSIPSUB_INTERVAL_MS: {key: p2p.gossipsub_interval_ms, nature: Portable, takesNumber: true, default: "700"}
+NETWORK: {key: network, nature: Chain, form: Text, takesNumber: false, default: "local"}
+NETWORK_CONFIG_LOCATION: {key: network_file, nature: InputFile, form: Text, takesNumber: false, default: ""}
+DATA_DIRECTORY: {key: data_directory, nature: OutputPath, form: Text, takesNumber: false, default: ""}
+OLLIN_OUTLET_RECORD: {key: outlet_record, nature: OutputPath, form: Text, takesNumber: false, default: ""}
+OLLIN_AUTO_ADMIT: {key: auto_admit, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+KEY_STORE_DIRECTORY: {key: keystore.path, nature: InstalledPath, form: Text, takesNumber: false, default: ""}
+LOG_LEVEL: {key: log.level, nature: Portable, form: Text, takesNumber: false, default: "info"}
+LOG_JSON: {key: log.json, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+OLLIN_LISTEN_ADDRESS: {key: rpc.listen_address, nature: PublishedAddress, form: Text, takesNumber: false, default: "0.0.0.0"}
+AZTEC_PORT: {key: rpc.port, nature: Portable, form: Number, takesNumber: true, default: "8080"}
+AZTEC_ADMIN_PORT: {key: rpc.admin_port, nature: Portable, form: Number, takesNumber: true, default: "8880"}
+RPC_MAX_BATCH_SIZE: {key: rpc.max_batch_size, nature: Portable, form: Number, takesNumber: true, default: "100"}
+RPC_MAX_BODY_SIZE: {key: rpc.max_body_size, nature: Portable, form: Text, takesNumber: true, default: "1mb"}
+AZTEC_ADMIN_API_KEY_HASH: {key: rpc.admin_api_key_hash, nature: Portable, form: Text, takesNumber: false, default: ""}
+AZTEC_DISABLE_ADMIN_API_KEY: {key: rpc.disable_admin_api_key, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+AZTEC_RESET_ADMIN_API_KEY: {key: rpc.reset_admin_api_key, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+ETHEREUM_HOSTS: {key: l1.rpc_urls, nature: Endpoints, form: List, takesNumber: false, default: ""}
+L1_CONSENSUS_HOST_URLS: {key: l1.consensus_urls, nature: Endpoints, form: List, takesNumber: false, default: ""}
+L1_CONSENSUS_HOST_API_KEYS: {key: l1.consensus_api_keys, nature: Portable, form: List, takesNumber: true, default: ""}
+L1_CONSENSUS_HOST_API_KEY_HEADERS: {key: l1.consensus_api_key_headers, nature: Portable, form: List, takesNumber: false, default: ""}
+ETHEREUM_DEBUG_HOSTS: {key: l1.trace_urls, nature: Endpoints, form: List, takesNumber: false, default: ""}
+BLOB_FILE_STORE_URLS: {key: l1.blob_file_store_urls, nature: Endpoints, form: List, takesNumber: false, default: ""}
+OLLIN_L1_REQUEST_TIMEOUT_MS: {key: l1.request_timeout_ms, nature: Portable, form: Number, takesNumber: true, default: "4000"}
+L1_CHAIN_ID: {key: l1.chain_id, nature: Chain, form: Number, takesNumber: true, default: "31337"}
+REGISTRY_CONTRACT_ADDRESS: {key: l1.registry_address, nature: Chain, form: Text, takesNumber: false, default: ""}
+ROLLUP_VERSION: {key: l1.rollup_version, nature: Chain, form: Text, takesNumber: true, default: "canonical"}
+ROLLUP_CONTRACT_ADDRESS: {key: l1.rollup_address, nature: Chain, form: Text, takesNumber: false, default: ""}
+ETHEREUM_SLOT_DURATION: {key: l1.slot_duration_s, nature: Chain, form: Number, takesNumber: true, default: "12"}
+TEST_ACCOUNTS: {key: genesis.test_accounts, nature: Chain, form: Switch, takesNumber: true, default: "false"}
+SPONSORED_FPC: {key: genesis.sponsored_fpc, nature: Chain, form: Switch, takesNumber: true, default: "false"}
+PREFUND_ADDRESSES: {key: genesis.prefund_addresses, nature: Chain, form: List, takesNumber: false, default: ""}
+OLLIN_ARCHIVE_CACHE_MIB: {key: archive.cache_mib, nature: Portable, form: Number, takesNumber: true, default: "64"}
+OLLIN_ARCHIVE_COPY_KIB_PER_SECOND: {key: archive.copy_kib_per_second, nature: Portable, form: Number, takesNumber: true, default: "16384"}
+OLLIN_ARCHIVE_MIN_FREE_MIB: {key: archive.min_free_mib, nature: Portable, form: Number, takesNumber: true, default: ""}
+TRANSACTIONS_DISABLED: {key: pool.disabled, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+P2P_MAX_PENDING_TX_COUNT: {key: pool.max_pending, nature: Portable, form: Number, takesNumber: true, default: "1000"}
+P2P_TX_POOL_DELETE_TXS_AFTER_REORG: {key: pool.drop_after_reorg, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+P2P_MIN_TX_POOL_AGE_MS: {key: pool.min_age_ms, nature: Portable, form: Number, takesNumber: true, default: "2000"}
+P2P_RPC_PRICE_BUMP_PERCENTAGE: {key: pool.price_bump_percent, nature: Portable, form: Number, takesNumber: true, default: "10"}
+TX_PUBLIC_SETUP_ALLOWLIST: {key: pool.setup_allow_list, nature: Portable, form: List, takesNumber: false, default: ""}
+PROVER_REAL_PROOFS: {key: proofs.real, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+DEBUG_FORCE_TX_PROOF_VERIFICATION: {key: proofs.force_verification, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+BB_BINARY_PATH: {key: proofs.bb_path, nature: InstalledPath, form: Text, takesNumber: false, default: "/usr/lib/ollin/bb"}
+BB_NUM_IVC_VERIFIERS: {key: proofs.processes, nature: Portable, form: Number, takesNumber: true, default: ""}
+BB_IVC_CONCURRENCY: {key: proofs.threads, nature: Portable, form: Number, takesNumber: true, default: "1"}
+SEQ_BUILD_CHECKPOINT_IF_EMPTY: {key: sequencer.build_checkpoint_if_empty, nature: Portable, form: Switch, takesNumber: true, default: "true"}
+SEQ_MIN_TX_PER_BLOCK: {key: sequencer.min_txs_per_block, nature: Portable, form: Number, takesNumber: true, default: "1"}
+SEQ_MAX_TX_PER_BLOCK: {key: sequencer.max_txs_per_block, nature: Portable, form: Number, takesNumber: true, default: ""}
+SEQ_MAX_TX_PER_CHECKPOINT: {key: sequencer.max_txs_per_checkpoint, nature: Portable, form: Number, takesNumber: true, default: ""}
+SEQ_MAX_L2_BLOCK_GAS: {key: sequencer.max_l2_block_gas, nature: Portable, form: Number, takesNumber: true, default: ""}
+SEQ_MAX_DA_BLOCK_GAS: {key: sequencer.max_da_block_gas, nature: Portable, form: Number, takesNumber: true, default: ""}
+SEQ_BLOCK_DURATION_MS: {key: sequencer.block_duration_ms, nature: Portable, form: Number, takesNumber: true, default: ""}
+SEQ_PER_BLOCK_ALLOCATION_MULTIPLIER: {key: sequencer.block_allocation, nature: Portable, form: Number, takesNumber: true, default: "1.2"}
+SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT: {key: sequencer.l1_publishing_time_s, nature: Portable, form: Number, takesNumber: true, default: ""}
+SEQ_ATTESTATION_PROPAGATION_TIME: {key: sequencer.attestation_propagation_time_s, nature: Portable, form: Number, takesNumber: true, default: "2"}
+GOVERNANCE_PROPOSER_PAYLOAD_ADDRESS: {key: votes.governance_payload, nature: Portable, form: Text, takesNumber: false, default: ""}
+SLASH_VALIDATORS_ALWAYS: {key: votes.slash_always, nature: Portable, form: List, takesNumber: false, default: ""}
+SLASH_VALIDATORS_NEVER: {key: votes.slash_never, nature: Portable, form: List, takesNumber: false, default: ""}
+SLASH_PROPOSE_INVALID_ATTESTATIONS_PENALTY: {key: votes.penalty, nature: Portable, form: Text, takesNumber: true, default: "10000000000000000000"}
+SLASH_GRACE_PERIOD_L2_SLOTS: {key: votes.grace_slots, nature: Portable, form: Number, takesNumber: true, default: "0"}
+SLASH_MAX_PAYLOAD_SIZE: {key: votes.max_slashes, nature: Portable, form: Number, takesNumber: true, default: "50"}
+SLASH_EXECUTE_ROUNDS_LOOK_BACK: {key: votes.look_back_rounds, nature: Portable, form: Number, takesNumber: true, default: "4"}
+VALIDATOR_MAX_L2_BLOCK_GAS: {key: validator.max_l2_block_gas, nature: Portable, form: Number, takesNumber: true, default: ""}
+VALIDATOR_MAX_DA_BLOCK_GAS: {key: validator.max_da_block_gas, nature: Portable, form: Number, takesNumber: true, default: ""}
+VALIDATOR_MAX_TX_PER_BLOCK: {key: validator.max_txs_per_block, nature: Portable, form: Number, takesNumber: true, default: ""}
+VALIDATOR_MAX_TX_PER_CHECKPOINT: {key: validator.max_txs_per_checkpoint, nature: Portable, form: Number, takesNumber: true, default: ""}
+L1_GAS_PRICE_MAX: {key: publisher.gas_price_max_gwei, nature: Portable, form: Number, takesNumber: true, default: "2000"}
+L1_BLOB_FEE_PER_GAS_MAX: {key: publisher.blob_fee_max_gwei, nature: Portable, form: Number, takesNumber: true, default: "3000"}
+L1_MINIMUM_PRIORITY_FEE_PER_GAS_GWEI: {key: publisher.priority_fee_min_gwei, nature: Portable, form: Number, takesNumber: true, default: "0"}
+OLLIN_L1_TX_FEE_CAP: {key: publisher.transaction_fee_cap_ether, nature: Portable, form: Text, takesNumber: true, default: "1"}
+L1_TX_MONITOR_STALL_TIME_MS: {key: publisher.stall_ms, nature: Portable, form: Number, takesNumber: true, default: ""}
+L1_TX_MONITOR_MAX_ATTEMPTS: {key: publisher.max_raises, nature: Portable, form: Number, takesNumber: true, default: "3"}
+OLLIN_REPLICA_ID: {key: cluster.replica_id, nature: Membership, form: Number, takesNumber: true, default: ""}
+OLLIN_WITNESS: {key: cluster.witness, nature: Membership, form: Switch, takesNumber: true, default: "false"}
+OLLIN_CLUSTER_DIRECTORY: {key: cluster.directory, nature: InstalledPath, form: Text, takesNumber: false, default: ""}
+OLLIN_CLUSTER_LISTEN: {key: cluster.listen, nature: ListenAddress, form: Text, takesNumber: false, default: ""}
+OLLIN_TIMER_PROFILE: {key: cluster.timer_profile, nature: Portable, form: Text, takesNumber: false, default: "shared-hosts"}
+OLLIN_HEARTBEAT_INTERVAL_MS: {key: cluster.heartbeat_interval_ms, nature: Portable, form: Number, takesNumber: true, default: ""}
+OLLIN_ELECTION_TIMEOUT_MS: {key: cluster.election_timeout_ms, nature: Portable, form: Number, takesNumber: true, default: ""}
+OLLIN_HAND_OVER_PATIENCE_MS: {key: cluster.hand_over_patience_ms, nature: Portable, form: Number, takesNumber: true, default: "10000"}
+OLLIN_ANCHOR_DIRECTORY: {key: cluster.anchor_directory, nature: OutputPath, form: Text, takesNumber: false, default: ""}
+OLLIN_SNAPSHOT_EVERY: {key: cluster.snapshot_every, nature: Portable, form: Number, takesNumber: true, default: "5000"}
+OLLIN_DATABASE_PORT: {key: ports.database_port, nature: Portable, form: Number, takesNumber: true, default: ""}
+OLLIN_SIGNER_PORT: {key: ports.signer_port, nature: Portable, form: Number, takesNumber: true, default: ""}
+OLLIN_PORTS_LISTEN_ADDRESS: {key: ports.listen_address, nature: PublishedAddress, form: Text, takesNumber: false, default: "127.0.0.1"}
+OLLIN_PORTS_SECRET_FILE: {key: ports.secret_file, nature: InputFile, form: Text, takesNumber: false, default: ""}
+OLLIN_PORTS_SCHEMA_FILE: {key: ports.schema_file, nature: InputFile, form: Text, takesNumber: false, default: ""}
+OLLIN_PORTS_CERTIFICATE: {key: ports.certificate, nature: InputFile, form: Text, takesNumber: false, default: ""}
+OLLIN_PORTS_KEY: {key: ports.key, nature: InputFile, form: Text, takesNumber: false, default: ""}
+OLLIN_MAX_TRANSACTION_FEE_ETH: {key: ports.max_transaction_fee_ether, nature: Portable, form: Text, takesNumber: true, default: "0.25"}
+OLLIN_MAX_DAILY_FEES_ETH: {key: ports.max_daily_fees_ether, nature: Portable, form: Text, takesNumber: true, default: "10"}
+OLLIN_MAX_DAILY_FUNDING_ETH: {key: ports.max_daily_funding_ether, nature: Portable, form: Text, takesNumber: true, default: "2"}
+P2P_ENABLED: {key: p2p.enabled, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+P2P_IP: {key: p2p.ip, nature: Identity, form: Text, takesNumber: false, default: ""}
+P2P_QUERY_FOR_IP: {key: p2p.query_for_ip, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+P2P_PORT: {key: p2p.port, nature: Portable, form: Number, takesNumber: true, default: "40400"}
+P2P_BROADCAST_PORT: {key: p2p.broadcast_port, nature: Portable, form: Number, takesNumber: true, default: ""}
+P2P_LISTEN_ADDR: {key: p2p.listen_address, nature: ListenAddress, form: Text, takesNumber: false, default: "0.0.0.0"}
+PEER_ID_PRIVATE_KEY: {key: p2p.private_key, nature: Identity, form: Text, takesNumber: false, default: ""}
+PEER_ID_PRIVATE_KEY_PATH: {key: p2p.private_key_path, nature: IdentityFile, form: Text, takesNumber: false, default: ""}
+BOOTSTRAP_NODES: {key: p2p.bootstrap_nodes, nature: Endpoints, form: List, takesNumber: false, default: ""}
+P2P_BOOTSTRAP_NODES_AS_FULL_PEERS: {key: p2p.bootstrap_nodes_as_full_peers, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+P2P_BOOTSTRAP_NODE_ENR_VERSION_CHECK: {key: p2p.bootstrap_node_version_check, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+P2P_DISCOVERY_DISABLED: {key: p2p.discovery_disabled, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+P2P_PEER_CHECK_INTERVAL_MS: {key: p2p.peer_check_interval_ms, nature: Portable, form: Number, takesNumber: true, default: "30000"}
+P2P_MAX_PEERS: {key: p2p.max_peers, nature: Portable, form: Number, takesNumber: true, default: "100"}
+P2P_TRUSTED_PEERS: {key: p2p.trusted_peers, nature: Endpoints, form: List, takesNumber: false, default: ""}
+P2P_PRIVATE_PEERS: {key: p2p.private_peers, nature: Endpoints, form: List, takesNumber: false, default: ""}
+P2P_PREFERRED_PEERS: {key: p2p.preferred_peers, nature: Endpoints, form: List, takesNumber: false, default: ""}
+P2P_ALLOW_ONLY_VALIDATORS: {key: p2p.allow_only_validators, nature: Portable, form: Switch, takesNumber: true, default: ""}
+P2P_GOSSIPSUB_D: {key: p2p.gossipsub_d, nature: Portable, form: Number, takesNumber: true, default: "8"}
+P2P_GOSSIPSUB_DLO: {key: p2p.gossipsub_dlo, nature: Portable, form: Number, takesNumber: true, default: "4"}
+P2P_GOSSIPSUB_DHI: {key: p2p.gossipsub_dhi, nature: Portable, form: Number, takesNumber: true, default: "12"}
+P2P_GOSSIPSUB_DLAZY: {key: p2p.gossipsub_dlazy, nature: Portable, form: Number, takesNumber: true, default: "8"}
+P2P_GOSSIPSUB_INTERVAL_MS: {key: p2p.gossipsub_interval_ms, nature: Portable, form: Number, takesNumber: true, default: "700"}

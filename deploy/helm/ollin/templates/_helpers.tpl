@@ -19,7 +19,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{/* Checks the values, and gives the warnings about them as YAML comments. */}}
 {{- define "ollin.warnings" -}}
 {{- include "ollin.checkQuoting" . }}
-{{- range print (include "ollin.numericKeys" .) (include "ollin.checkSettings" .) | splitList "\n" | compact }}
+{{- range print (include "ollin.numericKeys" .) (include "ollin.numericLists" .) (include "ollin.checkSettings" .) | splitList "\n" | compact }}
 # warning: {{ . }}
 {{- end }}
 {{- end }}

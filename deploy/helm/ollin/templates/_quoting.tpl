@@ -24,6 +24,9 @@ or key as a number. No message shows the number, because it may be the start of 
 {{- range $name, $value := .Values.settings }}
   {{- if kindIs "slice" $value }}
     {{- fail (printf "settings.%s was read as a list: put its value in quotes, and write several items as \"first,second\"" $name) }}
+  {{- else if and (kindIs "bool" $value) (ne (dig $name "form" "Switch" $declared) "Switch") }}
+    {{- /* YAML reads `off` and `no` as false. */}}
+    {{- include "ollin.requireText" (dict "path" (print "settings." $name) "value" $value) }}
   {{- else if has (kindOf $value) (list "float64" "int64") }}
     {{- /* A large number has lost its last digits, and a very small one would be written with an exponent. */}}
     {{- $isChanged := and (kindIs "float64" $value) (regexMatch "^-?[0-9]{16}|e" (toJson $value)) }}
@@ -41,6 +44,16 @@ or key as a number. No message shows the number, because it may be the start of 
     {{- if regexMatch "^[0-9]+$|^[0-9.]+e[+][0-9]+$" $key }}
       {{- printf "%s has the key %s: if YAML made this number of an address, put the key in quotes\n" $name $key }}
     {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Gives a line for each list setting whose value YAML read as a number. It is only a warning, because most numbers stay as written. */}}
+{{- define "ollin.numericLists" -}}
+{{- $declared := .Files.Get "settings.yaml" | fromYaml }}
+{{- range $name, $value := .Values.settings }}
+  {{- if and (kindIs "float64" $value) (eq (dig $name "form" "" $declared) "List") }}
+    {{- printf "settings.%s was read as a number, which changes a value such as 0123: put its value in quotes\n" $name }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -34,9 +34,11 @@ fn the_manual_lists_the_settings_of_a_companion() {
 
 #[test]
 fn the_helm_chart_has_the_current_declaration_of_every_setting() {
-    let line = |SettingSpec { env, key, nature, takes_number, default, .. }: &SettingSpec| {
+    let line = |SettingSpec { env, key, nature, form, takes_number, default, .. }: &SettingSpec| {
         let default = default.unwrap_or_default();
-        format!("{env}: {{key: {key}, nature: {nature:?}, takesNumber: {takes_number}, default: \"{default}\"}}\n")
+        format!(
+            "{env}: {{key: {key}, nature: {nature:?}, form: {form:?}, takesNumber: {takes_number}, default: \"{default}\"}}\n"
+        )
     };
     let update = "OLLIN_UPDATE_MANUAL=1 cargo test --workspace the_helm_chart_has";
     let lines: String = released_settings().map(line).collect();
