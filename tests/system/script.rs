@@ -26,7 +26,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("lint", "The code, the scripts and the manual pass every lint"),
     ("doctests", "The examples in the Rust documentation pass"),
     ("profiles", "Every test belongs to a nextest profile"),
-    ("resume", "An interrupted full run resumes without repeating the partitions that passed"),
+    ("resume", "An interrupted full run resumes without repeating the tests that passed"),
     ("chart", "The Helm chart refuses values that cannot work, and warns of doubtful ones"),
     ("offline", "Plain cargo test passes without a network or further programs"),
 ];
