@@ -1,6 +1,7 @@
 //! Reads from L1 which slots have a checkpoint, and which L1 block and transaction published each one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use alloy::primitives::{Address, B256, Bytes, keccak256};
 use alloy::rpc::types::Log;
@@ -86,6 +87,9 @@ pub struct L1RollupReader {
     chain_id: u64,
     rollup: Address,
     clock: SlotClock,
+    /// The checkpoints that were read before. Reading all of them at every poll would take seconds on a long chain. A log names
+    /// its block by hash, so a checkpoint that a reorg has moved is read again.
+    known: Arc<Mutex<HashMap<Log, LandedCheckpoint>>>,
 }
 
 impl L1RollupReader {
@@ -94,7 +98,7 @@ impl L1RollupReader {
     /// # Errors
     /// When no HTTP client can be made.
     pub fn new(l1: &DevL1Info, clock: SlotClock) -> Result<Self> {
-        Ok(Self { rpc: Rpc::new(l1.rpc_url.as_str())?, chain_id: l1.chain_id, rollup: l1.rollup, clock })
+        Ok(Self { rpc: Rpc::new(l1.rpc_url.as_str())?, chain_id: l1.chain_id, rollup: l1.rollup, clock, known: Arc::default() })
     }
 
     /// Returns all checkpoints in L1's current event logs, keyed by slot.
@@ -113,7 +117,7 @@ impl L1RollupReader {
         let logs = self.logs(first, CheckpointProposed::SIGNATURE_HASH).await?;
         let mut landed = BTreeMap::new();
         for log in logs {
-            let Some(one) = self.read(&log).await? else { continue };
+            let Some(one) = self.read_once(log).await? else { continue };
             let slot = one.slot();
             ensure!(landed.insert(slot, one).is_none(), "two checkpoints on L1 for slot {slot}");
         }
@@ -186,6 +190,15 @@ impl L1RollupReader {
     async fn logs(&self, first: u64, topic: B256) -> Result<Vec<Log>> {
         let filter = json!([{"fromBlock": quantity(first), "toBlock": "latest", "address": self.rollup, "topics": [topic]}]);
         self.rpc.call("eth_getLogs", filter).await
+    }
+
+    async fn read_once(&self, log: Log) -> Result<Option<LandedCheckpoint>> {
+        if let Some(known) = self.known.lock().unwrap_or_else(PoisonError::into_inner).get(&log) {
+            return Ok(Some(known.clone()));
+        }
+        let Some(landed) = self.read(&log).await? else { return Ok(None) };
+        self.known.lock().unwrap_or_else(PoisonError::into_inner).insert(log, landed.clone());
+        Ok(Some(landed))
     }
 
     async fn read(&self, log: &Log) -> Result<Option<LandedCheckpoint>> {

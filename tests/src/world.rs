@@ -476,7 +476,7 @@ impl World {
         let max_wait = Duration::from_secs(end.saturating_sub(now_ms() / 1000)) + Duration::from_secs(10);
         let searched_head = AtomicU64::new(0);
         let look = || async {
-            // Search only once for each new L1 block, because the search reads every checkpoint.
+            // Search only once for each new L1 block, because the search fetches the logs of all checkpoints.
             let now = self.chain.head_timestamp().await.ok().filter(|now| *now != searched_head.load(Ordering::Relaxed))?;
             // Read the checkpoints after the L1 head, so that a checkpoint in the slot's last L1 block is not missed.
             let landed = self.chain.landed().await.ok()?.remove(&slot);
