@@ -26,6 +26,9 @@ const CONFIRMATION_MAX_AGE: Duration = Duration::from_secs(10);
 const SELF_TEST_INTERVAL: Duration = Duration::from_secs(600);
 /// The interval at which the files are checked for changes, and at which a failed self-test is repeated.
 const MONITOR_INTERVAL: Duration = Duration::from_secs(5);
+/// The timeout for each `bb` process of the first self-test. That test also computes the setup points, often on a host that is
+/// busy starting other services, and its failure keeps the replica from starting.
+const FIRST_SELF_TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The settings of the verifier.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +39,7 @@ pub struct VerifierConfig {
     pub processes: usize,
     /// The number of threads of each `bb` process.
     pub threads: usize,
-    /// The time after which a `bb` process is killed.
+    /// The time after which a `bb` process is killed, except in the first self-test.
     pub timeout: Duration,
 }
 
@@ -107,10 +110,12 @@ impl Verifier {
     /// [`VerifierError`] if the self-test fails.
     pub async fn start(config: VerifierConfig, directory: &Path) -> Result<Self, VerifierError> {
         let stages = std::array::from_fn(|_| Semaphore::new(config.processes));
-        let bb = Bb { config, directory: directory.to_owned() };
+        let first_config = VerifierConfig { timeout: FIRST_SELF_TEST_TIMEOUT, ..config.clone() };
+        let bb = Bb { config: first_config, directory: directory.to_owned() };
         // A killed replica leaves the files of the proofs that it was verifying.
         self_test::ignore_missing(std::fs::remove_dir_all(directory)).map_err(|error| bb.files_error(error))?;
         let passed = PassedSelfTest { files: self_test::run(&bb).await?, at: Instant::now() }.into();
+        let bb = Bb { config, ..bb };
         let (wallet_queue, query_queue) = (Semaphore::new(MAX_WALLET_PROOFS), Semaphore::new(MAX_QUERIED_PROOFS));
         let (testing, status) = (Mutex::default(), parking_lot::Mutex::default());
         Ok(Self(Arc::new(Inner { bb, wallet_queue, query_queue, stages, testing, passed, status })))

@@ -21,8 +21,12 @@ impl FaultyBb {
     }
 
     async fn start(&self) -> Result<Verifier, VerifierError> {
+        self.start_with_timeout(Duration::from_secs(60)).await
+    }
+
+    async fn start_with_timeout(&self, timeout: Duration) -> Result<Verifier, VerifierError> {
         let binary = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/faulty-bb");
-        let config = VerifierConfig { binary, processes: 1, threads: 1, timeout: Duration::from_secs(60) };
+        let config = VerifierConfig { binary, processes: 1, threads: 1, timeout };
         Verifier::start(config, &self.0.path().join("bb")).await
     }
 }
@@ -88,9 +92,13 @@ async fn deleted_trusted_setup_files_are_restored_without_rejecting_a_valid_proo
 #[tokio::test]
 async fn proof_verification_times_out_if_the_bb_process_hangs() {
     let bb = FaultyBb::new("hangs");
-    let mut verifier = bb.start().await.unwrap();
-    Arc::get_mut(&mut verifier.0).unwrap().bb.config.timeout = Duration::from_millis(100);
+    let verifier = bb.start_with_timeout(Duration::from_millis(100)).await.unwrap();
     assert!(verifier.verify(&transaction(), ProofSource::Block).await.unwrap_err().to_string().contains("did not finish"));
+}
+
+#[tokio::test]
+async fn the_first_self_test_may_take_longer_than_a_proof() {
+    assert_eq!(FaultyBb::new("valid").start_with_timeout(Duration::ZERO).await.unwrap().status().fault, None);
 }
 
 #[tokio::test]
