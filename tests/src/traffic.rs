@@ -1,6 +1,7 @@
 //! Builds and sends test transactions, and checks that they are published on L1.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ollin_dev_l1::test_transaction;
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
-use crate::wait::until;
+use crate::wait::{until, until_every};
 use crate::workload::builders::{Call, call, transaction};
 use crate::world::World;
 
@@ -49,12 +50,18 @@ pub fn side_effects(tx: &mut Tx) -> &mut SideEffects {
     }
 }
 
-/// Sends a transaction to a node and returns its hash.
+/// Sends a transaction to a node and returns its hash. If the node has just started, this waits until it has read L1.
 ///
 /// # Errors
-/// When the node rejects the transaction.
+/// When the node rejects the transaction, or has not read L1 within 30 s.
 pub async fn send(node: &Rpc, tx: &Tx) -> Result<TxHash> {
-    node.with_long_timeout().call("node_sendTx", json!([tx])).await.map(|()| tx.hash)
+    let attempt = || async {
+        match node.with_long_timeout().call("node_sendTx", json!([tx])).await {
+            Err(refusal) if refusal.to_string().contains("L1 is not read up to its head yet") => None,
+            answer => Some(answer.map(|()| tx.hash)),
+        }
+    };
+    until_every(Duration::from_millis(250), "the node's first sync of L1", Duration::from_secs(30), attempt).await?
 }
 
 /// Sends `count` new transactions, rotating through the running replicas, and returns their hashes.
