@@ -96,7 +96,7 @@ pub(super) async fn run_second(world: &mut World) -> Result<ScenarioOutcome> {
     let (exit, answer) = world.cluster_command(1, &["upgrade"], COMMAND_TIMEOUT).await?;
     outcome.check(format!("the rules wait for the last one: {answer}"), exit == 3 && answer["error"]["code"] == "unsupported");
     upgrade_replica(world, 3).await?;
-    for version in [3, 4, 5] {
+    for version in 3..=6 {
         upgrade_rules(world, version).await?;
     }
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
