@@ -5,6 +5,7 @@ use anyhow::{Context, Result};
 use rand::Rng;
 
 use super::context::{DrillContext, RECOVERY_TIMEOUT};
+use crate::clock::now_ms;
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::network::L1;
 
@@ -107,9 +108,12 @@ async fn start_proxies(stage: &mut DrillContext<'_>) -> Result<()> {
         let url = format!("http://{L1}:{}", proxy.port());
         stage.world.replica_mut(id)?.set_env("ETHEREUM_HOSTS", url);
         stage.proxies.insert(id, proxy);
+        let killed_ms = now_ms();
         stage.world.kill(id)?;
         stage.world.wait_for_leader(Some(id), RECOVERY_TIMEOUT).await?;
         stage.restart(id).await?;
+        // These restarts only prepare the drill, and can cost a slot on a busy machine. Other drills test kills.
+        stage.record_disruption(killed_ms, 0);
     }
     Ok(())
 }
