@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 
 use crate::wait::until;
@@ -63,13 +64,19 @@ impl Child {
         &self.recipe.log
     }
 
-    /// Sends `signal`.
+    /// Sends `signal`. After SIGSTOP, this blocks until the process has stopped. The kernel gives that signal to one thread, and
+    /// on a busy machine the other threads can go on working until that thread runs.
     ///
     /// # Errors
     /// When the process is gone.
     pub fn signal(&self, signal: Signal) -> Result<()> {
-        let pid = i32::try_from(self.pid()).context("process id")?;
-        kill(Pid::from_raw(pid), signal).with_context(|| format!("{signal} to {}", self.recipe.name))
+        let pid = Pid::from_raw(self.pid().try_into().context("process id")?);
+        kill(pid, signal).with_context(|| format!("{signal} to {}", self.recipe.name))?;
+        if signal == Signal::SIGSTOP {
+            let flags = WaitPidFlag::WSTOPPED | WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
+            waitid(Id::Pid(pid), flags).with_context(|| format!("waiting for {} to stop", self.recipe.name))?;
+        }
+        Ok(())
     }
 
     /// Returns the exit status, or `None` if the process is still running.
@@ -183,6 +190,17 @@ mod tests {
         let recipe = shell(directory.path(), "echo $COLOUR; exit 7");
         let (status, output) = run(recipe, Duration::from_secs(10)).await.unwrap();
         assert_eq!((status.code(), output.as_str()), (Some(7), "green\n"));
+    }
+
+    #[test]
+    fn a_child_process_has_stopped_when_sending_sigstop_returns() {
+        let directory = tempfile::tempdir().unwrap();
+        let child = Child::start(shell(directory.path(), "while :; do :; done")).unwrap();
+        for signal in [Signal::SIGSTOP, Signal::SIGSTOP, Signal::SIGCONT].repeat(100) {
+            child.signal(signal).unwrap();
+            let status = std::fs::read_to_string(format!("/proc/{}/status", child.pid())).unwrap();
+            assert_eq!(status.contains("T (stopped)"), signal == Signal::SIGSTOP, "{status}");
+        }
     }
 
     #[tokio::test]
