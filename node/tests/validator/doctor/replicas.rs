@@ -1,13 +1,14 @@
 //! Tests the doctor on a cluster that starts, works, and then loses its replicas. This also covers the section "Port forwarding
 //! not working" of Aztec's operator guide.
 
+use alloy_primitives::Address;
 use ollin_doctor::Diagnosis;
 use serde_json::{Value, json};
 use tokio::process::Child;
 
 use super::fixture::DoctorFixture;
-use crate::cluster::{ADMIN, PUBLIC, UNUSED, start};
-use crate::host::until;
+use crate::cluster::{ADMIN, LoopbackCluster, PUBLIC, UNUSED, start};
+use crate::host::{OperatorShell, until};
 use crate::relay;
 
 const START: &str = "start --node --archiver --sequencer --network local";
@@ -35,6 +36,7 @@ pub(super) async fn at_work(
         .assert_contains("have come in")
         .assert_contains("leads to this replica")
         .assert_contains("answers with its certificate");
+    served_rollups(patient).await;
 
     third.kill().await.unwrap();
     let (host_3, elsewhere) = (cluster.host(3), format!("{}:{}", cluster.ip(3), UNUSED - 1));
@@ -54,17 +56,46 @@ pub(super) async fn at_work(
         .assert_contains("drained");
 }
 
+/// Tests how `doctor --node` compares the cluster's rollups with L1. A mock server serves a copy of the replica's real status, to
+/// which three wrong rollups are added.
+async fn served_rollups(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture) {
+    let mut status = real_status(cluster).await;
+    let rollups = status["rollups"].as_array_mut().unwrap();
+    for (field, value) in [("address", json!(Address::repeat_byte(1))), ("genesis_time", json!(1)), ("slot_duration_s", json!(1))]
+    {
+        let mut wrong = rollups[0].clone();
+        wrong[field] = value;
+        rollups.push(wrong);
+    }
+    let report = with_status(host, status).await.run("doctor --node --json").await.assert_exit(2).json();
+    let lines: Vec<_> = report["checks"].as_array().unwrap().iter().filter(|line| line["subject"] == "rollup").collect();
+    assert_eq!(Vec::from_iter(lines.iter().map(|line| &line["verdict"])), ["ok", "fail", "fail", "fail"], "{report}");
+    for line in &lines[1..] {
+        assert!(line["code"] == json!(Diagnosis::RollupDiffers) && line["cure"].is_string(), "{line}");
+    }
+    patient.provoked.borrow_mut().insert(Diagnosis::RollupDiffers);
+}
+
+async fn real_status(cluster: &LoopbackCluster) -> Value {
+    reqwest::get(format!("{}/cluster/status", cluster.url(1, PUBLIC))).await.unwrap().json().await.unwrap()
+}
+
+/// Returns a shell in which the doctor finds a mock server that serves `status`, instead of the replica.
+async fn with_status(host: &OperatorShell, status: Value) -> OperatorShell {
+    let port = relay::documents(json!({"/cluster/status": status})).await;
+    host.with("OLLIN_LISTEN_ADDRESS", "127.0.0.1").with("AZTEC_PORT", port).with("P2P_IP", "127.0.0.1")
+}
+
 /// Tests the doctor's check that the members run compatible versions. Only one build of `ollin` is available, so a mock server
 /// serves a copy of the replica's real status with the versions changed, and with advice for official nodes.
 async fn versions(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture) {
-    let status: Value = reqwest::get(format!("{}/cluster/status", cluster.url(1, PUBLIC))).await.unwrap().json().await.unwrap();
+    let status = real_status(cluster).await;
     let host = host.with("ETHEREUM_HOSTS", cluster.url(1, UNUSED));
     let members_at = async |version: &Value| {
         let mut status = status.clone();
         status["members"].as_array_mut().unwrap().iter_mut().for_each(|member| member["version"] = version.clone());
         status["official_nodes"] = json!({"advice": [{"code": "secret_in_url", "message": "use a signer token"}]});
-        let port = relay::documents(json!({"/cluster/status": status})).await;
-        host.with("OLLIN_LISTEN_ADDRESS", "127.0.0.1").with("AZTEC_PORT", port).with("P2P_IP", "127.0.0.1")
+        with_status(&host, status).await
     };
     patient
         .expect_diagnoses(&members_at(&json!("0.0.1")).await, &[Diagnosis::VersionsDiffer])
