@@ -14,6 +14,7 @@ mod publishing;
 mod recovery;
 mod rollups;
 mod signature;
+mod slow_disk;
 mod survivor;
 mod upgrade;
 mod votes;

@@ -174,6 +174,12 @@ impl Recovery {
         *self.inner.own.borrow()
     }
 
+    /// Returns the durable state once the anchor has been updated with it, after which it may be acknowledged (safety rule R6).
+    pub(crate) fn anchored_state(&self) -> DurableState {
+        let _no_update_under_way = self.inner.anchor.lock();
+        self.durable_state()
+    }
+
     pub(crate) fn demands(&self) -> &CloseDemands {
         &self.inner.demands
     }

@@ -214,7 +214,7 @@ impl FrameServer {
         Err(self.halted(reason))
     }
 
-    /// Passes an append request to Raft, in the order in which the leader sent its requests, and returns Raft's response.
+    /// Passes an append request to Raft, in the order in which the leader sent its requests, and returns the response.
     async fn append(
         &self,
         raft: &RaftHandle,
@@ -229,8 +229,8 @@ impl FrameServer {
         let entries: Result<Vec<RaftEntryOf>, _> = entries.into_iter().map(LogEntry::into_raft).collect();
         let entries = entries.map_err(|error| request_refused(&error))?;
         let last = entries.last().map(|entry| from_log_id(&entry.log_id)).or(prev);
-        let (vote, prev_log_id, leader_commit) = (vote.into_raft(), prev.map(id), commit.map(id));
-        let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+        let (prev_log_id, leader_commit) = (prev.map(id), commit.map(id));
+        let request = AppendEntriesRequest { vote: vote.into_raft(), prev_log_id, entries, leader_commit };
         if follows {
             self.inner.turns.wait_for(prev).await;
         }
@@ -240,6 +240,8 @@ impl FrameServer {
         self.inner.turns.advance(last);
         let answer = match at_once {
             Poll::Ready(answer) => answer,
+            // The request stays in Raft's queue although nobody waits for its response.
+            Poll::Pending if self.can_confirm_during_sync(vote, last) => Ok(AppendEntriesResponse::Success),
             Poll::Pending => answer.await,
         };
         let answer = answer.map_err(|error| request_refused(&error))?;
@@ -259,6 +261,15 @@ impl FrameServer {
                 Err(FrameRefusal::Request { reason: "the entries were taken in part".to_owned() })
             }
         }
+    }
+
+    /// Checks whether an append that ends at `last`, usually a heartbeat, can be confirmed while later entries are being synced.
+    ///
+    /// Our version of openraft holds every response until all entries are synced, so two slow syncs in a row would end the
+    /// leader's lease. Version 0.10.2 does not, and makes this check needless. If all entries are synced, Raft responds at once.
+    fn can_confirm_during_sync(&self, vote: VoteRecord, last: Option<TermIndex>) -> bool {
+        let durable = self.inner.shared.recovery.anchored_state();
+        durable.confirms_append(vote, last) && self.inner.shared.chain.read().last_stored() != durable.last
     }
 
     async fn dispatch(

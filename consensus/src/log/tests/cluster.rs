@@ -18,7 +18,7 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{CheckpointNumber, ReplicaId, Slot};
 use tempfile::TempDir;
 
-use super::super::{ClaimRequest, OpenError, SigningLog};
+use super::super::{ClaimRequest, OpenError, SigningLog, SigningLogParts};
 use crate::certificates::{self, NewReplica};
 use crate::config::ConsensusConfig;
 use crate::log::grant::Grant;
@@ -126,6 +126,12 @@ impl Cluster {
         let log = SigningLog::open(self.config(replica.get())).await?;
         self.running.insert(replica.get(), log.clone());
         Ok(log)
+    }
+
+    pub(super) async fn start_with(&mut self, replica: ReplicaId, parts: SigningLogParts) -> SigningLog {
+        let log = SigningLog::open_with(self.config(replica.get()), parts).await.unwrap();
+        self.running.insert(replica.get(), log.clone());
+        log
     }
 
     pub(super) async fn stop(&mut self, replica: ReplicaId) {
