@@ -63,8 +63,9 @@ impl PublisherScenario<'_> {
             node.call("eth_signTransaction", self.transaction(nonce, 250)).await?;
         }
         self.check_refused("the daily fees", &node, self.transaction(40, 1), "OLLIN_MAX_DAILY_FEES_ETH is 10").await?;
-        let warnings = self.cluster.status(1).await["warnings"].to_string();
-        self.outcome.check("the status warns of that refusal", warnings.contains("OLLIN_MAX_DAILY_FEES_ETH"));
+        let names_cap = |status: &Value| status["warnings"].to_string().contains("OLLIN_MAX_DAILY_FEES_ETH");
+        let warned = self.cluster.wait_for_status(1, "a warning", names_cap).await;
+        self.outcome.check("the status warns of that refusal", warned.is_ok());
         let lines = std::fs::read_to_string(self.cluster.replica(1).outlet_path())?.matches("\"node_transaction\"").count();
         self.outcome.check(format!("the outlet record has {lines} of 40 transactions"), lines == 40);
         drop(node);

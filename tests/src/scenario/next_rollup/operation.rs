@@ -76,10 +76,11 @@ pub(super) async fn heal(stage: &mut RollupFixture<'_>, cluster: &mut DropInClus
     cluster.wait_for_status(1, "another leader", |status| status["leader"] == 1 || status["leader"] == 2).await?;
     ollin(cluster, "cluster heal 3").await?.ensure_success()?;
     stage.sign(cluster, 3, TestDutyKind::Attestation).await?;
+    let served = cluster.wait_for_status(3, "every rollup", |status| rollups(status).len() == 3).await;
     let has_restarted = std::fs::read_to_string(cluster.replica(3).log_path())?.contains("bound to another rollup");
     stage.outcome.check(
         "a healed replica serves every rollup, and does not restart to select the first",
-        rollups(&cluster.status(3).await).len() == 3 && !has_restarted,
+        served.is_ok() && !has_restarted,
     );
     Ok(())
 }

@@ -17,8 +17,11 @@ const UPGRADE_ALL: [&str; 4] = ["cluster", "upgrade", "--all", "--json"];
 
 /// Checks that the cluster has the newest version that replica 2 supports.
 pub(super) async fn check_newest_version(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) {
+    let newest = cluster.wait_for_status(2, "the newest rules", |status| {
+        status["rules"]["version"].is_u64() && status["rules"]["version"] == status["rules"]["supported"][1]
+    });
+    let is_newest = newest.await.is_ok();
     let rules = &cluster.status(2).await["rules"];
-    let is_newest = rules["version"].is_u64() && rules["version"] == rules["supported"][1];
     outcome.check(format!("a new cluster has the newest rules that all members support: {rules}"), is_newest);
 }
 
