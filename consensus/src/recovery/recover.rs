@@ -169,15 +169,10 @@ impl Recovery {
         self.inner.memory.subscribe()
     }
 
-    /// Returns this replica's durable vote and last log entry.
+    /// Returns this replica's durable vote and last log entry. They change only after the anchor has been updated, so they may be
+    /// acknowledged (safety rule R6).
     pub(crate) fn durable_state(&self) -> DurableState {
         *self.inner.own.borrow()
-    }
-
-    /// Returns the durable state once the anchor has been updated with it, after which it may be acknowledged (safety rule R6).
-    pub(crate) fn anchored_state(&self) -> DurableState {
-        let _no_update_under_way = self.inner.anchor.lock();
-        self.durable_state()
     }
 
     pub(crate) fn demands(&self) -> &CloseDemands {
@@ -368,15 +363,17 @@ impl Recovery {
         self.inner.target.lock().is_none_or(|target| last >= Some(target) || planted(Fault::ShortLogVotedFor))
     }
 
-    /// Records that the store has made `durable_state` durable, and updates the anchor. Must be called before anything that depends on
-    /// this sync is acknowledged.
+    /// Updates the anchor, and then makes `durable_state` the current one. Must be called after a sync, before anything that
+    /// depends on it is acknowledged. A truncation calls it beforehand, to lower the state.
     ///
     /// # Errors
     /// If the anchor can be neither written nor removed. A stale anchor could make a rolled-back store look intact.
     pub(crate) fn synced(&self, durable_state: DurableState) -> io::Result<()> {
         let anchor = self.inner.anchor.lock();
+        self.write(anchor.as_ref(), &durable_state)?;
+        // Keep the lock until here, or `update_anchor` could write the previous state back.
         self.inner.own.send_replace(durable_state);
-        self.write(anchor.as_ref(), &durable_state)
+        Ok(())
     }
 
     fn write(&self, anchored: Option<&Anchored>, durable_state: &DurableState) -> io::Result<()> {

@@ -268,7 +268,7 @@ impl FrameServer {
     /// Our version of openraft holds every response until all entries are synced, so two slow syncs in a row would end the
     /// leader's lease. Version 0.10.2 does not, and makes this check needless. If all entries are synced, Raft responds at once.
     fn can_confirm_during_sync(&self, vote: VoteRecord, last: Option<TermIndex>) -> bool {
-        let durable = self.inner.shared.recovery.anchored_state();
+        let durable = self.inner.shared.recovery.durable_state();
         durable.confirms_append(vote, last) && self.inner.shared.chain.read().last_stored() != durable.last
     }
 

@@ -31,6 +31,24 @@ impl Anchor for TestAnchor {
     }
 }
 
+/// An anchor that can be neither written nor removed.
+#[derive(Debug)]
+struct ReadOnlyAnchor;
+
+impl Anchor for ReadOnlyAnchor {
+    fn read(&self, _replica: RaftId) -> Option<AnchorRecord> {
+        None
+    }
+
+    fn write(&self, _replica: RaftId, _record: &AnchorRecord) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn remove(&self) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+}
+
 fn anchored() -> (Recovery, TestAnchor) {
     let (recovery, anchor) = (Recovery::whole(DurableState::default()), TestAnchor::default());
     recovery.attach_anchor(Box::new(anchor.clone()), RaftId::new(1), 10);
@@ -78,6 +96,18 @@ fn the_anchor_is_removed_while_slots_must_be_closed_or_the_log_must_catch_up() {
     recovery.inner.campaigns.lock().may = false;
     recovery.synced(durable_state(3, 1, Some((3, 12)))).unwrap();
     assert_eq!(anchor.durable_state(), None, "the log that was heard of is still awaited");
+}
+
+#[test]
+fn a_sync_does_not_advance_the_durable_state_if_the_anchor_cannot_be_updated() {
+    let (recovery, _) = anchored();
+    let before = durable_state(3, 1, Some((3, 10)));
+    recovery.synced(before).unwrap();
+    recovery.attach_anchor(Box::new(ReadOnlyAnchor), RaftId::new(1), 10);
+    for synced in [durable_state(3, 1, Some((3, 11))), durable_state(4, 2, Some((3, 10)))] {
+        recovery.synced(synced).unwrap_err();
+        assert_eq!(recovery.durable_state(), before, "a heartbeat would be confirmed with a state that the anchor lacks");
+    }
 }
 
 #[test]
