@@ -27,6 +27,10 @@ function payment(recipient, ether) {
   return { to: multicall, value, data: encodeFunctionData({ abi, args: [[[String(recipient), false, value, '0x']]] }) };
 }
 
+// Mines five empty blocks. The official estimate outbids the priority fees of the last five blocks. Without empty ones, each
+// transaction would offer more than the one before it, until the cap on fees refused one.
+const clearFeeHistory = () => client.request({ method: 'anvil_mine', params: ['0x5'] });
+
 // Sends a request, mines a block once the official monitor has reached the state `mineAt`, and describes the mined transaction.
 async function mined(signer, request, { blobs = 0, mineAt = 'SENT', ...settings } = {}) {
   const sender = senderFor(signer);
@@ -38,6 +42,7 @@ async function mined(signer, request, { blobs = 0, mineAt = 'SENT', ...settings 
   await reach(mineAt);
   await client.request({ method: 'evm_mine', params: [] });
   await reach('MINED');
+  await clearFeeHistory();
   const { status, from, to, transactionHash: hash } = state.receipt;
   const { blobVersionedHashes = [] } = await client.getTransaction({ hash });
   return { status, from, to, blobs: blobVersionedHashes.length, replaced: [...state.txHashes, ...state.cancelTxHashes].indexOf(hash) };
@@ -46,6 +51,8 @@ async function mined(signer, request, { blobs = 0, mineAt = 'SENT', ...settings 
 const refused = (signer, request) => senderFor(signer).sendTransaction(request, { gasLimit }).then(() => 'sent', error => error.message);
 const timeOnL1 = async () => new Date(Number((await client.getBlock()).timestamp) * 1000);
 
+// The last blocks may hold the warm-up transaction of the development L1, whose priority fee is 100 gwei.
+await clearFeeHistory();
 // The publisher starts without funds, so its transactions also show that the payment has arrived.
 console.log(JSON.stringify({
   'a payment to the publisher': await mined(funding, payment(publisher.address, '1.5')),
