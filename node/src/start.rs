@@ -299,7 +299,7 @@ impl ReplicaRuntime {
 
 fn load_keystore(config: &NodeConfig) -> Result<UnboundKeystore, KeystoreError> {
     let purpose = if config.signs_only { KeystorePurpose::Signing } else { KeystorePurpose::Sequencing };
-    config.keystore_path.as_deref().map_or_else(|| Ok(Keystore::without_keys()), |path| Keystore::load_for(path, purpose))
+    config.keystore_path.as_deref().map_or_else(|| Ok(Keystore::without_keys()), |path| Keystore::load_at_start(path, purpose))
 }
 
 fn log_config_warnings(config: &NodeConfig) {

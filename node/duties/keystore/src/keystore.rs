@@ -126,7 +126,11 @@ impl UnboundKeystore {
         let context = OutletContext { replica, chain_id, rollup };
         let outlets = OutletWriter { context, record };
         Keystore {
-            reload_status: Mutex::new(ReloadStatus { is_exposed: self.is_exposed(), ..ReloadStatus::default() }),
+            reload_status: Mutex::new(ReloadStatus {
+                has_failed: self.is_incomplete,
+                is_exposed: self.is_exposed(),
+                ..ReloadStatus::default()
+            }),
             keys: RwLock::new(Arc::new(self.keys)),
             client: OnceLock::new(),
             unreachable: Mutex::default(),
@@ -150,7 +154,16 @@ impl Keystore {
     /// # Errors
     /// [`KeystoreError`] with every fault found.
     pub fn load_for(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeystore, KeystoreError> {
-        file::load(path, purpose)
+        file::load(path, purpose, file::LoadMode::First)
+    }
+
+    /// Reads the keystore of a replica that starts. Unlike [`Self::load_for`], it warns about a file that cannot be read and
+    /// goes on without it, as long as an attester remains.
+    ///
+    /// # Errors
+    /// [`KeystoreError`] with every fault found.
+    pub fn load_at_start(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeystore, KeystoreError> {
+        file::load(path, purpose, file::LoadMode::Start)
     }
 
     /// Returns an empty keystore for a witness, which never signs.

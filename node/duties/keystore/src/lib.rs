@@ -1,8 +1,8 @@
 //! The keystore, which holds a replica's keys and signs only what the signing log has permitted. It reads the official node's
 //! keystore files.
 //!
-//! At startup, [`Keystore::load`] reads the files, and [`UnboundKeystore::bind`] ties the keys to one replica, chain and rollup.
-//! A request to sign a duty then goes through these steps:
+//! At startup, [`Keystore::load_at_start`] reads the files, and [`UnboundKeystore::bind`] ties the keys to one replica, chain and
+//! rollup. A request to sign a duty then goes through these steps:
 //!
 //! 1. The caller claims the duty in the signing log and passes the resulting grant to [`Keystore::sign`].
 //! 2. The keystore recomputes the signing root from the payload and compares it with the granted root.

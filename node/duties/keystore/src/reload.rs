@@ -22,7 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// such as a lack of file descriptors.
 const RETRY_AFTER_POLLS: u32 = 60;
 
-/// The task that replaces a keystore's keys when its files change. While the files are invalid, the earlier keys stay in use.
+/// The task that replaces a keystore's keys when its files change. While a file is invalid or cannot be read, the
+/// earlier keys stay in use.
 #[derive(Debug)]
 pub struct KeystoreReloader {
     path: PathBuf,
@@ -31,6 +32,8 @@ pub struct KeystoreReloader {
     last_polled: FileStamps,
     /// The number of polls since the last reload, if that reload failed.
     polls_since_failure: Option<u32>,
+    /// The entries of directories from which the keys in use were read.
+    files_in_use: BTreeSet<PathBuf>,
     cache: KeyCache,
     logged_warnings: Vec<KeystoreWarning>,
 }
@@ -38,7 +41,8 @@ pub struct KeystoreReloader {
 /// The state of a keystore's files, for the replica's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReloadStatus {
-    /// True if the files are invalid, so that the keys of an earlier reading are in use.
+    /// True if a file is invalid or cannot be read. The keys in use are then those of an earlier reading, or those that the
+    /// replica could read when it started.
     pub has_failed: bool,
     /// True if other users have access to a file from which the current keys were read.
     pub is_exposed: bool,
@@ -52,7 +56,8 @@ impl KeystoreReloader {
             path: path.to_owned(),
             last_polled: first.stamps.clone(),
             last_read: first.stamps,
-            polls_since_failure: None,
+            polls_since_failure: (!first.skipped_files.is_empty()).then_some(0),
+            files_in_use: first.listed_files,
             cache: first.cache,
             logged_warnings: first.warnings,
         }
@@ -87,6 +92,7 @@ impl KeystoreReloader {
 
     fn reload(&mut self, keystore: &Keystore) {
         let mut reading = LoadDiagnostics::new(LoadMode::Reload, self.cache.take());
+        reading.earlier_files.clone_from(&self.files_in_use);
         let outcome = file::open(&self.path, KeystorePurpose::Signing, &mut reading);
         self.cache = reading.cache;
         // A file has changed meanwhile, so the outcome may mix two versions of the keystore. A later poll reads it again.
@@ -98,7 +104,10 @@ impl KeystoreReloader {
             Ok(loaded) if self.loses_sender_to_fault(&loaded, keystore) && !reading.skipped_senders.is_empty() => {
                 self.report_failure(&KeystoreError::Invalid { faults: reading.skipped_senders }, keystore);
             }
-            Ok(loaded) => self.install(loaded, keystore),
+            Ok(loaded) => {
+                self.files_in_use = reading.listed_files;
+                self.install(loaded, keystore);
+            }
             Err(error) => self.report_failure(&error, keystore),
         }
     }

@@ -10,8 +10,8 @@ pub(crate) fn warnings(sources: &StatusSources) -> Vec<StatusWarning> {
     let reload = sources.chain.as_ref().map(|chain| chain.keystore.reload_status()).unwrap_or_default();
     if reload.has_failed {
         // The fault names files, and warnings are public.
-        let message = "the keystore's files are invalid, so this replica keeps its earlier keys and would not start again: its log \
-                       and `ollin keys check` name the fault";
+        let message = "a file of the keystore is invalid or cannot be read, so this replica keeps the keys that it has, and \
+                       would not start again with all keys: its log and `ollin keys check` name the fault";
         warnings.push(StatusWarning { code: WarningCode::KeystoreNotReloaded, message: message.to_owned() });
     }
     let mut unreleased =

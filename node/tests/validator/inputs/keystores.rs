@@ -164,3 +164,17 @@ async fn the_error_for_a_missing_relative_path_names_the_working_directory() {
     }
     host.run("keys check /missing").await.assert_omits("working directory");
 }
+
+#[tokio::test]
+async fn a_dangling_link_fails_keys_check_but_not_a_start_and_hidden_files_fail_neither() {
+    let host = shell_with(json!({"attester": KEY}), json!({})).await;
+    std::fs::write(host.path("keys/._keystore.json"), b"\0\x05\x16\x07\xb0").unwrap();
+    std::os::unix::fs::symlink("user@host.1234", host.path("keys/.#keystore.json")).unwrap();
+    host.run("keys check").await.assert_exit(0);
+
+    std::os::unix::fs::symlink("../mount/batch.json", host.path("keys/linked.json")).unwrap();
+    host.run("keys check").await.assert_exit(1).assert_contains("linked.json").assert_contains("mount/batch.json");
+    for flags in ["--node", "--node --sequencer"] {
+        start(&host, flags).await.assert_contains("linked.json").assert_contains(AFTER_THE_KEYSTORE);
+    }
+}

@@ -84,9 +84,8 @@ impl NodeSchemas {
     /// A node's entry is removed only at the second read in a row that lacks it, because the file may be half-written.
     pub(crate) fn refresh(&self, family: Option<Family>) -> Result<(), SchemaFileError> {
         let (SchemaFile::Named(path) | SchemaFile::Default(path)) = &self.file else { return Ok(()) };
-        let is_optional = matches!(self.file, SchemaFile::Default(_));
         let entries = match read(path) {
-            Err(SchemaFileFault::Io(error)) if is_optional && error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
+            Err(SchemaFileFault::Io(_)) if self.is_left_out() => Ok(BTreeMap::new()),
             Ok(entries) if family == Some(Family::V4) && !entries.is_empty() => Err(SchemaFileFault::OtherFamily),
             entries => entries,
         };
@@ -95,6 +94,14 @@ impl NodeSchemas {
         loaded.in_effect = std::mem::replace(&mut loaded.last_read, entries.clone());
         loaded.in_effect.extend(entries);
         Ok(())
+    }
+
+    /// Checks whether the operator does without the default file. A link whose target is missing does not show that, and neither
+    /// does the loss of the directory from which entries were read. Both happen when a mount goes away.
+    fn is_left_out(&self) -> bool {
+        let SchemaFile::Default(path) = &self.file else { return false };
+        let is_absent = path.symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
+        is_absent && (path.with_file_name(".").is_dir() || self.loaded.lock().in_effect.is_empty())
     }
 
     /// Returns a warning about the first line whose name is no login. Such a line does not make the file invalid, because the

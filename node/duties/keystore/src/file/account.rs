@@ -1,5 +1,7 @@
 //! Parsing of the account entries in a keystore file, and their resolution to keys or remote signers.
 
+use std::fs::{self, File};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
@@ -8,9 +10,9 @@ use zeroize::Zeroizing;
 
 use super::bls::BlsSource;
 use super::diagnostics::{LoadDiagnostics, LoadMode};
+use super::directory::{DirectoryListing, FileKind, UnreadableFile};
 use super::mnemonic::MnemonicAccount;
-use super::value;
-use super::{json_files, v3};
+use super::{v3, value};
 use crate::fault::{FieldLocation, KeystoreFault};
 use crate::json::Json;
 use crate::key::Key;
@@ -264,28 +266,32 @@ fn decrypt_key_files(place: &FieldLocation, path: &Path, password: &str, reading
     keys
 }
 
-/// Returns the key file at `path`, or the `*.json` files in the directory at `path`.
+/// Returns the key file at `path`, or the key files in the directory at `path`. Those that cannot be read are reported instead.
 fn key_files(place: &FieldLocation, path: &Path, reading: &mut LoadDiagnostics) -> Vec<PathBuf> {
     reading.stamps.add(path);
-    let unreadable = |error: std::io::Error| {
-        place.key("path").fault(value::describe_unreadable(path, &error), "a JSON V3 key file", "check path and owner")
-    };
-    let files = match path.is_dir() {
-        true => match json_files(path) {
-            Ok(files) => files,
-            Err(error) => {
-                reading.fault(unreadable(error));
-                return Vec::new();
-            }
-        },
-        false => vec![path.to_owned()],
-    };
-    if files.is_empty() {
-        reading.fault(place.key("path").fault(
-            format!("is {}, which holds no *.json file", path.display()),
-            "at least one key file",
-            "",
-        ));
+    let DirectoryListing { files, unreadable } = list_key_files(path, reading).unwrap_or_else(|error| DirectoryListing {
+        files: Vec::new(),
+        unreadable: vec![UnreadableFile::new(path.to_owned(), error)],
+    });
+    let place = place.key("path");
+    if files.is_empty() && unreadable.is_empty() {
+        reading.fault(place.fault(format!("is {}, which holds no *.json file", path.display()), "at least one key file", ""));
+    }
+    for UnreadableFile { path, error } in unreadable {
+        let found = value::describe_unreadable(&path, &error);
+        reading.report_unreadable(place.fault(found, "a JSON V3 key file", "check path and owner"));
     }
     files
+}
+
+fn list_key_files(path: &Path, reading: &mut LoadDiagnostics) -> io::Result<DirectoryListing> {
+    let metadata = fs::metadata(path)?;
+    if metadata.is_dir() {
+        return DirectoryListing::read(path, FileKind::EncryptedKey, reading);
+    }
+    // A pipe is not opened on trial, because its content can be read only once.
+    if metadata.is_file() {
+        File::open(path)?;
+    }
+    Ok(DirectoryListing { files: vec![path.to_owned()], unreadable: Vec::new() })
 }

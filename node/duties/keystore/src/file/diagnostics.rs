@@ -1,12 +1,13 @@
 //! Collection of faults and warnings while keystore files are loaded.
 
+use std::collections::BTreeSet;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use nix::unistd::{Group, Uid, User};
 
-use super::{FileStamps, KeyCache, KeystoreWarning, KeystoreWarningCode};
+use super::{FileStamps, KeyCache, KeystorePurpose, KeystoreWarning, KeystoreWarningCode};
 use crate::fault::{FieldLocation, KeystoreError, KeystoreFault};
 
 /// The faults and warnings found so far while loading keystore files, with the records that the next reload needs.
@@ -16,6 +17,12 @@ pub(crate) struct LoadDiagnostics {
     pub(super) faults: Vec<KeystoreFault>,
     /// The reasons why keys of publishers and funding accounts were skipped. Each is also among the warnings.
     pub(crate) skipped_senders: Vec<KeystoreFault>,
+    /// The files that a replica's start has left out because they cannot be read. On other occasions they are among the faults.
+    pub(crate) skipped_files: Vec<KeystoreFault>,
+    /// The entries of directories that this reading has taken for parts of the keystore.
+    pub(crate) listed_files: BTreeSet<PathBuf>,
+    /// The `listed_files` of the reading whose keys are in use, during a reload.
+    pub(crate) earlier_files: BTreeSet<PathBuf>,
     pub(crate) warnings: Vec<KeystoreWarning>,
     pub(super) notes: Vec<KeystoreWarning>,
     pub(crate) stamps: FileStamps,
@@ -27,6 +34,8 @@ pub(crate) struct LoadDiagnostics {
 pub(crate) enum LoadMode {
     #[default]
     First,
+    /// A replica starts. It signs with the keys that it can read, so that one missing mount does not stop all attesters.
+    Start,
     Reload,
     /// Only the attesters' addresses are wanted, so Ollin need not be able to use their signers.
     Addresses,
@@ -44,6 +53,24 @@ impl LoadDiagnostics {
 
     pub(super) fn fault(&mut self, fault: KeystoreFault) {
         self.faults.push(fault);
+    }
+
+    /// Records a file that cannot be read, which is a fault on every occasion but a replica's start.
+    pub(super) fn report_unreadable(&mut self, fault: KeystoreFault) {
+        if self.mode == LoadMode::Start { self.skipped_files.push(fault) } else { self.fault(fault) }
+    }
+
+    /// Turns all but the first `count` skipped files into faults.
+    pub(super) fn require_files_since(&mut self, count: usize) {
+        self.faults.extend(self.skipped_files.drain(count..));
+    }
+
+    pub(super) fn warn_about_skipped_files(&mut self, purpose: KeystorePurpose) {
+        let until =
+            if purpose == KeystorePurpose::Signing { "it can be read" } else { "it can be read and the replica restarts" };
+        for fault in self.skipped_files.clone() {
+            self.warn(KeystoreWarningCode::Unused, format!("the keys of a file do not sign until {until}: {fault}"));
+        }
     }
 
     /// Returns the value of an `Ok`. For an `Err`, adds the validation error to the collected errors and returns `None`.

@@ -128,7 +128,12 @@ fn resolve_publishers(accounts: Vec<LocatedAccount>, purpose: KeystorePurpose, r
     if purpose == KeystorePurpose::Signing {
         return open_local_keys(accounts, reading).into_iter().map(Signer::Deterministic).collect();
     }
-    let accounts = accounts.into_iter().flat_map(|account| account.resolve(reading)).collect();
+    let earlier_skipped = reading.skipped_files.len();
+    let accounts: Vec<_> = accounts.into_iter().flat_map(|account| account.resolve(reading)).collect();
+    if accounts.is_empty() {
+        // Without any of these publishers, nobody would pay, or the attesters would pay instead.
+        reading.require_files_since(earlier_skipped);
+    }
     check_publishers(accounts, purpose, reading)
 }
 
@@ -137,13 +142,14 @@ fn resolve_publishers(accounts: Vec<LocatedAccount>, purpose: KeystorePurpose, r
 fn open_local_keys(accounts: Vec<LocatedAccount>, reading: &mut LoadDiagnostics) -> Vec<Key> {
     let (mut keys, mut skipped) = (Vec::new(), Vec::new());
     for account in accounts {
-        let earlier_faults = reading.faults.len();
+        let (earlier_faults, earlier_skipped) = (reading.faults.len(), reading.skipped_files.len());
         for LocatedSigner { place, signer, .. } in account.resolve(reading) {
             match signer {
                 Signer::Deterministic(key) => keys.push(key),
                 Signer::Varying(_) => skipped.push(place.fault("has its key at a remote signer", "a key on this host", "")),
             }
         }
+        reading.require_files_since(earlier_skipped);
         skipped.extend(reading.faults.drain(earlier_faults..));
     }
     for fault in skipped {

@@ -4,6 +4,7 @@ mod account;
 mod addresses;
 mod bls;
 mod diagnostics;
+mod directory;
 mod document;
 #[cfg(test)]
 mod fuzz;
@@ -34,6 +35,7 @@ use crate::signer::Signer;
 pub use addresses::attester_addresses;
 pub use bls::BlsSource;
 pub(crate) use diagnostics::{LoadDiagnostics, LoadMode};
+use directory::{DirectoryListing, FileKind, UnreadableFile};
 use document::KeystoreDocument;
 pub(crate) use key_cache::KeyCache;
 use non_keystore::NonKeystoreFile;
@@ -52,6 +54,8 @@ pub struct UnboundKeystore {
     bls: BTreeMap<Address, BlsSource>,
     warnings: Vec<KeystoreWarning>,
     notes: Vec<KeystoreWarning>,
+    /// True if a replica's start has left out files that cannot be read.
+    pub(crate) is_incomplete: bool,
 }
 
 impl UnboundKeystore {
@@ -93,8 +97,8 @@ impl UnboundKeystore {
 }
 
 /// Loads a keystore file, or every `*.json` file of a directory in name order. Subdirectories are not searched.
-pub(crate) fn load(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeystore, KeystoreError> {
-    let mut reading = LoadDiagnostics::default();
+pub(crate) fn load(path: &Path, purpose: KeystorePurpose, mode: LoadMode) -> Result<UnboundKeystore, KeystoreError> {
+    let mut reading = LoadDiagnostics::new(mode, KeyCache::default());
     let mut loaded = open(path, purpose, &mut reading)?;
     loaded.warnings.iter().for_each(KeystoreWarning::log);
     if purpose == KeystorePurpose::Signing {
@@ -110,25 +114,40 @@ pub(crate) fn open(
     reading: &mut LoadDiagnostics,
 ) -> Result<UnboundKeystore, KeystoreError> {
     let resolved = merge::resolve(read_documents(path, reading)?, purpose, reading);
+    if resolved.keys.attesters.is_empty() || !reading.faults.is_empty() {
+        reading.require_files_since(0);
+    }
     reading.require_no_fault()?;
+    reading.warn_about_skipped_files(purpose);
     reading.cache.drop_unused();
     let (warnings, notes) = (reading.warnings.clone(), std::mem::take(&mut reading.notes));
-    Ok(UnboundKeystore { keys: resolved.keys, reloader: None, bls: resolved.bls, warnings, notes })
+    let is_incomplete = !reading.skipped_files.is_empty();
+    Ok(UnboundKeystore { keys: resolved.keys, reloader: None, bls: resolved.bls, warnings, notes, is_incomplete })
 }
 
 fn read_documents(path: &Path, reading: &mut LoadDiagnostics) -> Result<Vec<KeystoreDocument>, KeystoreError> {
-    reading.stamps.add(path);
-    let unreadable = |source| KeystoreError::Unreadable { path: path.to_owned(), source };
-    let files = match fs::metadata(path).map_err(unreadable)?.is_dir() {
-        true => json_files(path).map_err(unreadable)?,
-        false => vec![path.to_owned()],
-    };
-    if files.is_empty() {
-        return Err(KeystoreError::Empty { path: path.to_owned() });
-    }
-    let parsed = parse(&files, reading)?;
+    let parsed = parse(&keystore_files(path, reading)?, reading)?;
     let signer = merge::default_signer(&parsed, reading);
     Ok(parsed.iter().filter_map(|(place, json)| document::read(place, json, signer.as_ref(), reading)).collect())
+}
+
+/// Returns the file at `path`, or the keystore files in the directory at `path`. Only a replica's start goes on without a file
+/// that cannot be read, and only if there is another file.
+fn keystore_files(path: &Path, reading: &mut LoadDiagnostics) -> Result<Vec<PathBuf>, KeystoreError> {
+    reading.stamps.add(path);
+    let fail = |source| KeystoreError::Unreadable { path: path.to_owned(), source };
+    if !fs::metadata(path).map_err(fail)?.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let DirectoryListing { files, unreadable } = DirectoryListing::read(path, FileKind::Keystore, reading).map_err(fail)?;
+    for UnreadableFile { path, error } in unreadable {
+        if reading.mode != LoadMode::Start || files.is_empty() {
+            return Err(KeystoreError::Unreadable { path, source: error });
+        }
+        let (found, remedy) = (format!("cannot be read ({error})"), "check the path and the owner of the file");
+        reading.report_unreadable(FieldLocation::file(&path).fault(found, "a keystore file", remedy));
+    }
+    if files.is_empty() { Err(KeystoreError::Empty { path: path.to_owned() }) } else { Ok(files) }
 }
 
 /// Parses the files as JSON and returns those that are keystores. Encrypted key files and staker outputs are skipped with a
@@ -163,20 +182,6 @@ fn parse(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldL
         }
     }
     Ok(parsed)
-}
-
-/// Lists the `*.json` files of a directory. They are sorted by name so that every replica reads them in the same order.
-fn json_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        let is_json = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
-        if is_json && path.is_file() {
-            files.push(path);
-        }
-    }
-    files.sort();
-    Ok(files)
 }
 
 /// Returns a file's text and metadata. The text is zeroed when dropped.

@@ -6,11 +6,12 @@ use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::json_files;
+use super::directory::json_entries;
 
-/// The state of the files and directories that a keystore was read from. A path that cannot be read has an empty list.
+/// The state of the files and directories that a keystore was read from. An entry that is no regular file or
+/// cannot be examined has no stamp, and a directory that cannot be listed has no entries.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) struct FileStamps(BTreeMap<PathBuf, Vec<FileStamp>>);
+pub(crate) struct FileStamps(BTreeMap<PathBuf, Vec<Option<FileStamp>>>);
 
 /// The identity and version of a file. Symbolic links are followed, because Kubernetes updates a Secret by replacing a link.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,13 +42,13 @@ impl fmt::Debug for FileStamps {
     }
 }
 
-fn stamps(path: &Path) -> Vec<FileStamp> {
-    let files = if path.is_dir() { json_files(path).unwrap_or_default() } else { vec![path.to_owned()] };
+fn stamps(path: &Path) -> Vec<Option<FileStamp>> {
+    let files = if path.is_dir() { json_entries(path).unwrap_or_default() } else { vec![path.to_owned()] };
     let stamp = |file: Metadata| FileStamp {
         device: file.dev(),
         inode: file.ino(),
         bytes: file.len(),
         changed: (file.ctime(), file.ctime_nsec()),
     };
-    files.iter().filter_map(|file| fs::metadata(file).ok()).filter(Metadata::is_file).map(stamp).collect()
+    files.iter().map(|file| fs::metadata(file).ok().filter(Metadata::is_file).map(stamp)).collect()
 }

@@ -21,7 +21,7 @@ const ATTESTER_2: Address = address!("3C44CdDdB6a900fa2b585dd299e03d12FA4293BC")
 const RECIPIENT: &str = "0x0000000000000000000000000000000000000000000000000000000000000007";
 
 fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
-    super::load(path, KeystorePurpose::Sequencing)
+    super::load(path, KeystorePurpose::Sequencing, LoadMode::First)
 }
 
 /// A temporary directory of keystore files.
@@ -538,7 +538,48 @@ fn a_replica_that_only_signs_opens_the_publishers_and_funding_accounts_that_it_c
     let mut document = keystore(json!([validator(json!(KEY_0))]));
     document["validators"][0]["publisher"] = json!([{"path": "/on/the/node.json", "password": "x"}, KEY_1]);
     document["fundingAccount"] = json!(KEY_2);
-    let loaded = super::load(Folder::new(&[("keystore.json", &document)]).0.path(), KeystorePurpose::Signing).unwrap();
+    let folder = Folder::new(&[("keystore.json", &document)]);
+    let loaded = super::load(folder.0.path(), KeystorePurpose::Signing, LoadMode::Start).unwrap();
+    assert!(!loaded.is_incomplete);
     assert_eq!(loaded.keys.funders[&ATTESTER_2].publishers, [ATTESTER_1].into());
     assert_eq!(Vec::from_iter(loaded.warnings().iter().map(|warning| warning.code)), [KeystoreWarningCode::Publisher]);
+}
+
+#[test]
+fn a_start_fails_and_names_the_unreadable_file_if_no_attester_or_no_publisher_of_a_sequencer_remains() {
+    let missing = json!({"path": "/nowhere/key.json", "password": "x"});
+    let start = |folder: &Folder| super::load(folder.0.path(), KeystorePurpose::Sequencing, LoadMode::Start);
+    let with = |attester: Value, publisher: Value| {
+        let validator = json!({"attester": attester, "publisher": publisher, "feeRecipient": RECIPIENT});
+        start(&Folder::new(&[("keystore.json", &keystore(json!([validator])))]))
+    };
+    for refused in [with(missing.clone(), json!(KEY_1)), with(json!(KEY_0), missing.clone())] {
+        assert!(refused.unwrap_err().to_string().contains("/nowhere/key.json"));
+    }
+    let partial = with(json!([KEY_0, missing]), json!(KEY_1)).unwrap();
+    assert!(partial.is_incomplete && partial.warnings()[0].message.contains("the replica restarts"));
+
+    let folder = Folder::new(&[]);
+    std::os::unix::fs::symlink("nowhere", folder.0.path().join("only.json")).unwrap();
+    assert!(start(&folder).unwrap_err().to_string().contains("only.json cannot be read"));
+}
+
+#[test]
+fn hidden_files_count_only_if_they_look_like_keystores_or_key_files() {
+    let keys = Folder::new(&[]);
+    v3(&keys, ".key.json");
+    let encrypted = keystore(json!([validator(json!({"path": keys.0.path(), "password": "test"}))]));
+    let folder = Folder::new(&[("keystore.json", &encrypted), (".second.json", &keystore(json!([validator(json!(KEY_1))])))]);
+    for directory in [folder.0.path(), keys.0.path()] {
+        fs::write(directory.join("._keystore.json"), b"\0\x05\x16\x07\0\x02\0\0\xb0").unwrap();
+        fs::write(directory.join(".editor.json"), r#"{"tabs": 4}"#).unwrap();
+        fs::write(directory.join(".empty.json"), "").unwrap();
+        std::os::unix::fs::symlink("user@host.1234", directory.join(".#keystore.json")).unwrap();
+        fs::create_dir(directory.join("backup.json")).unwrap();
+    }
+    let loaded = folder.load().unwrap();
+    assert_eq!((loaded.attesters().count(), loaded.warnings().len(), loaded.is_exposed()), (2, 8, false));
+
+    folder.write(".second.json", r#"{"schemaVersion": 1, "valid"#);
+    assert!(folder.faults()[0].file.ends_with(".second.json"), "a damaged keystore is reported although it is hidden");
 }

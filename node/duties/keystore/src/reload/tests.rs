@@ -16,7 +16,7 @@ struct Reloading {
 
 impl Reloading {
     fn start(path: &Path) -> Self {
-        let mut loaded = Keystore::load_for(path, KeystorePurpose::Signing).unwrap();
+        let mut loaded = Keystore::load_at_start(path, KeystorePurpose::Signing).unwrap();
         Self { reloader: loaded.take_reloader().unwrap(), keystore: loaded.bind(ReplicaId::new(1), 1, Address::ZERO, None) }
     }
 
@@ -43,6 +43,22 @@ fn write(path: &Path, text: impl AsRef<[u8]>) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
 }
 
+/// Functions that each put something at a free path that cannot be read as a file.
+const UNREADABLE_ENTRIES: [fn(&Path); 5] = [
+    |path| symlink("nowhere", path).unwrap(),
+    |path| symlink(path, path).unwrap(),
+    |path| symlink(path.parent().unwrap(), path).unwrap(),
+    |path| make_pipe(path),
+    |path| {
+        make_pipe(&path.with_extension("pipe"));
+        symlink(path.with_extension("pipe"), path).unwrap();
+    },
+];
+
+fn make_pipe(path: &Path) {
+    assert!(std::process::Command::new("mkfifo").arg(path).status().unwrap().success());
+}
+
 #[test]
 fn invalid_files_leave_the_earlier_keys_in_use_until_they_are_corrected() {
     let directory = tempfile::tempdir().unwrap();
@@ -55,7 +71,7 @@ fn invalid_files_leave_the_earlier_keys_in_use_until_they_are_corrected() {
         assert_eq!(replica.poll(2), Err(1_000));
     }
     fs::remove_file(&path).unwrap();
-    assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());
+    make_pipe(&path);
     assert_eq!(replica.poll(2), Err(1_000), "a pipe without a writer is not opened");
     fs::remove_file(&path).unwrap();
     write(&path, whole);
@@ -125,4 +141,63 @@ fn a_publisher_stays_in_use_while_its_key_file_is_half_written_and_can_still_be_
     }
     write(&path, remote_keys(1));
     assert_eq!((replica.poll(2), replica.keystore.keys().publishers.len()), (Ok(1), 0));
+}
+
+#[test]
+fn an_unreadable_entry_is_named_keeps_the_earlier_keys_and_does_not_prevent_a_start() {
+    let second_keystore = listing(json!(Address::repeat_byte(9)));
+    for make_unreadable in UNREADABLE_ENTRIES {
+        for (name, text) in [("keys/second.json", second_keystore.as_str()), ("encrypted/second.json", KEY_FILE)] {
+            let directory = tempfile::tempdir().unwrap();
+            let [keys, encrypted, second] = ["keys", "encrypted", name].map(|name| directory.path().join(name));
+            let key_files = (text == KEY_FILE).then(|| json!({"path": encrypted, "password": "test"}));
+            write(&keys.join("first.json"), listing([json!(Address::ZERO)].into_iter().chain(key_files).collect()));
+            write(&second, text);
+            let mut running = Reloading::start(&keys);
+            fs::remove_file(&second).unwrap();
+            make_unreadable(&second);
+            assert_eq!(running.poll(2), Err(2));
+            let error = Keystore::load_for(&keys, KeystorePurpose::Validating).unwrap_err().to_string();
+            assert!(error.contains("second.json") && error.contains("cannot be read"), "{error}");
+
+            let mut restarted = Reloading::start(&keys);
+            assert_eq!(restarted.poll(2), Err(1));
+            assert!(restarted.reloader.logged_warnings[0].message.contains("second.json"));
+            fs::remove_file(&second).unwrap();
+            write(&second, text);
+            assert_eq!([running.poll(2), restarted.poll(2)], [Ok(2), Ok(2)]);
+        }
+    }
+}
+
+#[test]
+fn the_keys_of_a_dangling_link_are_dropped_when_the_link_is_removed() {
+    let directory = tempfile::tempdir().unwrap();
+    let [keys, link, target] = ["keys", "keys/second.json", "mount/second.json"].map(|name| directory.path().join(name));
+    write(&keys.join("first.json"), remote_keys(2));
+    write(&target, listing(json!(Address::repeat_byte(9))));
+    symlink(&target, &link).unwrap();
+    let mut replica = Reloading::start(&keys);
+    fs::remove_file(&target).unwrap();
+    assert_eq!(replica.poll(2), Err(3));
+    fs::remove_file(&link).unwrap();
+    assert_eq!(replica.poll(2), Ok(2));
+}
+
+#[test]
+fn a_hidden_keystore_keeps_its_keys_while_it_is_damaged_and_an_editors_link_does_not_stop_a_reload() {
+    let directory = tempfile::tempdir().unwrap();
+    let [first, hidden] = ["first.json", ".second.json"].map(|name| directory.path().join(name));
+    write(&first, remote_keys(1));
+    let mut replica = Reloading::start(directory.path());
+    symlink("user@host.1234", directory.path().join(".#first.json")).unwrap();
+    write(&hidden, listing(json!(Address::repeat_byte(9))));
+    assert_eq!(replica.poll(2), Ok(2));
+    write(&hidden, "");
+    assert_eq!(replica.poll(2), Err(2));
+    fs::remove_file(&hidden).unwrap();
+    symlink("nowhere", &hidden).unwrap();
+    assert_eq!(replica.poll(2), Err(2));
+    fs::remove_file(&hidden).unwrap();
+    assert_eq!(replica.poll(2), Ok(1));
 }

@@ -25,6 +25,26 @@ fn each_node_gets_its_own_schema_version_and_keeps_it_while_the_file_is_invalid_
 }
 
 #[test]
+fn the_default_file_keeps_its_versions_while_its_link_or_directory_leads_nowhere_and_loses_them_when_it_is_removed() {
+    let directory = tempfile::tempdir().unwrap();
+    let [folder, path, target, away] = ["ports", "ports/schemas", "target", "away"].map(|name| directory.path().join(name));
+    let schemas = NodeSchemas::new(SchemaFile::Default(path.clone()));
+    let read_twice = || ([(); 2].map(|()| schemas.refresh(None).is_ok()), schemas.of(None, Family::V5).version);
+    assert_eq!(read_twice(), ([true; 2], 2));
+    fs::create_dir(&folder).unwrap();
+    fs::write(&target, "* 3").unwrap();
+    std::os::unix::fs::symlink(&target, &path).unwrap();
+    for lost in [&target, &folder] {
+        assert_eq!(read_twice(), ([true; 2], 3));
+        fs::rename(lost, &away).unwrap();
+        assert_eq!(read_twice(), ([false; 2], 3));
+        fs::rename(&away, lost).unwrap();
+    }
+    fs::remove_file(&path).unwrap();
+    assert_eq!(read_twice(), ([true; 2], 2));
+}
+
+#[test]
 fn a_line_that_names_no_login_is_reported_and_the_other_lines_take_effect() {
     let (directory, secret) = (tempfile::tempdir().unwrap(), "0123456789abcdef0123456789abcdef");
     let [path, secrets_path] = ["schemas", "secrets"].map(|name| directory.path().join(name));
