@@ -140,7 +140,14 @@ async fn answer_statements(
                     session.conclude(execute::probe(service, &state.schemas, &portal).await, &mut wire.outbox);
                     continue;
                 }
-                execute::execute(service, &state.schemas, &portal, client.login.as_ref().map(Login::holder_name)).await
+                let execution = execute::execute(service, &state.schemas, &portal, client.login.as_ref().map(Login::holder_name));
+                if matches!(*portal.statement, Statement::Insert { .. }) {
+                    // A claim may wait for seconds, on standby or for its slot. If it were granted after its node has gone,
+                    // nobody would sign the duty.
+                    wire.run_until_closed(execution).await?
+                } else {
+                    execution.await
+                }
             }
             Err(error) => Err(error),
         };

@@ -41,7 +41,8 @@ async fn forward_requests(wire: &mut PgConnection, client: &DatabaseClient, shar
             return Err(SqlError::CompanionAsksCompanion.into());
         }
         shared.last_use.touch();
-        match shared.forwarder.forward::<DatabaseConnection>(login, request).await {
+        // If the node goes away, the connections that carry its request are closed, so that the replicas drop a waiting claim.
+        match wire.run_until_closed(shared.forwarder.forward::<DatabaseConnection>(login, request)).await? {
             Ok(answer) => {
                 wire.write(&answer.frames).await?;
                 if answer.is_fatal {

@@ -150,7 +150,8 @@ async fn serve_as_replica(mut stream: TcpStream, replica: usize, received: mpsc:
         };
         let (answer, answered) = oneshot::channel();
         received.send(Received { replica, request: wire.inbox.split_to(size).to_vec(), answer }).await.ok()?;
-        wire.write(&answered.await.ok()?).await.ok()?;
+        let response = wire.run_until_closed(answered).await.ok()?.ok()?;
+        wire.write(&response).await.ok()?;
     }
 }
 
@@ -190,6 +191,19 @@ async fn the_wait_of_a_node_on_standby_does_not_move_the_companion() {
     setup.send(&query("insert")).await;
     assert_eq!(setup.answer(|received| (received.replica == 0).then(|| delayed.clone())).await, delayed);
     assert_eq!(setup.shared.forwarder.order(), [2, 1, 0]);
+}
+
+#[tokio::test]
+async fn the_companion_withdraws_a_waiting_request_when_its_node_goes_away() {
+    let mut setup = CompanionFixture::new(3).await;
+    setup.send(&query("insert")).await;
+    let copies = [setup.next_request().await, setup.next_request().await];
+    drop(setup.node);
+    for mut copy in copies {
+        timeout(TEST_TIMEOUT, copy.answer.closed()).await.unwrap();
+        let replica = &setup.shared.forwarder.replicas[copy.replica];
+        assert!(replica.last_error.lock().is_none(), "the connection was closed only by its timeout");
+    }
 }
 
 #[tokio::test]

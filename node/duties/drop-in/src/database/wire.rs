@@ -83,6 +83,22 @@ impl PgConnection {
         }
     }
 
+    /// Runs `work`, and drops it as soon as the peer closes the connection. Bytes that arrive meanwhile are kept in the inbox.
+    pub(crate) async fn run_until_closed<T>(&mut self, work: impl Future<Output = T>) -> io::Result<T> {
+        let closed = async {
+            // The limit keeps a peer that goes on sending from filling the memory.
+            while self.inbox.len() <= MAX_FRAME_BYTES {
+                self.read_more().await?;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            error = closed => error,
+            done = work => Ok(done),
+        }
+    }
+
     pub(crate) async fn flush(&mut self) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         self.outbox.drain(..).try_for_each(|message| message.encode(&mut bytes))?;
@@ -132,5 +148,29 @@ impl From<io::Error> for CloseReason {
 impl From<SqlError> for CloseReason {
     fn from(error: SqlError) -> Self {
         Self::Fatal(error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn work_for_a_client_ends_when_it_closes_the_connection_but_not_when_it_sends_more() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut wire = PgConnection::new(listener.accept().await.unwrap().0, &[]);
+        client.write_all(b"next").await.unwrap();
+        while wire.inbox.len() < 4 {
+            assert!(wire.run_until_closed(std::future::pending::<()>()).now_or_never().is_none());
+            tokio::task::yield_now().await;
+        }
+        assert_eq!((wire.run_until_closed(async { 7 }).await.unwrap(), &wire.inbox[..]), (7, &b"next"[..]));
+        drop(client);
+        let ended = timeout(Duration::from_secs(60), wire.run_until_closed(std::future::pending::<()>())).await;
+        assert!(ended.unwrap().is_err());
     }
 }
