@@ -25,6 +25,7 @@ use std::thread;
 
 use sqlparser::ast::{self, SetExpr};
 
+use super::column::DutyColumn;
 use super::parameters::ParameterMap;
 use super::statement::Statement;
 pub(crate) use fault::StatementFault;
@@ -50,19 +51,28 @@ pub(super) fn classify(text: &str) -> Result<Statement, StatementFault> {
 
 fn classify_write(tokens: SqlTokens) -> Result<Statement, StatementFault> {
     let parameters = ParameterMap::new(tokens.parameter_count()?);
+    // A delete that uses the lock token is meant as a give-back. If it passed as a cleanup, the duty would stay with a node that
+    // never signs it, and nothing would tell the operator.
+    let uses_lock_token = tokens.has_name_before_returning(DutyColumn::LockToken.name());
     let tree = tokens.parse()?;
     if let ast::Statement::Update(update) = &tree {
         return held::read_update(update, parameters)?.confirm(&tree);
     }
     if let ast::Statement::Delete(delete) = &tree {
-        let give_back = held::read_give_back(delete, parameters.clone()).and_then(|reading| reading.confirm(&tree));
-        return give_back.or_else(|_| delete::read(delete, parameters));
+        return if uses_lock_token {
+            held::read_give_back(delete, parameters)?.confirm(&tree)
+        } else {
+            delete::read(delete, parameters)
+        };
     }
     let ast::Statement::Query(query) = &tree else { return Err(StatementFault::OtherKind) };
     // A cleanup may first select the rows that it deletes.
     if let SetExpr::Delete(ast::Statement::Delete(delete)) = &*query.body
         && query.with.iter().flat_map(|with| &with.cte_tables).all(|part| part.query.body.as_select().is_some())
     {
+        if uses_lock_token {
+            return Err(StatementFault::unexpected("WITH", "a plain DELETE, because one that uses lock_token is a give-back"));
+        }
         return delete::read(delete, parameters);
     }
     claim::read(query, parameters)?.confirm(&tree)

@@ -20,7 +20,7 @@ pub(super) enum Statement {
     SchemaVersion,
     DeleteOtherRollups(ParameterMap),
     DeleteStuck(ParameterMap),
-    /// The statement is any other delete from the table of duties.
+    /// The statement is any other delete from the table of duties that does not use the lock token.
     DeleteOld(ParameterMap),
     Migrations,
     Begin,

@@ -10,7 +10,7 @@ use crate::database::column::DutyColumn;
 use crate::database::parameters::ParameterMap;
 use crate::database::statement::Statement;
 
-/// Reads a delete that is not a give-back. Its condition may reveal the node's rollup or its id.
+/// Reads a delete that does not use the lock token. Its condition may reveal the node's rollup or its id.
 pub(super) fn read(delete: &Delete, mut parameters: ParameterMap) -> Result<Statement, StatementFault> {
     let table = DutyTable::of_delete(delete)?;
     let terms: Vec<_> = delete.selection.iter().flat_map(terms).collect();

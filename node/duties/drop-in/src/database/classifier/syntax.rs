@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use sqlparser::ast;
 use sqlparser::dialect::PostgreSqlDialect;
+use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, Tokenizer};
 
@@ -40,6 +41,12 @@ impl SqlTokens {
 
     pub(in crate::database) fn starts_with_any(&self, words: &[&str]) -> bool {
         matches!(self.0.first(), Some(Token::Word(first)) if words.contains(&first.value.as_str()))
+    }
+
+    /// Checks whether `name` occurs at any depth of the statement, apart from its `RETURNING` clause.
+    pub(super) fn has_name_before_returning(&self, name: &str) -> bool {
+        let words = self.0.iter().filter_map(|token| if let Token::Word(word) = token { Some(word) } else { None });
+        words.take_while(|word| word.keyword != Keyword::RETURNING).any(|word| word.value == name)
     }
 
     /// Returns the tokens as text, with single spaces and without the default schema `public`.

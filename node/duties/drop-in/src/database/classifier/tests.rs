@@ -112,6 +112,24 @@ fn an_update_with_another_effect_or_condition_is_refused_with_the_reason() {
 }
 
 #[test]
+fn a_delete_that_compares_the_lock_token_and_is_no_give_back_is_refused_with_the_reason() {
+    assert_refused(
+        GIVE_BACK,
+        &[
+            (" AND slot = $3", "", "lacks the column slot"),
+            (";", " AND node_id = $7", "only the key"),
+            (";", " OR TRUE", "column = value"),
+            (";", " RETURNING slot", "expected nothing more"),
+            (" WHERE", " USING other WHERE", "USING other"),
+            ("= $6", "= $6::text", "plain parameter of its own for lock_token"),
+            ("lock_token = $6", "\"lock_token\" IN ($6)", "column = value"),
+            ("lock_token = $6", "ctid IN (SELECT ctid FROM validator_duties WHERE LOCK_TOKEN = $6)", "column = value"),
+            ("DELETE", "WITH one AS (SELECT 1) DELETE", "a plain DELETE"),
+        ],
+    );
+}
+
+#[test]
 fn no_single_word_or_symbol_of_a_claim_update_or_give_back_goes_unread() {
     for text in [&claim(2), UPDATE, GIVE_BACK] {
         let spelling = SqlTokens::read(text).unwrap().spelling();
@@ -138,7 +156,7 @@ fn any_other_delete_from_the_table_is_a_rollup_check_a_heartbeat_or_without_effe
         (delete("WHERE ctid IN (SELECT ctid FROM validator_duties LIMIT $1 FOR UPDATE SKIP LOCKED)"), 1),
         (classify("WITH old AS (SELECT $1 AS last) DELETE FROM validator_duties USING old WHERE slot < last"), 1),
         (classify(&changed(GIVE_BACK, " AND lock_token = $6", "")), 5),
-        (classify(&changed(GIVE_BACK, " WHERE", " USING other WHERE")), 6),
+        (delete("WHERE expires_at <= CURRENT_TIMESTAMP RETURNING lock_token"), 0),
     ] {
         assert_eq!(statement, Ok(Statement::DeleteOld(ParameterMap::new(count))));
     }

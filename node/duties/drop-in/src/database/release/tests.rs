@@ -28,6 +28,7 @@ fn a_release_fails_with_the_name_and_the_fault_of_its_changed_statement() {
         (" AND lock_token = $7", "", "SIGNED is not understood: the condition lacks the column lock_token"),
         ("expires_at", "owner_token", "CLAIM is not understood: it has the column owner_token"),
         (" AND lock_token = $6", "", "no give-back"),
+        ("lock_token = $6", "lock_token = $6 AND node_id = $7", "GIVE_BACK is not understood"),
         ("export const SIGNED", "// export const SIGNED", "no update"),
         (".trim()", " /* more */ + ' LIMIT 0'", "computes its text"),
         (".trim()", ".replace(a, b)", "computes its text"),
