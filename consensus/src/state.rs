@@ -19,6 +19,7 @@ pub(crate) mod rollup;
 pub(crate) mod rollup_command;
 pub(crate) mod rollup_state;
 mod signature_register;
+mod size_budget;
 pub(crate) mod slot_quota;
 mod snapshot;
 pub(crate) mod submission;

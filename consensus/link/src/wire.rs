@@ -14,8 +14,9 @@ use crate::tls::Fingerprint;
 /// The maximum size in bytes of a frame other than a snapshot. It leaves room for the largest Raft append, whose batch stops
 /// growing at 4 MiB and whose last entry may be a little over 4 MiB.
 pub(crate) const MAX_FRAME_BYTES: usize = 16 << 20;
-/// The maximum size in bytes of a frame that carries a snapshot.
-pub const MAX_SNAPSHOT_BYTES: usize = 256 << 20;
+/// The maximum size in bytes of a frame that carries a snapshot. The signing log derives the number of duties that it stores from
+/// this size, because a replica that lags could never catch up from a larger snapshot.
+pub const MAX_SNAPSHOT_BYTES: usize = 2 << 30;
 /// The maximum size in bytes of an envelope that carries a service's request. The response has the higher limit of
 /// `MAX_FRAME_BYTES`.
 pub const MAX_ENVELOPE_BYTES: usize = 1 << 20;

@@ -1,4 +1,5 @@
-//! Limits the duties that official nodes may bind in one slot, so that no client can fill the signing log.
+//! Limits the duties that official nodes may bind in one slot, so that no client can fill the signing log, and the state always
+//! fits into a snapshot.
 //!
 //! The leader checks these limits before it proposes a claim, so they need no rules version. Claims that are in flight at the
 //! same time are not counted against each other, and may exceed a limit by the capacity of the leader's queue.
@@ -8,19 +9,31 @@ use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::chain::MAX_BLOCKS_PER_CHECKPOINT;
 
 use super::ReplicatedState;
+use super::add_rollup::MAX_ROLLUPS;
 use super::holder::HoldRequest;
 use super::relayed::RELAY_QUEUE_CAPACITY;
 use super::rollup_state::{RollupKey, RollupState};
+use super::size_budget::MAX_STORED_DUTIES;
 
 /// The maximum number of duties that one login may hold in a slot. A node that signs for a whole committee needs about 125.
 const MAX_DUTIES_PER_LOGIN: usize = 2048;
 /// The maximum number of duties in a slot, from all logins together.
 const MAX_DUTIES_PER_SLOT: usize = 4 * MAX_DUTIES_PER_LOGIN;
 /// The number of stored duties from which a cluster with several rollups lowers the quota. One login can reach it on one rollup,
-/// and would otherwise add as many duties again on each other rollup, until a snapshot is too large to send.
+/// and would otherwise add as many duties again on each other rollup, until the log is full.
 const CROWDED_DUTIES: usize = 64 * MAX_DUTIES_PER_LOGIN;
 /// The lowered quota of a login in a slot. It still suffices for a node that signs for a whole committee.
 const MAX_DUTIES_PER_LOGIN_IF_CROWDED: usize = 128;
+/// The number of stored duties, on all rollups together, from which no duty is bound.
+const FULL_DUTIES: usize = MAX_STORED_DUTIES - RELAY_QUEUE_CAPACITY;
+/// The number of stored duties from which only the first duty of a rollup's new highest slot is bound. A watermark follows the
+/// highest bound slot, so these duties let a full log delete old ones again.
+const NEARLY_FULL_DUTIES: usize = FULL_DUTIES - 16_384;
+
+// The room above `NEARLY_FULL_DUTIES` lets the watermark of every rollup pass all earlier duties.
+const _: () = assert!(MAX_ROLLUPS as u64 * (KEEP_SLOTS + 2) < (FULL_DUTIES - NEARLY_FULL_DUTIES - RELAY_QUEUE_CAPACITY) as u64);
+// A snapshot has room for everything that the rules allow on one rollup.
+const _: () = assert!(MAX_LIVE_DUTIES < NEARLY_FULL_DUTIES);
 
 // The watermark stays `KEEP_SLOTS` below the newest bound slot. If those slots could fill the log, no later slot could be bound,
 // and the watermark could never free any room again.
@@ -40,6 +53,11 @@ pub enum QuotaRefusal {
          more than a node needs: replace its secret"
     )]
     Crowded,
+    #[error(
+        "the log holds {stored} duties on all rollups, and is full: check that L1 finalizes blocks, and replace the secret of \
+         any login that claims more than a node needs"
+    )]
+    Full { stored: usize },
 }
 
 impl ReplicatedState {
@@ -54,7 +72,11 @@ impl ReplicatedState {
         {
             return Some(QuotaRefusal::BlockIndex { index: index.get() });
         }
-        let is_crowded = !self.later.is_empty() && self.live_duties() >= CROWDED_DUTIES;
+        let stored = self.live_duties();
+        if stored >= if guard.highest_slot() < Some(slot) { FULL_DUTIES } else { NEARLY_FULL_DUTIES } {
+            return Some(QuotaRefusal::Full { stored });
+        }
+        let is_crowded = !self.later.is_empty() && stored >= CROWDED_DUTIES;
         let (quota, refusal) = if is_crowded {
             (MAX_DUTIES_PER_LOGIN_IF_CROWDED, QuotaRefusal::Crowded)
         } else {
@@ -123,6 +145,36 @@ mod tests {
         }
         let refusals = ["first", "second"].map(|login| state.quota_refusal(LATER, &block(quota, login)));
         assert_eq!(refusals, [Some(QuotaRefusal::Crowded), None]);
+    }
+
+    #[test]
+    fn all_rollups_together_store_only_what_fits_into_a_snapshot_and_a_nearly_full_log_still_reaches_new_slots() {
+        let mut state = two_rollups();
+        state.hold(LATER, &hold(SLOT, 1, "token"), 0).unwrap();
+        let mut next_slot = SLOT;
+        let mut fill_to = |state: &mut ReplicatedState, stored: usize| {
+            while state.live_duties() < stored {
+                // Copying a rollup is much faster than claiming its duties.
+                let size = state.first.guard.live_duties();
+                if size >= MAX_STORED_DUTIES / 32 && state.live_duties() + size <= stored {
+                    state.later.push(state.first.clone());
+                    continue;
+                }
+                let claim = Claim { usage: Usage::DropIn, duties: vec![duty(next_slot)], root: root(1), payload: vec![1] };
+                state.first.guard.apply(&GuardCommand::Claim(vec![claim]));
+                next_slot += 1;
+            }
+        };
+        let is_refused = |state: &ReplicatedState| {
+            [hold(SLOT, 1, "token"), hold(SLOT - 1, 2, "token"), hold(SLOT + 1, 2, "token")]
+                .map(|claim| matches!(state.quota_refusal(LATER, &claim), Some(QuotaRefusal::Full { .. })))
+        };
+        fill_to(&mut state, NEARLY_FULL_DUTIES - 1);
+        assert_eq!(is_refused(&state), [false, false, false]);
+        fill_to(&mut state, NEARLY_FULL_DUTIES);
+        assert_eq!(is_refused(&state), [false, true, false]);
+        fill_to(&mut state, FULL_DUTIES);
+        assert_eq!(is_refused(&state), [false, true, true]);
     }
 
     #[test]

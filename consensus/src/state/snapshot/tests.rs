@@ -1,15 +1,11 @@
-use alloy_primitives::Address;
 use ollin_fuzz::Fuzz;
-use ollin_guard::limit::MAX_KNOWN_ATTESTERS;
-use ollin_guard::{GuardCommand, Usage};
-use ollin_link::MAX_SNAPSHOT_BYTES;
+use ollin_guard::GuardCommand;
 use ollin_protocol::units::Slot;
 use sha2::{Digest, Sha256};
 
 use super::*;
 use crate::fuzz::{log, state_after, with_checksum};
 use crate::log::signature::tests::ATTESTER;
-use crate::state::add_rollup::MAX_ROLLUPS;
 use crate::state::all_rollups::tests::{LATER, two_rollups};
 use crate::state::command::Command;
 use crate::state::drop_in::tests::{execute, hold, word};
@@ -45,21 +41,6 @@ fn a_snapshot_whose_rollups_contradict_each_other_is_refused() {
         change(&mut state);
         assert!(matches!(ReplicatedState::decode(&state.encode()), Err(StateBytesError::Rollups)));
     }
-}
-
-#[test]
-fn the_most_attesters_on_the_most_rollups_leave_a_third_of_a_snapshot_frame_for_duties() {
-    const SAMPLE: usize = 256;
-    let (mut state, slot) = (two_rollups(), Slot::new(u32::MAX.into()));
-    let attesters: BTreeSet<_> = (0..SAMPLE).map(|number| Address::left_padding_from(&number.to_be_bytes())).collect();
-    execute(
-        &mut state,
-        Command::Guard(GuardCommand::AddAttesters { attesters: attesters.clone(), usage: Usage::DropIn, floor: slot }),
-    );
-    execute(&mut state, Command::Guard(GuardCommand::ReleaseAttesters { attesters, last_slot: slot }));
-    let sample_bytes = checksummed::to_bytes(&SerializedRollup::of(state.rollup(LATER))).len();
-    let bytes = sample_bytes * (MAX_KNOWN_ATTESTERS / SAMPLE) * MAX_ROLLUPS;
-    assert!(bytes <= MAX_SNAPSHOT_BYTES / 3 * 2, "{bytes} bytes");
 }
 
 #[test]
