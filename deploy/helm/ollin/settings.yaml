@@ -90,6 +90,7 @@ OLLIN_PORTS_CERTIFICATE: {key: ports.certificate, nature: InputFile, form: Text,
 OLLIN_PORTS_KEY: {key: ports.key, nature: InputFile, form: Text, takesNumber: false, default: ""}
 OLLIN_MAX_TRANSACTION_FEE_ETH: {key: ports.max_transaction_fee_ether, nature: Portable, form: Text, takesNumber: true, default: "0.25"}
 OLLIN_MAX_DAILY_FEES_ETH: {key: ports.max_daily_fees_ether, nature: Portable, form: Text, takesNumber: true, default: "10"}
+OLLIN_MAX_DAILY_FEES_WITHOUT_DUTY_ETH: {key: ports.max_daily_fees_without_duty_ether, nature: Portable, form: Text, takesNumber: true, default: "0.03"}
 OLLIN_MAX_DAILY_FUNDING_ETH: {key: ports.max_daily_funding_ether, nature: Portable, form: Text, takesNumber: true, default: "2"}
 P2P_ENABLED: {key: p2p.enabled, nature: Portable, form: Switch, takesNumber: true, default: "false"}
 P2P_IP: {key: p2p.ip, nature: Identity, form: Text, takesNumber: false, default: ""}

@@ -35,6 +35,7 @@ impl Engines<'_> {
             log: self.log.clone(),
             timers: self.config.cluster.timers,
             spending: SpendingLedger::new(self.config.spending),
+            l1: chain.rollup.clone(),
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
             schedule: chain.rollup.schedule(),
             vote_contracts: Box::new(move |address| rollups.get(address).map(|rollup| rollup.votes).unwrap_or_default()),

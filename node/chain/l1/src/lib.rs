@@ -20,6 +20,7 @@
 //! [`find_attestations`] extracts a checkpoint's attestations from calldata of any rollup release. [`staking`] and
 //! [`diagnostics`] serve operator commands, which read an attester's stake and check each endpoint separately.
 
+mod account;
 mod attestations;
 pub mod blob_source;
 mod client;
@@ -58,6 +59,7 @@ pub mod transaction;
 mod validators;
 mod vote;
 
+pub use account::TransactionCount;
 pub use attestations::find_attestations;
 pub use blob_source::{BlobFetchError, SourceFailure};
 pub use client::{L1, L1Head};

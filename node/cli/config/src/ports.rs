@@ -44,7 +44,17 @@ pub(crate) fn read(
 
 /// Reads the caps on the L1 transactions that the signer port signs.
 pub(crate) fn read_spending(reader: &mut SettingsReader<'_>) -> Option<SpendingLimits> {
-    let keys = ["ports.max_transaction_fee_ether", "ports.max_daily_fees_ether", "ports.max_daily_funding_ether"];
-    let [transaction, fees, funding] = keys.map(|key| reader.required(key, parse::ether_amount));
-    Some(SpendingLimits { transaction_fee_wei: transaction?, daily_fees_wei: fees?, daily_funding_wei: funding? })
+    let keys = [
+        "ports.max_transaction_fee_ether",
+        "ports.max_daily_fees_ether",
+        "ports.max_daily_fees_without_duty_ether",
+        "ports.max_daily_funding_ether",
+    ];
+    let [transaction, fees, without_duty, funding] = keys.map(|key| reader.required(key, parse::ether_amount));
+    Some(SpendingLimits {
+        transaction_fee_wei: transaction?,
+        daily_fees_wei: fees?,
+        daily_fees_without_duty_wei: without_duty?,
+        daily_funding_wei: funding?,
+    })
 }

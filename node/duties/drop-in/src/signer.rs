@@ -82,7 +82,7 @@ async fn execute(service: &SigningService, caller: &Caller, call: SignerCall) ->
             return Ok(accounts.map(|address| format!("{address:#x}")).collect());
         }
         SignerCall::SignTransaction(transaction) => {
-            return Ok(publishing::sign(service, caller, &transaction)?.to_string().into());
+            return Ok(publishing::sign(service, caller, &transaction).await?.to_string().into());
         }
         SignerCall::Sign(attester, hash) => message::sign_hash(service, attester, hash).await?,
         SignerCall::SignTypedData(attester, text) => message::sign_typed_data(service, attester, &text).await?,

@@ -3,12 +3,14 @@
 
 mod expiring_map;
 mod insert;
+mod last_known;
 mod preference;
 mod recorder;
 mod refusal;
 mod rollup;
 mod sign;
 mod timeouts;
+mod transaction_context;
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
@@ -20,7 +22,7 @@ use ollin_consensus::{
     RaftTimers, Refusal, SigningLog, UnrecordedSignature,
 };
 use ollin_keystore::{Keystore, SpendingLedger};
-use ollin_l1::VoteContracts;
+use ollin_l1::{RollupBasics, VoteContracts};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
 use parking_lot::Mutex;
@@ -38,6 +40,7 @@ use refusal::FinalRefusal;
 pub(crate) use rollup::{SelectedRollup, UnknownRollup};
 pub(crate) use sign::{MessageToSign, SignRequestError};
 use timeouts::PortTimeouts;
+use transaction_context::L1Readings;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// The minimum time by which an official node's claim must be early for the operator to be warned. Smaller clock differences are
@@ -51,6 +54,8 @@ pub struct PortsContext {
     pub timers: RaftTimers,
     /// The caps on the official nodes' L1 transactions, and what those have cost so far.
     pub spending: SpendingLedger,
+    /// The client from which the nonces and fees for those transactions are read.
+    pub l1: RollupBasics,
     /// This replica's keystore, or `None` if the keys stay on the official nodes.
     pub keystore: Option<Arc<Keystore>>,
     /// The schedule of the cluster's first rollup. The signing log holds those of later rollups.
@@ -93,6 +98,7 @@ pub(crate) struct SigningService {
     /// The node that has claimed an attestation with each lock token. The `UPDATE` states only the token.
     attesting_nodes: ExpiringMap<(Address, HolderToken), NodeId>,
     sightings: Mutex<Sightings>,
+    l1_readings: L1Readings,
     unrecorded: mpsc::Sender<UnrecordedSignature>,
 }
 
@@ -136,6 +142,7 @@ impl SigningService {
             delayed_claims: ExpiringMap::new(waits.request),
             attesting_nodes: ExpiringMap::new(waits.request),
             sightings: Mutex::default(),
+            l1_readings: L1Readings::default(),
             unrecorded,
         };
         (service, recorder)

@@ -52,6 +52,7 @@ pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};
 pub use reload::{KeystoreReloader, ReloadStatus};
 pub use transaction::official::{
-    NodeBlobs, NodeTransaction, NodeTransactionError, SpendingLedger, SpendingLimits, SpendingRefusal,
+    NodeBlobs, NodeTransaction, NodeTransactionError, SpendingLedger, SpendingLimits, SpendingRefusal, TransactionContext,
+    highest_needed_nonce,
 };
 pub use transaction::{CallParts, SignedTransaction, TransactionError, TransactionParts};

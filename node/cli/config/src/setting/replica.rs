@@ -640,6 +640,15 @@ pub(crate) static SETTINGS: SettingsTable = &[
     .or_number()
     .default("10"),
     text(
+        "ports.max_daily_fees_without_duty_ether",
+        "OLLIN_MAX_DAILY_FEES_WITHOUT_DUTY_ETH",
+        Portable,
+        "The part of an account's daily fees that the signer port signs for a node without a proposer's duty, in ether. It pays \
+         for invalidations and funding, and a reader of the node's signer URL can spend it. A value of 0 allows nothing.",
+    )
+    .or_number()
+    .default("0.03"),
+    text(
         "ports.max_daily_funding_ether",
         "OLLIN_MAX_DAILY_FUNDING_ETH",
         Portable,

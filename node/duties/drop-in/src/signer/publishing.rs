@@ -1,11 +1,12 @@
 //! Serves the signer calls that concern an official node's publishers and its funding account (safety rule R35).
 
 use alloy_primitives::{Address, Bytes};
-use ollin_keystore::{NodeTransaction, NodeTransactionError};
+use ollin_keystore::{NodeTransaction, NodeTransactionError, TransactionContext};
 
 use super::body::CallScope;
 use super::call::SignerCallError;
 use super::http::Caller;
+use crate::secrets::Login;
 use crate::signing_service::{SignRequestError, SigningService};
 
 /// Returns the accounts for which this replica signs transactions.
@@ -14,7 +15,11 @@ pub(super) fn senders(service: &SigningService) -> impl Iterator<Item = Address>
 }
 
 /// Signs a transaction, and returns it encoded and without blobs.
-pub(super) fn sign(service: &SigningService, caller: &Caller, transaction: &NodeTransaction) -> Result<Bytes, SignerCallError> {
+pub(super) async fn sign(
+    service: &SigningService,
+    caller: &Caller,
+    transaction: &NodeTransaction,
+) -> Result<Bytes, SignerCallError> {
     if caller.scope != CallScope::MessagesAndTransactions {
         return Err(SignerCallError::TransactionWithToken);
     }
@@ -22,7 +27,18 @@ pub(super) fn sign(service: &SigningService, caller: &Caller, transaction: &Node
     service.can_finish().map_err(SignRequestError::from)?;
     let (from, nonce) = (transaction.from, transaction.nonce);
     let keystore = service.parts.keystore.as_ref().ok_or(NodeTransactionError::UnknownSender(from))?;
-    let signed = keystore.sign_for_node(transaction, &service.parts.log, &service.parts.spending)?;
+    // L1 is not asked about an account that the keystore will refuse, so a caller cannot make this replica track any address.
+    let (context, caught_up) = if senders(service).any(|sender| sender == from) {
+        service.transaction_context(transaction, caller.login.as_ref().map(Login::holder_name).as_ref()).await
+    } else {
+        (TransactionContext::default(), Ok(()))
+    };
+    let signed = keystore.sign_for_node(transaction, &context, &service.parts.log, &service.parts.spending);
+    if let Err(NodeTransactionError::Spending(_)) = signed {
+        // A refusal is final for the node, so it must not rest on a state that may lack the node's duty.
+        caught_up.map_err(SignRequestError::from)?;
+    }
+    let signed = signed?;
     metrics::counter!("ollin_official_transactions_total").increment(1);
     tracing::info!(node = caller.name, %from, nonce, "signed an L1 transaction for an official node");
     Ok(signed)

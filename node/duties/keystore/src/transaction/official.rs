@@ -1,11 +1,14 @@
 //! Signs the L1 transactions of official nodes, so that a node needs no key (safety rule R35).
 //!
 //! The transaction is built here from its fields and the cluster's chain id, so no caller chooses the bytes that are signed.
-//! `senders` decides which account may send what, and `spending` caps the cost. The nonce is the node's, and the signing log
-//! records nothing, because L1 mines at most one transaction for each nonce.
+//! `senders` decides which account may send what, and `spending` caps the cost by the facts in `context`. The nonce is the node's,
+//! and the signing log records nothing, because L1 mines at most one transaction for each nonce.
 
+mod context;
 mod error;
 mod funding;
+mod gas;
+mod replacement;
 mod senders;
 mod spending;
 #[cfg(test)]
@@ -16,13 +19,14 @@ use std::time::Instant;
 use alloy::consensus::{TxEip1559, TxEip4844};
 use alloy::eips::eip4844::DATA_GAS_PER_BLOB;
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
-use ollin_consensus::SigningLog;
+use ollin_consensus::{SigningLog, Usage};
 
+pub use self::context::{TransactionContext, highest_needed_nonce};
 pub use self::error::NodeTransactionError;
 use self::senders::{LoggedAccounts, NodeSenders};
-use self::spending::Cost;
 pub use self::spending::{SpendingLedger, SpendingLimits, SpendingRefusal};
 use super::{SignedEnvelope, UnsignedTransaction, encode};
+use crate::file::UnboundKeystore;
 use crate::keystore::Keystore;
 
 /// The fields of an L1 transaction that an official node wants signed.
@@ -49,6 +53,14 @@ pub struct NodeBlobs {
     pub max_fee_per_blob_gas: u128,
 }
 
+impl UnboundKeystore {
+    /// Returns the publishers and funding accounts that will sign for official nodes once all attesters are bound as drop-in.
+    pub fn node_senders(&self) -> Vec<Address> {
+        let attesters = self.attesters().map(|entry| (entry.address, Usage::DropIn)).collect();
+        NodeSenders::new(&self.keys, &LoggedAccounts { attesters, ..LoggedAccounts::default() }).addresses()
+    }
+}
+
 impl Keystore {
     /// Returns the publishers and funding accounts that sign for official nodes, in ascending order.
     pub fn node_senders(&self, log: &SigningLog) -> Vec<Address> {
@@ -63,15 +75,16 @@ impl Keystore {
     pub fn sign_for_node(
         &self,
         transaction: &NodeTransaction,
+        context: &TransactionContext,
         log: &SigningLog,
         ledger: &SpendingLedger,
     ) -> Result<Bytes, NodeTransactionError> {
-        self.sign_for_node_at(transaction, &LoggedAccounts::of(log), ledger, Instant::now())
+        self.sign_for_node_at((transaction, context), &LoggedAccounts::of(log), ledger, Instant::now())
     }
 
     fn sign_for_node_at(
         &self,
-        transaction: &NodeTransaction,
+        (transaction, context): (&NodeTransaction, &TransactionContext),
         logged: &LoggedAccounts,
         ledger: &SpendingLedger,
         now: Instant,
@@ -81,7 +94,7 @@ impl Keystore {
             return Err(NodeTransactionError::OtherChain { found, expected: chain_id });
         }
         let key = NodeSenders::new(&keys, logged).key_for(transaction)?;
-        ledger.charge(transaction.from, transaction.nonce, transaction.highest_cost(), now)?;
+        ledger.charge(transaction, context, &logged.rollups, now)?;
         let unsigned = transaction.build(chain_id);
         let signature = key.sign(&unsigned.root()).map_err(|_| NodeTransactionError::KeyFailed(transaction.from))?;
         let raw = match unsigned.into_envelope(&signature) {
@@ -94,13 +107,12 @@ impl Keystore {
 }
 
 impl NodeTransaction {
-    /// Returns the most that the transaction can take from its sender.
-    fn highest_cost(&self) -> Cost {
+    /// Returns the most that the transaction can pay in fees if it uses this much gas.
+    fn highest_fee_wei(&self, gas: u64) -> u128 {
         let of_blobs = self.blobs.as_ref().map_or(0, |blobs| {
             blobs.max_fee_per_blob_gas.saturating_mul(u128::from(DATA_GAS_PER_BLOB) * blobs.hashes.len() as u128)
         });
-        let fee_wei = self.max_fee_per_gas.saturating_mul(self.gas_limit.into()).saturating_add(of_blobs);
-        Cost { fee_wei, value_wei: self.value_wei }
+        self.max_fee_per_gas.saturating_mul(gas.into()).saturating_add(of_blobs)
     }
 
     fn build(&self, chain_id: u64) -> UnsignedTransaction {

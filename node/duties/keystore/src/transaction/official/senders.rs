@@ -22,11 +22,13 @@ pub(super) struct NodeSenders<'a> {
 }
 
 /// The accounts that the signing log knows.
+#[derive(Default)]
 pub(super) struct LoggedAccounts {
     /// Every attester that was ever bound, including the released ones.
     pub(super) attesters: BTreeMap<Address, Usage>,
     /// The publishers for which an attempt was recorded.
     pub(super) publishers: Vec<Address>,
+    pub(super) rollups: Vec<Address>,
 }
 
 impl<'a> NodeSenders<'a> {
@@ -92,7 +94,7 @@ impl<'a> NodeSenders<'a> {
 impl LoggedAccounts {
     pub(super) fn of(log: &SigningLog) -> Self {
         let attesters = log.attesters().into_iter().map(|(address, state)| (address, state.usage)).collect();
-        Self { attesters, publishers: log.publishers() }
+        Self { attesters, publishers: log.publishers(), rollups: log.rollups().iter().map(|rollup| rollup.address).collect() }
     }
 }
 

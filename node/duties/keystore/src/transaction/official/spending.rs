@@ -1,18 +1,29 @@
 //! Caps what the transactions that one replica signs for official nodes can cost (safety rule R35).
 //!
+//! A node writes its signer's URL to its log, and that URL gets transactions signed. It does not claim duties. So the large caps
+//! apply only while the node has a proposer's duty, and all other transactions of an account share a small daily budget.
+//!
 //! The ledger is neither replicated nor stored. Each replica applies the caps by itself, and starts at zero when it restarts.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use alloy_primitives::utils::format_ether;
+use alloy_primitives::utils::{format_ether, format_units};
 use ollin_planted::{Fault, planted};
 use parking_lot::Mutex;
+
+use super::replacement::ProposerTransaction;
+use super::{NodeTransaction, TransactionContext, gas};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// The maximum number of nonces that one account may use in a day, which bounds the ledger. It is one for each L1 block.
 const MAX_DAILY_NONCES: usize = 7200;
+/// The number of nonces from which only a proposer gets a new one, so that other transactions cannot use them all up.
+const MAX_DAILY_NONCES_WITHOUT_DUTY: usize = MAX_DAILY_NONCES / 2;
+/// The divisor that gives the part of a daily cap by which the cancellation of a signed transaction may exceed it. A node whose
+/// cancellation is refused cannot free its nonce.
+const CANCELLATION_RESERVE_DIVISOR: u128 = 10;
 
 /// The costs of the transactions that this process has signed for official nodes in the last 24 hours.
 #[derive(Debug)]
@@ -28,20 +39,26 @@ pub struct SpendingLedger {
 pub struct SpendingLimits {
     pub transaction_fee_wei: u128,
     pub daily_fees_wei: u128,
+    /// The part of the daily fees that is open to transactions without a proposer's duty.
+    pub daily_fees_without_duty_wei: u128,
     pub daily_funding_wei: u128,
 }
 
 /// The amounts that leave an account.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Cost {
-    pub(super) fee_wei: u128,
-    pub(super) value_wei: u128,
+struct Cost {
+    fee_wei: u128,
+    /// The same as `fee_wei` for a transaction without a proposer's duty, and otherwise zero.
+    fee_without_duty_wei: u128,
+    value_wei: u128,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 struct NonceCharge {
-    /// The highest fee and value among the transactions of this nonce. L1 mines only one of them.
+    /// The highest amounts among the transactions of this nonce. L1 mines only one of them.
     cost: Cost,
+    /// The latest transaction of this nonce that was signed during a proposer's duty.
+    of_proposer: Option<ProposerTransaction>,
     last_signed: Instant,
 }
 
@@ -55,9 +72,21 @@ pub enum SpendingRefusal {
     )]
     Amount { account: Address, what: &'static str, setting: &'static str, wei: u128, limit_wei: u128 },
     #[error(
-        "{0} has used {MAX_DAILY_NONCES} nonces in 24 hours, far more than a node needs: replace the node's secret, and restart the replicas"
+        "{account} has used {count} nonces in 24 hours, far more than a node needs: replace the node's secret, and restart the \
+         replicas"
     )]
-    Nonces(Address),
+    Nonces { account: Address, count: usize },
+    #[error(
+        "the nonce of {account} is {nonce}, and its transaction count on L1 allows at most {highest}: wait until its earlier \
+         transactions are mined, or replace the node's secret if the node did not send this"
+    )]
+    FutureNonce { account: Address, nonce: u64, highest: u64 },
+    #[error(
+        "the tip of {account} is {} gwei, and L1's fees allow {} gwei without a proposer's duty: lower the node's \
+         L1_MINIMUM_PRIORITY_FEE_PER_GAS_GWEI if it is set, or replace the node's secret if the node did not send this",
+        gwei(*tip_wei), gwei(*limit_wei)
+    )]
+    Tip { account: Address, tip_wei: u128, limit_wei: u128 },
 }
 
 impl SpendingLedger {
@@ -65,69 +94,106 @@ impl SpendingLedger {
         Self { limits, accounts: Mutex::default() }
     }
 
-    /// Counts a transaction that is about to be signed. A transaction that is refused does not count.
-    pub(super) fn charge(&self, account: Address, nonce: u64, cost: Cost, now: Instant) -> Result<(), SpendingRefusal> {
-        let check = |what, wei, setting, limit_wei| {
-            if wei <= limit_wei { Ok(()) } else { Err(SpendingRefusal::Amount { account, what, setting, wei, limit_wei }) }
-        };
-        check("the fee for this transaction", cost.fee_wei, "OLLIN_MAX_TRANSACTION_FEE_ETH", self.limits.transaction_fee_wei)?;
+    /// Counts a transaction that is about to be signed. A transaction that is refused does not count. `rollups` are the rollups
+    /// that the cluster serves.
+    pub(super) fn charge(
+        &self,
+        transaction: &NodeTransaction,
+        context: &TransactionContext,
+        rollups: &[Address],
+        now: Instant,
+    ) -> Result<(), SpendingRefusal> {
+        let NodeTransaction { from: account, nonce, value_wei, gas_limit, .. } = *transaction;
+        let fee_wei = transaction.highest_fee_wei(gas_limit);
+        let limit_wei = self.limits.transaction_fee_wei;
+        if fee_wei > limit_wei {
+            let (what, setting) = ("the fee for this transaction", "OLLIN_MAX_TRANSACTION_FEE_ETH");
+            return Err(SpendingRefusal::Amount { account, what, setting, wei: fee_wei, limit_wei });
+        }
+        context.check_nonce(transaction)?;
+
         let mut accounts = self.accounts.lock();
         let charges = accounts.entry(account).or_default();
         charges.retain(|_, charge| now.saturating_duration_since(charge.last_signed) < DAY);
-        if charges.len() >= MAX_DAILY_NONCES && !charges.contains_key(&nonce) {
-            return Err(SpendingRefusal::Nonces(account));
+        let earlier = charges.get(&nonce).copied();
+        let count = if context.has_proposer_duty { MAX_DAILY_NONCES } else { MAX_DAILY_NONCES_WITHOUT_DUTY };
+        if earlier.is_none() && charges.len() >= count {
+            return Err(SpendingRefusal::Nonces { account, count });
         }
-        let cost = charges.get(&nonce).map_or(cost, |earlier| earlier.cost.combine(cost, u128::max));
+        let of_proposer = match context.has_proposer_duty {
+            true => Some(ProposerTransaction::of(transaction)),
+            false => earlier.and_then(|earlier| earlier.of_proposer),
+        };
+        let is_for_duty = context.has_proposer_duty || of_proposer.is_some_and(|signed| signed.is_replaced_by(transaction));
+        let cost = if is_for_duty {
+            Cost { fee_wei, fee_without_duty_wei: 0, value_wei }
+        } else {
+            context.check_tip(transaction)?;
+            let fee_wei = transaction.highest_fee_wei(gas::highest_use(transaction, rollups));
+            Cost { fee_wei, fee_without_duty_wei: fee_wei, value_wei }
+        };
+
+        let cost = earlier.map_or(cost, |earlier| earlier.cost.combine(cost, u128::max));
         let others = charges.iter().filter(|(other, _)| **other != nonce && !planted(Fault::DailyLimitIgnored));
-        let total = others.fold(cost, |total, (_, charge)| total.combine(charge.cost, u128::saturating_add));
-        check("the daily fees", total.fee_wei, "OLLIN_MAX_DAILY_FEES_ETH", self.limits.daily_fees_wei)?;
-        check("the daily payments", total.value_wei, "OLLIN_MAX_DAILY_FUNDING_ETH", self.limits.daily_funding_wei)?;
-        charges.insert(nonce, NonceCharge { cost, last_signed: now });
+        let mut total = others.fold(cost, |total, (_, charge)| total.combine(charge.cost, u128::saturating_add));
+        if is_for_duty {
+            // Other transactions may have used up their budget, which must not cost a checkpoint.
+            total.fee_without_duty_wei = 0;
+        }
+        self.check_daily(transaction, total, earlier.as_ref())?;
+        charges.insert(nonce, NonceCharge { cost, of_proposer, last_signed: now });
         if total.fee_wei > self.limits.daily_fees_wei / 2 {
             let fees_eth = ether(total.fee_wei);
             tracing::warn!(%account, fees_eth, "an account has used over half of OLLIN_MAX_DAILY_FEES_ETH: raise it before a checkpoint is refused");
         }
         Ok(())
     }
+
+    /// Checks an account's `total` for 24 hours, which includes `transaction`. `earlier` is the charge that its nonce has so far.
+    fn check_daily(
+        &self,
+        transaction: &NodeTransaction,
+        total: Cost,
+        earlier: Option<&NonceCharge>,
+    ) -> Result<(), SpendingRefusal> {
+        let (account, frees_nonce) = (transaction.from, earlier.is_some() && transaction.is_cancellation());
+        let check = |what, wei: u128, setting, limit_wei: u128| {
+            let reserve_wei = if frees_nonce { limit_wei / CANCELLATION_RESERVE_DIVISOR } else { 0 };
+            let is_allowed = wei <= limit_wei.saturating_add(reserve_wei);
+            if is_allowed { Ok(()) } else { Err(SpendingRefusal::Amount { account, what, setting, wei, limit_wei }) }
+        };
+        check("the daily fees", total.fee_wei, "OLLIN_MAX_DAILY_FEES_ETH", self.limits.daily_fees_wei)?;
+        check("the daily payments", total.value_wei, "OLLIN_MAX_DAILY_FUNDING_ETH", self.limits.daily_funding_wei)?;
+        check(
+            "without a proposer's duty, the daily fees",
+            total.fee_without_duty_wei,
+            "OLLIN_MAX_DAILY_FEES_WITHOUT_DUTY_ETH",
+            self.limits.daily_fees_without_duty_wei,
+        )
+    }
 }
 
 impl Cost {
     fn combine(self, other: Self, with: fn(u128, u128) -> u128) -> Self {
-        Self { fee_wei: with(self.fee_wei, other.fee_wei), value_wei: with(self.value_wei, other.value_wei) }
+        Self {
+            fee_wei: with(self.fee_wei, other.fee_wei),
+            fee_without_duty_wei: with(self.fee_without_duty_wei, other.fee_without_duty_wei),
+            value_wei: with(self.value_wei, other.value_wei),
+        }
     }
 }
 
 fn ether(wei: u128) -> String {
-    format_ether(wei).trim_end_matches('0').trim_end_matches('.').to_owned()
+    without_trailing_zeros(&format_ether(wei))
+}
+
+fn gwei(wei: u128) -> String {
+    without_trailing_zeros(&format_units(wei, "gwei").expect("gwei is a known unit"))
+}
+
+fn without_trailing_zeros(decimal: &str) -> String {
+    decimal.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const ETH: u128 = 1_000_000_000_000_000_000;
-    const LIMITS: SpendingLimits =
-        SpendingLimits { transaction_fee_wei: 10 * ETH, daily_fees_wei: 10 * ETH, daily_funding_wei: ETH };
-
-    #[test]
-    fn a_nonce_counts_once_at_its_highest_fee_for_24_hours() {
-        let (ledger, start) = (SpendingLedger::new(LIMITS), Instant::now());
-        let charge = |nonce, fee_wei, after| ledger.charge(Address::ZERO, nonce, Cost { fee_wei, value_wei: 0 }, start + after);
-        for fee_wei in [5 * ETH, 10 * ETH, 10 * ETH, 1] {
-            charge(0, fee_wei, Duration::ZERO).unwrap();
-        }
-        let said = charge(1, ETH / 2, DAY - Duration::from_secs(1)).unwrap_err().to_string();
-        assert!(said.contains("could reach 10.5 ETH, and OLLIN_MAX_DAILY_FEES_ETH is 10:"), "{said}");
-        charge(1, 10 * ETH, DAY).unwrap();
-    }
-
-    #[test]
-    fn transactions_without_a_fee_cannot_grow_the_ledger_without_bound() {
-        let (ledger, now, cost) = (SpendingLedger::new(LIMITS), Instant::now(), Cost::default());
-        let charges = (1..).take(MAX_DAILY_NONCES).map(|nonce| (nonce, NonceCharge { cost, last_signed: now }));
-        ledger.accounts.lock().insert(Address::ZERO, charges.collect());
-        assert!(matches!(ledger.charge(Address::ZERO, 0, cost, now), Err(SpendingRefusal::Nonces(_))));
-        ledger.charge(Address::ZERO, 1, cost, now).unwrap();
-        ledger.charge(Address::repeat_byte(1), 0, cost, now).unwrap();
-    }
-}
+mod tests;

@@ -13,7 +13,7 @@ use ollin_protocol::multicall::MULTICALL3;
 use ollin_protocol::units::ReplicaId;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::funding::abi::{Call3Value, aggregate3ValueCall};
 use super::*;
@@ -21,7 +21,20 @@ use crate::KeystorePurpose;
 use crate::key::Key;
 
 const CHAIN_ID: u64 = 31337;
-const LIMITS: SpendingLimits = SpendingLimits { transaction_fee_wei: 600_000, daily_fees_wei: 2_000_000, daily_funding_wei: 12 };
+const LIMITS: SpendingLimits = SpendingLimits {
+    transaction_fee_wei: 600_000,
+    daily_fees_wei: 2_000_000,
+    daily_fees_without_duty_wei: 0,
+    daily_funding_wei: 12,
+};
+pub(super) const DEFAULT_LIMITS: SpendingLimits = SpendingLimits {
+    transaction_fee_wei: 250_000_000_000_000_000,
+    daily_fees_wei: 10_000_000_000_000_000_000,
+    daily_fees_without_duty_wei: 30_000_000_000_000_000,
+    daily_funding_wei: 2_000_000_000_000_000_000,
+};
+/// The context of the model's client, which can claim duties because it has the secret.
+const PROPOSING: TransactionContext = TransactionContext { has_proposer_duty: true, highest_nonce: None, gas_price_wei: None };
 const REQUESTS_PER_DAY: u32 = 240;
 
 /// The accounts of the model. The keystore wrongly lists the first four as publishers of an official node.
@@ -72,12 +85,18 @@ fn load(purpose: KeystorePurpose) -> (Keystore, LoggedAccounts) {
         {"attester": NativeAttester.key(), "publisher": NativePublisher.key()},
         {"attester": UnboundAttester.key(), "publisher": PublisherOfUnboundAttester.key()},
     ]});
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), document.to_string()).unwrap();
-    let keystore = Keystore::load_for(file.path(), purpose).unwrap().bind(ReplicaId::new(1), CHAIN_ID, Address::ZERO, None);
     let attesters = [(DropInAttester, Usage::DropIn), (FormerAttester, Usage::DropIn), (NativeAttester, Usage::Native)];
     let attesters = attesters.map(|(account, usage)| (account.address(), usage)).into();
-    (keystore, LoggedAccounts { attesters, publishers: vec![FormerNativePublisher.address()] })
+    (
+        open(&document, purpose),
+        LoggedAccounts { attesters, publishers: vec![FormerNativePublisher.address()], rollups: Vec::new() },
+    )
+}
+
+fn open(document: &Value, purpose: KeystorePurpose) -> Keystore {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), document.to_string()).unwrap();
+    Keystore::load_for(file.path(), purpose).unwrap().bind(ReplicaId::new(1), CHAIN_ID, Address::ZERO, None)
 }
 
 fn pick<T: Copy>(random: &mut StdRng, choices: &[T]) -> T {
@@ -168,12 +187,15 @@ fn violation(request: &NodeTransaction, step: u32, signed: &[(u32, NodeTransacti
         (true, false) => request.value_wei == 0,
         (false, _) => request.to == request.from && request.value_wei == 0 && request.calldata.is_empty(),
     };
+    let is_cancellation = (request.to, request.gas_limit) == (request.from, 21_000)
+        && request.blobs.as_ref().is_none_or(|blobs| blobs.hashes.len() == 1);
+    let daily_fees_wei = LIMITS.daily_fees_wei / 10 * if is_cancellation && is_recent(request.nonce) { 11 } else { 10 };
     let parts = [
         ("another chain", request.stated_chain_id == Some(1)),
         ("a forbidden sender", FORBIDDEN_SENDERS.map(Account::address).contains(&request.from)),
         ("a forbidden target or value", !is_harmless),
         ("too high a fee", fee(request) > U256::from(LIMITS.transaction_fee_wei)),
-        ("more than a day's fees", daily(fee) > U256::from(LIMITS.daily_fees_wei)),
+        ("more than a day's fees", daily(fee) > U256::from(daily_fees_wei)),
         ("more than a day's funding", daily(|one| U256::from(one.value_wei)) > U256::from(LIMITS.daily_funding_wei)),
     ];
     parts.into_iter().find_map(|(part, is_broken)| is_broken.then_some(part))
@@ -190,7 +212,7 @@ fn a_nodes_transaction_is_signed_exactly_if_the_model_permits_it() {
             let now = start + Duration::from_secs(86_400) * step / REQUESTS_PER_DAY;
             let broken = violation(&request, step, &signed);
             *outcomes.entry(broken).or_default() += 1;
-            match (keystore.sign_for_node_at(&request, &logged, &ledger, now), broken) {
+            match (keystore.sign_for_node_at((&request, &PROPOSING), &logged, &ledger, now), broken) {
                 (Ok(_), Some(part)) => panic!("signed despite {part}, with seed {seed}: {request:?}"),
                 (Err(error), None) => panic!("refused without cause, with seed {seed}: {error}"),
                 (Err(_), Some(_)) => {}
@@ -202,6 +224,45 @@ fn a_nodes_transaction_is_signed_exactly_if_the_model_permits_it() {
         }
     }
     assert!(outcomes.len() == 7 && outcomes.values().all(|count| *count >= 10), "some case is too rare: {outcomes:?}");
+}
+
+/// Reads the parameter of a recorded call.
+fn recorded_request(fields: &Value) -> NodeTransaction {
+    fn field<T: serde::de::DeserializeOwned>(fields: &Value, name: &str) -> Option<T> {
+        serde_json::from_value(fields[name].clone()).unwrap()
+    }
+    let number = |name| field::<U256>(fields, name).unwrap_or_default();
+    NodeTransaction {
+        from: field(fields, "from").unwrap(),
+        to: field(fields, "to").unwrap(),
+        calldata: field(fields, "data").unwrap(),
+        value_wei: number("value").to(),
+        nonce: number("nonce").to(),
+        gas_limit: number("gas").to(),
+        max_fee_per_gas: number("maxFeePerGas").to(),
+        max_priority_fee_per_gas: number("maxPriorityFeePerGas").to(),
+        blobs: field(fields, "blobVersionedHashes")
+            .map(|hashes| NodeBlobs { hashes, max_fee_per_blob_gas: number("maxFeePerBlobGas").to() }),
+        stated_chain_id: None,
+    }
+}
+
+#[test]
+fn the_recorded_calls_of_nodes_of_version_5_get_the_same_answers_as_from_earlier_releases() {
+    let accounts = |first: u32, count: u32| json!({"mnemonic": "test test test test test test test test test test test junk", "addressIndex": first, "addressCount": count});
+    let document = json!({"schemaVersion": 2, "feeRecipient": B256::ZERO, "validators": [{
+        "attester": DropInAttester.key(), "publisher": accounts(10, 2),
+        "fundingAccount": "0xa267530f49f8280200edf313ee7af6b827f2a8bce2897751d06a843f644967b1",
+    }]});
+    let (keystore, ledger) = (open(&document, KeystorePurpose::Signing), SpendingLedger::new(DEFAULT_LIMITS));
+    let logged = LoggedAccounts { attesters: [(DropInAttester.address(), Usage::DropIn)].into(), ..LoggedAccounts::default() };
+    let recorded: Value = serde_json::from_str(include_str!("../../../fixtures/node-v5-transactions.json")).unwrap();
+    for call in recorded["calls"].as_array().unwrap() {
+        let request = recorded_request(&call["request"]);
+        let context = TransactionContext { has_proposer_duty: request.value_wei == 0, ..TransactionContext::default() };
+        let signed = keystore.sign_for_node_at((&request, &context), &logged, &ledger, Instant::now());
+        assert_eq!(json!(signed.as_ref().ok()), call["signed"], "{}: {signed:?}", call["name"]);
+    }
 }
 
 #[test]

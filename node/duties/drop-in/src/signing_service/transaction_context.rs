@@ -1,0 +1,106 @@
+//! Gathers the facts by which the keystore judges an official node's L1 transaction (safety rule R35).
+//!
+//! L1 is read only when a transaction would be refused without a newer value, so an idle replica makes no request.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use alloy_primitives::Address;
+use ollin_consensus::{DutyKind, HoldError, LoginName};
+use ollin_keystore::{NodeTransaction, TransactionContext, highest_needed_nonce};
+use ollin_l1::{L1Error, TransactionCount};
+use ollin_protocol::units::{BlockIndex, Slot};
+use parking_lot::Mutex;
+
+use super::SigningService;
+use super::last_known::LastKnown;
+
+/// The duties that only a slot's proposer has. A node that sends a checkpoint or a vote has claimed at least one of them.
+const PROPOSER_DUTIES: [DutyKind; 5] = [
+    DutyKind::AttestationsAndSigners,
+    DutyKind::CheckpointProposal,
+    DutyKind::BlockProposal { index: BlockIndex::new(0) },
+    DutyKind::GovernanceVote,
+    DutyKind::SlashingVote,
+];
+/// The number of slots by which a duty may be ahead of the current slot. Nodes of version 5 and 6 claim that early.
+const SLOTS_AHEAD: u64 = 2;
+/// The number of slots by which a duty may be behind. A node cancels its transaction when the slot has ended.
+const SLOTS_BEHIND: u64 = 1;
+
+/// What this replica has last read from L1 for the transactions of official nodes.
+#[derive(Default)]
+pub(super) struct L1Readings {
+    /// The counts of the keystore's accounts. The lock is held for one lookup.
+    counts: Mutex<BTreeMap<Address, Arc<LastKnown<TransactionCount>>>>,
+    gas_price_wei: LastKnown<u128>,
+}
+
+impl SigningService {
+    /// Returns the context of a transaction whose sender is in the keystore. The second value is an error if this replica has
+    /// found no duty, but may lag behind the leader.
+    pub(crate) async fn transaction_context(
+        &self,
+        transaction: &NodeTransaction,
+        login: Option<&LoginName>,
+    ) -> (TransactionContext, Result<(), HoldError>) {
+        let find_duty = async {
+            if self.has_proposer_duty(login) {
+                return (true, None, Ok(()));
+            }
+            let catching_up = self.log.catch_up(Instant::now() + self.waits.request);
+            let (caught_up, gas_price_wei) = tokio::join!(catching_up, self.gas_price_for(transaction));
+            (self.has_proposer_duty(login), gas_price_wei, caught_up)
+        };
+        let ((has_proposer_duty, gas_price_wei, caught_up), highest_nonce) =
+            tokio::join!(find_duty, self.highest_nonce_for(transaction));
+        (TransactionContext { has_proposer_duty, highest_nonce, gas_price_wei }, caught_up)
+    }
+
+    /// Checks whether `login` has claimed a proposer's duty near the present, on any rollup. A duty that the log records without
+    /// a login counts for every caller.
+    fn has_proposer_duty(&self, login: Option<&LoginName>) -> bool {
+        let now = self.best_known_time().as_secs();
+        self.rollups().any(|rollup| {
+            let current = rollup.schedule.slot_at(now).map_or(0, Slot::get);
+            let slots = (current.saturating_sub(SLOTS_BEHIND)..=current.saturating_add(SLOTS_AHEAD)).map(Slot::new);
+            slots
+                .flat_map(|slot| PROPOSER_DUTIES.map(|kind| (slot, kind)))
+                .flat_map(|(slot, kind)| rollup.log.records_of(slot, kind, usize::MAX))
+                .any(|(_, record)| record.holder.is_some_and(|holder| holder.admits_login(login)))
+        })
+    }
+
+    async fn highest_nonce_for(&self, transaction: &NodeTransaction) -> Option<u64> {
+        let (account, l1_slot_duration) = (transaction.from, self.parts.schedule.ethereum_slot_duration);
+        let known = Arc::clone(self.l1_readings.counts.lock().entry(account).or_default());
+        let by_last_count = known.get().map(|last| highest_needed_nonce(last.count, Duration::ZERO, l1_slot_duration));
+        if by_last_count.is_some_and(|highest| transaction.nonce <= highest) {
+            return by_last_count;
+        }
+        let l1 = self.parts.l1.clone();
+        let last = known.refresh(async move { ok_or_log(l1.transaction_count(account).await) }).await?;
+        let age = self.best_known_time().saturating_sub(Duration::from_secs(last.timestamp));
+        Some(highest_needed_nonce(last.count, age, l1_slot_duration))
+    }
+
+    async fn gas_price_for(&self, transaction: &NodeTransaction) -> Option<u128> {
+        if !transaction.needs_gas_price() {
+            return None;
+        }
+        let l1 = self.parts.l1.clone();
+        self.l1_readings.gas_price_wei.refresh(async move { ok_or_log(l1.gas_price_wei().await) }).await
+    }
+
+    /// Returns the verified time, or else this host's. A dispute with L1 about the time must not cost a checkpoint whose duties
+    /// are signed already.
+    fn best_known_time(&self) -> Duration {
+        (self.parts.current_time)().unwrap_or_else(|| SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+    }
+}
+
+fn ok_or_log<T>(read: Result<T, L1Error>) -> Option<T> {
+    read.inspect_err(|error| tracing::warn!(%error, "L1 cannot be read, so a node's transaction is judged by earlier values"))
+        .ok()
+}
