@@ -10,7 +10,7 @@
 //!    goes to the next replica.
 //! 3. `replica` takes an idle connection from its `pool`, or opens a `database_connection` or a `signer_connection`.
 //! 4. The first final response goes to the node unchanged. Every response is final except "ask elsewhere", the error of an
-//!    unavailable replica.
+//!    unavailable replica. `signed_nonces` delays an error for a speed-up or a cancellation of an L1 transaction.
 //!
 //! Every request is safe to repeat: an `INSERT` carries the same lock token, a signer call returns the same signature, and an
 //! `UPDATE` is validated by its signature. The companion is safe because of four invariants:
@@ -36,6 +36,7 @@ mod latency;
 mod pool;
 mod ranking;
 mod replica;
+mod signed_nonces;
 mod signer_connection;
 mod signer_port;
 mod status_port;
@@ -61,6 +62,7 @@ pub use config::{CompanionConfig, CompanionError, InvalidReplicaHost, ReplicaHos
 use database_connection::DatabaseConnection;
 use forwarder::Forwarder;
 use pool::ReplicaConnection;
+use signed_nonces::SignedNonces;
 use signer_connection::SignerConnection;
 
 /// A function that renders the process's metrics in Prometheus' text format.
@@ -84,6 +86,7 @@ struct CompanionState {
     forwarder: Forwarder,
     activity: PortActivity,
     last_use: LastUse,
+    signed_nonces: SignedNonces,
     render_metrics: RenderMetrics,
     stop: CancellationToken,
 }
@@ -101,6 +104,7 @@ impl Companion {
             forwarder: Forwarder::new(config.replicas()?),
             activity: PortActivity::default(),
             last_use: LastUse::default(),
+            signed_nonces: SignedNonces::default(),
             render_metrics,
             stop: CancellationToken::new(),
         };

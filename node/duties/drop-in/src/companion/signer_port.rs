@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use hyper::StatusCode;
+use tokio::time::sleep;
 
 use super::CompanionState;
 use super::signer_connection::SignerConnection;
@@ -32,6 +34,15 @@ impl SignerBackend for CompanionState {
                 (StatusCode::OK, signer::error_body(&signer::call_id(&body), ASK_ELSEWHERE, &unanswered.to_string()))
             }
         }
+    }
+
+    fn delay(&self, body: &[u8], response: &[u8]) -> BoxFuture<'_, ()> {
+        let delay = self.signed_nonces.record(body, response);
+        Box::pin(async move {
+            if !delay.is_zero() {
+                self.stop.run_until_cancelled(sleep(delay)).await;
+            }
+        })
     }
 
     fn activity(&self) -> &PortActivity {

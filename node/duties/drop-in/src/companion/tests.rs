@@ -85,6 +85,7 @@ impl CompanionFixture {
             forwarder: Forwarder::new(endpoints.into_iter().map(ReplicaClient::new).collect()),
             activity: PortActivity::default(),
             last_use: LastUse::default(),
+            signed_nonces: SignedNonces::default(),
             render_metrics: Box::new(String::new),
             stop: CancellationToken::new(),
         });

@@ -125,6 +125,12 @@ pub(crate) fn call_id(body: &[u8]) -> Value {
     id(&serde_json::from_slice(body).unwrap_or_default())
 }
 
+/// Returns the sender and the nonce from the body of a valid call of `eth_signTransaction`.
+pub(crate) fn sender_and_nonce(body: &[u8]) -> Option<(Address, u64)> {
+    let (_, Ok(SignerCall::SignTransaction(transaction))) = read(body) else { return None };
+    Some((transaction.from, transaction.nonce))
+}
+
 pub(crate) fn error_body(id: &Value, code: i32, message: &str) -> Bytes {
     error_response(id, code, message).to_string().into()
 }

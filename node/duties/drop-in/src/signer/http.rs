@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, CONTENT_TYPE, HeaderValue, USER_AGENT};
@@ -39,6 +40,12 @@ pub(crate) trait SignerBackend: Sync {
 
     /// Handles the body of a JSON-RPC call, and returns the HTTP status and the response body.
     fn answer(&self, caller: &Caller, body: Bytes) -> impl Future<Output = (StatusCode, Bytes)> + Send;
+
+    /// Completes when `response` to the call in `body` may be sent. The future does not borrow the body, so that a large one is
+    /// freed before the wait.
+    fn delay(&self, _body: &[u8], _response: &[u8]) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
 
     /// Returns the tracker in which refused calls are counted and logged.
     fn activity(&self) -> &PortActivity;
@@ -123,7 +130,13 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
         let mut body = request.into_body();
         let reading = async { CallBody::read(&mut body, encoding?, caller.scope, caller.login.as_ref().map(Login::name)).await };
         let (status, answer) = match timeout(BODY_TIMEOUT, reading).await {
-            Ok(Ok(call)) => self.backend.answer(&caller, call.bytes.clone()).await,
+            Ok(Ok(call)) => {
+                let (status, answer) = self.backend.answer(&caller, call.bytes.clone()).await;
+                let delay = self.backend.delay(&call.bytes, &answer);
+                drop(call);
+                delay.await;
+                (status, answer)
+            }
             Ok(Err(error)) => {
                 // Read the rest of the body first. A client that is still sending would otherwise see a connection reset instead
                 // of the error.
