@@ -42,6 +42,8 @@ pub struct PortActivitySnapshot {
     pub all_revoked: bool,
     /// The logins whose secret a node has used in its signer's URL.
     pub exposed_logins: Vec<String>,
+    /// True if an L1 transaction was signed for one of those logins.
+    pub has_exposed_publisher: bool,
     /// The logins that have recently stated two node ids.
     pub shared_logins: Vec<SharedLogin>,
     /// The nodes that are drained or that any replica has heard recently, each with the reason if it is on standby.
@@ -80,6 +82,7 @@ struct ActivityTable {
     early: Option<(Duration, Instant)>,
     all_revoked: bool,
     exposed_logins: Vec<String>,
+    has_exposed_publisher: bool,
     stated_ids: StatedIds,
     standby: BTreeMap<String, Option<StandbyReason>>,
 }
@@ -107,6 +110,7 @@ impl PortActivity {
             asked_early: book.early.filter(|(_, at)| at.elapsed() < EARLY_CLAIM_RETENTION).map(|(by, _)| by),
             all_revoked: book.all_revoked,
             exposed_logins: book.exposed_logins.clone(),
+            has_exposed_publisher: book.has_exposed_publisher,
             shared_logins: book.stated_ids.shared(Instant::now()),
             standby: book.standby.clone(),
         }
@@ -138,6 +142,10 @@ impl PortActivity {
                  the URL (docs/official-nodes.md)"
             );
         }
+    }
+
+    pub(crate) fn set_exposed_publisher(&self, has_exposed_publisher: bool) {
+        self.0.lock().has_exposed_publisher = has_exposed_publisher;
     }
 
     /// Replaces the list of nodes with their reasons for standby, updates their metrics, and logs each change.
@@ -223,6 +231,7 @@ impl Default for ActivityTable {
             early: None,
             all_revoked: false,
             exposed_logins: Vec::new(),
+            has_exposed_publisher: false,
             stated_ids: StatedIds::default(),
             standby: BTreeMap::new(),
         }

@@ -133,6 +133,7 @@ impl AccessControl {
             }
             activity.set_all_revoked(self.secrets.as_ref().is_some_and(Secrets::is_empty));
             activity.set_exposed_logins(self.secrets.iter().flat_map(Secrets::exposed).collect());
+            activity.set_exposed_publisher(self.secrets.as_ref().is_some_and(Secrets::has_exposed_publisher));
         }
     }
 }

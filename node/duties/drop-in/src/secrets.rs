@@ -43,6 +43,8 @@ pub(crate) struct Login {
     /// True once a node has used the secret itself in its signer's URL, which official nodes write into their logs. All clones
     /// share the flag, and it lasts until the secret is replaced.
     is_exposed: Arc<AtomicBool>,
+    /// True once an L1 transaction was signed for this login. It is shared and kept in the same way.
+    has_signed_transaction: Arc<AtomicBool>,
     salt: [u8; 16],
     salted: Arc<[u8]>,
 }
@@ -133,6 +135,11 @@ impl Secrets {
         self.logins.read().values().filter(|login| login.is_exposed()).map(|login| login.name().to_owned()).collect()
     }
 
+    /// Checks whether an L1 transaction was signed for a login whose secret a node has used in its signer's URL.
+    pub(crate) fn has_exposed_publisher(&self) -> bool {
+        self.logins.read().values().any(|login| login.is_exposed() && login.has_signed_transaction.load(Ordering::Relaxed))
+    }
+
     /// Checks whether the file names no node, so that nobody can log in.
     pub(crate) fn is_empty(&self) -> bool {
         self.logins.read().is_empty()
@@ -153,6 +160,7 @@ impl Login {
             digest: keccak256(secret),
             token_digest: keccak256(signer_token(secret)),
             is_exposed: Arc::default(),
+            has_signed_transaction: Arc::default(),
             salt,
             salted,
         }
@@ -179,6 +187,10 @@ impl Login {
         self.is_exposed.store(true, Ordering::Relaxed);
     }
 
+    pub(crate) fn mark_transaction_signed(&self) {
+        self.has_signed_transaction.store(true, Ordering::Relaxed);
+    }
+
     /// Creates a login that no password matches. It stands in for an unknown user name, which then fails at the same step as a
     /// wrong password.
     pub(crate) fn decoy() -> Self {
@@ -189,6 +201,7 @@ impl Login {
             digest: B256::ZERO,
             token_digest: B256::ZERO,
             is_exposed: Arc::default(),
+            has_signed_transaction: Arc::default(),
             salt: rand::random(),
             salted,
         }

@@ -132,7 +132,13 @@ pub(crate) fn login_warnings(activity: &PortActivitySnapshot) -> Vec<StatusWarni
              give each node a line of its own in OLLIN_PORTS_SECRET_FILE"
         ),
     });
-    revoked.into_iter().chain(shared).collect()
+    let exposed = activity.has_exposed_publisher.then(|| {
+        let message = "L1 transactions were signed for a node whose secret appears in its signer's URL, so a reader of that node's \
+                       log can claim duties and spend OLLIN_MAX_DAILY_FEES_ETH. This replica's log names the node: replace its \
+                       secret, and write its signer token into the URL of a companion";
+        StatusWarning { code: WarningCode::SecretInUrl, message: message.to_owned() }
+    });
+    revoked.into_iter().chain(shared).chain(exposed).collect()
 }
 
 /// Returns the releases of `family` whose SQL statements the database port supports.

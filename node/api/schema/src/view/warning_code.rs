@@ -173,9 +173,9 @@ warning_codes! {
     /// are older than version 5, so a node can continue another node's slot by stating its id, and a replica that restarts while
     /// L1 is down does not sign. Run [`ollin cluster upgrade --all`](operate.md#upgrade).
     RulesForLogins = "rules_for_logins",
-    /// This is advice in [`official_nodes.advice`](reference.md#status), and does not count as a warning. A node's secret appears
-    /// in its signer's URL, which the node logs. Replace the secret, and write its
-    /// [signer token](official-nodes.md#secrets-and-tokens) into the URL.
+    /// A node's secret appears in its signer's URL, which the node logs. Replace the secret, and write its
+    /// [signer token](official-nodes.md#secrets-and-tokens) into the URL. This is advice in
+    /// [`official_nodes.advice`](reference.md#status). It is also a warning once an L1 transaction was signed for that node.
     SecretInUrl = "secret_in_url",
 }
 

@@ -39,6 +39,7 @@ pub(super) async fn sign(
         caught_up.map_err(SignRequestError::from)?;
     }
     let signed = signed?;
+    caller.login.iter().for_each(Login::mark_transaction_signed);
     metrics::counter!("ollin_official_transactions_total").increment(1);
     tracing::info!(node = caller.name, %from, nonce, "signed an L1 transaction for an official node");
     Ok(signed)
