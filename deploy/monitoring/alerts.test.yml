@@ -250,6 +250,18 @@ tests:
       - {expr: 'count(ALERTS{alertname="OllinUnknownAttester", alertstate="firing"})', eval_time: 6m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="OllinUnknownAttester"})', eval_time: 70m, exp_samples: []}
 
+  - name: the first refusal of a transaction pages, and a wrong password does not
+    interval: 1m
+    input_series:
+      - {series: 'ollin_official_refusals_total{instance="one", reason="transaction"}', values: 0x4 1x90}
+      - {series: 'ollin_official_refusals_total{instance="one", reason="login"}', values: 0+1x95}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="OllinTransactionRefused"})', eval_time: 4m, exp_samples: []}
+      - expr: count(ALERTS{alertname="OllinTransactionRefused", alertstate="firing", severity="critical"})
+        eval_time: 6m
+        exp_samples: [{value: 1}]
+      - {expr: 'count(ALERTS{alertname="OllinTransactionRefused"})', eval_time: 70m, exp_samples: []}
+
   - name: causes that replicas share are reported before they stop the signing, and a sound replica is not reported
     interval: 1m
     input_series:

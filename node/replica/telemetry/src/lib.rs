@@ -83,7 +83,9 @@ pub fn register_alert_metrics(config: &NodeConfig) {
     }
     if config.ports.is_some() {
         metrics::gauge!("ollin_ports_open").set(0);
-        metrics::counter!("ollin_official_refusals_total", "reason" => "unbound").increment(0);
+        for reason in ["unbound", "transaction"] {
+            metrics::counter!("ollin_official_refusals_total", "reason" => reason).increment(0);
+        }
     }
     if config.l1.is_some() && !config.signs_only {
         metrics::gauge!("ollin_archiver_l1_block").set(0);
