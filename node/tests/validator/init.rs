@@ -92,6 +92,32 @@ async fn cluster_init_gives_each_official_node_its_own_secret_shared_with_the_re
 }
 
 #[tokio::test]
+async fn cluster_init_names_the_publishers_and_gives_the_nodes_fee_ceilings_unless_it_leaves_the_publishers_out() {
+    let [attester, own, shared, funder] = ["12", "34", "56", "78"].map(|byte| format!("0x{}", byte.repeat(32)));
+    let validators =
+        json!([{ "attester": attester, "publisher": [own, attester] }, { "attester": format!("0x{}", "9a".repeat(32)) }]);
+    let keystore = json!({
+        "schemaVersion": 2, "feeRecipient": RECIPIENT, "validators": validators, "publisher": shared, "fundingAccount": funder,
+    });
+    let (shell, line) = (OperatorShell::new(), format!("{CLUSTER} {HOSTS} --use signing --keystore keystore.json"));
+    shell.write("keystore.json", keystore);
+
+    let report = shell.run_json(&format!("{line} --out with")).await;
+    assert_eq!(report["publishers"].as_array().unwrap().len(), 3, "an attester never sends a transaction");
+    assert!(shell.read("with/node-2/node.env").ends_with("\nL1_GAS_PRICE_MAX=110\nL1_BLOB_FEE_PER_GAS_MAX=7.9\n"));
+    let printed = shell.run(&format!("{line} --out low --set-on 2:OLLIN_MAX_TRANSACTION_FEE_ETH=0.05")).await.assert_exit(0);
+    let publisher: alloy_primitives::Address = report["publishers"][0].as_str().unwrap().parse().unwrap();
+    printed.assert_contains(&publisher.to_string()).assert_contains("--without-publishers");
+    assert!(shell.read("low/node-1/node.env").contains("\nL1_GAS_PRICE_MAX=22\n"));
+
+    let report = shell.run_json(&format!("{line} --out without --without-publishers")).await;
+    assert_eq!(report["publishers"], json!([]));
+    let copy = shell.read("without/host-3/keys/keystore.json");
+    assert_eq!([attester, own, shared, funder].map(|key| copy.contains(&key)), [true, false, false, false]);
+    assert!(!shell.read("without/node-1/node.env").contains("L1_GAS_PRICE_MAX"));
+}
+
+#[tokio::test]
 async fn cluster_init_allows_automatic_admission_only_for_the_only_signer() {
     for (flag, is_allowed) in [("", false), (" --only-signer", true)] {
         let shell = OperatorShell::new();
@@ -108,6 +134,7 @@ async fn cluster_init_refuses_invalid_options_with_the_reason_and_writes_no_file
         (format!("--hosts one,two,One:7001 {SEQUENCER}"), "lists one twice"),
         (format!("{HOSTS} {SEQUENCER} --nodes left"), "--use signing"),
         (format!("{HOSTS} {SEQUENCER} --only-signer"), "--use signing"),
+        (format!("{HOSTS} {SEQUENCER} --without-publishers"), "--use signing"),
         (format!("{HOSTS} --use signing --set OLLIN_AUTO_ADMIT=true"), "--only-signer"),
         (format!("{HOSTS} {SEQUENCER} --set OLLIN_TIMERS=long"), "not a setting"),
         (format!("{HOSTS} {SEQUENCER} --set OLLIN_REPLICA_ID=1"), "this command decides"),

@@ -33,6 +33,10 @@ pub struct InitArgs {
     /// A keystore file, or a folder of them. With --use signing, leave it out to keep the keys on the official nodes
     #[arg(long, value_name = "PATH", required_if_eq("usage", "sequencer"), value_parser = PathArgument::input())]
     pub(crate) keystore: Option<PathArgument>,
+    /// Leave the publishers and funding accounts out of the replicas' copies of the keystore, so that the cluster signs no L1
+    /// transaction. The official nodes then keep those keys
+    #[arg(long)]
+    pub(crate) without_publishers: bool,
     /// The L1 execution endpoints, as the hosts reach them
     #[arg(long, value_name = "URL,...", required = true, value_delimiter = ',', value_parser = parse_url)]
     pub(crate) l1_rpc_urls: Vec<Url>,
@@ -129,6 +133,10 @@ impl InitArgs {
         ensure!(
             self.usage == ClusterUse::Signing || !self.only_signer,
             "--only-signer is for official nodes: leave it out, or give --use signing"
+        );
+        ensure!(
+            self.usage == ClusterUse::Signing || !self.without_publishers,
+            "--without-publishers is for official nodes, and a sequencer needs its publishers: leave it out, or give --use signing"
         );
         self.check_assignments()
     }

@@ -4,23 +4,27 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use alloy_primitives::Address;
 use anyhow::{Context, Result, ensure};
 use ollin_config::is_local_host;
 use ollin_consensus::format_error_chain;
-use ollin_keystore::Keystore;
+use ollin_keystore::{Keystore, KeystoreWarningCode};
 use ollin_l1::diagnostics::ExecutionEndpoint;
 use url::Url;
 
-use crate::arguments::{Host, InitArgs};
+use crate::arguments::{ClusterUse, Host, InitArgs};
 use crate::settings::L1_ENDPOINTS;
 
 const L1_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Loads the keystore as the replicas will, and returns the warnings about it.
-pub(crate) fn keystore(arguments: &InitArgs) -> Result<Vec<String>> {
+/// Loads the keystore as the replicas will, and adds the warnings about it. Returns the accounts whose L1 transactions the
+/// cluster will sign for official nodes.
+pub(crate) fn keystore(arguments: &InitArgs, warnings: &mut Vec<String>) -> Result<Vec<Address>> {
     let Some(path) = &arguments.keystore else { return Ok(Vec::new()) };
     let keystore = Keystore::load_for(path, arguments.usage.keystore_purpose())?;
-    let mut warnings: Vec<_> = keystore.warnings().iter().map(|warning| warning.message.clone()).collect();
+    let is_left_out = |code| arguments.without_publishers && code == KeystoreWarningCode::Publisher;
+    warnings
+        .extend(keystore.warnings().iter().filter(|warning| !is_left_out(warning.code)).map(|warning| warning.message.clone()));
     for file in keystores_with_references(path)? {
         warnings.push(format!("{} refers to other files, which were not copied: put them on each host", file.display()));
     }
@@ -33,7 +37,8 @@ pub(crate) fn keystore(arguments: &InitArgs) -> Result<Vec<String>> {
             ));
         }
     }
-    Ok(warnings)
+    let signs_transactions = arguments.usage == ClusterUse::Signing && !arguments.without_publishers;
+    Ok(if signs_transactions { keystore.node_senders() } else { Vec::new() })
 }
 
 /// Returns the keystore files at `path` that refer to key files.

@@ -14,6 +14,7 @@ use sha2::{Digest, Sha256};
 
 use crate::arguments::{ClusterUse, InitArgs};
 use crate::checks::keystore_files;
+use crate::publishers;
 use crate::settings::{self, DATABASE_PORT, HostSettings, SIGNER_PORT, SharedValues};
 
 pub(crate) const COMPOSE_FILE: &str = include_str!("../../../../deploy/compose.operator.yml");
@@ -104,7 +105,11 @@ fn write_host_files(folder: &Path, arguments: &InitArgs, nodes: &[Node<'_>]) -> 
         // A replica reads only the files in its folder of keys whose names end in `.json`.
         let name = file.with_extension("json");
         let copy = folder.join("keys").join(name.file_name().context("the keystore has no file name")?);
-        write_file(&copy, FILE_MODE, fs::read(&file)?)?;
+        let mut contents = fs::read(&file)?;
+        if arguments.without_publishers {
+            contents = publishers::remove_from(contents).with_context(|| format!("{} is not JSON", file.display()))?;
+        }
+        write_file(&copy, FILE_MODE, contents)?;
     }
     if arguments.systemd {
         write_file(&folder.join("start"), EXECUTABLE_MODE, SYSTEMD_START)?;

@@ -3,7 +3,8 @@
 //! 1. `checks` loads the keystore, and asks the L1 endpoints for their chain id.
 //! 2. `settings` derives each host's variables, by the nature that each setting declares. `folders` writes all files into a
 //!    temporary folder.
-//! 3. `validation` reads those files as the replicas and the companions will.
+//! 3. `validation` reads those files as the replicas and the companions will. `publishers` then gives the nodes fee ceilings
+//!    that fit the replicas' caps.
 //! 4. The finished folders are moved into place, so a command that is refused leaves no files.
 
 mod address;
@@ -12,6 +13,7 @@ mod assignment;
 mod checks;
 mod file;
 mod folders;
+mod publishers;
 mod report;
 mod runtime;
 mod settings;
@@ -31,7 +33,8 @@ pub use report::InitReport;
 /// If an argument, the keystore or a setting is invalid, or if a file that would be written exists already.
 pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
     arguments.check()?;
-    let mut warnings = checks::keystore(arguments)?;
+    let mut warnings = Vec::new();
+    let senders = checks::keystore(arguments, &mut warnings)?;
     warnings.extend(checks::compose(arguments));
     warnings.extend(checks::local_host(arguments));
     let chain_id = checks::chain_id(arguments, &mut warnings).await?;
@@ -43,11 +46,14 @@ pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
     let cluster = folders::write(staging.path(), arguments, chain_id)?;
     validation::keystore(staging.path(), arguments)?;
     validation::companions(staging.path(), arguments)?;
-    warnings.extend(validation::hosts(staging.path(), arguments, &cluster.settings).await?);
+    let transaction_fee_wei = validation::hosts(staging.path(), arguments, &cluster.settings, &mut warnings).await?;
+    if !senders.is_empty() {
+        publishers::append_fee_ceilings(staging.path(), arguments, transaction_fee_wei)?;
+    }
     let mut seen = BTreeSet::new();
     warnings.retain(|warning| seen.insert(warning.clone()));
     move_entries(staging.path(), out)?;
-    Ok(InitReport::new(arguments, cluster.id, warnings))
+    Ok(InitReport::new(arguments, cluster.id, senders, warnings))
 }
 
 /// Moves everything in `from` into `to`. Nothing is moved if any of the names exists there.

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use alloy_primitives::Address;
 use serde::Serialize;
 
 use crate::arguments::{ClusterUse, InitArgs};
@@ -13,6 +14,8 @@ pub struct InitReport {
     hosts: Vec<HostFolder>,
     /// The folders for the official nodes.
     nodes: Vec<PathBuf>,
+    /// The publishers and funding accounts whose L1 transactions the cluster will sign for official nodes.
+    publishers: Vec<Address>,
     ca_key: PathBuf,
     /// The script that copies the folders to the hosts and starts the replicas.
     start_script: PathBuf,
@@ -31,7 +34,7 @@ struct HostFolder {
 }
 
 impl InitReport {
-    pub(crate) fn new(arguments: &InitArgs, cluster_id: String, warnings: Vec<String>) -> Self {
+    pub(crate) fn new(arguments: &InitArgs, cluster_id: String, publishers: Vec<Address>, warnings: Vec<String>) -> Self {
         let out = &arguments.out;
         let hosts = (1..).zip(&arguments.hosts).map(|(replica, host)| HostFolder {
             replica,
@@ -42,6 +45,7 @@ impl InitReport {
             cluster_id,
             hosts: hosts.collect(),
             nodes: arguments.node_names().iter().map(|name| out.join(name)).collect(),
+            publishers,
             ca_key: out.join("certificates/ca-key.pem"),
             start_script: out.join("start-hosts"),
             warnings,
@@ -56,6 +60,13 @@ impl fmt::Display for InitReport {
         writeln!(f, "The files of cluster {} are written.", self.cluster_id)?;
         for warning in &self.warnings {
             writeln!(f, "warning: {warning}")?;
+        }
+        if !self.publishers.is_empty() {
+            writeln!(f, "The cluster will sign the official nodes' L1 transactions for these accounts:")?;
+            for publisher in &self.publishers {
+                writeln!(f, "  {publisher}")?;
+            }
+            writeln!(f, "If the nodes keep those keys, delete the written files and run this again with --without-publishers.")?;
         }
         writeln!(f, "Keep {} off the hosts. You need it only to add or replace a replica.", self.ca_key.display())?;
         let first = if self.is_for_systemd { "Install Ollin on each host. Then run" } else { "Run" };

@@ -14,9 +14,15 @@ use crate::runtime::Runtime;
 use crate::settings::{COMPOSE_VARIABLES, HostSettings};
 use crate::{address, checks};
 
-/// Validates the hosts' folders in `root`, and returns the warnings.
-pub(crate) async fn hosts(root: &Path, arguments: &InitArgs, settings: &[HostSettings]) -> Result<Vec<String>> {
-    let (mut warnings, mut owners, mut shared) = (Vec::new(), BTreeMap::new(), None);
+/// Validates the hosts' folders in `root`, and adds the warnings. Returns the lowest of the hosts' caps on the fee of one L1
+/// transaction, in wei.
+pub(crate) async fn hosts(
+    root: &Path,
+    arguments: &InitArgs,
+    settings: &[HostSettings],
+    warnings: &mut Vec<String>,
+) -> Result<u128> {
+    let (mut transaction_fee_wei, mut owners, mut shared) = (u128::MAX, BTreeMap::new(), None);
     for ((id, host), settings) in (1..).zip(&arguments.hosts).zip(settings) {
         // Reading the settings may download the network's file, so it is done once for all hosts that have no `--set-on`.
         let mut own = None;
@@ -26,6 +32,7 @@ pub(crate) async fn hosts(root: &Path, arguments: &InitArgs, settings: &[HostSet
             Some(config) => config,
             None => loaded.insert(load(&root.join(format!("host-{id}")), arguments, settings).await.with_context(refusal)?),
         };
+        transaction_fee_wei = transaction_fee_wei.min(config.spending.transaction_fee_wei);
         warnings.extend(check_port_numbers(config, host)?);
         for identity in identities(config, settings).with_context(refusal)? {
             if let Some(other) = owners.insert(identity.clone(), &host.name) {
@@ -40,7 +47,7 @@ pub(crate) async fn hosts(root: &Path, arguments: &InitArgs, settings: &[HostSet
             warnings.extend(config.local_endpoints.iter().map(address::container_warning));
         }
     }
-    Ok(warnings)
+    Ok(transaction_fee_wei)
 }
 
 /// Loads the copy of the keystore, which is the same for all hosts. A keystore that needs other files has a warning instead.
