@@ -32,14 +32,14 @@ function payment(recipient, ether) {
 const clearFeeHistory = () => client.request({ method: 'anvil_mine', params: ['0x5'] });
 
 // Sends a request, mines a block once the official monitor has reached the state `mineAt`, and describes the mined transaction.
-async function mined(signer, request, { blobs = 0, mineAt = 'SENT', ...settings } = {}) {
+async function mined(signer, request, { blobs = 0, mineAt = 'SENT', meanwhile, ...settings } = {}) {
   const sender = senderFor(signer);
   const blobInputs = blobs ? { kzg, blobs: Array.from({ length: blobs }, (_, index) => new Uint8Array(131072).fill(index + 1)) } : undefined;
   const { state } = await sender.sendTransaction(request, { gasLimit, ...settings }, blobInputs);
   // The monitor reports a timeout when it cancels. The states below show whether it has done its work.
   sender.monitorTransaction(state).catch(() => {});
   const reach = name => retryUntil(() => state.status === TxUtilsState[name], name, 120, 0.05);
-  await reach(mineAt);
+  await Promise.all([reach(mineAt), meanwhile?.(state)]);
   await client.request({ method: 'evm_mine', params: [] });
   await reach('MINED');
   await clearFeeHistory();
@@ -51,6 +51,19 @@ async function mined(signer, request, { blobs = 0, mineAt = 'SENT', ...settings 
 const refused = (signer, request) => senderFor(signer).sendTransaction(request, { gasLimit }).then(() => 'sent', error => error.message);
 const timeOnL1 = async () => new Date(Number((await client.getBlock()).timestamp) * 1000);
 
+// Lets a transaction time out once the monitor has raised its fees, and measures how long the monitor takes to cancel it.
+let waitedMs;
+async function timeOutAfterFirstRaise(state) {
+  const [started, first] = [Date.now(), state.gasPrice];
+  await retryUntil(() => state.gasPrice !== first, 'a raise', 120, 0.05);
+  // The cancellation itself is not sped up, so that it is the transaction that is mined.
+  Object.assign(state.txConfigOverrides, { txTimeoutAt: await timeOnL1(), maxSpeedUpAttempts: 0 });
+  await retryUntil(() => state.cancelTxHashes.length > 0, 'a cancellation', 120, 0.05);
+  waitedMs = Date.now() - started;
+}
+// With this gas limit, the budget without a duty holds the first transaction, but not its speed-up.
+const tooDearToSpeedUp = { blobs: 1, gasLimit: 16_777_216n, stallTimeMs: 0 };
+
 // The last blocks may hold the warm-up transaction of the development L1, whose priority fee is 100 gwei.
 await clearFeeHistory();
 // The publisher starts without funds, so its transactions also show that the payment has arrived.
@@ -60,6 +73,8 @@ console.log(JSON.stringify({
   'a call with six blobs': await mined(publisher, call, { blobs: 6 }),
   'a raised fee': await mined(publisher, call, { blobs: 1, mineAt: 'SPEED_UP', stallTimeMs: 0, maxSpeedUpAttempts: 1 }),
   'a cancellation': await mined(publisher, call, { blobs: 1, mineAt: 'CANCELLED', txTimeoutAt: await timeOnL1() }),
+  'a cancellation after a refused speed-up': await mined(publisher, call, { ...tooDearToSpeedUp, mineAt: 'CANCELLED', meanwhile: timeOutAfterFirstRaise }),
+  'the wait for that refusal': waitedMs,
   'a transfer': await refused(publisher, { to: stranger, value: 1n }),
   'another target': await refused(publisher, { ...call, to: stranger }),
   'an attester as sender': await refused(attester, call),
