@@ -31,6 +31,9 @@ pub fn free(count: usize) -> Result<Vec<u16>> {
 
 /// Returns the loopback address with one port from [`free`].
 ///
+/// Use it for an address at which nothing may answer, and for a server that a test stops. A port that was bound as port 0 and then
+/// closed can go to any other test's server.
+///
 /// # Errors
 /// When no free port is left.
 pub fn free_address() -> Result<net::SocketAddr> {

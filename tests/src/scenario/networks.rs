@@ -62,7 +62,7 @@ async fn serve_file(world: &World) -> Result<(JoinHandle<std::io::Result<()>>, S
         .route("/good", get(move || std::future::ready(file.clone())))
         .route("/large", get(async || " ".repeat(2 << 20)))
         .route("/hangs", get(std::future::pending::<()>));
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let listener = TcpListener::bind(crate::port::free_address()?).await?;
     let url = format!("http://{}", listener.local_addr()?);
     Ok((tokio::spawn(axum::serve(listener, routes).into_future()), url))
 }

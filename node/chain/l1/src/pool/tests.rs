@@ -49,7 +49,7 @@ impl Drop for Server {
 
 impl Server {
     async fn start(manner: ServerBehavior) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(ollin_ports::free_address().unwrap()).await.unwrap();
         let url = Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let asked = Arc::new(AtomicU64::new(0));
         let count = asked.clone();
@@ -115,8 +115,7 @@ fn respond(manner: ServerBehavior, request: &str) -> (u16, String) {
 }
 
 fn dead_url() -> Url {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    Url::parse(&format!("http://user:secret@{}/key", listener.local_addr().unwrap())).unwrap()
+    Url::parse(&format!("http://user:secret@{}/key", ollin_ports::free_address().unwrap())).unwrap()
 }
 
 fn pool(urls: Vec<Url>) -> (EndpointPool, RootProvider) {

@@ -2,7 +2,6 @@
 
 use ollin_consensus::{AttemptContent, AttemptRequest, Fees};
 use ollin_protocol::units::Slot;
-use tokio::net::TcpListener;
 
 use super::*;
 use crate::mock_endpoint::{MockAccount, PUBLISHER, TRANSACTION, endpoint, l1};
@@ -13,9 +12,8 @@ const MINED: MockAccount = MockAccount { count: NONCE + 1, has_receipt: true, ba
 const SPENT_BY_ANOTHER: MockAccount = MockAccount { count: NONCE + 1, has_receipt: false, balance: 0 };
 const UNSPENT: MockAccount = MockAccount { count: NONCE, has_receipt: false, balance: 0 };
 
-async fn dead() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    format!("http://{}", listener.local_addr().unwrap())
+fn dead() -> String {
+    format!("http://{}", ollin_ports::free_address().unwrap())
 }
 
 fn attempt() -> RecordedAttempt {
@@ -78,7 +76,7 @@ async fn a_nonce_is_unspent_only_if_no_endpoint_says_otherwise() {
 
 #[tokio::test]
 async fn a_nonce_check_waits_for_a_majority_of_endpoints_and_times_out_only_if_none_disagrees() {
-    let (up, down) = (endpoint(SPENT_BY_ANOTHER).await, dead().await);
+    let (up, down) = (endpoint(SPENT_BY_ANOTHER).await, dead());
     assert_eq!(spender(&[&up]).await, Ok(Err(NONCE)));
     assert_eq!(spender(&[&up, &up, &down]).await, Ok(Err(NONCE)));
     let disagreement = spender(&[&up, &down]).await.unwrap_err();
