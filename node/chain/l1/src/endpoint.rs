@@ -60,6 +60,8 @@ pub(crate) struct EndpointHealth {
     probe_at: Option<Instant>,
     /// The end of a pause that the endpoint requested, for example with `Retry-After`.
     paused_until: Option<Instant>,
+    /// True if the pause is as long as the endpoint has requested, so that a request is likely to succeed after it.
+    is_pause_sufficient: bool,
     last_error: Option<String>,
     head: Option<EndpointHead>,
     /// The timestamp of the newest block in the endpoint's latest response, whether to a probe or to any other request.
@@ -123,6 +125,12 @@ impl EndpointHealth {
     pub(crate) fn record_pause(&mut self, asked: Duration, now: Instant) {
         self.probe_at = self.probe_at.max(Some(now + asked.min(MAX_BACKOFF)));
         self.paused_until = Some(now + asked.min(LAST_RESORT_BACKOFF));
+        self.is_pause_sufficient = asked <= LAST_RESORT_BACKOFF;
+    }
+
+    /// Returns the end of a running pause that is worth waiting for, such as the pause after "too many requests".
+    pub(crate) fn short_pause_end(&self, now: Instant) -> Option<Instant> {
+        self.paused_until.filter(|until| self.is_pause_sufficient && now < *until)
     }
 
     /// Returns the endpoint's last error if the pause that the endpoint requested is still running.

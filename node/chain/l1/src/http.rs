@@ -8,6 +8,8 @@ use reqwest::{Client, Response, StatusCode};
 use serde_json::Value;
 use url::Url;
 
+use crate::endpoint::LAST_RESORT_BACKOFF;
+
 /// The number of bytes after which the rest of an HTTP error response is not read.
 const MAX_ERROR_BODY_BYTES: usize = 16 << 10;
 
@@ -31,6 +33,19 @@ pub(crate) enum HttpError {
 }
 
 impl HttpError {
+    /// Returns the pause that the endpoint needs. A limit on the rate of requests needs a short pause even if none is named.
+    pub(crate) fn pause(&self) -> Option<Duration> {
+        match self {
+            Self::Status { status: 429, rest, .. } | Self::RateLimited { rest, .. } => rest.or(Some(LAST_RESORT_BACKOFF)),
+            Self::Status { rest, .. } => *rest,
+            Self::Timeout { .. }
+            | Self::Transport { .. }
+            | Self::NoJsonRpc { .. }
+            | Self::Paused { .. }
+            | Self::TooLarge { .. } => None,
+        }
+    }
+
     /// Adds the proxy for `url`, if there is one, to an error that the proxy may have caused.
     fn naming_proxy(self, url: &Url) -> Self {
         let Some(proxy) = ollin_http::proxy_name(url) else { return self };

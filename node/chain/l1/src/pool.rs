@@ -3,7 +3,8 @@
 //! A request goes to one endpoint at a time, in the configured order. Endpoints that are down or lagging come last. The pool
 //! tries the next endpoint if the current endpoint is unreachable, times out, is overloaded or sends an invalid response. A
 //! contract revert is a final response. Any other JSON-RPC error (such as an unknown method or missing state) is returned only if
-//! no other endpoint succeeds.
+//! no other endpoint succeeds. If no endpoint responds and one has only limited the rate of requests, the request waits a second
+//! and is tried again.
 //!
 //! Alloy's own fallback layer does not fit. It queries several endpoints at once and takes the first response even if that is an
 //! error, and with one active endpoint it never fails over.
@@ -27,6 +28,8 @@ use crate::probe::head_of;
 
 /// The maximum size of a JSON-RPC response, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
+/// The number of times that a request waits for an endpoint that has answered "too many requests".
+const MAX_WAITS: u32 = 3;
 /// The JSON-RPC error code for a contract revert.
 const REVERTED: i64 = 3;
 /// The sort rank of an endpoint that serves another chain or whose blocks lie in the future. It comes after all other endpoints.
@@ -82,6 +85,8 @@ struct Inner {
     chain_id: Option<u64>,
     /// The rollup's slot length in seconds, used to decide whether an endpoint lags. It is 0 until the rollup is known.
     slot_duration: AtomicU64,
+    /// The number of times that a request may wait for the end of an endpoint's pause.
+    max_waits: u32,
 }
 
 impl EndpointPool {
@@ -89,7 +94,8 @@ impl EndpointPool {
     /// `request_timeout`. An endpoint that turns out to serve a chain other than `chain_id` is not used.
     pub fn new(urls: Vec<Url>, client: reqwest::Client, request_timeout: Duration, chain_id: Option<u64>) -> Self {
         let endpoints = urls.into_iter().map(|url| Arc::new(PoolEndpoint::new(url))).collect();
-        Self { inner: Arc::new(Inner { endpoints, client, request_timeout, chain_id, slot_duration: AtomicU64::new(0) }) }
+        let slot_duration = AtomicU64::new(0);
+        Self { inner: Arc::new(Inner { endpoints, client, request_timeout, chain_id, slot_duration, max_waits: MAX_WAITS }) }
     }
 
     /// Returns a pool that contains only `endpoint`, and therefore never fails over. The endpoint's health is shared with this
@@ -98,7 +104,10 @@ impl EndpointPool {
         let Inner { client, request_timeout, chain_id, .. } = self.inner.as_ref();
         let (client, slot_duration) = (client.clone(), AtomicU64::new(0));
         let endpoints = vec![Arc::clone(endpoint)];
-        let inner = Inner { endpoints, client, request_timeout: *request_timeout, chain_id: *chain_id, slot_duration };
+        // A caller that has another endpoint to ask should not wait for this one.
+        let has_other = self.endpoints().iter().any(|other| !Arc::ptr_eq(other, endpoint) && !other.health.lock().is_down());
+        let max_waits = if has_other { 0 } else { self.inner.max_waits };
+        let inner = Inner { endpoints, client, request_timeout: *request_timeout, chain_id: *chain_id, slot_duration, max_waits };
         Self { inner: Arc::new(inner) }
     }
 
@@ -161,14 +170,30 @@ impl EndpointPool {
         self.status().iter().filter(|status| status.healthy).count()
     }
 
-    async fn request_with_failover(self, packet: RequestPacket) -> Result<ResponsePacket, TransportError> {
+    async fn request(self, packet: RequestPacket) -> Result<ResponsePacket, TransportError> {
+        let mut waits = 0;
+        loop {
+            let exhausted = match self.request_with_failover(&packet).await {
+                Ok(answer) => return Ok(answer),
+                Err(exhausted) => exhausted,
+            };
+            let pauses = self.order().into_iter().filter_map(|endpoint| endpoint.health.lock().short_pause_end(Instant::now()));
+            let Some(end) = pauses.min().filter(|_| waits < self.inner.max_waits) else {
+                return Err(TransportErrorKind::custom(exhausted));
+            };
+            waits += 1;
+            tokio::time::sleep_until(end).await;
+        }
+    }
+
+    async fn request_with_failover(&self, packet: &RequestPacket) -> Result<ResponsePacket, PoolExhausted> {
         let (mut failures, mut error) = (Vec::new(), None);
         for endpoint in self.order() {
             // Do not wait for an endpoint that is down if another endpoint has already returned a JSON-RPC error.
             if error.is_some() && endpoint.health.lock().is_down() {
                 break;
             }
-            match self.request_from(endpoint, &packet).await {
+            match self.request_from(endpoint, packet).await {
                 Ok(answer) if is_final(&answer) => return Ok(answer),
                 Ok(answer) => {
                     error.get_or_insert(answer);
@@ -178,7 +203,7 @@ impl EndpointPool {
                 }
             }
         }
-        error.ok_or_else(|| TransportErrorKind::custom(PoolExhausted { failures }))
+        error.ok_or(PoolExhausted { failures })
     }
 
     /// Sends a request to one endpoint and updates the endpoint's health.
@@ -206,8 +231,8 @@ impl EndpointPool {
                 if endpoint.health.lock().record_failure(error.to_string(), Instant::now()) {
                     tracing::warn!(endpoint = %endpoint.redacted, %error, "L1 endpoint failed and is tried last until it recovers");
                 }
-                if let HttpError::Status { rest: Some(rest), .. } | HttpError::RateLimited { rest: Some(rest), .. } = error {
-                    endpoint.health.lock().record_pause(*rest, Instant::now());
+                if let Some(pause) = error.pause() {
+                    endpoint.health.lock().record_pause(pause, Instant::now());
                 }
             }
         }
@@ -275,7 +300,7 @@ impl Service<RequestPacket> for EndpointPool {
     }
 
     fn call(&mut self, packet: RequestPacket) -> Self::Future {
-        Box::pin(self.clone().request_with_failover(packet))
+        Box::pin(self.clone().request(packet))
     }
 }
 

@@ -205,12 +205,35 @@ async fn a_rate_limited_endpoint_gets_its_requested_backoff_up_to_30_seconds() {
     ] {
         let manner = ServerBehavior::Refuses { status, headers, data };
         let server = Server::start(manner).await;
-        let (pool, provider) = pool(vec![server.url.clone()]);
+        let (pool, _) = pool(vec![server.url.clone()]);
         let (before, pause) = (Instant::now(), Duration::from_secs(pause_s));
-        provider.get_chain_id().await.unwrap_err();
+        probe_due(&pool).await;
         let is_due = |at| pool.endpoints()[0].health.lock().is_due(at);
         assert!(!is_due(before + pause - Duration::from_millis(1)) && is_due(Instant::now() + pause), "{manner:?}");
     }
+}
+
+#[tokio::test]
+async fn a_request_waits_a_few_times_for_the_only_endpoint_if_that_limits_the_rate_briefly() {
+    let refuses = |status, headers| ServerBehavior::Refuses { status, headers, data: "null" };
+    let cases = [
+        (refuses(429, ""), 4),
+        (refuses(429, "retry-after: 1\r\n"), 4),
+        (ServerBehavior::Limits, 4),
+        (refuses(429, "retry-after: 20\r\n"), 1),
+        (refuses(402, ""), 1),
+        (refuses(500, ""), 1),
+    ];
+    let client = crate::http::http_client().unwrap();
+    let check = async |(manner, tries)| {
+        let (server, started) = (Server::start(manner).await, Instant::now());
+        let pool = EndpointPool::new(vec![server.url.clone()], client.clone(), Duration::from_secs(60), None);
+        let provider: RootProvider = RootProvider::new(RpcClient::new(pool, true));
+        provider.get_chain_id().await.unwrap_err();
+        assert_eq!(server.asked(), tries, "{manner:?}");
+        assert!(started.elapsed() >= Duration::from_secs(tries - 1), "{manner:?}");
+    };
+    futures::future::join_all(cases.map(check)).await;
 }
 
 #[tokio::test]
