@@ -21,6 +21,7 @@ mod relay;
 mod role_loop;
 mod rollup_log;
 pub(crate) mod signature;
+mod slot_limit;
 mod start;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -76,6 +77,7 @@ pub use horizon::NextL1Block;
 pub(crate) use open::OpenedFiles;
 pub use open::SigningLogParts;
 pub use rollup_log::RollupLog;
+pub use slot_limit::LimitError;
 pub use unknown_attester::UnknownAttester;
 
 /// The maximum time to wait for the store to close at shutdown.
@@ -139,8 +141,8 @@ impl SigningLog {
         self.inner.shared.recovery.demands().record_begun_slot(next_block.slot);
     }
 
-    /// Sets the horizon like [`Self::set_slot_horizon`], from a time that may lag behind the true time. Claims are accepted, but no
-    /// slots are closed, because a closing by such a time could miss slots that have begun.
+    /// Sets the horizon like [`Self::set_slot_horizon`], from a time that may lag behind the true time. Claims are accepted, but
+    /// there is no slot limit, because a closing or a floor by such a time could miss slots that have begun.
     pub fn set_slot_horizon_for_claims_only(&self, next_block: NextL1Block) {
         self.inner.horizon.set_for_claims_only(next_block);
         self.inner.shared.recovery.demands().record_begun_slot(next_block.slot);
@@ -156,13 +158,6 @@ impl SigningLog {
     /// is set again.
     pub fn forget_slot_horizon(&self) {
         self.inner.horizon.forget();
-    }
-
-    /// Returns the floor for an attester that is being added, released or unfrozen. `begun` is the last slot that Ollin's own
-    /// sequencer may have started on any replica. Official nodes build further ahead, so the look-ahead is added if the cluster
-    /// signs for them, or if `binding`, the mode of an attester that is being added, is drop-in.
-    pub fn with_lookahead(&self, begun: Slot, binding: Usage) -> Slot {
-        self.inner.state.read().with_lookahead(begun, binding)
     }
 
     /// Checks whether `attester` is bound to official nodes (drop-in). Ollin's own sequencer and validator must not work for such

@@ -13,6 +13,8 @@ mod timeout;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
+use rustix::time::{ClockId, clock_gettime};
+
 pub(crate) use join::{JoinError, JoinHandle};
 pub(crate) use raft::RaftRuntime;
 pub(crate) use timeout::{Elapsed, Timeout};
@@ -34,6 +36,16 @@ pub fn now() -> Instant {
         return now;
     }
     Instant::now()
+}
+
+/// Returns the time since the machine booted, or since a simulation began. It is comparable between the processes of one machine,
+/// includes the time for which the machine was suspended, and does not change when the wall clock is set.
+pub(crate) fn uptime() -> Duration {
+    #[cfg(any(test, feature = "simulation"))]
+    if let Some(world) = SimulatedWorld::current() {
+        return world.elapsed();
+    }
+    Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
 }
 
 /// Returns the time elapsed since `since`, or zero if `since` is in the future.

@@ -263,10 +263,10 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "log::claim::tests::no_claim_is_granted_while_a_demand_to_close_slots_is_pending", "may be about to be closed"),
     ] },
     Exhibit { fault: Switch(Fault::ClosesByOldClock), rule: "R7", place: "consensus/src/log/horizon.rs", catchers: &[
-        Test(Consensus, "log::horizon::tests::the_last_slot_to_close_exceeds_all_known_slots_and_needs_a_fresh_horizon", "this process was paused"),
+        Test(Consensus, "log::horizon::tests::a_slot_limit_exceeds_all_known_slots_and_needs_a_fresh_undisputed_time", "this process was paused"),
     ] },
     Exhibit { fault: Switch(Fault::ClosesTooLow), rule: "R7", place: "consensus/src/log/horizon.rs", catchers: &[
-        Test(Consensus, "log::horizon::tests::the_last_slot_to_close_exceeds_all_known_slots_and_needs_a_fresh_horizon", "another replica's clock was ahead"),
+        Test(Consensus, "log::horizon::tests::a_slot_limit_exceeds_all_known_slots_and_needs_a_fresh_undisputed_time", "another replica's clock was ahead"),
     ] },
     Exhibit { fault: Switch(Fault::CreationWithoutFloor), rule: "R9", place: "consensus/src/log/create.rs", catchers: &[
         Test(Consensus, "log::tests::a_bound_duty_is_granted_again_for_the_same_root_and_refused_for_another", "BelowFloor"),
@@ -283,8 +283,8 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::RetiredIgnored), rule: "R12", place: "consensus/src/transport/client.rs", catchers: &[
         Test(Consensus, "log::tests::survivor::a_replica_halts_as_retired_only_if_the_real_survivor_reports_its_cluster_retired", "shared.halt.is_halted()"),
     ] },
-    Exhibit { fault: Switch(Fault::FloorWithoutMargin), rule: "R7", place: "node/chain/clock/src/lib.rs", catchers: &[
-        Test(Clock, "tests::a_new_signing_floor_covers_every_slot_that_a_skewed_clock_could_have_admitted", "admitted by"),
+    Exhibit { fault: Switch(Fault::FloorWithoutMargin), rule: "R7", place: "consensus/src/log/horizon.rs", catchers: &[
+        Test(Consensus, "log::horizon::tests::a_slot_limit_exceeds_all_known_slots_and_needs_a_fresh_undisputed_time", "may be a slot ahead"),
     ] },
     Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Clock, "tests::the_latest_slot_uses_the_later_of_wall_and_l1_time_and_is_unknown_if_they_diverge", "L1 lags, or the clock jumped"),
@@ -299,6 +299,19 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::BorrowsPastTime), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Clock, "verified_clock::tests::time_from_another_replica_is_refused_if_it_contradicts_the_wall_clock_log_or_l1", "the time is behind the log"),
+    ] },
+    Exhibit { fault: Switch(Fault::OldHeadVerifies), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
+        Test(Clock, "verified_clock::tests::an_endpoint_that_alternates_between_old_blocks_gives_no_undisputed_time_to_a_clock_that_was_set_back", "an old block gives an undisputed time"),
+    ] },
+    Exhibit { fault: Switch(Fault::LaggingLimitKept), rule: "R36", place: "node/chain/clock/src/lagging_limit.rs", catchers: &[
+        Test(Chaos, "simulation::drop_in::lagging_limits::a_closing_is_repeated_when_the_clocks_are_corrected", "two roots"),
+        Test(Chaos, "simulation::drop_in::lagging_limits::the_slots_that_had_begun_when_a_key_was_added_by_a_lagging_clock_are_closed", "last slot is open"),
+    ] },
+    Exhibit { fault: Switch(Fault::LimitsLostAtRestart), rule: "R36", place: "consensus/src/recovery/recover.rs", catchers: &[
+        Test(Chaos, "simulation::drop_in::lagging_limits::a_closing_is_repeated_if_all_processes_restart_with_corrected_clocks", "two roots"),
+    ] },
+    Exhibit { fault: Switch(Fault::LimitsNotShared), rule: "R36", place: "consensus/src/log/slot_limit.rs", catchers: &[
+        Test(Chaos, "simulation::drop_in::lagging_limits::a_closing_is_repeated_if_its_leader_is_gone_before_the_clocks_are_corrected", "two roots"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_members_new_process_is_trusted_only_once_confirmed_at_the_members_address", "right: Other"),

@@ -9,6 +9,7 @@
 //!    which one replica reaches, shows the true time.
 
 mod cluster;
+mod lagging_limits;
 mod nodes;
 mod rollups;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_builder::claims::{PendingClaim, SlotClaims};
-use ollin_clock::{last_begun_slot, latest_slot};
+use ollin_clock::latest_slot;
 use ollin_consensus::simulation::{MemoryAnchor, MemoryDisk, SimulatedWorld};
 use ollin_consensus::{
     ClaimError, ClaimRequest, CreateError, DurableState, Grant, OpenError, RaftTimers, SigningLog, SigningLogParts,
@@ -16,7 +16,6 @@ use ollin_consensus::{
 };
 use ollin_guard::{Binding, Duty, DutyKind};
 use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
-use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_sequencer::decide::{SlotDecision, SlotFacts, decide};
 
@@ -131,13 +130,13 @@ pub(super) async fn run_replica(site: Arc<ProcessContext>, plug: SimulatedWire) 
 
 /// Creates the cluster, retrying until all replicas are available or the cluster already exists.
 ///
-/// Each try uses the current slot as the floor. If all disks were rolled back to before an earlier creation, the new floor thus
+/// Each try uses the slot after the horizon as the floor. If all disks were rolled back to before an earlier creation, the new floor thus
 /// covers every slot that the earlier cluster may have signed in.
 async fn create(site: Arc<ProcessContext>, log: SigningLog) {
     let rollup = Address::repeat_byte(0xcc);
     loop {
         pause(POLL_INTERVAL).await;
-        let Some(floor) = site.current_slot(last_begun_slot) else { continue };
+        let Some(floor) = site.horizon().and_then(Slot::next) else { continue };
         let binding = Binding::native(31337, rollup, [ATTESTER]);
         if let Ok(()) | Err(CreateError::Exists { .. }) = log.create_cluster(binding, floor).await {
             return;
@@ -182,18 +181,17 @@ impl ProcessContext {
         }
     }
 
-    /// Computes the current slot with the function `slot`, from this host's clock and L1 head. Returns `None` if the host has no
-    /// L1 head.
-    fn current_slot(&self, slot: fn(&Schedule, u64, u64) -> Option<Slot>) -> Option<Slot> {
+    /// Computes the horizon from this host's clock and L1 head. Returns `None` if the host has no L1 head, or if the two disagree.
+    fn horizon(&self) -> Option<Slot> {
         let head = self.l1.head(self.host)?;
-        slot(&schedule(), timestamp(self.clock.now(&world())), timestamp(head.at))
+        latest_slot(&schedule(), timestamp(self.clock.now(&world())), timestamp(head.at))
     }
 
     /// Runs one iteration of the sequencer's logic for the slot that is currently being built.
     async fn work(&self, log: &SigningLog, drafts: &mut SubmittedPayloads) {
         let now = self.clock.now(&world());
         let slot = slot_at(now + L1_SLOT);
-        if let Some(latest) = self.current_slot(latest_slot) {
+        if let Some(latest) = self.horizon() {
             log.set_slot_horizon(latest);
         }
         if log.role().borrow().active_term().is_none() {

@@ -171,6 +171,14 @@ faults! {
     ClosesDespiteEndpointAhead = "closes-despite-endpoint-ahead",
     /// another replica's time is borrowed although it is behind the slots that the log already binds
     BorrowsPastTime = "borrows-past-time",
+    /// an L1 block that is no newer than an earlier one makes the time undisputed
+    OldHeadVerifies = "old-head-verifies",
+    /// a closing or floor stays as it is although it was computed by a clock that lagged
+    LaggingLimitKept = "lagging-limit-kept",
+    /// a restarted process does not know by which times the recent closings and floors were computed
+    LimitsLostAtRestart = "limits-lost-at-restart",
+    /// a replica ignores the times by which other replicas have computed closings and floors
+    LimitsNotShared = "limits-not-shared",
 
     /// a second process with the same Raft id is accepted while the first process is still running
     SecondProcessServed = "second-process-served",

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use ollin_protocol::units::Slot;
 use ollin_text::comma_separated;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 
 use super::SigningLog;
 use super::horizon::ClaimHorizon;
+use super::slot_limit::last_begun_slot;
 use crate::primitives::incarnation::Incarnation;
 use crate::primitives::role::Term;
 use crate::raft::{CommandBytes, Raft};
@@ -75,14 +75,14 @@ impl SlotCloser {
 
     async fn propose(&self, term: Term, demands: Vec<Incarnation>) {
         // Applying the `Close` command adds the look-ahead of official nodes, so it must not be counted here too.
-        let highest = self.state.read().horizon_of_bound_duties();
-        let begun = self.shared.recovery.demands().begun();
-        let Some(slot) = self.horizon.last_slot_to_close(highest, begun, runtime::now()) else {
-            if !self.has_warned.swap(true, Ordering::Relaxed) {
-                let own = self.horizon.latest().map(Slot::get);
-                tracing::warn!(demands = demanders(&demands), own, %begun, "waiting to close slots: this needs a time on which the clock, every L1 endpoint and the other replicas agree");
+        let slot = match last_begun_slot(&self.horizon, &self.state, &self.shared.recovery) {
+            Ok(slot) => slot,
+            Err(reason) => {
+                if !self.has_warned.swap(true, Ordering::Relaxed) {
+                    tracing::warn!(demands = demanders(&demands), %reason, "waiting to close slots");
+                }
+                return;
             }
-            return;
         };
         let me = self.shared.me;
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);

@@ -7,17 +7,18 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use parking_lot::{Mutex, RwLock};
 
+use super::LimitError;
+use crate::recovery::{RecentLimit, Recovery};
 use crate::state::rollup_state::RollupKey;
 
-/// The maximum age of a horizon that may be used to close slots. An older horizon may no longer reflect the current slot.
+/// The maximum age of a horizon that may be used for a slot limit. An older horizon may no longer reflect the current slot.
 const MAX_HORIZON_AGE: Duration = Duration::from_secs(5);
-/// The maximum number of slots by which the latest begun slot that another replica reports may exceed this replica's horizon. A
-/// larger gap means that one of the two has the wrong time. This replica then closes no slots, because a closing cannot be
-/// undone.
+/// The maximum number of slots by which the latest slot that any replica knows to have begun may exceed this replica's horizon. A
+/// larger gap means that one of the two times is wrong. This replica then computes no limit, because a limit cannot be undone.
 const MAX_SLOT_DISAGREEMENT: u64 = 2;
 
 /// The latest slot for which claims are accepted. The clock task sets it on every tick, and it is read to accept claims and to
-/// close slots. Each lock is held only for a single read or write.
+/// compute slot limits. Each lock is held only for a single read or write.
 #[derive(Debug, Default)]
 pub(super) struct ClaimHorizon {
     set: RwLock<Option<Horizon>>,
@@ -45,8 +46,16 @@ impl From<Slot> for NextL1Block {
 #[derive(Clone, Copy, Debug)]
 struct Horizon {
     next_block: NextL1Block,
-    /// The time at which the horizon was set, or `None` if it may only admit claims and must not be used to close slots.
+    /// The time at which the horizon was set, or `None` if it may only admit claims and must not be used for a slot limit.
     verified_at: Option<Instant>,
+}
+
+/// A fresh time that this process has verified against L1, and that no endpoint is ahead of. Only such a time gives the slot of a
+/// closing, a floor or a release, and only [`ClaimHorizon::undisputed_time`] creates one.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct UndisputedTime {
+    next_block: NextL1Block,
+    verified_at: Instant,
 }
 
 impl ClaimHorizon {
@@ -79,17 +88,32 @@ impl ClaimHorizon {
         self.set.read().map(|horizon| horizon.next_block)
     }
 
-    /// Returns the last slot to close so that every slot that may have begun is covered. It is the maximum of the horizon,
-    /// `highest_bound` and `begun` (the latest slot known to any replica), plus one slot for clock skew.
+    /// Returns the horizon's time, or `None` if the horizon is unset, stale or only for claims.
+    pub(super) fn undisputed_time(&self, now: Instant) -> Option<UndisputedTime> {
+        let Horizon { next_block, verified_at } = (*self.set.read())?;
+        let is_fresh = |at: &Instant| now.saturating_duration_since(*at) <= MAX_HORIZON_AGE || planted(Fault::ClosesByOldClock);
+        Some(UndisputedTime { next_block, verified_at: verified_at.filter(is_fresh)? })
+    }
+}
+
+impl UndisputedTime {
+    /// Returns the last slot that may have begun on any replica. It is the maximum of the horizon, `highest_bound` and `begun` (the
+    /// latest slot known to any replica), plus one slot, because another signer's clock may be up to a slot ahead.
     ///
-    /// Returns `None` if the horizon is unset, stale, only for claims, or far behind `begun`. In the last case one of two replicas
-    /// has the wrong time, and closing slots cannot be undone.
-    pub(super) fn last_slot_to_close(&self, highest_bound: Option<Slot>, begun: Slot, now: Instant) -> Option<Slot> {
-        let Horizon { next_block: NextL1Block { slot: latest, .. }, verified_at } = (*self.set.read())?;
-        let is_fresh = now.saturating_duration_since(verified_at?) <= MAX_HORIZON_AGE || planted(Fault::ClosesByOldClock);
-        let is_present = begun <= latest.saturating_add(MAX_SLOT_DISAGREEMENT) || planted(Fault::ClosesTooLow);
-        let highest = [highest_bound, Some(begun)].into_iter().flatten().max().filter(|_| !planted(Fault::ClosesTooLow));
-        (is_fresh && is_present).then(|| latest.max(highest.unwrap_or(latest)).saturating_add(1))
+    /// # Errors
+    /// [`LimitError::Behind`] if this time is far behind `begun`.
+    pub(super) fn last_begun_slot(self, highest_bound: Option<Slot>, begun: Slot) -> Result<Slot, LimitError> {
+        let own = self.next_block.slot;
+        let others = if planted(Fault::ClosesTooLow) { own } else { begun.max(highest_bound.unwrap_or_default()) };
+        if begun > own.saturating_add(MAX_SLOT_DISAGREEMENT) && !planted(Fault::ClosesTooLow) {
+            return Err(LimitError::Behind { own, begun });
+        }
+        Ok(own.max(others).saturating_add(u64::from(!planted(Fault::FloorWithoutMargin))))
+    }
+
+    /// Records that a limit was computed from this time, so that a later time can show that this one lagged (safety rule R36).
+    pub(super) fn record_use(self, recovery: &Recovery) {
+        recovery.add_limits(&[RecentLimit { next_block_time: self.next_block.time, age: Duration::ZERO }], self.verified_at);
     }
 }
 
@@ -97,27 +121,24 @@ impl ClaimHorizon {
 mod tests {
     use super::*;
 
+    fn last_begun_slot(horizon: &ClaimHorizon, highest_bound: Option<u64>, begun: u64, now: Instant) -> Option<u64> {
+        horizon.undisputed_time(now)?.last_begun_slot(highest_bound.map(Slot::new), Slot::new(begun)).ok().map(Slot::get)
+    }
+
     #[test]
-    fn the_last_slot_to_close_exceeds_all_known_slots_and_needs_a_fresh_horizon() {
-        let (horizon, now, none) = (ClaimHorizon::default(), Instant::now(), Slot::new(0));
-        assert_eq!(horizon.last_slot_to_close(Some(Slot::new(7)), none, now), None, "without a clock nothing is closed");
+    fn a_slot_limit_exceeds_all_known_slots_and_needs_a_fresh_undisputed_time() {
+        let (horizon, now) = (ClaimHorizon::default(), Instant::now());
+        assert_eq!(last_begun_slot(&horizon, Some(7), 0, now), None, "without a clock there is no limit");
         horizon.set(Slot::new(10).into(), now);
         assert_eq!(horizon.latest(), Some(Slot::new(10)));
-        assert_eq!(horizon.last_slot_to_close(None, none, now), Some(Slot::new(11)));
-        assert_eq!(horizon.last_slot_to_close(Some(Slot::new(7)), none, now), Some(Slot::new(11)));
-        assert_eq!(
-            horizon.last_slot_to_close(Some(Slot::new(30)), none, now),
-            Some(Slot::new(31)),
-            "another replica's clock was ahead"
-        );
-        assert_eq!(horizon.last_slot_to_close(None, Slot::new(12), now), Some(Slot::new(13)), "another replica knows more");
-        assert_eq!(horizon.last_slot_to_close(None, Slot::new(13), now), None, "one of the two is wrong");
-        assert_eq!(
-            horizon.last_slot_to_close(None, none, now + MAX_HORIZON_AGE * 2),
-            None,
-            "this process was paused, or the clock is not read any more"
-        );
+        assert_eq!(last_begun_slot(&horizon, None, 0, now), Some(11), "another signer's clock may be a slot ahead");
+        assert_eq!(last_begun_slot(&horizon, Some(7), 0, now), Some(11));
+        assert_eq!(last_begun_slot(&horizon, Some(30), 0, now), Some(31), "another replica's clock was ahead");
+        assert_eq!(last_begun_slot(&horizon, None, 12, now), Some(13), "another replica knows more");
+        assert_eq!(last_begun_slot(&horizon, None, 13, now), None, "one of the two is wrong");
+        let later = now + MAX_HORIZON_AGE * 2;
+        assert_eq!(last_begun_slot(&horizon, None, 0, later), None, "this process was paused, or the clock is not read any more");
         horizon.set_for_claims_only(Slot::new(10).into());
-        assert_eq!((horizon.latest(), horizon.last_slot_to_close(None, none, now)), (Some(Slot::new(10)), None));
+        assert_eq!((horizon.latest(), last_begun_slot(&horizon, None, 0, now)), (Some(Slot::new(10)), None));
     }
 }

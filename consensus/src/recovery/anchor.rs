@@ -18,7 +18,7 @@ use ollin_planted::{Fault, planted};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::{DurableState, MemberBootHistories, StoreBootHistory};
+use super::{DurableState, MemberBootHistories, RecentLimits, StoreBootHistory};
 use crate::primitives::chain::ChainIndex;
 use crate::primitives::checksummed;
 use crate::primitives::incarnation::RaftId;
@@ -47,6 +47,16 @@ pub trait Anchor: std::fmt::Debug + Send + Sync {
     /// # Errors
     /// If the removal fails. The record may still exist.
     fn remove(&self) -> io::Result<()>;
+
+    /// Returns the recent limits that were last written since the machine booted, if any. They are kept apart from the record,
+    /// and [`Self::remove`] leaves them.
+    fn read_limits(&self) -> Option<RecentLimits>;
+
+    /// Replaces the recent limits atomically.
+    ///
+    /// # Errors
+    /// If the write fails. The earlier limits remain.
+    fn write_limits(&self, limits: &RecentLimits) -> io::Result<()>;
 }
 
 /// The contents of the anchor, which a process leaves for the next process on the same machine.
@@ -69,6 +79,8 @@ pub struct AnchorRecord {
 pub(crate) struct AnchorFile {
     path: PathBuf,
     scratch: PathBuf,
+    /// The file with the recent limits. They have a file of their own, so that earlier releases can still read the anchor.
+    limits: PathBuf,
     /// The open anchor file that this process created. If it has been unlinked, for example because another process replaced it,
     /// the next write creates a new file.
     file: Mutex<Option<File>>,
@@ -119,7 +131,7 @@ impl AnchorFile {
     pub(crate) fn new(directory: &Path, name: &str) -> io::Result<Self> {
         let machine_boot = fs::read_to_string(BOOT_ID)?.trim().to_owned();
         let at = |ending: &str| directory.join(format!("{name}.{ending}"));
-        Ok(Self { path: at("anchor"), scratch: at("anchor.new"), file: Mutex::default(), machine_boot })
+        Ok(Self { path: at("anchor"), scratch: at("anchor.new"), limits: at("limits"), file: Mutex::default(), machine_boot })
     }
 
     pub(super) fn encode(&self, raft_id: RaftId, word: &AnchorRecord) -> Vec<u8> {
@@ -164,6 +176,17 @@ impl Anchor for AnchorFile {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             Ok(()) | Err(_) => Ok(()),
         }
+    }
+
+    fn read_limits(&self) -> Option<RecentLimits> {
+        let (machine_boot, limits): (String, RecentLimits) = checksummed::decode(&fs::read(&self.limits).ok()?).ok()?;
+        (machine_boot == self.machine_boot).then_some(limits)
+    }
+
+    fn write_limits(&self, limits: &RecentLimits) -> io::Result<()> {
+        let scratch = self.limits.with_added_extension("new");
+        fs::write(&scratch, checksummed::encode(&(&self.machine_boot, limits)))?;
+        fs::rename(scratch, &self.limits)
     }
 }
 
@@ -218,8 +241,11 @@ fn continues(store: &DurableState, log: &ChainIndex, anchor: &DurableState) -> b
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::primitives::chain::{EntryHash, Position};
+    use crate::recovery::RecentLimit;
     use crate::recovery::durable_state::tests::durable_state;
 
     fn log(count: u64) -> ChainIndex {
@@ -332,6 +358,19 @@ mod tests {
                 _ => {}
             }
         }
+    }
+
+    #[test]
+    fn recent_limits_outlast_the_process_and_the_anchor_but_not_a_reboot() {
+        let (directory, mut limits) = (tempfile::tempdir().unwrap(), RecentLimits::default());
+        limits.add(&[RecentLimit { next_block_time: 1000, age: Duration::ZERO }], Duration::from_secs(7));
+        let anchor = AnchorFile::new(directory.path(), "1").unwrap();
+        anchor.write_limits(&limits).unwrap();
+        anchor.remove().unwrap();
+        let mut of_next_process = AnchorFile::new(directory.path(), "1").unwrap();
+        assert_eq!(of_next_process.read_limits(), Some(limits));
+        of_next_process.machine_boot = "another".to_owned();
+        assert_eq!(of_next_process.read_limits(), None, "uptimes of different boots cannot be compared");
     }
 
     #[test]

@@ -17,7 +17,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::member_boot_history::{KnownProcess, MemberBootHistories, SenderCheck};
-use super::{Anchor, AnchorRecord, CloseDemands, DurableState, RecoveryStatus, RollCallResponse, write_or_remove};
+use super::{
+    Anchor, AnchorRecord, CloseDemands, DurableState, RecentLimit, RecentLimits, RecoveryStatus, RollCallResponse,
+    write_or_remove,
+};
 use crate::primitives::chain::TermIndex;
 use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::raft::{Raft, Vote, log_id};
@@ -57,6 +60,8 @@ struct Inner {
     excused: watch::Sender<BTreeSet<RaftId>>,
     campaigns: Mutex<CampaignConditions>,
     demands: CloseDemands,
+    /// The recent closings and floors. Subscribers are notified when one is added.
+    limits: watch::Sender<RecentLimits>,
     /// The current process under each Raft id, with its predecessors and the durable state that it last reported.
     heard: Mutex<BTreeMap<RaftId, KnownProcess>>,
 }
@@ -126,14 +131,18 @@ impl Recovery {
             excused: watch::Sender::default(),
             campaigns: Mutex::new(CampaignConditions { may: false, wanted: Some(true), outranked: None }),
             demands: CloseDemands::default(),
+            limits: watch::Sender::default(),
             heard: Mutex::default(),
         };
         Self { inner: Arc::new(inner) }
     }
 
     /// Starts maintaining `anchor` for this Raft id. `boot` is this process's boot nonce, which identifies it as the store's
-    /// user.
+    /// user. The recent limits of the previous process are taken over.
     pub(crate) fn attach_anchor(&self, anchor: Box<dyn Anchor>, raft_id: RaftId, boot: u64) {
+        if let Some(limits) = anchor.read_limits().filter(|_| !planted(Fault::LimitsLostAtRestart)) {
+            self.inner.limits.send_replace(limits);
+        }
         *self.inner.anchor.lock() = Some(Anchored { anchor, raft_id, boot });
     }
 
@@ -177,6 +186,25 @@ impl Recovery {
 
     pub(crate) fn demands(&self) -> &CloseDemands {
         &self.inner.demands
+    }
+
+    pub(crate) fn limits(&self) -> &watch::Sender<RecentLimits> {
+        &self.inner.limits
+    }
+
+    /// Adds recent limits, whose ages are those at the moment `aged_at`, and writes them beside the anchor for the next process.
+    pub(crate) fn add_limits(&self, limits: &[RecentLimit], aged_at: Instant) {
+        // The uptime is read first, so that a pause between the two readings makes a limit older. A limit that seemed younger
+        // would cause a needless closing.
+        let uptime = runtime::uptime().saturating_sub(runtime::elapsed(aged_at));
+        if !self.inner.limits.send_if_modified(|known| known.add(limits, uptime)) {
+            return;
+        }
+        if let Some(Anchored { anchor, .. }) = self.inner.anchor.lock().as_ref()
+            && let Err(error) = anchor.write_limits(&self.inner.limits.borrow())
+        {
+            tracing::warn!(%error, "the time of a closing or floor cannot be written to OLLIN_ANCHOR_DIRECTORY: check its free space");
+        }
     }
 
     /// Returns the replicas that recovery is waiting for, by Raft id.
@@ -253,7 +281,7 @@ impl Recovery {
     }
 
     /// Adds a demand to close the slots that have begun, and updates the anchor if the demand is new. It is called when another
-    /// replica's log has diverged from this replica's log.
+    /// replica's log has diverged from this replica's log, and when a limit proves too low.
     ///
     /// # Errors
     /// If the anchor cannot be removed. Removing it forces a roll call at the next start, so that a restart does not lose the

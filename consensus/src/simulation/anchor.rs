@@ -7,7 +7,7 @@ use ollin_planted::{Fault, planted};
 use parking_lot::Mutex;
 
 use crate::primitives::incarnation::RaftId;
-use crate::recovery::{Anchor, AnchorRecord, DurableState};
+use crate::recovery::{Anchor, AnchorRecord, DurableState, RecentLimits};
 
 /// The anchor of one simulated machine. Clones share the same record.
 #[derive(Clone, Debug, Default)]
@@ -22,12 +22,15 @@ struct Kept {
     /// The anchor record, with the machine's reboot count and the Raft id under which it was written. Unlike real memory, it is
     /// not erased by a simulated reboot, so only its outdated reboot count marks it as invalid.
     record: Option<(u64, RaftId, AnchorRecord)>,
+    limits: Option<RecentLimits>,
 }
 
 impl MemoryAnchor {
-    /// Simulates a reboot, which invalidates the current record.
+    /// Simulates a reboot, which invalidates the current record and erases the recent limits.
     pub fn reboot(&self) {
-        self.kept.lock().boot += 1;
+        let mut kept = self.kept.lock();
+        kept.boot += 1;
+        kept.limits = None;
     }
 
     /// Returns the durable state in the anchor, or `None` if there is no record from the current boot.
@@ -53,6 +56,15 @@ impl Anchor for MemoryAnchor {
 
     fn remove(&self) -> io::Result<()> {
         self.kept.lock().record = None;
+        Ok(())
+    }
+
+    fn read_limits(&self) -> Option<RecentLimits> {
+        self.kept.lock().limits.clone()
+    }
+
+    fn write_limits(&self, limits: &RecentLimits) -> io::Result<()> {
+        self.kept.lock().limits = Some(limits.clone());
         Ok(())
     }
 }

@@ -476,6 +476,14 @@ impl Anchor for Gated<MemoryAnchor> {
         drop(self.gate.read());
         self.written.remove()
     }
+
+    fn read_limits(&self) -> Option<crate::RecentLimits> {
+        self.written.read_limits()
+    }
+
+    fn write_limits(&self, limits: &crate::RecentLimits) -> std::io::Result<()> {
+        self.written.write_limits(limits)
+    }
 }
 
 /// Starts saving a vote while the test holds `gate`, a lock that blocks the store's writes. Asserts that the write is reported as

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_clock::{HeadTime, VerifiedClock, last_begun_slot};
+use ollin_clock::{HeadTime, VerifiedClock, recent_limits};
 use ollin_consensus::simulation::{DiskImage, MemoryDisk, SimulatedWorld};
 use ollin_consensus::{RaftTimers, RulesVersion, SetupPhase, SigningLog, SigningLogParts};
 use ollin_guard::{Binding, Usage};
@@ -41,6 +41,8 @@ pub(super) enum L1Condition {
     Restored {
         reached_by: usize,
     },
+    /// Each replica reaches only endpoints that were restored with its host, and that agree with its clock.
+    AsEachClock,
 }
 
 /// The disks of all hosts at one moment.
@@ -56,8 +58,8 @@ pub(super) struct SigningCluster {
     world: SimulatedWorld,
     network: SimulatedNetwork,
     replicas: Vec<SigningReplica>,
-    /// The time by which all wall clocks are behind the true time.
-    set_back: Duration,
+    /// The time by which each host's wall clock is behind the true time. The nodes run on the host whose clock is latest.
+    set_back: [Duration; 3],
     is_restored: bool,
     granted: Arc<Mutex<Vec<GrantedDuty>>>,
 }
@@ -83,7 +85,7 @@ impl SigningCluster {
             world: SimulatedWorld::new(seed),
             network: SimulatedNetwork::new(Duration::from_millis(8), TraceRecorder::default()),
             replicas: REPLICAS.map(replica).into(),
-            set_back: Duration::ZERO,
+            set_back: [Duration::ZERO; 3],
             is_restored: false,
             granted: Arc::default(),
         };
@@ -110,12 +112,14 @@ impl SigningCluster {
         &mut self,
         command: impl FnOnce(SigningLog, Slot) -> F,
     ) -> u64 {
-        let (process, log) = self.run_until(|cluster| {
-            let mut running = cluster.replicas.iter().filter_map(|replica| replica.host.process.zip(replica.host.log()));
-            running.find(|(_, log)| log.role().borrow().active_term().is_some())
+        let (process, begun, log) = self.run_until(|cluster| {
+            let (process, log) = cluster
+                .leader()
+                .map(|position| &cluster.replicas[position].host)
+                .and_then(|host| host.process.zip(host.log()))?;
+            Some((process, log.slot_limit(Usage::DropIn).ok()?, log))
         });
-        let now = self.wall_clock().as_secs();
-        let begun = log.with_lookahead(last_begun_slot(&SCHEDULE, now, now).unwrap(), Usage::DropIn);
+        let now = (START + self.world.elapsed()).as_secs();
         let (command, (done, mut is_done)) = (command(log, begun), tokio::sync::oneshot::channel());
         let task = async move {
             command.await;
@@ -124,6 +128,15 @@ impl SigningCluster {
         drop(self.world.enter(|| self.world.spawn_in(process, task)));
         self.run_until(|_| is_done.try_recv().ok());
         now
+    }
+
+    /// Runs the cluster until a leader is active, and returns its position.
+    pub(super) fn wait_for_leader(&mut self) -> usize {
+        self.run_until(Self::leader)
+    }
+
+    fn leader(&self) -> Option<usize> {
+        self.replicas.iter().position(|replica| replica.host.log().is_some_and(|log| log.role().borrow().active_term().is_some()))
     }
 
     fn run_until<T>(&mut self, mut condition: impl FnMut(&Self) -> Option<T>) -> T {
@@ -165,13 +178,29 @@ impl SigningCluster {
             host.replace_disk(image);
             host.anchor.reboot();
         }
-        (self.set_back, self.is_restored) = (self.world.elapsed() - at, true);
+        (self.set_back, self.is_restored) = ([self.world.elapsed() - at; 3], true);
         self.l1 = L1Condition::Restored { reached_by: self.random_position() };
         (0..3).for_each(|position| self.restart(position));
     }
 
     pub(super) fn repair_clocks(&mut self) {
-        (self.set_back, self.l1) = (Duration::ZERO, L1Condition::Sound);
+        (self.set_back, self.l1) = ([Duration::ZERO; 3], L1Condition::Sound);
+    }
+
+    pub(super) fn repair_clock(&mut self, position: usize) {
+        self.set_back[position] = Duration::ZERO;
+    }
+
+    /// Reboots a host, which erases its anchor and its recent limits.
+    pub(super) fn reboot(&mut self, position: usize) {
+        self.kill(position);
+        self.replicas[position].host.anchor.reboot();
+        self.restart(position);
+    }
+
+    /// Returns the last closed slot that a replica has applied.
+    pub(super) fn closed(&self, position: usize) -> Option<Slot> {
+        self.replicas[position].host.log()?.closed()
     }
 
     /// Ends the run, and returns every duty that was granted.
@@ -183,7 +212,7 @@ impl SigningCluster {
         granted
     }
 
-    fn kill(&mut self, position: usize) {
+    pub(super) fn kill(&mut self, position: usize) {
         let host = &mut self.replicas[position].host;
         let Some(process) = host.process.take() else { return };
         self.world.enter(|| {
@@ -193,17 +222,18 @@ impl SigningCluster {
         });
     }
 
-    fn wall_clock(&self) -> Duration {
-        START + self.world.elapsed() - self.set_back
+    fn wall_clock(&self, position: usize) -> Duration {
+        START + self.world.elapsed() - self.set_back[position]
     }
 
     fn random_position(&self) -> usize {
         self.world.below(3).try_into().unwrap()
     }
 
-    /// Does for one replica what its clock task does. It reads the clock, sets the horizon, and borrows a time if it has none.
+    /// Does for one replica what its clock task does. It asks another replica for its recent limits, reads the clock,
+    /// sets the horizon, and borrows a time if it has none.
     fn read_clock(&mut self, position: usize) {
-        let (wall, now, true_time) = (self.wall_clock(), self.world.now(), (START + self.world.elapsed()).as_secs());
+        let (wall, now, true_time) = (self.wall_clock(position), self.world.now(), (START + self.world.elapsed()).as_secs());
         let answered = match self.l1 {
             L1Condition::Sound => Some([true_time; 3]),
             L1Condition::Down => None,
@@ -211,10 +241,13 @@ impl SigningCluster {
             L1Condition::Restored { reached_by } => {
                 (reached_by == position).then_some([wall.as_secs(), wall.as_secs(), true_time])
             }
+            L1Condition::AsEachClock => Some([wall.as_secs(); 3]),
         };
-        let lent = self.replicas[self.random_position()].time;
+        let other = &self.replicas[self.random_position()];
+        let (lent, limits) = (other.time, other.host.log().map(|log| recent_limits(&log, &SCHEDULE)));
         let SigningReplica { host, clock, heads, time } = &mut self.replicas[position];
         let Some(log) = host.log() else { return };
+        log.adopt_limits(&limits.unwrap_or_default(), now);
         if heads.is_none() && answered.is_some() {
             clock.confirm_schedule();
         }
@@ -230,7 +263,8 @@ impl SigningCluster {
 
     fn claim(&self, login: &'static str) {
         let host = &self.replicas[self.random_position()].host;
-        let (rollup, attester, slot) = (self.choose_claim)(self.wall_clock().as_secs());
+        let now = (0..3).map(|position| self.wall_clock(position)).max().unwrap();
+        let (rollup, attester, slot) = (self.choose_claim)(now.as_secs());
         if let Some((process, log)) = host.process.zip(host.log()) {
             let claim = NodeClaim { login, rollup, attester, slot, is_restored: self.is_restored };
             drop(self.world.spawn_in(process, claim.send(log, Arc::clone(&self.granted))));
@@ -248,9 +282,9 @@ async fn run_replica(replica: ReplicaId, parts: SigningLogParts, opened: SharedL
         // A step that fails is repeated in the next round, so its error is ignored.
         if log.rules() < RulesVersion::LOGINS_AND_TIME {
             drop(log.upgrade().await);
-        } else if log.drop_in().declare_family(Family::V5).await.is_ok() {
-            let now = (START + world().elapsed()).as_secs();
-            let floor = log.with_lookahead(last_begun_slot(&SCHEDULE, now, now).unwrap(), Usage::DropIn);
+        } else if log.drop_in().declare_family(Family::V5).await.is_ok()
+            && let Ok(floor) = log.slot_limit(Usage::DropIn)
+        {
             let binding = Binding { chain_id: 1, rollup: Address::ZERO, attesters: [(ATTESTER, Usage::DropIn)].into() };
             drop(log.create_cluster(binding, floor).await);
         }

@@ -29,6 +29,14 @@ impl Anchor for TestAnchor {
         *self.0.lock() = None;
         Ok(())
     }
+
+    fn read_limits(&self) -> Option<RecentLimits> {
+        None
+    }
+
+    fn write_limits(&self, _limits: &RecentLimits) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// An anchor that can be neither written nor removed.
@@ -45,6 +53,14 @@ impl Anchor for ReadOnlyAnchor {
     }
 
     fn remove(&self) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn read_limits(&self) -> Option<RecentLimits> {
+        None
+    }
+
+    fn write_limits(&self, _limits: &RecentLimits) -> io::Result<()> {
         Err(io::ErrorKind::ReadOnlyFilesystem.into())
     }
 }

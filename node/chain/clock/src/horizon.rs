@@ -3,13 +3,15 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::SigningLog;
+use ollin_consensus::{LimitError, SigningLog, Usage};
 use ollin_l1::RollupBasics;
+use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::lending::exchange_time;
-use crate::verified_clock::{ClockReading, VerifiedClock};
+use crate::limit_exchange::exchange_limits;
+use crate::verified_clock::{ClockReading, TimeSource, VerifiedClock};
 
 /// The interval at which the signing log's horizon is recomputed from the clock.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(50);
@@ -48,7 +50,7 @@ impl HorizonUpdater {
         self.clock.lock().is_schedule_confirmed()
     }
 
-    /// Updates the horizon periodically, and exchanges the time with other replicas, until `shutdown` is cancelled.
+    /// Updates the horizon periodically, and exchanges times and limits with other replicas, until `shutdown` is cancelled.
     ///
     /// This is a task of its own, so slow work on a slot cannot delay it. It also runs on followers, because a newly elected
     /// leader may need the horizon to close the slots that have begun.
@@ -62,8 +64,10 @@ impl HorizonUpdater {
                 tokio::time::sleep(UPDATE_INTERVAL).await;
             }
         };
+        let schedule = self.l1.schedule();
         tokio::select! {
             () = updating => {}
+            never = exchange_limits(&self.log, &schedule) => match never {},
             never = exchange_time(&self) => match never {},
         }
     }
@@ -83,18 +87,28 @@ impl HorizonUpdater {
         reading
     }
 
+    /// Reads the clock, and returns the slot for a floor or a release. See [`SigningLog::slot_limit`].
+    ///
+    /// # Errors
+    /// [`LimitError`].
+    pub fn slot_limit(&self, usage: Usage) -> Result<Slot, LimitError> {
+        self.read();
+        self.log.slot_limit(usage)
+    }
+
     pub(crate) fn borrow(&self, lent: Duration) {
         let required_horizon = self.log.horizon_of_bound_duties();
         self.clock.lock().borrow(lent, (crate::now(), Instant::now()), required_horizon);
     }
 
     fn log_changes(&self, before: &ClockReading, now: &ClockReading) {
-        let is_borrowed = |reading: &ClockReading| reading.time.map(|_| reading.is_borrowed);
-        match is_borrowed(now) {
-            unchanged if unchanged == is_borrowed(before) => {}
+        let source = |reading: &ClockReading| reading.time.map(|_| reading.source);
+        match source(now) {
+            unchanged if unchanged == source(before) => {}
             None => tracing::warn!("clock and L1 are more than a slot apart: no claims until they agree again"),
-            Some(true) => tracing::info!("L1 does not confirm the time, so it is taken from another replica"),
-            Some(false) => tracing::info!("clock and L1 agree"),
+            Some(TimeSource::Borrowed) => tracing::info!("L1 does not confirm the time, so it is taken from another replica"),
+            Some(TimeSource::OldBlock) => tracing::warn!("the clock agrees only with an old L1 block: check the clock and L1"),
+            Some(TimeSource::NewBlock) => tracing::info!("clock and L1 agree"),
         }
         for position in now.endpoints_ahead.iter().filter(|position| !before.endpoints_ahead.contains(position)) {
             let endpoint = self.l1.endpoints().swap_remove(*position).url_redacted;
@@ -112,7 +126,7 @@ mod tests {
     use ollin_protocol::official::HashForm;
     use ollin_protocol::payload::{DutyPayload, OpaquePayload};
     use ollin_protocol::schedule::Schedule;
-    use ollin_protocol::units::{ReplicaId, Slot};
+    use ollin_protocol::units::ReplicaId;
     use serde_json::json;
     use tokio::sync::watch;
 

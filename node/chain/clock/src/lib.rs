@@ -6,25 +6,28 @@
 //! 1. [`HeadFeed`] delivers the new L1 head.
 //! 2. [`HorizonUpdater`] compares every endpoint's head with the wall clock, through a [`VerifiedClock`]. If they agree, it updates
 //!    the horizon, the latest slot for which the log admits claims (rule R7). Without L1 it borrows another replica's time.
+//!    If the time shows that a recent closing or floor was too low, it first demands a closing (rule R36).
 //! 3. [`Retention`] raises the watermark, below which the log drops its records, once old slots are final on L1.
 
 mod head;
 mod horizon;
+mod lagging_limit;
 mod lending;
+mod limit_exchange;
 mod retention;
 mod verified_clock;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 
 pub use head::{HeadFeed, HeadPoller};
 pub use horizon::HorizonUpdater;
+pub use lagging_limit::recent_limits;
 pub use ollin_l1::HeadTime;
 pub use retention::Retention;
-pub use verified_clock::{ClockReading, VerifiedClock};
+pub use verified_clock::{ClockReading, TimeSource, VerifiedClock};
 
 /// Returns this host's wall-clock time since the Unix epoch.
 pub fn now() -> Duration {
@@ -65,17 +68,6 @@ pub fn latest_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
     schedule.slot_of_next_block(verified_clock::agreed_time(schedule, Duration::from_secs(clock), head)?.as_secs())
 }
 
-/// Returns the last slot that may already have begun on any replica. A new cluster, or an attester newly added to a cluster, must
-/// not have a duty bound in this slot or earlier.
-///
-/// The result is one slot after `latest_slot`, because another replica may have signed with a clock that was up to a slot ahead.
-/// Before genesis it is the first slot. Returns `None` if `clock` and `head` are more than a slot apart.
-pub fn last_begun_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
-    let margin = if planted(Fault::FloorWithoutMargin) { 0 } else { schedule.slot_duration };
-    let latest = verified_clock::agreed_time(schedule, Duration::from_secs(clock), head)?.as_secs().saturating_add(margin);
-    Some(schedule.slot_of_next_block(latest).unwrap_or_default())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -91,20 +83,5 @@ mod tests {
         assert_eq!(latest(1072, 1000), Some(1));
         assert_eq!(latest(1073, 1000), None, "L1 lags, or the clock jumped");
         assert_eq!(latest(1000, 1073), None);
-    }
-
-    #[test]
-    fn a_new_signing_floor_covers_every_slot_that_a_skewed_clock_could_have_admitted() {
-        // The range starts before genesis, which is at 1000.
-        for head in 900..1300 {
-            // The clock that admitted the claim is off by up to a slot in either direction. The clock that sets the floor is
-            // correct.
-            for (wrong, now) in (head - 72..=head + 72).flat_map(|wrong| [(wrong, head), (wrong, head + 11)]) {
-                let (admitted, floor) = (latest_slot(&SCHEDULE, wrong, head), last_begun_slot(&SCHEDULE, now, head));
-                assert!(admitted <= floor, "admitted by {wrong}, floor at {now}, head {head}: {admitted:?} {floor:?}");
-            }
-        }
-        assert_eq!(last_begun_slot(&SCHEDULE, 1000, 1000), Some(Slot::new(1)));
-        assert_eq!(last_begun_slot(&SCHEDULE, 1000, 1073), None, "one of them is wrong");
     }
 }

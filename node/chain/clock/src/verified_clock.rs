@@ -4,10 +4,12 @@
 //! The time stays valid while L1 does not respond. Official nodes use their own L1 endpoints, so an outage of ours must not stop
 //! their signing.
 //!
-//! A time that lags only refuses more claims, but it would close too few slots after a restore. Two kinds of time therefore admit
+//! A time that lags only refuses more claims, but it would close too few slots after a restore. Three kinds of time therefore admit
 //! claims and do nothing else:
 //!
 //! - A time that was borrowed from another replica.
+//! - A time that rests on an L1 block which is no newer than an earlier one. An endpoint that alternates between two old blocks
+//!   would otherwise confirm a clock that was set back.
 //! - Any time while an L1 endpoint is more than a slot ahead of it. If hosts are restored from a snapshot with their clocks and
 //!   their own L1 nodes, the one endpoint that is ahead is the honest one.
 
@@ -19,6 +21,8 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 
+use crate::lagging_limit::close_after_lagging_limits;
+
 /// A clock that reports the time only while the wall clock, the monotonic clock and L1 are consistent.
 #[derive(Debug)]
 pub struct VerifiedClock {
@@ -27,7 +31,22 @@ pub struct VerifiedClock {
     /// time but cannot verify it.
     is_schedule_confirmed: bool,
     endpoints: Vec<EndpointHead>,
+    /// The timestamp of the latest L1 block that has agreed with the wall clock. Other blocks do not raise it, so an endpoint that
+    /// was once wrong about the future has no lasting effect.
+    latest_agreed_head: Option<u64>,
     known: Option<KnownTime>,
+}
+
+/// The evidence on which a time rests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TimeSource {
+    /// The wall clock has agreed with an L1 block that was newer than all earlier ones.
+    #[default]
+    NewBlock,
+    /// The wall clock has agreed with an L1 block, but a block at least as new had agreed before.
+    OldBlock,
+    /// The time came from another replica, and L1 has not confirmed it since.
+    Borrowed,
 }
 
 /// The result of reading a [`VerifiedClock`].
@@ -35,10 +54,11 @@ pub struct VerifiedClock {
 pub struct ClockReading {
     /// The time since the Unix epoch up to which claims are admitted, or `None` if it is unknown.
     pub time: Option<Duration>,
-    /// True if the time came from another replica, and L1 has not confirmed it since.
-    pub is_borrowed: bool,
+    pub source: TimeSource,
     /// The positions of the L1 endpoints whose newest block is more than a slot ahead of the clock.
     pub endpoints_ahead: Vec<usize>,
+    /// The timestamp of the newest block of all endpoints, if its endpoint has delivered a new block within the last slot.
+    live_head: Option<u64>,
 }
 
 /// The newest block of one L1 endpoint at the last reading.
@@ -55,19 +75,19 @@ struct EndpointHead {
 struct KnownTime {
     time: Duration,
     at: Instant,
-    is_borrowed: bool,
+    source: TimeSource,
 }
 
 impl VerifiedClock {
     /// Creates a clock for a schedule that was read from L1.
     pub const fn new(schedule: Schedule) -> Self {
-        Self { schedule, is_schedule_confirmed: true, endpoints: Vec::new(), known: None }
+        Self { schedule, is_schedule_confirmed: true, endpoints: Vec::new(), latest_agreed_head: None, known: None }
     }
 
     /// Creates a clock for a schedule that was read from the signing log. It can only borrow a time until
     /// [`Self::confirm_schedule`] is called.
     pub const fn with_stored_schedule(schedule: Schedule) -> Self {
-        Self { schedule, is_schedule_confirmed: false, endpoints: Vec::new(), known: None }
+        Self { schedule, is_schedule_confirmed: false, endpoints: Vec::new(), latest_agreed_head: None, known: None }
     }
 
     /// Records that L1 has confirmed the schedule. The heads of the next reading count as new.
@@ -84,23 +104,32 @@ impl VerifiedClock {
     /// disagree, the time is unknown until a new block agrees with the wall clock or a time is borrowed.
     pub fn read(&mut self, wall: Duration, now: Instant, heads: &[HeadTime]) -> ClockReading {
         let (slot, continued) = (self.schedule.slot_duration, self.extrapolate(wall, now));
-        // Only a new head can confirm the time. If L1 stalls and the wall clock is set back, the clock would wrongly agree with
-        // the old head.
-        let new_heads = self.update_endpoints(now, heads);
-        let agreed = |head: &u64| agreed_time(&self.schedule, wall, *head);
-        let is_verified = self.is_schedule_confirmed && new_heads.iter().any(|head| agreed(head).is_some());
-        let verified = heads.iter().filter_map(|head| agreed(head.timestamp.as_ref()?)).max().filter(|_| is_verified);
-        let reference = verified.or(continued.map(|known| known.time)).map_or(wall, |time| time.max(wall)).as_secs();
+        let verified = self.verify(wall, now, heads).filter(|new| new.source == TimeSource::NewBlock || continued.is_none());
+        let known = verified.or(continued);
+        let reference = known.map_or(wall, |known| known.time.max(wall)).as_secs();
         let is_ahead = |head: u64| head > reference.saturating_add(slot);
         let endpoints_ahead: Vec<usize> =
             (0..heads.len()).filter(|position| heads[*position].timestamp.is_some_and(is_ahead)).collect();
         // An endpoint that is down still rules out a closing, but its last head must not stop claims for ever.
         let contradicting = endpoints_ahead.iter().filter(|position| !heads[**position].is_down).count();
         let is_contradicted = contradicting > 0 && self.count_agreeing(reference, now) <= contradicting;
-        let verified = verified.map(|time| KnownTime { time, at: now, is_borrowed: false });
-        self.known = verified.or(continued).filter(|_| !is_contradicted);
-        let is_borrowed = self.known.is_some_and(|known| known.is_borrowed);
-        ClockReading { time: self.known.map(|known| known.time), is_borrowed, endpoints_ahead }
+        self.known = known.filter(|_| !is_contradicted);
+        let source = self.known.map(|known| known.source).unwrap_or_default();
+        let newest = self.endpoints.iter().max_by_key(|endpoint| endpoint.timestamp);
+        let live_head = newest.filter(|endpoint| endpoint.has_advanced_within(slot, now)).and_then(|endpoint| endpoint.timestamp);
+        ClockReading { time: self.known.map(|known| known.time), source, endpoints_ahead, live_head }
+    }
+
+    /// Returns the time if an endpoint has changed its head to one that agrees with the wall clock. An unchanged head confirms
+    /// nothing, because a clock that is set back while L1 stalls would agree with it.
+    fn verify(&mut self, wall: Duration, now: Instant, heads: &[HeadTime]) -> Option<KnownTime> {
+        let changed = self.update_endpoints(now, heads);
+        let agreed = |head: &u64| agreed_time(&self.schedule, wall, *head);
+        let head = changed.into_iter().filter(|head| self.is_schedule_confirmed && agreed(head).is_some()).max()?;
+        let time = heads.iter().filter_map(|head| agreed(head.timestamp.as_ref()?)).max()?;
+        let is_new = Some(head) > self.latest_agreed_head || planted(Fault::OldHeadVerifies);
+        self.latest_agreed_head = self.latest_agreed_head.max(Some(head));
+        Some(KnownTime { time, at: now, source: if is_new { TimeSource::NewBlock } else { TimeSource::OldBlock } })
     }
 
     /// Continues from the time `lent` of another replica, if this clock has no time of its own. `required_horizon` is
@@ -112,7 +141,7 @@ impl VerifiedClock {
         let covers_bound_duties =
             self.schedule.slot_of_next_block(lent.as_secs()) >= required_horizon || planted(Fault::BorrowsPastTime);
         if self.known.is_none() && agrees_with_clock && covers_bound_duties {
-            self.known = Some(KnownTime { time: lent, at: now, is_borrowed: true });
+            self.known = Some(KnownTime { time: lent, at: now, source: TimeSource::Borrowed });
         }
     }
 
@@ -135,8 +164,7 @@ impl VerifiedClock {
     fn count_agreeing(&self, reference: u64, now: Instant) -> usize {
         let slot = self.schedule.slot_duration;
         let agrees = |endpoint: &&EndpointHead| {
-            endpoint.timestamp.is_some_and(|head| head.abs_diff(reference) <= slot)
-                && endpoint.advanced_at.is_some_and(|at| now.saturating_duration_since(at).as_secs() <= slot)
+            endpoint.timestamp.is_some_and(|head| head.abs_diff(reference) <= slot) && endpoint.has_advanced_within(slot, now)
         };
         self.endpoints.iter().filter(agrees).count()
     }
@@ -152,18 +180,37 @@ impl VerifiedClock {
     }
 }
 
+impl EndpointHead {
+    fn has_advanced_within(&self, seconds: u64, now: Instant) -> bool {
+        self.advanced_at.is_some_and(|at| now.saturating_duration_since(at).as_secs() <= seconds)
+    }
+}
+
 impl ClockReading {
+    /// Returns the Unix time with which the times of recent limits are compared. It does not exceed the time of a running L1,
+    /// because one host whose clock has drifted ahead would otherwise demand a closing that no other replica can make.
+    fn time_for_checking_limits(&self, schedule: &Schedule) -> Option<u64> {
+        let head = self.live_head.filter(|_| self.source != TimeSource::Borrowed);
+        let latest = head.map_or(u64::MAX, |head| head.saturating_add(schedule.ethereum_slot_duration));
+        Some(self.time?.as_secs().min(latest))
+    }
+
     /// Returns the time if it may also be used for a closing, a floor or a release. That needs a time that this process has
-    /// verified against L1, and that no endpoint is ahead of.
+    /// verified with a new L1 block, and that no endpoint is ahead of.
     pub fn undisputed_time(&self) -> Option<Duration> {
-        let is_own = !self.is_borrowed || planted(Fault::ClosesByBorrowedTime);
+        let is_own = self.source == TimeSource::NewBlock || planted(Fault::ClosesByBorrowedTime);
         let is_undisputed = self.endpoints_ahead.is_empty() || planted(Fault::ClosesDespiteEndpointAhead);
         self.time.filter(|_| is_own && is_undisputed)
     }
 
     /// Sets the horizon of `log` to the slot of the next L1 block, or clears it if the time is unknown. No other code admits
     /// claims based on a clock.
+    ///
+    /// Before that, it demands a closing if this time shows that a recent closing or floor was too low (safety rule R36).
     pub fn set_horizon(&self, log: &SigningLog, schedule: &Schedule) {
+        if let Some(time) = self.time_for_checking_limits(schedule) {
+            close_after_lagging_limits(log, schedule, time.saturating_add(schedule.ethereum_slot_duration));
+        }
         let time = self.time.map(|time| time.as_secs().saturating_add(schedule.ethereum_slot_duration));
         match time.and_then(|time| Some(NextL1Block { slot: schedule.slot_at(time)?, time })) {
             Some(next_block) if self.undisputed_time().is_some() => log.set_slot_horizon(next_block),

@@ -65,7 +65,7 @@ impl AdminContext {
     /// for official nodes, or if `usage` shows that it is about to.
     pub(crate) async fn begun_slot(&self, usage: Usage) -> Result<Slot, CommandRefused> {
         let chain = self.chain()?;
-        let by_l1 = self.begun_by_l1().await;
+        let agreement = self.require_agreement_with_l1().await;
         // Read the clock after L1's head, so that the reading covers that head too.
         let reading = chain.horizon.read();
         if !chain.horizon.is_schedule_confirmed() {
@@ -78,15 +78,9 @@ impl AdminContext {
             let remedy = "Set the clock, or remove that endpoint if the clock is right";
             return Err(refused("clock", format!("the clock is more than a slot behind the head of L1 at {endpoint}. {remedy}")));
         }
-        let present = reading.undisputed_time().map(|present| present.as_secs());
-        let by_present = present.and_then(|now| ollin_clock::last_begun_slot(&chain.rollup.schedule(), now, now));
-        let begun = match (by_l1, by_present) {
-            (Ok(by_l1), _) => by_l1.max(by_present.unwrap_or_default()),
-            // A running cluster keeps signing while L1 is unreachable, so it must also be able to release an attester then.
-            (Err(_), Some(by_present)) if self.log.view().phase == SetupPhase::Open => by_present,
-            (Err(refused), _) => return Err(refused),
-        };
-        Ok(self.log.with_lookahead(begun, usage))
+        let limit = chain.horizon.slot_limit(usage).map_err(|error| refused("clock", error.to_string()));
+        // A running cluster keeps signing while L1 is unreachable, so it must also be able to release an attester then.
+        if limit.is_ok() && self.log.view().phase == SetupPhase::Open { limit } else { agreement.and(limit) }
     }
 
     /// Checks, on a public chain, that an imported signing history ends less than a day ago, unless the operator has accepted an
@@ -101,18 +95,15 @@ impl AdminContext {
         86_400_u64.checked_div(slot).unwrap_or(u64::MAX)
     }
 
-    async fn begun_by_l1(&self) -> Result<Slot, CommandRefused> {
+    async fn require_agreement_with_l1(&self) -> Result<(), CommandRefused> {
         let l1 = &self.chain()?.rollup;
         let head = l1.head().await.map_err(|error| refused("l1", format!("L1 cannot be read: {error}")))?.timestamp;
         let now = ollin_clock::now().as_secs();
-        let Some(begun) = ollin_clock::last_begun_slot(&l1.schedule(), now, head) else {
-            let remedy = "Set the clock, or wait until the L1 node has caught up";
-            return Err(refused(
-                "clock",
-                format!("the clock says {now} and the head of L1 {head}: more than a slot apart. {remedy}"),
-            ));
-        };
-        Ok(begun)
+        if now.abs_diff(head) <= l1.schedule().slot_duration {
+            return Ok(());
+        }
+        let remedy = "Set the clock, or wait until the L1 node has caught up";
+        Err(refused("clock", format!("the clock says {now} and the head of L1 {head}: more than a slot apart. {remedy}")))
     }
 }
 

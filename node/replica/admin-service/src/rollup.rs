@@ -72,7 +72,7 @@ fn refusal(error: &RollupAdmissionError) -> CommandRefused {
         RollupAdmissionError::SlotDuration { .. }
         | RollupAdmissionError::NotBegun { .. }
         | RollupAdmissionError::FirstSchedule => "schedule",
-        RollupAdmissionError::Clock => "clock",
+        RollupAdmissionError::Clock(_) => "clock",
         RollupAdmissionError::Log(LogError::NotLeader { leader }) => {
             return from_command_error(&CommandError::NotLeader { leader: *leader });
         }

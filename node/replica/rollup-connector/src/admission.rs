@@ -79,9 +79,7 @@ impl RollupAdmission<'_> {
     /// # Errors
     /// [`RollupAdmissionError::Clock`], or the log's error.
     pub async fn admit(&self, rollup: CheckedRollup) -> Result<(), RollupAdmissionError> {
-        let now = self.chain.horizon.read().undisputed_time().map(|now| now.as_secs());
-        let begun = now.and_then(|now| ollin_clock::last_begun_slot(&self.chain.rollup.schedule(), now, now));
-        let floor = self.log.with_lookahead(begun.ok_or(RollupAdmissionError::Clock)?, Usage::DropIn);
+        let floor = self.chain.horizon.slot_limit(Usage::DropIn).map_err(RollupAdmissionError::Clock)?;
         let address = rollup.l1.rollup().address;
         self.log.add_rollup(address, rollup.parameters, floor, Instant::now() + COMMAND_TIMEOUT).await?;
         tracing::warn!(rollup = %address, "rollup added");

@@ -1,5 +1,6 @@
 //! The warnings about the source of this replica's time (safety rule R7).
 
+use ollin_clock::TimeSource;
 use ollin_leader_policy::ChainHandles;
 use ollin_schema::view::{StatusWarning, WarningCode};
 use ollin_text::comma_separated;
@@ -16,10 +17,14 @@ pub(crate) fn warnings(chain: &ChainHandles) -> Vec<StatusWarning> {
             WarningCode::L1Missing,
             format!("L1 has not been usable since the start: this replica {effect}. See the log for the reason"),
         );
-    } else if reading.is_borrowed {
+    } else if reading.source == TimeSource::Borrowed {
         let message = "L1 has not confirmed this host's clock: this replica signs with another replica's time, and cannot close \
                        slots or change attesters. Check that the L1 endpoints deliver new blocks";
         warn(WarningCode::TimeBorrowed, message.to_owned());
+    } else if reading.source == TimeSource::OldBlock {
+        let message = "this host's clock was set back, and only old L1 blocks agree with it: this replica cannot close slots or \
+                       change attesters. Check the clock, and that the L1 endpoints deliver new blocks";
+        warn(WarningCode::ClockSkew, message.to_owned());
     }
     if !reading.endpoints_ahead.is_empty() {
         // Warnings are public, so they name an endpoint by its position and not by its host.

@@ -100,7 +100,8 @@ fn an_offline_l1_endpoint_with_a_future_timestamp_blocks_closing_slots_but_not_c
 fn an_l1_head_is_checked_against_the_current_verified_time_not_the_previous_reading() {
     let mut clock = TestClock::new();
     assert_eq!(clock.read(1000, &[1070, 0]), [Some(1070), Some(1070)]);
-    assert_eq!(clock.read(1001, &[1001, 1140]), [None, None]);
+    assert_eq!(clock.read(1060, &[1001, 0]), [Some(1130), Some(1130)], "an older block does not lower the time");
+    assert_eq!(clock.read(1061, &[1071, 1190]), [None, None]);
 }
 
 #[test]
@@ -108,13 +109,51 @@ fn a_lagging_l1_endpoint_does_not_prevent_time_verification_by_another_endpoint(
     assert_eq!(TestClock::new().read(5000, &[1400, 0, 5000]), [Some(5000), Some(5000)]);
     let mut slow = TestClock::new();
     slow.read(1000, &[1050, 1026]);
-    assert_eq!(slow.read(1001, &[1050, 1038]), [Some(1050), Some(1050)], "the latest head counts, not the last to arrive");
+    assert_eq!(slow.read(1001, &[1050, 1038]), [Some(1051), Some(1051)], "the latest head counts, not the last to arrive");
 }
 
 #[test]
 fn a_stalled_l1_head_does_not_verify_a_wall_clock_that_was_set_back() {
     let mut clock = TestClock::new();
     assert!((1000..1300).all(|wall| clock.read(wall, &[1200]) == [None, None]));
+}
+
+#[test]
+fn an_endpoint_that_alternates_between_old_blocks_gives_no_undisputed_time_to_a_clock_that_was_set_back() {
+    let mut clock = TestClock::new();
+    for wall in 1000..1500 {
+        assert_eq!(clock.read(wall, &[wall.min(1012)]), [Some(wall); 2]);
+    }
+    let mut read_after_setting_back = |wall: u64, head| {
+        let reading = clock.0.read(Duration::from_secs(wall), clock.1 + Duration::from_secs(wall + 490), &[answering(head)]);
+        [reading.time, reading.undisputed_time()].map(|time| time.is_some())
+    };
+    assert_eq!(read_after_setting_back(1010, 1012), [false, false]);
+    for (wall, head) in [(1011, 1000), (1012, 1012), (1013, 1000), (1014, 1012)] {
+        assert_eq!(read_after_setting_back(wall, head), [true, false], "an old block gives an undisputed time");
+    }
+    assert_eq!(read_after_setting_back(1024, 1024), [true, true]);
+}
+
+#[test]
+fn a_clock_that_drifts_ahead_of_a_running_l1_checks_limits_by_the_time_of_l1() {
+    let mut clock = TestClock::new();
+    let mut times = |wall: u64, head| {
+        let (wall, now) = clock.clocks(wall);
+        let reading = clock.0.read(wall, now, &[answering(head)]);
+        (reading.time.map(|time| time.as_secs()), reading.time_for_checking_limits(&SCHEDULE))
+    };
+    let drifted = (1000..=2000).map(|wall| times(wall, 500 + wall / 2)).reduce(|_, later| later);
+    assert_eq!(drifted, Some((Some(2000), Some(1512))));
+    let after_outage = (2001..=2100).map(|wall| times(wall, 1500)).reduce(|_, later| later);
+    assert_eq!(after_outage, Some((Some(2100), Some(2100))), "an L1 that has stalled says nothing about the time");
+}
+
+#[test]
+fn a_block_from_the_future_does_not_keep_later_blocks_from_verifying_the_time() {
+    let mut clock = TestClock::new();
+    assert_eq!(clock.read(1000, &[90_000]), [None, None]);
+    assert_eq!(clock.read(1012, &[1012]), [Some(1012); 2]);
 }
 
 #[test]

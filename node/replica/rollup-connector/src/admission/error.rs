@@ -1,7 +1,7 @@
 //! The errors of adding a rollup to a cluster.
 
 use alloy_primitives::Address;
-use ollin_consensus::{LogError, RollupRefusal};
+use ollin_consensus::{LimitError, LogError, RollupRefusal};
 
 use super::MAX_WAIT_S;
 
@@ -21,11 +21,8 @@ pub enum RollupAdmissionError {
     SlotDuration { slot_s: u64, l1_slot_s: u64 },
     #[error("the rollup's first slot begins in {wait_s} s, expected at most {MAX_WAIT_S} s: check the address, or add it later")]
     NotBegun { wait_s: u64 },
-    #[error(
-        "the rollup's floor needs a time that this replica has verified against L1, and that no endpoint is ahead of: see the \
-         warnings about the clock in `ollin status`"
-    )]
-    Clock,
+    #[error("the rollup's floor is unknown, because {0}")]
+    Clock(LimitError),
     #[error(
         "the cluster uses another schedule for its first rollup than L1 reports: check ETHEREUM_HOSTS, and restart the replicas"
     )]

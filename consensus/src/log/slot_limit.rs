@@ -1,0 +1,95 @@
+//! The one source of the slot of every closing, floor and release (safety rule R7), and the record by which a limit that was
+//! computed from a lagging time is made again (safety rule R36).
+
+use std::time::{Duration, Instant};
+
+use ollin_guard::{SetupPhase, Usage};
+use ollin_planted::{Fault, planted};
+use ollin_protocol::units::Slot;
+use tokio::sync::watch;
+
+use super::SigningLog;
+use super::horizon::ClaimHorizon;
+use crate::primitives::incarnation::Incarnation;
+use crate::recovery::{RecentLimit, RecentLimits, Recovery};
+use crate::runtime;
+use crate::store::SharedState;
+
+/// The reason why this replica cannot tell which slots have begun.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LimitError {
+    #[error(
+        "this replica has no time that a new L1 block has confirmed and that no endpoint is ahead of: set the clock, or wait until \
+         the L1 node has caught up"
+    )]
+    NoUndisputedTime,
+    #[error(
+        "the clock is in slot {own}, although slot {begun} has begun by an earlier time of this replica or by another replica's: set \
+         the clock. If it is right and the other time was wrong, restart the replicas"
+    )]
+    Behind { own: Slot, begun: Slot },
+}
+
+impl SigningLog {
+    /// Returns the last slot for which any signer may have started work, which is the slot for a floor or a release. It includes
+    /// the look-ahead if the cluster signs for official nodes, or if `usage`, the mode of an attester that is being added, is
+    /// drop-in.
+    ///
+    /// # Errors
+    /// [`LimitError`]. Set the horizon just before this call, because an old horizon gives no limit.
+    pub fn slot_limit(&self, usage: Usage) -> Result<Slot, LimitError> {
+        let begun = last_begun_slot(&self.inner.horizon, &self.inner.state, &self.inner.shared.recovery)?;
+        Ok(self.inner.state.read().with_lookahead(begun, usage))
+    }
+
+    /// Returns the limits that were computed within `max_age` in the order of their times, and forgets the older ones.
+    pub fn recent_limits(&self, max_age: Duration) -> Vec<RecentLimit> {
+        let mut recent = Vec::new();
+        self.inner.shared.recovery.limits().send_if_modified(|limits| {
+            recent = limits.keep_younger_than(max_age, runtime::uptime());
+            false
+        });
+        recent
+    }
+
+    /// Subscribes to the addition of recent limits.
+    pub fn new_limits(&self) -> watch::Receiver<RecentLimits> {
+        self.inner.shared.recovery.limits().subscribe()
+    }
+
+    /// Adds the recent limits of another replica, which were requested at `requested_at`.
+    pub fn adopt_limits(&self, limits: &[RecentLimit], requested_at: Instant) {
+        if !planted(Fault::LimitsNotShared) {
+            self.inner.shared.recovery.add_limits(limits, requested_at);
+        }
+    }
+
+    /// Demands a closing, unless `slot` is closed already. `slot` is the last slot, without the look-ahead, that a limit should
+    /// have covered. No replica that knows of the demand grants anything until a leader has closed that slot.
+    pub fn demand_closing_of(&self, slot: Slot) {
+        let (shared, state) = (&self.inner.shared, self.inner.state.read());
+        // The demand is identified by its slot, so repeating this call causes no second closing.
+        let demand = Incarnation { raft_id: shared.me.raft_id, boot: slot.get() };
+        let is_closed = state.guard().closed() >= Some(state.with_lookahead(slot, Usage::Native));
+        // A closing before the cluster is open would satisfy the demand without closing anything.
+        if is_closed || state.guard().phase() != SetupPhase::Open || shared.recovery.demands().all().contains(&demand) {
+            return;
+        }
+        drop(state);
+        tracing::warn!(%slot, "a closing or floor was computed by a clock that lagged: nothing is granted until this slot is closed");
+        // A closing ends one slot after the latest begun slot that is sent with the demand.
+        shared.recovery.demands().record_begun_slot(slot.saturating_sub(1));
+        if let Err(error) = shared.recovery.demand(demand) {
+            shared.halt.halt_on_anchor_error(&error);
+        }
+    }
+}
+
+/// Returns the last slot that may have begun on any replica, without the look-ahead, and records the time that it rests on.
+pub(super) fn last_begun_slot(horizon: &ClaimHorizon, state: &SharedState, recovery: &Recovery) -> Result<Slot, LimitError> {
+    let time = horizon.undisputed_time(runtime::now()).ok_or(LimitError::NoUndisputedTime)?;
+    let highest_bound = state.read().horizon_of_bound_duties();
+    let slot = time.last_begun_slot(highest_bound, recovery.demands().begun())?;
+    time.record_use(recovery);
+    Ok(slot)
+}
