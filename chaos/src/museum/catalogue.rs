@@ -402,6 +402,14 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::UnprovenSlotFreezes), rule: "R29", place: "node/duties/doppelganger/src/other_signer.rs", catchers: &[
         Test(Evidence, "other_signer::tests::a_replayed_checkpoint_freezes_nobody_and_warns_as_the_model_does", "has frozen the attester"),
     ] },
+    Exhibit { fault: Switch(Fault::IdleDespiteMissingLogs), rule: "R37", place: "node/duties/doppelganger/src/completeness.rs", catchers: &[
+        Test(Evidence, "completeness::tests::a_whole_history_explains_the_tip_and_one_without_any_single_event_does_not", "goes unnoticed"),
+        Test(Evidence, "search::tests::no_key_is_idle_while_the_logs_lag_behind_the_blocks", "although logs are missing"),
+    ] },
+    Exhibit { fault: Switch(Fault::IdleByOldRecord), rule: "R37", place: "node/duties/doppelganger/src/record.rs", catchers: &[
+        Test(Evidence, "record::tests::a_key_is_idle_only_if_the_record_covers_the_slots_up_to_the_verified_time", "an old record shows idle keys"),
+        Test(Evidence, "search::tests::no_key_is_idle_while_the_newest_block_is_old_and_the_status_says_so", "idle by an old record"),
+    ] },
     Exhibit { fault: Switch(Fault::AdmittedWithoutSetting), rule: "R30", place: "node/replica/admin-service/src/admission/policy.rs", catchers: &[
         Test(AdminService, "admission::model::no_history_lets_the_cluster_sign_a_slot_that_another_signer_has_signed", "two signers of key"),
     ] },
@@ -639,7 +647,7 @@ mod tests {
     #[test]
     fn every_safety_rule_has_a_planted_fault_that_breaks_it() {
         let broken: BTreeSet<&str> = CATALOGUE.iter().map(|exhibit| exhibit.rule).collect();
-        for rule in (1..=35).map(|number| format!("R{number}")) {
+        for rule in (1..=37).map(|number| format!("R{number}")) {
             assert!(broken.contains(&*rule), "{rule}");
         }
     }

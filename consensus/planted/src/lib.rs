@@ -331,6 +331,10 @@ faults! {
     AdmittedWithoutSetting = "admitted-without-setting",
     /// a key is admitted automatically without a floor
     AdmittedWithoutFloor = "admitted-without-floor",
+    /// a key counts as idle although the logs that were read do not explain the rollup's tip
+    IdleDespiteMissingLogs = "idle-despite-missing-logs",
+    /// a key counts as idle although the newest L1 block that was searched is old
+    IdleByOldRecord = "idle-by-old-record",
     /// the claim of an official node on standby is refused, instead of delayed
     StandbyRefused = "standby-refused",
     /// an SQL statement is accepted for the parts that are recognized, although it has further parts

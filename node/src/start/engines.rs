@@ -9,6 +9,7 @@ use ollin_builder::BlockPolicy;
 use ollin_clock::{HeadFeed, HeadPoller, HorizonUpdater, Retention};
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
+use ollin_doppelganger::SignerSearch;
 use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::missed::{self, DutyFeeds};
 use ollin_gossip::Gossip;
@@ -88,11 +89,15 @@ impl Engines<'_> {
         let served = ServedRollupsUpdater::new(config, log.clone(), reached);
         let rollups = served.rollups();
         spawn(tasks, "list of rollups", ok(shutdown.clone().run_until_cancelled_owned(served.run(horizon.clone()))));
+        let clock = horizon.clone();
+        let signers = SignerSearch::new(move || clock.advance());
+        spawn(tasks, "search for other signers", ok(shutdown.clone().run_until_cancelled_owned(signers.clone().run())));
         Ok(ChainHandles {
             rollup: basics,
             rollups,
             head,
             horizon,
+            signers,
             l1: Arc::new(SetOnce::new_with(l1)),
             archiver,
             keystore,

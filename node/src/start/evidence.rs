@@ -19,9 +19,11 @@ impl Engines<'_> {
                     (&chain, log.clone(), chain.head.clone(), results.clone(), shutdown.clone());
                 async move {
                     if rollup.is_readable() && rollup.rollup() == chain.rollup.rollup() {
-                        EvidenceScan::new(log, chain.l1.wait().await.clone(), head, results).run(shutdown).await;
+                        EvidenceScan::new(log, chain.l1.wait().await.clone(), head, results)
+                            .run(&rollup, &chain.signers, shutdown)
+                            .await;
                     } else if !chain.is_witness {
-                        EvidenceScan::warning_only(log, rollup, head, results).await.run(shutdown).await;
+                        results.watch(log, rollup, &chain.signers).await;
                     }
                 }
             };

@@ -56,6 +56,8 @@ sol! {
             bytes32 payloadDigest,
             bytes32 attestationsHash
         );
+        event CheckpointInvalidated(uint256 indexed checkpointNumber);
+        event PrunedPending(uint256 provenCheckpointNumber, uint256 pendingCheckpointNumber);
 
         function getInbox() external view returns (address);
         function getOutbox() external view returns (address);

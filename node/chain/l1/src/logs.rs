@@ -34,14 +34,17 @@ pub enum LogCheck {
     /// The response is accepted only if the endpoint still has logs for the oldest blocks of the range. Otherwise the next
     /// endpoint is tried.
     DetectPruning,
+    /// The endpoint must also have logs for the newest blocks of the range. A load balancer may send log queries to a node that is
+    /// behind, which answers with the logs that it has.
+    DetectPruningAndLag,
 }
 
 /// The events found in a range of L1 blocks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundEvents<T> {
     pub events: Vec<T>,
-    /// True if `events` may be incomplete, because no endpoint passed the check for pruned logs ([`LogCheck::DetectPruning`]).
-    /// `events` is then the longest list that any endpoint returned.
+    /// True if `events` may be incomplete, because no endpoint passed the checks ([`LogCheck`]). `events` is then the longest
+    /// list that any endpoint returned.
     pub is_partial: bool,
 }
 
@@ -60,6 +63,17 @@ impl L1 {
         to: L1BlockNumber,
         scrutiny: LogCheck,
     ) -> Result<FoundEvents<Log>, L1Error> {
+        self.accepted_logs(filter, (from, to), scrutiny, &|_| true).await
+    }
+
+    /// Fetches logs like [`Self::logs`], and treats a list that `accepts` rejects as partial.
+    pub(crate) async fn accepted_logs(
+        &self,
+        filter: Filter,
+        (from, to): (L1BlockNumber, L1BlockNumber),
+        scrutiny: LogCheck,
+        accepts: &(dyn Fn(&[Log]) -> bool + Sync),
+    ) -> Result<FoundEvents<Log>, L1Error> {
         let mut endpoints = self.inner.reader.pool.order();
         let in_step = self.inner.reader.pool.healthy_count().min(endpoints.len());
         endpoints[..in_step].sort_by_cached_key(|endpoint| endpoint.logs.lock().lacks_logs());
@@ -70,7 +84,10 @@ impl L1 {
                 break;
             }
             match self.logs_at(endpoint, &filter, from.get(), to.get(), scrutiny).await {
-                Ok(shown) if shown.is_partial => partial.push(shown),
+                Ok(shown) if shown.is_partial || !accepts(&shown.events) => {
+                    endpoint.logs.lock().lacked_logs = Some(Instant::now());
+                    partial.push(FoundEvents { is_partial: true, ..shown });
+                }
                 Ok(shown) => return Ok(shown),
                 Err(L1Error::Unreachable(exhausted)) => failures.extend(exhausted.failures),
                 Err(error) => refusal = refusal.or(Some(error)),
@@ -92,14 +109,15 @@ impl L1 {
         let events = one.logs_in_chunks(endpoint, filter, from, to).await?;
         // Endpoints prune logs by age, so everything after the first returned log is complete. Only the blocks before it need
         // checking.
-        let unproven = from..events
-            .first()
-            .and_then(|log| log.block_number)
-            .unwrap_or(to.saturating_add(1).saturating_sub(UNSETTLED_BLOCKS));
-        let is_partial = scrutiny == LogCheck::DetectPruning && !one.keeps_logs(unproven).await?;
-        if is_partial {
-            endpoint.logs.lock().lacked_logs = Some(Instant::now());
-        }
+        let settled_end = to.saturating_add(1).saturating_sub(UNSETTLED_BLOCKS);
+        let oldest = from..events.first().and_then(|log| log.block_number).unwrap_or(settled_end);
+        let after_last_log = events.last().and_then(|log| log.block_number).map_or(from, |block| block.saturating_add(1));
+        let newest = after_last_log.max(settled_end.saturating_sub(1))..settled_end;
+        let is_partial = match scrutiny {
+            LogCheck::Trust => false,
+            LogCheck::DetectPruning => !one.keeps_logs(oldest).await?,
+            LogCheck::DetectPruningAndLag => !one.keeps_logs(oldest).await? || !one.keeps_logs(newest).await?,
+        };
         Ok(FoundEvents { events, is_partial })
     }
 

@@ -144,7 +144,7 @@ impl LogLocation {
     }
 }
 
-fn decode<E: SolEvent>(call: &'static str, log: &Log) -> Result<E, L1Error> {
+pub(crate) fn decode<E: SolEvent>(call: &'static str, log: &Log) -> Result<E, L1Error> {
     E::decode_log_validate(&log.inner).map(|log| log.data).map_err(|error| L1Error::Malformed { call, reason: error.to_string() })
 }
 
@@ -166,7 +166,31 @@ impl L1 {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn first_block_from(&self, timestamp: u64, head: L1BlockNumber) -> Result<L1BlockNumber, L1Error> {
-        self.inner.reader.first_block_from(timestamp, self.constants().l1_start_block, head).await
+        let newest = self.existing_block(head).await?;
+        let low = self.block_before(timestamp, newest).await?.number;
+        self.inner.reader.first_block_from(timestamp, low, head).await
+    }
+
+    /// Returns an L1 block shortly before `timestamp`, or the block of the rollup's deployment if that is later. It steps back
+    /// from `head`, because many endpoints do not keep old blocks.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn block_before(&self, timestamp: u64, head: L1Block) -> Result<L1Block, L1Error> {
+        let (deployment, block_time) = (self.constants().l1_start_block, self.schedule().ethereum_slot_duration.max(1));
+        let (mut block, mut least_step) = (head, 1_u64);
+        while block.timestamp >= timestamp && block.number > deployment {
+            // One step suffices unless blocks come faster than they should. The growing minimum limits the steps in that case.
+            let step = ((block.timestamp - timestamp) / block_time).saturating_add(1).max(least_step);
+            block = self.existing_block(block.number.saturating_sub(step).max(deployment)).await?;
+            least_step = least_step.saturating_mul(2);
+        }
+        Ok(block)
+    }
+
+    async fn existing_block(&self, number: L1BlockNumber) -> Result<L1Block, L1Error> {
+        let block = self.block_at(number).await?.filter(|block| block.number == number);
+        block.ok_or_else(|| L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {number}") })
     }
 
     pub(crate) async fn l1_block(&self, id: BlockId) -> Result<Option<L1Block>, L1Error> {

@@ -38,7 +38,7 @@ use crate::cli::AdminAccess;
 use crate::cli::duties::{
     AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListDutiesArgs, MissedArgs, SourceArgs, UnfreezeArgs, VerifyArgs,
 };
-use crate::http::post_admin_request;
+use crate::http::{post_admin_request, with_search_progress};
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 use official::{OfficialDutyTable, OfficialTableError};
 use postgres::{RollupChoice, TableTakeover};
@@ -268,7 +268,7 @@ fn print_response(admin: &AdminAccess, answer: &DutiesResponse) -> Result<ExitCo
 }
 
 async fn send_request(admin: &AdminAccess, request: &DutiesRequest) -> Result<DutiesResponse, CliError> {
-    post_admin_request(admin, "/duties", request, "refused").await
+    with_search_progress(admin, post_admin_request(admin, "/duties", request, "refused")).await
 }
 
 /// Returns the body of a response as JSON, without the tag that names the enum variant.

@@ -1,6 +1,7 @@
 //! The HTTP client for a running replica's ports, and the commands `ollin status` and `ollin cluster create`.
 
 mod admin_key;
+mod search_progress;
 
 use std::io::{IsTerminal, stdout};
 use std::path::Path;
@@ -19,6 +20,7 @@ use crate::cli::{AdminAccess, ClusterStatusArgs, CreateArgs};
 use crate::health::ClusterHealth;
 use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode};
+pub(crate) use search_progress::with_search_progress;
 
 const STATUS_ROUTE: &str = "/cluster/status";
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -96,8 +98,8 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
         drop_in: arguments.drop_in.clone(),
         family: arguments.family,
     };
-    let created: ClusterCreated =
-        post_admin_request(&arguments.admin, "/cluster/create", &order, "no cluster was created").await?;
+    let request = post_admin_request(&arguments.admin, "/cluster/create", &order, "no cluster was created");
+    let created: ClusterCreated = with_search_progress(&arguments.admin, request).await?;
     for warning in &created.warnings {
         errln!("warning: {warning}");
     }

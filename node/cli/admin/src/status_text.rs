@@ -113,7 +113,7 @@ fn official_nodes(text: &mut StatusTextBuilder, section: &OfficialNodesSection) 
     text.line("official nodes", &format!("{} attesters, database {database}{releases}", attesters.len()));
     text.line("ports", &section.closed_because.as_ref().map_or("open".to_owned(), |reason| format!("closed: {reason}")));
     if !section.looks_for_foreign {
-        text.line("evidence", "foreign signatures are not looked for: this replica cannot read the rollup's checkpoints");
+        text.line("evidence", "foreign signatures are not looked for: this replica cannot read the rollup's recent checkpoints");
     }
     for advice in &section.advice {
         text.line("advice", &advice.message);

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use ollin_archiver::ObservedAttestation;
+use futures::future::join_all;
 use ollin_guard::{Binding, Duty, DutyKind, Usage};
 use ollin_l1::{ServedRollup, ServedRollups};
 use ollin_planted::{Fault, planted};
@@ -17,7 +17,9 @@ use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_schema::CommandRefused;
 use ollin_text::comma_separated;
 
-use crate::recent::{RECENT_SLOTS, RecentUse};
+use crate::recent_use::{ObservedAttestation, RecentUse};
+use crate::record::RECENT_SLOTS;
+use crate::search::SignerSearch;
 
 /// The chain id of every development L1. Its keys are public and its clusters are short-lived, so the doppelganger check is off
 /// there by default.
@@ -50,6 +52,8 @@ pub struct DoppelgangerCheck<'a> {
     pub slots: Option<u64>,
     /// The slot and signing root of the latest attestation received by gossip from each key.
     pub gossiped: BTreeMap<Address, (Slot, SigningRoot)>,
+    /// The last slot of the first rollup that the cluster has closed.
+    pub closed: Option<Slot>,
 }
 
 impl SigningHistory {
@@ -94,12 +98,12 @@ impl DoppelgangerCheck<'_> {
     /// Runs the check, and returns `Ok` if the attesters may be bound.
     ///
     /// It refuses a drop-in attester whose signing history is unknown. It also refuses a key with an attestation, in the slots
-    /// before `begun`, that the known history does not explain. It searches each of the `rollups` once for all keys.
+    /// before `begun`, that the known history does not explain. It asks `search` about each of the `rollups`.
     ///
     /// # Errors
     /// [`CommandRefused`] with the code `unheard` (unknown history), `at_work` (key in use), `accept` (invalid `--accept` value)
-    /// or `l1` (L1 cannot be read).
-    pub async fn run(&self, rollups: &ServedRollups, begun: Slot) -> Result<(), CommandRefused> {
+    /// or `l1` (L1 does not show whether the keys are in use).
+    pub async fn run(&self, rollups: &ServedRollups, search: &SignerSearch, begun: Slot) -> Result<(), CommandRefused> {
         self.require_known_history()?;
         let slots = slots_to_check(self.binding.chain_id, self.slots);
         if slots == 0 || self.accepts(AT_WORK) {
@@ -110,16 +114,12 @@ impl DoppelgangerCheck<'_> {
         self.check_gossip(begun.saturating_sub(slots))?;
         let (rollups, keys) = (rollups.all(), self.binding.attesters.keys().copied().collect());
         let Some(first) = rollups.first().map(ServedRollup::schedule) else { return Ok(()) };
-        for rollup in &rollups {
-            let found = RecentUse::search(&rollup.l1, &keys, first.slot_start(begun), slots).await.map_err(|error| {
-                let message = format!(
-                    "L1 cannot be read to check whether the keys are in use elsewhere: {error}. Check ETHEREUM_HOSTS. If you know \
-                     that nothing else signs with them, give the command again with `--accept {AT_WORK}`"
-                );
-                CommandRefused::new("l1", message)
-            })?;
+        let findings = join_all(rollups.iter().map(|rollup| search.recent_use(&rollup.l1, &keys, slots))).await;
+        for (rollup, found) in rollups.iter().zip(findings) {
+            let history = self.history.on_schedule(&first, &rollup.schedule());
+            let closed = self.closed.map(|closed| convert_stop_line(closed, &first, &rollup.schedule()));
             match found {
-                Some(found) => check_l1_attestations(found, &self.history.on_schedule(&first, &rollup.schedule()), slots)?,
+                Some(found) => check_l1_attestations(found, &history, slots, closed)?,
                 None => {
                     tracing::warn!(rollup = %rollup.address(), "this rollup's checkpoints cannot be searched for the new keys")
                 }
@@ -170,22 +170,28 @@ impl DoppelgangerCheck<'_> {
     }
 }
 
-fn check_l1_attestations(heard: RecentUse, before: &SigningHistory, slots: u64) -> Result<(), CommandRefused> {
+fn check_l1_attestations(
+    heard: RecentUse,
+    before: &SigningHistory,
+    slots: u64,
+    closed: Option<Slot>,
+) -> Result<(), CommandRefused> {
     let mut foreign = heard.attestations.into_iter().filter(|one| before.is_foreign(one.attester, one.slot, &one.root));
     match foreign.next() {
-        None if !heard.uncertain.is_empty() => Err(CommandRefused::new(
-            "l1",
-            format!(
-                "no L1 endpoint that answers has the logs of the last {slots} slots and the traces that they need, so the keys may be in use \
-                 elsewhere: add an endpoint that keeps receipts to ETHEREUM_HOSTS, or one that gives traces to ETHEREUM_DEBUG_HOSTS. If you know \
-                 that nothing else signs with them, give the command again with `--accept {AT_WORK}`"
-            ),
-        )),
-        None => Ok(()),
+        None => heard.uncertain.first_key_value().map_or(Ok(()), |(attester, reason)| {
+            let message =
+                format!("the key of attester {attester} may be in use elsewhere, because {reason}. Then repeat the command");
+            Err(CommandRefused::new("l1", message))
+        }),
         Some(one) => {
             let others: BTreeSet<_> = foreign.map(|other| other.attester).filter(|other| *other != one.attester).collect();
             let also = if others.is_empty() { String::new() } else { format!(". Also at work: {}", comma_separated(others)) };
-            Err(CommandRefused::new(AT_WORK, key_in_use_message(&one, slots) + &also))
+            let restore = if Some(one.slot) <= closed {
+                ". If this cluster had the key before a restore from a backup or a power cut, the attestation may be its own"
+            } else {
+                ""
+            };
+            Err(CommandRefused::new(AT_WORK, key_in_use_message(&one, slots) + restore + &also))
         }
     }
 }
@@ -220,6 +226,7 @@ mod tests {
     use ollin_protocol::units::L1BlockNumber;
 
     use super::*;
+    use crate::Uncertainty;
 
     fn stop_line(attester: Address, slot: u64) -> SigningHistory {
         SigningHistory::StopLines([(attester, Slot::new(slot))].into())
@@ -251,11 +258,16 @@ mod tests {
     }
 
     #[test]
-    fn the_doppelganger_check_fails_if_l1_logs_are_incomplete() {
-        let is_created = |uncertain| {
-            check_l1_attestations(RecentUse { attestations: Vec::new(), uncertain }, &SigningHistory::Unknown, 128).is_ok()
+    fn an_uncertain_key_is_refused_without_an_offer_to_skip_the_check() {
+        let check = |uncertain| {
+            check_l1_attestations(RecentUse { attestations: Vec::new(), uncertain }, &SigningHistory::Unknown, 128, None)
         };
-        assert_eq!([[].into(), [Address::ZERO].into()].map(is_created), [true, false]);
+        assert!(check([].into()).is_ok());
+        for reason in [Uncertainty::NotReadYet, Uncertainty::L1Fails, Uncertainty::MissingLogs, Uncertainty::Lagging { slots: 9 }]
+        {
+            let refused = check([(Address::ZERO, reason)].into()).unwrap_err();
+            assert!(refused.code == "l1" && !refused.message.contains("--accept"), "{}", refused.message);
+        }
     }
 
     #[test]
@@ -280,9 +292,14 @@ mod tests {
                 l1_block,
                 transaction: B256::ZERO,
             }];
-            check_l1_attestations(RecentUse { attestations: events, ..RecentUse::default() }, &stop_line(Address::ZERO, 20), 128)
-                .err()
-                .map(|refused| refused.code)
+            check_l1_attestations(
+                RecentUse { attestations: events, ..RecentUse::default() },
+                &stop_line(Address::ZERO, 20),
+                128,
+                None,
+            )
+            .err()
+            .map(|refused| refused.code)
         };
         assert_eq!([20, 21].map(refusal), [None, Some(AT_WORK.to_owned())]);
     }
@@ -306,6 +323,7 @@ mod tests {
                 accept: &[word.to_owned()],
                 slots: None,
                 gossiped: BTreeMap::new(),
+                closed: None,
             };
             assert_eq!(check.require_known_history().err().map(|refused| refused.code).as_deref(), refusal, "{check:?}");
         }
@@ -318,7 +336,7 @@ mod tests {
             &Binding { chain_id: DEVELOPMENT_CHAIN, rollup: Address::ZERO, attesters: [(attester, Usage::Native)].into() };
         let is_refused = |before, from| {
             let gossiped = [(attester, (Slot::new(9), SigningRoot::new(Default::default())))].into();
-            DoppelgangerCheck { binding, history: before, accept: &[], slots: None, gossiped }
+            DoppelgangerCheck { binding, history: before, accept: &[], slots: None, gossiped, closed: None }
                 .check_gossip(Slot::new(from))
                 .is_err()
         };

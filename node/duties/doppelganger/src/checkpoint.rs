@@ -1,9 +1,7 @@
 //! Reading of a checkpoint from L1 and verification of its attestations, for rollups of Aztec 4.1.2, 5 or 6.
 
-use std::collections::BTreeSet;
-
 use alloy_primitives::{Address, B256};
-use ollin_archiver::recover_propose;
+use ollin_archiver::{fetch_propose, recover_propose};
 use ollin_consensus::{Duty, DutyKind, ForeignSignature, Sighting};
 use ollin_l1::{CheckpointProposed, L1, L1Error, find_attestations};
 use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry};
@@ -60,8 +58,18 @@ impl Checkpoint {
         Ok(Self { slot, payer, payload_digest: event.payload_digest, attestations })
     }
 
-    /// Returns the checkpoint's attestations by the attesters in `ours`, or `None` if its attestations were not found.
-    pub(crate) async fn attestations_by(self, ours: &BTreeSet<Address>, seen: Sighting) -> Option<Vec<UnprovenAttestation>> {
+    /// Looks for the attestations in a trace of the transaction, if they were not in its calldata. This works for 4.1.2 only.
+    pub(crate) async fn complete_from_trace(&mut self, l1: &L1, event: &CheckpointProposed) -> Result<(), L1Error> {
+        if self.attestations.is_none() {
+            self.attestations = fetch_propose(l1, event).await?.ok().map(|call| call.attestations);
+        }
+        Ok(())
+    }
+
+    /// Returns the checkpoint's attestations with their signers, or `None` if the attestations were not found. Each signature is
+    /// recovered for both possible roots, and the wrong root gives an address that nobody has the key of.
+    pub(crate) async fn recover_signers(self, event: &CheckpointProposed) -> Option<Vec<UnprovenAttestation>> {
+        let seen = Sighting::L1 { block: event.l1_block, transaction: event.transaction };
         let (slot, roots, signatures) = (self.slot, self.possible_roots(), self.attestations?.signatures());
         let attestation = move |root: SigningRoot, raw: &RawSignature| {
             let (attester, signature) = signer(&root, raw)?;
@@ -69,8 +77,7 @@ impl Checkpoint {
             Some(UnprovenAttestation::new(ForeignSignature { duty, root, seen }, signature))
         };
         let recover_all = move || signatures.iter().flat_map(|raw| roots.map(|root| attestation(root, raw))).flatten().collect();
-        let all: Vec<UnprovenAttestation> = spawn_blocking(recover_all).await.ok()?;
-        Some(all.into_iter().filter(|attestation| ours.contains(&attestation.evidence.duty.attester)).collect())
+        spawn_blocking(recover_all).await.ok()
     }
 
     /// Returns the payload digest with the EIP-191 prefix, which attesters of Aztec 4.1.2 sign, and the bare digest, which those

@@ -5,7 +5,7 @@
 //! signatures were still made. Every counted vote counts too. The scan therefore reads logs and calldata itself instead of
 //! relying on the archiver.
 //!
-//! Each replica runs an [`EvidenceScan`] through its own L1 endpoints:
+//! On a rollup of 4.1.2, each replica runs an [`EvidenceScan`] through its own L1 endpoints:
 //!
 //! 1. The scan starts just after the floor, where the cluster's records begin, and then follows each new L1 block.
 //! 2. It fetches the calldata of each proposed checkpoint (`signature`) and each counted vote (`vote`), and recovers the signers.
@@ -13,18 +13,24 @@
 //! 4. It reports a signature that the log does not account for to the leader. The guard decides whether to freeze the attester.
 //! 5. Blocks for which no endpoint had logs or traces are retried later (`gaps`).
 //!
-//! On a rollup of version 5 or 6, the scan reads only attestations, and cannot prove their slots. It then freezes nobody, and
-//! records its findings in [`OtherSigners`] for a warning (safety rule R29).
+//! For a rollup of any release, [`SignerSearch`] keeps a record of who has attested in the last 128 slots, and knows whether that
+//! record is complete and recent (safety rule R37). It has these readers:
 //!
-//! The [`check`] module makes a similar check once, before attesters are bound to the cluster (safety rule R9).
+//! - The [`check`] module asks it before attesters are bound to the cluster (safety rule R9), as the automatic admission does.
+//! - [`OtherSigners`] watches it on a rollup of version 5 or 6. An attestation's slot cannot be proved there, so it freezes nobody
+//!   and only warns (safety rule R29).
+//! - The [`EvidenceScan`] takes from it the checkpoints whose logs an endpoint has shown late.
 
 pub mod check;
 mod checkpoint;
+mod completeness;
 #[cfg(test)]
 mod fuzz;
 mod gaps;
 mod other_signer;
-mod recent;
+mod recent_use;
+mod record;
+mod search;
 mod signature;
 mod vote;
 
@@ -44,13 +50,13 @@ pub use checkpoint::{AttestationValidity, Checkpoint};
 use gaps::Gaps;
 use other_signer::OtherSignerCheck;
 pub use other_signer::OtherSigners;
-pub use recent::{RECENT_SLOTS, RecentUse};
+pub use recent_use::{ObservedAttestation, RecentUse, Uncertainty, last_closed_slot};
+pub use record::RECENT_SLOTS;
+pub use search::SignerSearch;
 use vote::VoteContext;
 
 /// The interval between scans for new L1 blocks.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum delay between attempts to read a rollup's constants.
-const MAX_CONNECT_BACKOFF: Duration = Duration::from_secs(60);
 /// The maximum number of L1 blocks in one request for logs.
 const MAX_BLOCKS_PER_REQUEST: u64 = 1_000;
 /// The number of recent blocks that are read again with each new block. An endpoint may serve a block before it serves the
@@ -99,22 +105,14 @@ enum ScanOutcome {
     Interrupted,
 }
 
-/// The consequence that a scan draws from a foreign signature.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ScanMode {
-    /// The rollup is of release 4.1.2, where Ollin reads the slot from the signed bytes.
-    Freeze,
-    Warn,
-}
-
-/// A task that scans a rollup for signatures by our attesters that this cluster did not make. Each replica runs one for each
-/// rollup.
+/// A task that scans a rollup of 4.1.2 for signatures by our attesters that this cluster did not make. Each replica runs one.
 pub struct EvidenceScan {
-    mode: ScanMode,
     other_signers: OtherSignerCheck,
     log: SigningLog,
     l1: L1,
     head: HeadFeed,
+    /// The number of the last addition to the record of recent signers that the scan has considered.
+    last_addition: u64,
     /// The last L1 block that was scanned.
     read_to: Option<L1Block>,
     read: BTreeSet<ScannedEventKey>,
@@ -137,11 +135,11 @@ impl EvidenceScan {
     /// where the cluster's records begin.
     pub fn new(log: SigningLog, l1: L1, head: HeadFeed, results: OtherSigners) -> Self {
         Self {
-            mode: ScanMode::Freeze,
             other_signers: OtherSignerCheck::new(log.clone(), l1.contracts().rollup, l1.schedule(), results),
             log,
             l1,
             head,
+            last_addition: 0,
             read_to: None,
             read: BTreeSet::new(),
             untraced: BTreeMap::new(),
@@ -153,24 +151,8 @@ impl EvidenceScan {
         }
     }
 
-    /// Creates a scan of a rollup of any release, which only warns. Waits until the rollup's constants can be read.
-    pub async fn warning_only(log: SigningLog, rollup: RollupBasics, head: HeadFeed, results: OtherSigners) -> Self {
-        let mut backoff = SCAN_INTERVAL;
-        loop {
-            match L1::from_basics(rollup.clone()).await {
-                Ok(l1) => return Self { mode: ScanMode::Warn, ..Self::new(log, l1, head, results) },
-                Err(error) if backoff == SCAN_INTERVAL => {
-                    tracing::warn!(rollup = %rollup.rollup().address, %error, "cannot scan this rollup for foreign signatures, retrying");
-                }
-                Err(_) => {}
-            }
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(MAX_CONNECT_BACKOFF);
-        }
-    }
-
-    /// Scans L1 until `shutdown` is cancelled.
-    pub async fn run(mut self, shutdown: CancellationToken) {
+    /// Scans L1 until `shutdown` is cancelled. `search` has the record of recent signers for `rollup`.
+    pub async fn run(mut self, rollup: &RollupBasics, search: &SignerSearch, shutdown: CancellationToken) {
         let mut tick = tokio::time::interval(SCAN_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -188,6 +170,7 @@ impl EvidenceScan {
                 } else {
                     self.last_logged_error = None;
                 }
+                self.read_missed_checkpoints(rollup, search).await;
                 self.report().await;
                 self.other_signers.report().await;
             };
@@ -211,12 +194,7 @@ impl EvidenceScan {
         }
         self.frozen = self.frozen();
         let ours: BTreeSet<Address> = self.log.attesters().into_iter().map(|(attester, _)| attester).collect();
-        let floor = match self.mode {
-            ScanMode::Freeze => view.floor,
-            // An older attestation would not cause a warning any more.
-            ScanMode::Warn => self.l1.schedule().slot_at(head.timestamp).map(|slot| slot.saturating_sub(RECENT_SLOTS)),
-        };
-        let mut from = self.next_block(&head, floor).await?;
+        let mut from = self.next_block(&head, view.floor).await?;
         while from <= head.number {
             let to = from.saturating_add(MAX_BLOCKS_PER_REQUEST - 1).min(head.number);
             // Fetch the block before its logs. If a reorg replaces it in between, the next scan sees a different hash and reads
@@ -246,6 +224,25 @@ impl EvidenceScan {
         Ok(())
     }
 
+    /// Reads the checkpoints that the record of recent signers has, and that the scan has passed without seeing them. The record
+    /// notices when an endpoint's logs lag behind its blocks, and the scan does not.
+    async fn read_missed_checkpoints(&mut self, rollup: &RollupBasics, search: &SignerSearch) {
+        let Some(read_to) = self.read_to else { return };
+        for checkpoint in search.added_after(rollup, self.last_addition) {
+            if checkpoint.event.l1_block > read_to.number || self.is_full() {
+                return;
+            }
+            self.last_addition = checkpoint.addition;
+            if Some(checkpoint.slot) <= self.log.view().floor {
+                continue;
+            }
+            let ours = self.log.attesters().into_iter().map(|(attester, _)| attester).collect();
+            if !matches!(self.read_checkpoint(&checkpoint.event, &ours).await, Ok(ScanOutcome::Whole)) {
+                self.gaps.note(checkpoint.event.l1_block, checkpoint.event.l1_block, Instant::now());
+            }
+        }
+    }
+
     async fn read_blocks(
         &mut self,
         from: L1BlockNumber,
@@ -260,9 +257,6 @@ impl EvidenceScan {
                 return Ok(ScanOutcome::Interrupted);
             }
             is_partial |= self.read_checkpoint(&event, ours).await? == ScanOutcome::Partial;
-        }
-        if self.mode == ScanMode::Warn {
-            return Ok(if is_partial { ScanOutcome::Partial } else { ScanOutcome::Whole });
         }
         let votes = self.l1.votes_counted(from, to, scrutiny).await?;
         for vote in votes.events.iter().filter(|vote| ours.contains(&vote.voter)) {
@@ -299,14 +293,6 @@ impl EvidenceScan {
             return Ok(ScanOutcome::Whole);
         }
         let seen = Sighting::L1 { block: l1_block, transaction };
-        if self.mode == ScanMode::Warn {
-            match Checkpoint::read(&self.l1, event).await?.attestations_by(ours, seen).await {
-                Some(attestations) => self.other_signers.queue_all(attestations).await,
-                None => tracing::warn!(%checkpoint, %transaction, "the attestations of a checkpoint are not in its calldata"),
-            }
-            self.mark_processed(key);
-            return Ok(ScanOutcome::Whole);
-        }
         let began = Instant::now();
         self.untraced.retain(|_, next_attempt| began < *next_attempt);
         if self.untraced.contains_key(&key) {

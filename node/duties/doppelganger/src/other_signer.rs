@@ -7,28 +7,32 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_consensus::{Duty, ForeignSignature, RollupLog, SeenSignature, SigningLog};
+use ollin_consensus::{Duty, ForeignSignature, RollupLog, SeenSignature, SetupPhase, SigningLog};
 use ollin_guard::CommandRejection;
+use ollin_l1::RollupBasics;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
 use ollin_schema::view::{StatusWarning, WarningCode};
 use tokio::sync::watch;
 
-use crate::recent::RECENT_SLOTS;
+use crate::record::{CheckpointSigners, RECENT_SLOTS};
+use crate::search::SignerSearch;
 
 /// The number of slots, up to and including its floor, that a key can lose when it is admitted.
 const ADMISSION_SLOTS: u64 = 4;
 /// The maximum number of attestations that wait for this replica to catch up with the leader. The oldest are dropped.
 const MAX_SUSPECTS: usize = 1_024;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+/// The interval at which the record of recent signers is checked for new checkpoints.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The attesters whose keys have recently attested outside this cluster. The scans write to it, and the status reads it.
 #[derive(Clone, Debug)]
 pub struct OtherSigners {
     /// True if the operator has declared that nothing else signs with the keys, not even while a key is being admitted.
     is_only_signer: bool,
-    /// The latest finding for each attester, by the address of each rollup that is being scanned.
+    /// The latest finding for each attester, by the rollup's address.
     findings: watch::Sender<BTreeMap<Address, BTreeMap<Address, OtherSignerFinding>>>,
 }
 
@@ -62,9 +66,23 @@ impl OtherSigners {
         Self { is_only_signer, findings: watch::Sender::default() }
     }
 
-    /// Checks whether a scan of this rollup has started.
-    pub fn is_watching(&self, rollup: Address) -> bool {
-        self.findings.borrow().contains_key(&rollup)
+    /// Compares each checkpoint in a rollup's record of recent signers with the signing log, forever.
+    pub async fn watch(self, log: SigningLog, rollup: RollupBasics, search: &SignerSearch) {
+        let mut check = OtherSignerCheck::new(log.clone(), rollup.rollup().address, rollup.schedule(), self);
+        let mut compared = 0;
+        loop {
+            let view = log.view();
+            if view.phase == SetupPhase::Open && view.halted.is_none() {
+                for checkpoint in search.added_after(&rollup, compared) {
+                    compared = checkpoint.addition;
+                    if let CheckpointSigners::Known(attestations) = checkpoint.signers {
+                        check.queue_all(attestations).await;
+                    }
+                }
+                check.report().await;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Returns one warning for each rollup with findings that are still recent at the Unix time `now`.
@@ -101,13 +119,15 @@ impl UnprovenAttestation {
 
 impl OtherSignerCheck {
     pub(crate) fn new(log: SigningLog, rollup: Address, schedule: Schedule, results: OtherSigners) -> Self {
-        results.findings.send_modify(|findings| findings.extend([(rollup, BTreeMap::new())]));
         Self { log, rollup, schedule, suspects: BTreeMap::new(), results }
     }
 
-    /// Queues those of a checkpoint's attestations that this replica's log does not account for.
+    /// Queues those of a checkpoint's attestations that our attesters have made, and that this replica's log does not account for.
     pub(crate) async fn queue_all(&mut self, attestations: Vec<UnprovenAttestation>) {
         for UnprovenAttestation { evidence, signature } in attestations {
+            if self.log.attester(&evidence.duty.attester).is_none() {
+                continue;
+            }
             if planted(Fault::UnprovenSlotFreezes)
                 && let Some(seen) = SeenSignature::verified(evidence, signature)
             {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ollin_archiver::ArchiverHandle;
 use ollin_clock::{HeadFeed, HorizonUpdater};
+use ollin_doppelganger::SignerSearch;
 use ollin_keystore::Keystore;
 use ollin_l1::{L1, RollupBasics, ServedRollups};
 use tokio::sync::{SetOnce, watch};
@@ -21,6 +22,8 @@ pub struct ChainHandles {
     pub head: HeadFeed,
     /// The source of the current time, verified against L1. It also sets the log's horizon.
     pub horizon: HorizonUpdater,
+    /// The records of who has recently attested on each rollup.
+    pub signers: SignerSearch,
     /// The L1 client that can also decode checkpoints. It stays unset if the rollup is not release 4.1.2, the only release
     /// that Ollin can decode. A replica that only signs and has started without L1 sets it once L1 answers.
     pub l1: Arc<SetOnce<L1>>,

@@ -1,10 +1,10 @@
 //! Admits new keys without an operator's command, if `OLLIN_AUTO_ADMIT` allows it (rule R30).
 //!
 //! Once a second, the leader collects the unknown attesters in its keystore and in official nodes' inserts. The `policy` selects
-//! among them. One search of each rollup then shows which keys are at work elsewhere, and the others are added with a floor.
+//! among them. The records of recent signers then show which keys are idle, and those are added with a floor (rule R37).
 //!
-//! The log does not record a refusal. Each follower therefore searches for the unknown keys in its own keystore, because the
-//! attestation that the leader has found may be too old to find after a failover.
+//! The log does not record a refusal. Every replica has its own records, so a new leader reaches the same verdict. A follower also
+//! remembers the keys of its keystore that were at work, because their attestations may have left the records before it leads.
 
 #[cfg(test)]
 mod model;
@@ -14,8 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_consensus::{UnknownAttester, Usage};
-use ollin_doppelganger::{RECENT_SLOTS, RecentUse};
+use futures::future::join_all;
+use ollin_consensus::{SigningLog, UnknownAttester, Usage};
+use ollin_doppelganger::{RECENT_SLOTS, RecentUse, Uncertainty, last_closed_slot};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::units::Slot;
 use ollin_schema::CommandRefused;
@@ -35,8 +36,8 @@ const AT_WORK_REASON: &str = "their keys are at work elsewhere: stop the other s
 pub struct KeyAdmission {
     context: AdminContext,
     policy: AdmissionPolicy,
-    /// The keys whose last check was inconclusive, each with the time of its next check.
-    postponed: BTreeMap<Address, Instant>,
+    /// The keys whose last check was inconclusive, each with the time of its next check and the reason.
+    postponed: BTreeMap<Address, (Instant, Uncertainty)>,
     warnings: watch::Sender<Vec<StatusWarning>>,
 }
 
@@ -51,14 +52,10 @@ impl KeyAdmission {
         let Some(chain) = self.context.chain().ok().filter(|_| self.policy.is_allowed()).cloned() else {
             return std::future::pending().await;
         };
-        let mut next_follower_search = Instant::now();
         loop {
             sleep(ROUND_INTERVAL).await;
             let Some(term) = self.leading_term() else {
-                if next_follower_search <= Instant::now() {
-                    self.search_as_follower(&chain).await;
-                    next_follower_search = Instant::now() + Duration::from_secs(chain.rollup.schedule().slot_duration);
-                }
+                self.remember_keys_at_work(&chain);
                 self.warnings.send_replace(self.follower_warnings(&chain));
                 continue;
             };
@@ -82,20 +79,20 @@ impl KeyAdmission {
         drop_in.ready().is_ok() && drop_in.family().is_some()
     }
 
-    async fn search_as_follower(&mut self, chain: &ChainHandles) {
-        let unknown = chain.keystore.attesters().map(|entry| entry.address).filter(|key| self.is_unknown(key)).collect();
-        let selected = self.policy.select_as_follower(unknown);
-        if selected.is_empty() || !self.signs_for_official_nodes() {
+    fn remember_keys_at_work(&mut self, chain: &ChainHandles) {
+        let unknown: BTreeSet<_> =
+            chain.keystore.attesters().map(|entry| entry.address).filter(|key| self.is_unknown(key)).collect();
+        if unknown.is_empty() || !self.signs_for_official_nodes() {
             return;
         }
-        match search_all_rollups(chain, &selected, current_slot(chain)).await {
-            Ok(used) => self.policy.conclude_as_follower(selected, &used),
-            Err(refusal) => tracing::warn!(reason = refusal.message, "cannot check whether new keys are at work, retrying"),
+        for rollup in chain.rollups.all() {
+            let closed = last_closed_slot(&self.context.log, &chain.rollup.schedule(), &rollup.schedule());
+            self.policy.remember_at_work(&chain.signers.recorded_use(&rollup.l1, &unknown).doubting_closed_slots(closed));
         }
     }
 
     async fn admit(&mut self, chain: &ChainHandles, term: u64) -> Result<(), CommandRefused> {
-        self.postponed.retain(|_, next_check| Instant::now() < *next_check);
+        self.postponed.retain(|_, (next_check, _)| Instant::now() < *next_check);
         let Some(round) = self.gather(chain, term).await? else { return Ok(()) };
         let mut selected = self.policy.select(&round);
         selected.retain(|attester| !self.postponed.contains_key(attester));
@@ -103,9 +100,11 @@ impl KeyAdmission {
             return Ok(());
         }
         self.context.require_room(selected.len())?;
-        let used = search_all_rollups(chain, &selected, round.begun).await?;
+        let used = search_all_rollups(&self.context.log, chain, &selected).await?;
         let next_check = Instant::now() + Duration::from_secs(round.schedule.slot_duration);
-        self.postponed.extend(used.uncertain.iter().map(|attester| (*attester, next_check)));
+        self.postponed.extend(used.uncertain.iter().map(|(attester, reason)| (*attester, (next_check, *reason))));
+        // The keys at work must be remembered even if there is no time for a floor below.
+        self.policy.remember_at_work(&used);
         // Read the time again, because a slot may have begun during the search.
         let begun = self.context.begun_slot(Usage::DropIn).await?;
         let Some((attesters, floor)) = self.policy.conclude(selected, &used, begun) else { return Ok(()) };
@@ -142,20 +141,34 @@ impl KeyAdmission {
         Some(format!("{} attester(s), such as {first}, are not admitted, because {reason}", unknown.count() + 1))
     }
 
+    /// Returns the warning's message for the keys whose last check was inconclusive, with the reason for the first of them.
+    fn describe_uncertain(&self) -> Option<String> {
+        let uncertain = self.postponed.iter().filter(|(key, _)| self.is_unknown(key) && !self.policy.at_work().contains(*key));
+        let (first, (_, reason)) = uncertain.clone().next()?;
+        let remedy = if matches!(reason, Uncertainty::InClosedSlot { .. }) {
+            format!(
+                ". The key is admitted once that slot is {RECENT_SLOTS} slots old. If nothing else signs with it, run `ollin attester \
+                 add {first} --drop-in --accept unheard --accept at_work` now"
+            )
+        } else {
+            String::new()
+        };
+        self.describe(uncertain.map(|(key, _)| key), &format!("{reason}{remedy}"))
+    }
+
     fn follower_warnings(&self, chain: &ChainHandles) -> Vec<StatusWarning> {
         let keystore = chain.keystore.attesters().map(|entry| entry.address).collect();
         self.describe(self.policy.at_work().intersection(&keystore), AT_WORK_REASON).into_iter().map(not_admitted).collect()
     }
 
     fn leader_warnings(&self, now: Slot, failure: Option<&CommandRefused>) -> Vec<StatusWarning> {
-        let uncertain = "L1 does not show whether their keys are at work: check ETHEREUM_HOSTS, or run `ollin attester add`";
         let limited = format!(
             "a login's inserts admit at most {INSERT_QUOTA} attesters in an epoch, and leave {RESERVED_PLACES} places free: run `ollin \
              attester add` if the keys are yours, and replace the nodes' secrets if they are not"
         );
         let messages = [
             self.describe(self.policy.at_work(), AT_WORK_REASON),
-            self.describe(self.postponed.keys(), uncertain),
+            self.describe_uncertain(),
             self.describe(self.policy.over_limit(now), &limited),
             // The refusal's message may name an endpoint, and warnings are public.
             failure.map(|refusal| format!("new keys cannot be admitted ({}): see this replica's log", refusal.code)),
@@ -194,19 +207,20 @@ async fn of_validators(chain: &ChainHandles, inserts: &[UnknownAttester]) -> Vec
 
 /// Searches every served rollup for the keys. A rollup whose release cannot be searched blocks admission only while it is the
 /// newest, because a cluster never removes a rollup.
-async fn search_all_rollups(chain: &ChainHandles, keys: &BTreeSet<Address>, begun: Slot) -> Result<RecentUse, CommandRefused> {
-    let (mut total, until) = (RecentUse::default(), chain.rollup.schedule().slot_start(begun));
-    let rollups = chain.rollups.all();
-    for rollup in &rollups {
-        let found = RecentUse::search(&rollup.l1, keys, until, RECENT_SLOTS).await;
-        let found = found.map_err(|error| refused("l1", format!("rollup {} cannot be searched: {error}", rollup.address())))?;
+async fn search_all_rollups(
+    log: &SigningLog,
+    chain: &ChainHandles,
+    keys: &BTreeSet<Address>,
+) -> Result<RecentUse, CommandRefused> {
+    let (mut total, rollups) = (RecentUse::default(), chain.rollups.all());
+    let findings = join_all(rollups.iter().map(|rollup| chain.signers.recent_use(&rollup.l1, keys, RECENT_SLOTS))).await;
+    for (rollup, found) in rollups.iter().zip(findings) {
         if found.is_none() && rollups.iter().all(|other| other.schedule().genesis_time <= rollup.schedule().genesis_time) {
             let remedy = "upgrade Ollin, or use `ollin attester add`";
             return Err(refused("release", format!("the release of rollup {} cannot be searched: {remedy}", rollup.address())));
         }
-        let found = found.unwrap_or_default();
-        total.attestations.extend(found.attestations);
-        total.uncertain.extend(found.uncertain);
+        let closed = last_closed_slot(log, &chain.rollup.schedule(), &rollup.schedule());
+        total.extend(found.unwrap_or_default().doubting_closed_slots(closed));
     }
     Ok(total)
 }

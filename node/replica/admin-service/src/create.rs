@@ -61,9 +61,10 @@ impl AdminContext {
             }
             (false, None) => None,
         };
-        let floor = self.begun_slot(family.map_or(Usage::Native, |_| Usage::DropIn)).await?;
+        let usage = family.map_or(Usage::Native, |_| Usage::DropIn);
+        let begun = self.begun_slot(usage).await?;
         if let Some(stop_line) = family.and(view.floor) {
-            self.require_recent(stop_line, floor, &order.accept)?;
+            self.require_recent(stop_line, begun, &order.accept)?;
         }
         let before = if view.phase == SetupPhase::Imported {
             SigningHistory::Imported(self.log.duties().into_iter().collect())
@@ -76,8 +77,9 @@ impl AdminContext {
             accept: &order.accept,
             slots: order.listen_slots,
             gossiped: self.gossiped_attestations(),
+            closed: None,
         }
-        .run(&chain.rollups, floor)
+        .run(&chain.rollups, &chain.signers, begun)
         .await?;
         let attesters: Vec<_> = binding.attesters.keys().copied().collect();
         // An upgrade would do this too, but would report a replica that is still starting with a code that is not retried.
@@ -89,6 +91,8 @@ impl AdminContext {
             return Err(refusal);
         }
         self.declare(family).await?;
+        // Read the time again, because slots may have begun during the search.
+        let floor = self.begun_slot(usage).await?;
         self.log.create_cluster(binding, floor).await.map_err(|error| from_create_error(&error))?;
         // Try again, because a member that was missing above may have started since.
         let warnings = Vec::from_iter(self.raise_rules_or_warn().await);
@@ -178,8 +182,9 @@ impl AdminContext {
             self.require_recent(file.stop_line(), begun, accept)?;
         }
         let before = SigningHistory::Imported(file.duties().clone());
-        DoppelgangerCheck { binding, history: before, accept, slots: None, gossiped: self.gossiped_attestations() }
-            .run(&self.chain()?.rollups, begun)
+        let chain = self.chain()?;
+        DoppelgangerCheck { binding, history: before, accept, slots: None, gossiped: self.gossiped_attestations(), closed: None }
+            .run(&chain.rollups, &chain.signers, begun)
             .await
     }
 

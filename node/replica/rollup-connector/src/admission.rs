@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_consensus::{RollupParameters, SigningLog, Usage};
-use ollin_doppelganger::{RECENT_SLOTS, RecentUse};
+use ollin_doppelganger::{RECENT_SLOTS, RecentUse, last_closed_slot};
 use ollin_l1::{L1Block, L1Error, RollupBasics, ServedRollup};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::schedule::Schedule;
@@ -69,9 +69,10 @@ impl RollupAdmission<'_> {
 
     /// Searches `rollup` for recent attestations by the cluster's unreleased attesters. Returns `None` if its release cannot be
     /// searched.
-    pub(crate) async fn recent_use(&self, rollup: &CheckedRollup) -> Result<Option<RecentUse>, L1Error> {
+    pub(crate) async fn recent_use(&self, rollup: &CheckedRollup) -> Option<RecentUse> {
         let keys = self.log.attesters().into_iter().filter(|(_, state)| state.released.is_none()).map(|(key, _)| key).collect();
-        RecentUse::search(&rollup.l1, &keys, ollin_clock::now().as_secs(), RECENT_SLOTS).await
+        let found = self.chain.signers.recent_use(&rollup.l1, &keys, RECENT_SLOTS).await?;
+        Some(found.doubting_closed_slots(last_closed_slot(self.log, &self.chain.rollup.schedule(), &rollup.l1.schedule())))
     }
 
     /// Adds `rollup` to the log, with a floor past every slot that may have begun (safety rule R7). Only the leader can.

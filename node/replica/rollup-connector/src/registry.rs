@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::{SetupPhase, SigningLog};
-use ollin_doppelganger::RecentUse;
+use ollin_doppelganger::{RECENT_SLOTS, RecentUse, Uncertainty};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
 use tokio::sync::watch;
@@ -60,14 +60,13 @@ pub enum NotServed {
          add {rollup} --accept unheard`"
     )]
     AtWork { rollup: Address, attester: Address },
-    #[error("L1 does not show whether the keys already sign there: see this replica's log, or run `ollin rollup add`")]
-    NotSearched,
     #[error(
-        "Some of its recent logs or checkpoints cannot be read, so the keys may already sign there. Add an endpoint that keeps \
-         receipts to ETHEREUM_HOSTS. If no other cluster or database serves that rollup with these keys, run `ollin rollup add \
-         {0} --accept unheard`"
+        "Attester {attester} has recently attested there, and {reason}. The rollup is added once the last such slot is {RECENT_SLOTS} \
+         slots old. If no other cluster or database serves it with these keys, run `ollin rollup add {rollup} --accept unheard` now"
     )]
-    Inconclusive(Address),
+    PossiblyForgotten { rollup: Address, attester: Address, reason: Uncertainty },
+    #[error("The keys may already sign there, because {0}")]
+    Inconclusive(Uncertainty),
     #[error("The leader has not added it: see the leader's status, and check that every replica has OLLIN_AUTO_ADMIT")]
     LeftToLeader,
     #[error("It cannot be added, because {0}")]
@@ -136,13 +135,9 @@ impl RegistryFollower {
         if chain.is_witness {
             return Err(NotServed::LeftToLeader);
         }
-        let search_failed = |error| {
-            tracing::warn!(rollup = %canonical, %error, "cannot search the new rollup for another signer of our keys");
-            NotServed::NotSearched
-        };
         let attester = match at_work.get(&canonical) {
             Some(attester) => Some(*attester),
-            None => attester_at_work(canonical, admission.recent_use(&rollup).await.map_err(search_failed)?)?,
+            None => attester_at_work(canonical, admission.recent_use(&rollup).await)?,
         };
         if let Some(attester) = attester {
             at_work.insert(canonical, attester);
@@ -170,10 +165,13 @@ fn attester_at_work(rollup: Address, found: Option<RecentUse>) -> Result<Option<
         tracing::warn!(%rollup, "the new rollup's release cannot be searched for another signer of our keys");
         return Ok(None);
     };
-    match found.attestations.first() {
-        Some(attestation) => Ok(Some(attestation.attester)),
-        None if found.uncertain.is_empty() => Ok(None),
-        None => Err(NotServed::Inconclusive(rollup)),
+    match (found.attestations.first(), found.uncertain.first_key_value()) {
+        (Some(attestation), _) => Ok(Some(attestation.attester)),
+        (None, None) => Ok(None),
+        (None, Some((&attester, &reason @ Uncertainty::InClosedSlot { .. }))) => {
+            Err(NotServed::PossiblyForgotten { rollup, attester, reason })
+        }
+        (None, Some((_, reason))) => Err(NotServed::Inconclusive(*reason)),
     }
 }
 
@@ -183,7 +181,8 @@ mod tests {
 
     #[test]
     fn an_incomplete_search_keeps_a_rollup_out_and_a_release_that_cannot_be_searched_does_not() {
-        let incomplete = RecentUse { uncertain: [Address::repeat_byte(1)].into(), ..RecentUse::default() };
+        let incomplete =
+            RecentUse { uncertain: [(Address::repeat_byte(1), Uncertainty::MissingLogs)].into(), ..RecentUse::default() };
         assert!(matches!(attester_at_work(Address::ZERO, Some(incomplete)), Err(NotServed::Inconclusive(_))));
         assert!(matches!(attester_at_work(Address::ZERO, Some(RecentUse::default())), Ok(None)));
         assert!(matches!(attester_at_work(Address::ZERO, None), Ok(None)));

@@ -5,7 +5,11 @@ use ollin_schema::view::{StatusWarning, WarningCode};
 use crate::StatusSources;
 
 pub(crate) fn warnings(sources: &StatusSources) -> Vec<StatusWarning> {
-    let mut warnings = sources.other_signers.warnings(ollin_clock::now().as_secs());
+    let now = ollin_clock::now().as_secs();
+    let mut warnings = sources.other_signers.warnings(now);
+    if let Some(chain) = &sources.chain {
+        warnings.extend(chain.rollups.all().iter().filter_map(|rollup| chain.signers.warning(rollup.address(), now)));
+    }
     warnings.extend(sources.admission_warnings.borrow().iter().cloned());
     let reload = sources.chain.as_ref().map(|chain| chain.keystore.reload_status()).unwrap_or_default();
     if reload.has_failed {

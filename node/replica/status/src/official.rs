@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use ollin_consensus::{RulesVersion, SigningLog, Usage};
-use ollin_doppelganger::OtherSigners;
 use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedLogin, database_name};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
@@ -37,7 +36,6 @@ pub(crate) fn section(
     log: &SigningLog,
     chain: Option<&ChainHandles>,
     activity: Option<&PortActivity>,
-    other_signers: &OtherSigners,
 ) -> Option<OfficialNodesSection> {
     let family = log.drop_in().family();
     let off = |_| {
@@ -71,7 +69,7 @@ pub(crate) fn section(
         refusals: refusals.into_iter().map(refusal).collect(),
         asked_early_ms: asked_early.map(millis),
         looks_for_foreign: chain.is_some_and(|chain| {
-            chain.l1.initialized() || chain.rollups.all().iter().all(|rollup| other_signers.is_watching(rollup.address()))
+            chain.rollups.all().iter().all(|rollup| chain.signers.is_following(rollup.address(), ollin_clock::now().as_secs()))
         }),
         advice: advice(family.map(|_| log.rules()), exposed_logins.len()),
     })

@@ -35,6 +35,15 @@ pub(super) async fn is_not_admitted_beside_another_signer(stage: &mut AdoptionFi
             cluster.wait_for_status(id, "the warning about the other signer", is_warned).await?["rollups"][1].is_object();
     }
     stage.outcome.check("every replica refuses a rollup on which another signer uses the keys", !is_admitted);
+
+    // After a power cut, the cluster cannot tell that attestation from one of its own that it has forgotten.
+    (1..=3).try_for_each(|id| cluster.power_off(id))?;
+    cluster.start().await?;
+    let command = format!("ollin rollup add {} --accept unheard", stage.rollup.address);
+    let status =
+        cluster.wait_for_status(1, "the warning about a restore", |status| status.to_string().contains("in a restore")).await?;
+    let is_left_to_operator = status["warnings"].to_string().contains(&command) && status["rollups"][1].is_null();
+    stage.outcome.check("after a closing, the warning names a restore as a possible cause, and the command", is_left_to_operator);
     Ok(())
 }
 

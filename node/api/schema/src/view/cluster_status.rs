@@ -10,7 +10,7 @@ use super::decimal;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
 use super::official_nodes::OfficialNodesSection;
-use super::rollup::RollupSummary;
+use super::rollup::{RollupSummary, SearchProgress};
 use super::transactions::TransactionsSection;
 use super::votes::VotesSection;
 use super::warning_code::WarningCode;
@@ -52,6 +52,9 @@ pub struct ClusterStatus {
     /// the first.
     #[serde(default)]
     pub rollups: Vec<RollupSummary>,
+    /// The rollups whose recent checkpoints this replica is reading, to search them for other signers. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub search_progress: Vec<SearchProgress>,
     /// All members of the cluster, including this replica.
     pub members: Vec<MemberStatus>,
     /// The attesters that this cluster signs for.

@@ -33,7 +33,7 @@ pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddres
 pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
 pub use p2p::{AttestationTally, P2pSection};
 pub use quorum::{MEMBER_TIMEOUT_MS, QuorumLoss};
-pub use rollup::{RollupAdded, RollupSummary};
+pub use rollup::{RollupAdded, RollupSummary, SearchProgress};
 pub use transactions::{LastBlock, LastExecuted, PoolSection, ProofsSection, StateSection, TransactionsSection};
 pub use votes::{SignalState, VotesSection};
 pub use warning_code::WarningCode;

@@ -34,3 +34,12 @@ pub struct RollupAdded {
     /// True if the cluster already served the rollup, so nothing was changed.
     pub already: bool,
 }
+
+/// The progress of the search for other signers, while it reads a rollup's recent checkpoints from L1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchProgress {
+    pub rollup: Address,
+    /// The number of checkpoints that have been read.
+    pub read: usize,
+    pub total: usize,
+}

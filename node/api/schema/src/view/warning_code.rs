@@ -67,8 +67,12 @@ warning_codes! {
     /// Within the last 128 slots, L1 has shown an attestation by one of your keys that this cluster did not permit. The cluster
     /// keeps signing. [Find the other signer](#a-key-signs-elsewhere) and stop it now.
     OtherSigner = "other_signer",
-    /// This host's clock and the latest L1 block differ by more than a slot. Check NTP and the L1 endpoint. The skew can cost
-    /// duties, and a clock that runs ahead [weakens the protection](reliability.md#not-promised) after a loss of data.
+    /// For three slots, the [search for other signers](reference.md#the-search-for-other-signers) has not been able to follow a
+    /// rollup. Another signer of your keys would go unnoticed, and no key is admitted. The message says what L1 lacks.
+    SignerSearch = "signer_search",
+    /// This host's clock and the latest L1 block differ by more than a slot, or both were set back. Check NTP and the L1 endpoint.
+    /// The skew can cost duties, and a clock that runs ahead [weakens the protection](reliability.md#not-promised) after a loss
+    /// of data.
     ClockSkew = "clock_skew",
     /// You have drained this replica. Run `ollin cluster drain --undo` when your work on its host is done.
     Drained = "drained",

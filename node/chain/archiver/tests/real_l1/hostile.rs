@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use alloy::primitives::B256;
-use ollin_archiver::find_recent_attestations;
 use ollin_dev_l1::{Prover, RollupProfile};
+use ollin_doppelganger::RECENT_SLOTS;
 use ollin_l1::{L1, L1ClientConfig};
 use ollin_protocol::units::CheckpointNumber;
 
@@ -23,8 +23,8 @@ async fn a_propose_call_built_inside_a_contract_is_recovered_from_a_transaction_
     let (geth, debug_account) =
         start_proxy(direct, Limit::Answers("trace_transaction", r#"{"error":{"code":-32601,"message":"no"}}"#)).await;
     let l1 = L1::connect(config.clone()).await.unwrap();
-    let with_debug_host =
-        L1::connect(L1ClientConfig { rpc_urls: vec![untraced], trace_urls: vec![geth], ..config }).await.unwrap();
+    let debug_config = L1ClientConfig { rpc_urls: vec![untraced], trace_urls: vec![geth], ..config.clone() };
+    let with_debug_host = L1::connect(debug_config.clone()).await.unwrap();
     debug_account.is_spent.store(true, Ordering::Relaxed);
     let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let (archiver, waiting) =
@@ -35,17 +35,13 @@ async fn a_propose_call_built_inside_a_contract_is_recovered_from_a_transaction_
         Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None }.publish(PublishMode::Assembled).await;
     assert_eq!(archiver.at_checkpoint(1).await.tip.chain, published.built.state);
     let keys: BTreeSet<_> = dev.info().validators.iter().map(|one| one.address).collect();
-    assert_eq!(
-        find_recent_attestations(&l1, &keys, published.slot).await.unwrap().events.len(),
-        1,
-        "its signatures are seen too"
-    );
+    assert_eq!(crate::recent_use(config, &keys, RECENT_SLOTS).await.attestations.len(), 1, "its signatures are seen too");
 
     let fault = waiting.view("a fault", |view| view.fault.is_some()).await.fault.clone().unwrap();
     assert!(fault.contains("ETHEREUM_DEBUG_HOSTS") && fault.contains("no such method") && !fault.contains(KEY), "{fault}");
     assert!(with_debug_host.endpoints()[0].healthy, "a missing trace is no failure of the endpoint");
     assert!(
-        find_recent_attestations(&with_debug_host, &keys, published.slot).await.unwrap().is_partial,
+        !crate::recent_use(debug_config, &keys, RECENT_SLOTS).await.uncertain.is_empty(),
         "an unread checkpoint is no silence"
     );
     debug_account.is_spent.store(false, Ordering::Relaxed);

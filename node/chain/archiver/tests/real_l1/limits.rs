@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use alloy::primitives::{Address, B256};
-use ollin_archiver::find_recent_attestations;
 use ollin_dev_l1::{DevL1, Prover, RollupProfile};
+use ollin_doppelganger::RECENT_SLOTS;
 use ollin_l1::{BeaconEndpoint, BlobFetchError, L1, L1ClientConfig, LogCheck, SendError};
 use ollin_protocol::blob::{BLOB_BYTES, Blob};
-use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, Slot};
+use ollin_protocol::units::{CheckpointNumber, L1BlockNumber};
 use url::Url;
 
 use crate::proposer::{Proposer, PublishMode, l1_config, until};
@@ -18,7 +18,6 @@ use crate::{MAX_WAIT, Running, dev_l1};
 /// A development L1 on which one inbox message and one checkpoint were published a few blocks ago.
 struct LimitsFixture {
     dev: DevL1,
-    slot: Slot,
     block: L1BlockNumber,
 }
 
@@ -49,40 +48,45 @@ impl LimitsFixture {
         // Wait until the chain is longer than the widest range limit on log queries in these tests.
         let later = block.saturating_add(3).max(l1.constants().l1_start_block.saturating_add(12));
         until("later blocks", MAX_WAIT, async || l1.block_at(later).await.unwrap()).await;
-        Self { dev, slot: published.slot, block }
+        Self { dev, block }
     }
 
     fn direct(&self) -> &Url {
         &self.dev.info().rpc_url
     }
 
+    fn config(&self, urls: &[&Url]) -> L1ClientConfig {
+        L1ClientConfig { rpc_urls: urls.iter().copied().cloned().collect(), ..l1_config(&self.dev) }
+    }
+
     async fn through(&self, urls: &[&Url]) -> L1 {
-        L1::connect(L1ClientConfig { rpc_urls: urls.iter().copied().cloned().collect(), ..l1_config(&self.dev) }).await.unwrap()
+        L1::connect(self.config(urls)).await.unwrap()
     }
 
-    /// Searches L1 for the development validators' attestations since this chain's checkpoint slot. Returns the number found, and
-    /// a flag that is true if the search may have missed some.
-    async fn heard(&self, l1: &L1) -> (usize, bool) {
+    /// Searches L1 for the development validators' recent attestations. Returns the number found, and a flag that is true if the
+    /// search may have missed some.
+    async fn heard(&self, urls: &[&Url]) -> (usize, bool) {
         let keys: BTreeSet<Address> = self.dev.info().validators.iter().map(|one| one.address).collect();
-        let heard = find_recent_attestations(l1, &keys, self.slot).await.unwrap();
-        (heard.events.len(), heard.is_partial)
+        let heard = crate::recent_use(self.config(urls), &keys, RECENT_SLOTS).await;
+        (heard.attestations.len(), !heard.uncertain.is_empty())
     }
 
-    async fn is_followed(&self, l1: &L1) {
-        let directory = tempfile::tempdir().unwrap();
-        let archiver = Running::start(directory.path(), l1);
+    /// Checks that the archiver and the search for other signers find the checkpoint through `urls`. Returns the archiver's client.
+    async fn is_followed(&self, urls: &[&Url]) -> L1 {
+        let (l1, directory) = (self.through(urls).await, tempfile::tempdir().unwrap());
+        let archiver = Running::start(directory.path(), &l1);
         archiver.at_checkpoint(1).await;
         assert_eq!(archiver.handle.message_tree(CheckpointNumber::new(2)).unwrap().leaves.len(), 1);
         archiver.stop().await;
-        assert_eq!(self.heard(l1).await, (1, false));
+        assert_eq!(self.heard(urls).await, (1, false));
+        l1
     }
 
     /// Checks that log queries are split to fit the range limits of Alchemy's free plan, QuickNode's trial and Besu.
     async fn ranges_are_divided(&self) {
         for (blocks, code, status) in [(10, -32600, 400), (5, -32614, 413), (1, -32005, 200)] {
             let (url, account) = start_proxy(self.direct(), Limit::Range { blocks, code, status }).await;
-            let l1 = self.through(&[&url]).await;
-            self.is_followed(&l1).await;
+            let l1 = self.is_followed(&[&url]).await;
             assert!(account.refused.swap(0, Ordering::Relaxed) > 0);
             l1.messages_sent(self.block.saturating_sub(blocks), self.block, LogCheck::Trust).await.unwrap();
             assert_eq!(account.refused.load(Ordering::Relaxed), 0, "the limit is remembered");
@@ -104,9 +108,9 @@ impl LimitsFixture {
 
     async fn pruned_logs_are_not_taken_for_none(&self) {
         let (pruned, _) = start_proxy(self.direct(), Limit::LogsFrom(self.block.get() + 1)).await;
-        assert_eq!(self.heard(&self.through(&[&pruned]).await).await, (0, true));
-        assert_eq!(self.heard(&self.through(&[&pruned, self.direct()]).await).await, (1, false));
-        self.is_followed(&self.through(&[&pruned, self.direct()]).await).await;
+        assert_eq!(self.heard(&[&pruned]).await, (0, true));
+        assert_eq!(self.heard(&[&pruned, self.direct()]).await, (1, false));
+        self.is_followed(&[&pruned, self.direct()]).await;
     }
 
     /// Checks the errors reported when a blob source lacks a blob. One mock imitates a Lighthouse beacon node that stores too
@@ -146,7 +150,7 @@ impl LimitsFixture {
     }
 
     async fn transactions_need_no_index(&self) {
-        self.is_followed(&self.through(&[&start_proxy(self.direct(), Limit::NoIndex).await.0]).await).await;
+        self.is_followed(&[&start_proxy(self.direct(), Limit::NoIndex).await.0]).await;
     }
 
     async fn refusals_are_quoted_without_the_key(&self) {

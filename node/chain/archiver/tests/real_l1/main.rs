@@ -11,12 +11,13 @@ mod provider;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use alloy::primitives::{Address, B256};
-use ollin_archiver::{Archiver, ArchiverHandle, ArchiverView, OffenceKind, find_recent_attestations};
+use ollin_archiver::{Archiver, ArchiverHandle, ArchiverView, OffenceKind};
 use ollin_dev_l1::{DevL1, Options, Prover, RollupProfile};
-use ollin_l1::{L1, L1ClientConfig, L1Error, SendError, SimulationError, SimulationMethod};
+use ollin_doppelganger::{RECENT_SLOTS, RecentUse, SignerSearch};
+use ollin_l1::{L1, L1ClientConfig, L1Error, RollupBasics, SendError, SimulationError, SimulationMethod};
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::{CheckpointNumber, Slot};
 use tokio::task::JoinHandle;
@@ -26,6 +27,16 @@ use url::Url;
 use proposer::{Proposer, PublishMode, l1_config, until};
 
 const MAX_WAIT: Duration = Duration::from_secs(15);
+
+/// Searches the last `slots` slots for attestations by `keys`, through the endpoints of `config`.
+async fn recent_use(config: L1ClientConfig, keys: &BTreeSet<Address>, slots: u64) -> RecentUse {
+    let rollup = RollupBasics::connect(config, None).await.unwrap();
+    let search = SignerSearch::new(|| SystemTime::now().duration_since(UNIX_EPOCH).ok());
+    tokio::select! {
+        never = search.clone().run() => match never {},
+        found = search.recent_use(&rollup, keys, slots) => found.unwrap(),
+    }
+}
 
 /// A handle to an archiver that a test runs in a background task.
 struct Running {
@@ -129,11 +140,11 @@ async fn the_archiver_syncs_checkpoints_and_inbox_messages_across_a_reorg_and_a_
     // The search that a cluster runs before it starts signing finds the attesters' keys in use, and finds nothing for an
     // unrelated key.
     let keys: BTreeSet<Address> = dev.info().validators.iter().map(|one| one.address).collect();
-    let heard = find_recent_attestations(&l1, &keys, first.slot).await.unwrap().events;
+    let heard = recent_use(l1_config(&dev), &keys, RECENT_SLOTS).await.attestations;
     let [heard] = heard.as_slice() else { panic!("one checkpoint, one validator: {heard:?}") };
     assert!(keys.contains(&heard.attester) && heard.slot == first.slot, "{heard:?}");
-    assert_eq!(find_recent_attestations(&l1, &keys, first.slot.next().unwrap()).await.unwrap().events, [], "it was earlier");
-    assert_eq!(find_recent_attestations(&l1, &BTreeSet::from([Address::ZERO]), first.slot).await.unwrap().events, []);
+    let unrelated = recent_use(l1_config(&dev), &[Address::ZERO].into(), RECENT_SLOTS).await;
+    assert!(unrelated.attestations.is_empty() && unrelated.uncertain.is_empty(), "{unrelated:?}");
 
     // The second checkpoint is proposed by calling the rollup directly, and includes the message.
     let published = proposer.publish(PublishMode::Direct).await;

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::Checkpoint;
-use crate::signature::tests::SEEN;
+use crate::record::tests::proposal;
 
 const SCHEDULE: Schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
 
@@ -76,7 +76,7 @@ impl WatchedCluster {
         let attestations = find_attestations(input, 1, attestations_hash);
         let shown = Checkpoint { slot: Slot::new(slot), payer: Address::ZERO, payload_digest, attestations };
         let mut check = OtherSignerCheck::new(self.log.clone(), self.recording.rollup, SCHEDULE, results);
-        check.queue_all(shown.attestations_by(&[self.attester].into(), SEEN).await.unwrap()).await;
+        check.queue_all(shown.recover_signers(&proposal(1, 1)).await.unwrap()).await;
         check
     }
 }

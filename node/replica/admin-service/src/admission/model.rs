@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::{Address, B256};
-use ollin_archiver::ObservedAttestation;
 use ollin_consensus::UnknownAttester;
-use ollin_doppelganger::RecentUse;
+use ollin_doppelganger::{ObservedAttestation, RecentUse, Uncertainty};
 use ollin_guard::limit::MAX_ATTESTERS;
 use ollin_guard::{Binding, Duty, DutyKind, Guard, GuardCommand, GuardReply, Usage};
 use ollin_protocol::schedule::Schedule;
@@ -45,7 +44,7 @@ impl ModelCluster {
     }
 
     fn begun(&self) -> Slot {
-        ollin_clock::last_begun_slot(&SCHEDULE, self.now, self.now).unwrap().saturating_add(1)
+        Slot::new(self.building() + 1)
     }
 
     /// Returns the slot that official nodes build now.
@@ -81,6 +80,14 @@ impl ModelCluster {
         let duty = Duty { attester: key(number), slot: Slot::new(slot), kind: DutyKind::CheckpointProposal };
         self.guard.refusal(&duty, Usage::DropIn, &SigningRoot::new(B256::ZERO)).is_none()
     }
+}
+
+/// Returns the result of a search that has found these attestations, each given as the number of a key and a slot.
+fn attested(found: &[(u32, u64)]) -> RecentUse {
+    let (root, l1_block, transaction) = (SigningRoot::new(B256::ZERO), L1BlockNumber::new(1), B256::ZERO);
+    let observed =
+        |&(number, slot)| ObservedAttestation { attester: key(number), slot: Slot::new(slot), root, l1_block, transaction };
+    RecentUse { attestations: found.iter().map(observed).collect(), ..RecentUse::default() }
 }
 
 fn apply(guard: &mut Guard, command: &GuardCommand) {
@@ -153,7 +160,7 @@ fn inserts_never_take_the_places_that_are_reserved_for_the_operator() {
 #[test]
 fn a_key_whose_recent_use_is_uncertain_waits_and_delays_no_other_key() {
     let mut cluster = ModelCluster::new(AdmissionPolicy::new(true));
-    cluster.used.uncertain.insert(key(1));
+    cluster.used.uncertain.insert(key(1), Uncertainty::MissingLogs);
     assert_eq!(cluster.round("node", 1..=3), 2);
     cluster.used.uncertain.clear();
     assert_eq!(cluster.round("node", 1..=3), 1);
@@ -172,14 +179,23 @@ fn a_new_leader_refuses_a_key_that_it_found_at_work_as_a_follower_although_l1_no
     let mut cluster = ModelCluster::new(AdmissionPolicy::new(true));
     let [busy, uncertain, idle] = [1, 2, 3].map(key);
     cluster.keystore = [busy, uncertain, idle].into();
-    let (root, l1_block) = (SigningRoot::new(B256::ZERO), L1BlockNumber::new(1));
-    let attestations = vec![ObservedAttestation { attester: busy, slot: Slot::new(1), root, l1_block, transaction: B256::ZERO }];
-    let selected = cluster.policy.select_as_follower(cluster.keystore.clone());
-    cluster.policy.conclude_as_follower(selected, &RecentUse { attestations, uncertain: [uncertain].into() });
-    assert_eq!(cluster.policy.select_as_follower(cluster.keystore.clone()), BTreeSet::from([uncertain]));
+    let uncertain = [(uncertain, Uncertainty::L1Fails)].into();
+    cluster.policy.remember_at_work(&RecentUse { uncertain, ..attested(&[(1, 1)]) });
 
     cluster.round("node", [1]);
     assert_eq!([1, 2, 3].map(|number| cluster.signs(number, cluster.begun().get() + 1)), [false, true, true]);
+}
+
+#[test]
+fn a_key_that_attested_in_a_closed_slot_is_not_idle_and_is_admitted_once_that_attestation_is_old() {
+    let mut cluster = ModelCluster::new(AdmissionPolicy::new(true));
+    cluster.keystore = [1, 2].map(key).into();
+    cluster.used = attested(&[(2, 21), (1, 20), (2, 19)]).doubting_closed_slots(Some(Slot::new(20)));
+    assert_eq!(cluster.used.uncertain[&key(1)], Uncertainty::InClosedSlot { slot: Slot::new(20) });
+    assert_eq!(cluster.round("node", []), 0);
+    cluster.used = RecentUse::default();
+    cluster.round("node", []);
+    assert_eq!([1, 2].map(|number| cluster.signs(number, cluster.begun().get() + 1)), [true, false], "key 2 has another signer");
 }
 
 #[test]

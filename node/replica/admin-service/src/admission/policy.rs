@@ -23,8 +23,6 @@ pub(super) struct AdmissionPolicy {
     /// The keys that were found at work elsewhere. They stay refused, because a key that is off the committee for a few epochs
     /// looks idle although its signer still runs.
     at_work: BTreeSet<Address>,
-    /// The keys that this replica has found idle as a follower. This only saves searches, and a leader searches again.
-    idle_as_follower: BTreeSet<Address>,
     quota: Option<InsertQuota>,
     /// The validators for which the quota or the list had no room, each with the last slot in which it is reported.
     over_limit: BTreeMap<Address, Slot>,
@@ -74,16 +72,9 @@ impl AdmissionPolicy {
         self.over_limit.iter().filter(move |(_, last)| now <= **last).map(|(attester, _)| attester)
     }
 
-    /// Returns those of the keystore's `unknown` keys that a follower has yet to search for.
-    pub(super) fn select_as_follower(&mut self, unknown: BTreeSet<Address>) -> BTreeSet<Address> {
-        self.idle_as_follower.retain(|key| unknown.contains(key));
-        unknown.into_iter().filter(|key| !self.at_work.contains(key) && !self.idle_as_follower.contains(key)).collect()
-    }
-
-    /// Records a follower's search, so that a key at work stays refused if this replica becomes the leader.
-    pub(super) fn conclude_as_follower(&mut self, selected: BTreeSet<Address>, used: &RecentUse) {
-        let idle = self.record_search(selected, used);
-        self.idle_as_follower.extend(idle);
+    /// Remembers the keys that `used` shows to be at work, so that they stay refused.
+    pub(super) fn remember_at_work(&mut self, used: &RecentUse) {
+        self.at_work.extend(used.attestations.iter().map(|attestation| attestation.attester));
     }
 
     /// Returns the keys that may be admitted unless they are at work elsewhere. An insert uses its login's quota even if its key
@@ -116,20 +107,14 @@ impl AdmissionPolicy {
     /// The floor is needed even so. Another signer may have signed a block seconds ago, which no checkpoint shows yet.
     pub(super) fn conclude(
         &mut self,
-        selected: BTreeSet<Address>,
+        mut selected: BTreeSet<Address>,
         used: &RecentUse,
         begun: Slot,
     ) -> Option<(BTreeSet<Address>, Slot)> {
-        let idle = self.record_search(selected, used);
+        self.remember_at_work(used);
+        selected.retain(|attester| !self.at_work.contains(attester) && !used.uncertain.contains_key(attester));
         let floor = if planted(Fault::AdmittedWithoutFloor) { Slot::default() } else { begun };
-        (!idle.is_empty()).then_some((idle, floor))
-    }
-
-    /// Remembers the keys that are at work, and returns the `selected` keys that are idle.
-    fn record_search(&mut self, mut selected: BTreeSet<Address>, used: &RecentUse) -> BTreeSet<Address> {
-        self.at_work.extend(used.attestations.iter().map(|attestation| attestation.attester));
-        selected.retain(|attester| !self.at_work.contains(attester) && !used.uncertain.contains(attester));
-        selected
+        (!selected.is_empty()).then_some((selected, floor))
     }
 }
 

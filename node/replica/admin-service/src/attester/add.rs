@@ -150,10 +150,13 @@ impl AdminContext {
             self.require_recent(*oldest, begun, accept)?;
         }
         let history = SigningHistory::StopLines(stop_lines.clone());
-        let check = DoppelgangerCheck { binding, history, accept, slots: None, gossiped: self.gossiped_attestations() };
-        check.run(&self.chain()?.rollups, begun).await?;
+        let (chain, gossiped, closed) = (self.chain()?, self.gossiped_attestations(), self.log.closed());
+        DoppelgangerCheck { binding, history, accept, slots: None, gossiped, closed }
+            .run(&chain.rollups, &chain.signers, begun)
+            .await?;
         self.log.drop_in().declare_family(self.family(order)?).await.map_err(not_added)?;
-        Ok(begun)
+        // Read the time again, because slots may have begun during the search.
+        self.begun_slot(Usage::DropIn).await
     }
 
     /// Returns the number of attesters that can still be added.

@@ -1,0 +1,197 @@
+//! The search for other signers. Each replica keeps one record of recent signers for each rollup, and the operators' commands, the
+//! automatic admission and the watch for other signers all ask that record.
+
+mod connect;
+mod follower;
+#[cfg(test)]
+mod mock_chain;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use alloy_primitives::Address;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use ollin_l1::RollupBasics;
+use ollin_schema::view::{SearchProgress, StatusWarning, WarningCode};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::recent_use::{RecentUse, Uncertainty};
+use crate::record::{RECENT_SLOTS, RecordedCheckpoint, SignerRecord};
+use follower::RecordFollower;
+
+/// The longest wait for a record. It is below the admin port's timeout for a command.
+const MAX_WAIT: Duration = Duration::from_secs(140);
+/// The longest wait for a record to which nothing is being added.
+const MAX_WAIT_WITHOUT_PROGRESS: Duration = Duration::from_secs(20);
+/// The number of slots without a complete update of a record after which the status warns.
+const WARNING_SLOTS: u64 = 3;
+
+/// A handle to the records of recent signers, which is cheap to clone. A rollup's record starts when it is first needed, and from
+/// then on follows L1 for as long as [`Self::run`] runs.
+#[derive(Clone)]
+pub struct SignerSearch {
+    /// The rollups with a record, in the order in which their records were started.
+    rollups: watch::Sender<Vec<Arc<SearchedRollup>>>,
+    /// The function that returns the verified time since the Unix epoch, if there is one.
+    verified_time: Arc<dyn Fn() -> Option<Duration> + Send + Sync>,
+}
+
+/// One rollup's record, with the channels between its readers and the task that fills it.
+struct SearchedRollup {
+    l1: RollupBasics,
+    /// The Unix time at which the record was started.
+    started_at: u64,
+    state: watch::Sender<RecordState>,
+    requests: watch::Sender<UpdateRequests>,
+}
+
+struct RecordState {
+    record: SignerRecord,
+    /// False if the rollup's release lacks the functions that the search needs.
+    is_searchable: bool,
+    /// The number of requests for which the record was brought up to date, or for which that has proved impossible.
+    answered: u64,
+    /// The progress of the reading of checkpoints, or `None` if no checkpoint waits to be read.
+    progress: Option<SearchProgress>,
+}
+
+/// The requests to bring a record up to date at once.
+#[derive(Clone, Copy, Default)]
+struct UpdateRequests {
+    count: u64,
+    /// The number of slots that the latest request for more than [`RECENT_SLOTS`] needs, with the time of that request.
+    longer_span: Option<(u64, tokio::time::Instant)>,
+}
+
+impl SignerSearch {
+    /// Creates the handle, without any record yet. `verified_time` returns the time since the Unix epoch, if it is known.
+    pub fn new(verified_time: impl Fn() -> Option<Duration> + Send + Sync + 'static) -> Self {
+        Self { rollups: watch::Sender::default(), verified_time: Arc::new(verified_time) }
+    }
+
+    /// Fills every record and follows L1 with it, forever.
+    pub async fn run(self) -> Infallible {
+        let (mut rollups, mut running) = (self.rollups.subscribe(), FuturesUnordered::new());
+        loop {
+            let new: Vec<_> = rollups.borrow_and_update().iter().skip(running.len()).cloned().collect();
+            running.extend(new.into_iter().map(|rollup| RecordFollower::run(rollup, self.clone())));
+            tokio::select! {
+                _ = rollups.changed() => {}
+                Some(never) = running.next() => match never {},
+            }
+        }
+    }
+
+    /// Brings a rollup's record up to L1's newest block, and returns the use of `keys` in the last `slots` slots. All keys are
+    /// uncertain if that fails or takes too long. Returns `None` if the rollup's release cannot be searched.
+    pub async fn recent_use(&self, rollup: &RollupBasics, keys: &BTreeSet<Address>, slots: u64) -> Option<RecentUse> {
+        let rollup = self.started(rollup);
+        let is_answered = timeout(MAX_WAIT, rollup.update(slots)).await == Ok(true);
+        let (now, state) = (self.now(), rollup.state.borrow());
+        let mut found = state.record.recent_use(keys, slots, now);
+        if !is_answered {
+            found.doubt(keys, if state.progress.is_some() { Uncertainty::NotReadYet } else { Uncertainty::L1Fails });
+        }
+        (state.is_searchable || !is_answered).then_some(found)
+    }
+
+    /// Returns what a rollup's record holds now about `keys`, without any request to L1.
+    pub fn recorded_use(&self, rollup: &RollupBasics, keys: &BTreeSet<Address>) -> RecentUse {
+        let now = self.now();
+        self.started(rollup).state.borrow().record.recent_use(keys, RECENT_SLOTS, now)
+    }
+
+    /// Returns the checkpoints that a rollup's record has gained since its addition number `after`, in the order of their addition.
+    pub(crate) fn added_after(&self, rollup: &RollupBasics, after: u64) -> Vec<RecordedCheckpoint> {
+        let rollup = self.started(rollup);
+        let mut added: Vec<_> = rollup.state.borrow().record.checkpoints().filter(|one| one.addition > after).cloned().collect();
+        added.sort_by_key(|checkpoint| checkpoint.addition);
+        added
+    }
+
+    /// Checks whether the record of the rollup at `address` is following L1 at the Unix time `now`.
+    pub fn is_following(&self, address: Address, now: u64) -> bool {
+        self.find(address).is_some_and(|rollup| rollup.state.borrow().is_searchable && rollup.lasting_obstacle(now).is_none())
+    }
+
+    /// Returns a warning if the record of the rollup at `address` has not been complete for a few slots at the Unix time `now`.
+    pub fn warning(&self, address: Address, now: u64) -> Option<StatusWarning> {
+        let reason = self.find(address)?.lasting_obstacle(now)?;
+        let message = format!("another signer of the keys would go unnoticed on rollup {address}, because {reason}");
+        Some(StatusWarning { code: WarningCode::SignerSearch, message })
+    }
+
+    /// Returns the progress of each record that has checkpoints to read.
+    pub fn progress(&self) -> Vec<SearchProgress> {
+        self.rollups.borrow().iter().filter_map(|rollup| rollup.state.borrow().progress).collect()
+    }
+
+    fn now(&self) -> Option<u64> {
+        (self.verified_time)().map(|time| time.as_secs())
+    }
+
+    fn find(&self, address: Address) -> Option<Arc<SearchedRollup>> {
+        self.rollups.borrow().iter().find(|rollup| rollup.l1.rollup().address == address).cloned()
+    }
+
+    /// Returns a rollup's record, and starts it if there is none.
+    fn started(&self, l1: &RollupBasics) -> Arc<SearchedRollup> {
+        let mut found = None;
+        self.rollups.send_if_modified(|rollups| {
+            found = rollups.iter().find(|rollup| rollup.l1.rollup() == l1.rollup()).cloned();
+            let is_new = found.is_none();
+            if is_new {
+                rollups.push(Arc::clone(found.insert(Arc::new(SearchedRollup::new(l1.clone())))));
+            }
+            is_new
+        });
+        found.expect("the closure has found or inserted the record")
+    }
+}
+
+impl SearchedRollup {
+    fn new(l1: RollupBasics) -> Self {
+        let state = RecordState { record: SignerRecord::new(l1.schedule()), is_searchable: true, answered: 0, progress: None };
+        Self {
+            l1,
+            started_at: ollin_clock::now().as_secs(),
+            state: watch::Sender::new(state),
+            requests: watch::Sender::default(),
+        }
+    }
+
+    /// Requests an update that covers `slots` slots, and waits for it. Returns false if the record has stopped making progress.
+    async fn update(&self, slots: u64) -> bool {
+        let (mut state, mut request) = (self.state.subscribe(), 0);
+        self.requests.send_modify(|requests| {
+            requests.count += 1;
+            request = requests.count;
+            if slots > RECENT_SLOTS {
+                requests.longer_span = Some((slots, tokio::time::Instant::now()));
+            }
+        });
+        loop {
+            let additions = state.borrow().record.additions();
+            let change = state.wait_for(|state| state.answered >= request || state.record.additions() > additions);
+            match timeout(MAX_WAIT_WITHOUT_PROGRESS, change).await {
+                Ok(Ok(state)) if state.answered >= request => return true,
+                Ok(Ok(_)) => {}
+                Ok(Err(_)) | Err(_) => return false,
+            }
+        }
+    }
+
+    /// Returns the reason why the record has not been complete for `WARNING_SLOTS`. The first reading is no such reason.
+    fn lasting_obstacle(&self, now: u64) -> Option<Uncertainty> {
+        let state = self.state.borrow();
+        let age_s = now.saturating_sub(state.record.covered().end.max(self.started_at));
+        let is_lasting = state.is_searchable && age_s > self.l1.schedule().slot_duration.saturating_mul(WARNING_SLOTS);
+        state.record.uncertainty(RECENT_SLOTS, now).filter(|reason| is_lasting && *reason != Uncertainty::NotReadYet)
+    }
+}

@@ -1,0 +1,202 @@
+//! A mock of an L1 endpoint on loopback, with a rollup of a later release and the limits of real providers.
+
+use std::net::Ipv4Addr;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use alloy_primitives::{Address, B256, Bloom, Bytes, U64, U256, hex, keccak256};
+use axum::routing::post;
+use axum::{Json, Router};
+use ollin_l1::{L1ClientConfig, RollupBasics, RollupId};
+use ollin_protocol::schedule::Schedule;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+pub(super) const SCHEDULE: Schedule =
+    Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
+pub(super) const BLOCKS_PER_SLOT: u64 = 6;
+const ROLLUP: Address = Address::repeat_byte(0x22);
+
+/// A checkpoint that a rollup of version 5 has accepted. The mock's checkpoints all carry its attestation.
+pub(super) static RECORDED: LazyLock<RecordedProposal> = LazyLock::new(|| {
+    let recording: Value = serde_json::from_str(include_str!("../../fixtures/checkpoints-v5.json")).unwrap();
+    RecordedProposal::deserialize(&recording["checkpoints"][0]).unwrap()
+});
+
+#[derive(Deserialize)]
+pub(super) struct RecordedProposal {
+    input: Bytes,
+    payload_digest: B256,
+    attestations_hash: B256,
+    pub(super) committee: [Address; 1],
+}
+
+/// The state of a chain whose block number N has the timestamp 12 N, and the limits of the endpoint that shows it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct MockChain {
+    pub(super) head: u64,
+    /// The rollup's events, each with its block, in log order.
+    pub(super) events: Vec<(u64, MockEvent)>,
+    /// The number of blocks by which the node that answers log queries is behind.
+    pub(super) log_lag_blocks: u64,
+    /// The first block that the endpoint still has. It answers requests for earlier blocks with an error.
+    pub(super) first_block: u64,
+    /// True if the endpoint has the state of every block, and not only of the last 16.
+    pub(super) has_old_state: bool,
+    /// The number N such that every Nth request is answered with "too many requests", if any.
+    pub(super) limits_every: Option<u64>,
+    pub(super) requests: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum MockEvent {
+    /// A proposal that the attester of [`RECORDED`] has signed.
+    ProposedByKnownKey,
+    ProposedByStranger,
+    /// The invalidation of the last checkpoint.
+    Invalidated,
+}
+
+/// Starts a server for each function that maps a JSON-RPC request to its result or error, and returns a client for all of them.
+pub(super) async fn serve<F>(
+    endpoints: impl IntoIterator<Item = F>,
+    circuits: B256,
+) -> (RollupBasics, JoinSet<std::io::Result<()>>)
+where
+    F: Fn(&Value) -> Value + Clone + Send + Sync + 'static,
+{
+    let (mut servers, mut rpc_urls) = (JoinSet::new(), Vec::new());
+    for answer in endpoints {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        rpc_urls.push(format!("http://{}", listener.local_addr().unwrap()).parse().unwrap());
+        let handler = move |Json(request): Json<Value>| {
+            let mut response = answer(&request);
+            (response["jsonrpc"], response["id"]) = ("2.0".into(), request["id"].clone());
+            std::future::ready(Json(response))
+        };
+        servers.spawn(axum::serve(listener, Router::new().route("/", post(handler))).into_future());
+    }
+    let config = L1ClientConfig {
+        rpc_urls,
+        trace_urls: Vec::new(),
+        consensus_urls: Vec::new(),
+        blob_file_store_urls: Vec::new(),
+        registry: Address::ZERO,
+        rollup_version: None,
+        expected_chain_id: None,
+        ethereum_slot_duration: SCHEDULE.ethereum_slot_duration,
+        request_timeout: Duration::from_secs(60),
+    };
+    let rollup = RollupBasics::of_known_rollup(config, RollupId { chain_id: 1, address: ROLLUP }, SCHEDULE, [circuits; 2]);
+    (rollup.unwrap(), servers)
+}
+
+/// Returns the function that answers requests from the current value of `chain`.
+pub(super) fn endpoint(chain: &watch::Sender<MockChain>) -> impl Fn(&Value) -> Value + Clone + Send + Sync + use<> {
+    let chain = chain.clone();
+    move |request| {
+        chain.send_modify(|chain| chain.requests += 1);
+        match chain.borrow().answer(request["method"].as_str().unwrap(), &request["params"]) {
+            Ok(result) => json!({"result": result}),
+            Err((code, message)) => json!({"error": {"code": code, "message": message}}),
+        }
+    }
+}
+
+fn word(number: u64) -> B256 {
+    U256::from(number).into()
+}
+
+/// Reads a block number, or the number in the hash of a block or a transaction.
+fn number(value: &Value) -> u64 {
+    U256::deserialize(value.get("blockHash").unwrap_or(value)).unwrap().to()
+}
+
+impl MockChain {
+    fn answer(&self, method: &str, params: &Value) -> Result<Value, (i64, &'static str)> {
+        if self.limits_every.is_some_and(|every| self.requests.is_multiple_of(every)) {
+            return Err((429, "too many requests"));
+        }
+        let block = |tag: &Value| if tag == "latest" { self.head } else { number(tag) };
+        let kept = |block: u64| if block < self.first_block { Err((4444, "history is pruned")) } else { Ok(block) };
+        match method {
+            "eth_getBlockByNumber" => Ok(self.block(kept(block(&params[0]))?)),
+            "eth_getLogs" => Ok(self.logs(kept(block(&params[0]["fromBlock"]))?, &params[0])),
+            "eth_getTransactionByHash" => Ok(transaction(&params[0])),
+            "eth_call" if block(&params[1]) + 16 < self.head && !self.has_old_state => Err((-32000, "missing trie node")),
+            "eth_call" => Ok(json!(self.call(params[0]["input"].as_str().unwrap(), block(&params[1])))),
+            _ => Err((-32601, "the method does not exist")),
+        }
+    }
+
+    fn block(&self, block: u64) -> Value {
+        let mut header = json!({
+            "number": U64::from(block), "hash": word(block), "timestamp": U64::from(block * SCHEDULE.ethereum_slot_duration),
+            "logsBloom": Bloom::repeat_byte(1), "miner": Address::ZERO, "extraData": "0x", "nonce": "0x0000000000000000",
+            "difficulty": "0x0", "gasLimit": "0x1", "gasUsed": "0x0", "transactions": [], "uncles": [],
+        });
+        for root in ["parentHash", "sha3Uncles", "stateRoot", "transactionsRoot", "receiptsRoot", "mixHash"] {
+            header[root] = json!(B256::ZERO);
+        }
+        if block <= self.head { header } else { Value::Null }
+    }
+
+    /// Returns the blocks of the checkpoints that are in the pending chain after the first `events` events. A checkpoint's archive
+    /// root is its block's number.
+    fn pending_chain(&self, events: usize) -> Vec<u64> {
+        let mut chain = Vec::new();
+        for (block, event) in &self.events[..events] {
+            if *event == MockEvent::Invalidated { chain.truncate(chain.len() - 1) } else { chain.push(*block) }
+        }
+        chain
+    }
+
+    fn call(&self, input: &str, block: u64) -> Bytes {
+        let calls = |function: &str| input.starts_with(&hex::encode_prefixed(&keccak256(function)[..4]));
+        let chain = self.pending_chain(self.events.partition_point(|(at, _)| *at <= block));
+        let words = if calls("getTips()") {
+            vec![word(chain.len() as u64), word(0)]
+        } else if calls("archiveAt(uint256)") {
+            vec![word(chain.last().copied().unwrap_or_default())]
+        } else {
+            vec![word(1)]
+        };
+        words.concat().into()
+    }
+
+    fn logs(&self, from: u64, query: &Value) -> Value {
+        let blocks = from..=number(&query["toBlock"]).min(self.head - self.log_lag_blocks);
+        let log = |block: u64, topics: &[B256], words: &[B256]| {
+            json!({
+                "address": ROLLUP, "topics": topics, "data": Bytes::from(words.concat()), "blockNumber": U64::from(block),
+                "blockHash": word(block), "transactionHash": word(block), "transactionIndex": "0x0", "logIndex": "0x0", "removed": false,
+            })
+        };
+        if query["address"].is_null() {
+            // Other contracts log something in every block.
+            return blocks.map(|block| log(block, &[], &[])).collect();
+        }
+        let events = self.events.iter().enumerate().filter(|(_, (block, _))| blocks.contains(block));
+        let of_event = |(position, &(block, event)): (usize, &(u64, MockEvent))| {
+            let tip = self.pending_chain(position).len() as u64;
+            if event == MockEvent::Invalidated {
+                return log(block, &[keccak256("CheckpointInvalidated(uint256)"), word(tip)], &[]);
+            }
+            // With another digest, the same signature recovers to an unrelated address.
+            let digest = if event == MockEvent::ProposedByKnownKey { RECORDED.payload_digest } else { word(block) };
+            let topics = [keccak256("CheckpointProposed(uint256,bytes32,bytes32[],bytes32,bytes32)"), word(tip + 1), word(block)];
+            log(block, &topics, &[word(96), digest, RECORDED.attestations_hash, word(0)])
+        };
+        events.map(of_event).collect()
+    }
+}
+
+fn transaction(hash: &Value) -> Value {
+    json!({
+        "type": "0x0", "hash": hash, "from": Address::ZERO, "to": ROLLUP, "input": RECORDED.input, "nonce": "0x0", "gas": "0x1",
+        "gasPrice": "0x1", "value": "0x0", "v": "0x1b", "r": "0x1", "s": "0x1",
+    })
+}
