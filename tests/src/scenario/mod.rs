@@ -23,6 +23,7 @@ mod hostile_wallets;
 mod input_changed;
 mod key_migration;
 mod l1_stall;
+mod lagging_time;
 mod leader_kill;
 mod leader_removal;
 mod leadership;
