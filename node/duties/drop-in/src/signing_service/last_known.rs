@@ -1,5 +1,6 @@
 //! A value from L1 that is read only on demand, and that stays available while L1 fails.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
@@ -12,12 +13,12 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// The minimum time between two reads of one value, so that a client cannot flood the operator's endpoints.
 const MIN_READ_INTERVAL: Duration = Duration::from_secs(1);
 
-type SharedRead<T> = Shared<BoxFuture<'static, Option<T>>>;
+type SharedRead = Shared<BoxFuture<'static, ()>>;
 
 /// The last known value, and the latest read of it. Each lock is held for one lookup or update.
 pub(super) struct LastKnown<T> {
-    value: Mutex<Option<T>>,
-    read: Mutex<Option<(Instant, SharedRead<T>)>>,
+    value: Arc<Mutex<Option<T>>>,
+    read: Mutex<Option<(Instant, SharedRead)>>,
 }
 
 impl<T: Copy + Send + Sync + 'static> LastKnown<T> {
@@ -25,18 +26,21 @@ impl<T: Copy + Send + Sync + 'static> LastKnown<T> {
         *self.value.lock()
     }
 
-    /// Updates the value with the result of `read`, unless that fails or takes too long, and returns the last known value.
+    /// Updates the value with the result of `read`, and returns the last known value. A read that takes too long for this call
+    /// goes on, so that a slow endpoint still supplies the value for later calls.
     ///
     /// If another read has just started, this call waits for that one instead. Going on at once would let a client have a request
     /// judged by an outdated value.
     pub(super) async fn refresh(&self, read: impl Future<Output = Option<T>> + Send + 'static) -> Option<T> {
+        let value = Arc::clone(&self.value);
+        let update = read.map(move |found| found.into_iter().for_each(|found| *value.lock() = Some(found)));
         let shared = {
             let mut latest = self.read.lock();
             latest.take_if(|(started, _)| started.elapsed() >= MIN_READ_INTERVAL);
-            latest.get_or_insert_with(|| (Instant::now(), read.boxed().shared())).1.clone()
+            latest.get_or_insert_with(|| (Instant::now(), tokio::spawn(update).map(drop).boxed().shared())).1.clone()
         };
-        if let Ok(Some(value)) = timeout(READ_TIMEOUT, shared).await {
-            *self.value.lock() = Some(value);
+        if timeout(READ_TIMEOUT, shared).await.is_err() {
+            tracing::debug!("L1 is slow, so a node's transaction is judged by earlier values");
         }
         self.get()
     }
@@ -44,7 +48,7 @@ impl<T: Copy + Send + Sync + 'static> LastKnown<T> {
 
 impl<T> Default for LastKnown<T> {
     fn default() -> Self {
-        Self { value: Mutex::default(), read: Mutex::default() }
+        Self { value: Arc::default(), read: Mutex::default() }
     }
 }
 
@@ -62,6 +66,16 @@ mod tests {
             known.read.lock().take();
             assert_eq!(known.refresh(read).await, Some(7));
         }
+    }
+
+    #[tokio::test]
+    async fn a_read_that_was_too_slow_for_its_request_supplies_the_value_later() {
+        let (known, (respond, response)) = (LastKnown::default(), tokio::sync::oneshot::channel());
+        assert_eq!(known.refresh(response.map(Result::ok)).await, None);
+        respond.send(7).unwrap();
+        let (_, read) = known.read.lock().take().unwrap();
+        read.await;
+        assert_eq!(known.get(), Some(7));
     }
 
     #[tokio::test]

@@ -29,7 +29,7 @@ pub(super) mod abi {
 
 /// Returns the most gas that `transaction` can use. That is its gas limit, unless it only pays publishers, or only makes one of
 /// `rollups` invalidate or prune. The recipients of a payment must have been checked before.
-pub(super) fn highest_use(transaction: &NodeTransaction, rollups: &[Address]) -> u64 {
+pub(super) fn most_gas_used(transaction: &NodeTransaction, rollups: &[Address]) -> u64 {
     let NodeTransaction { to, ref calldata, value_wei, gas_limit, .. } = *transaction;
     let bound = match value_wei {
         _ if to != MULTICALL3 => None,

@@ -57,9 +57,10 @@ struct Cost {
 struct NonceCharge {
     /// The highest amounts among the transactions of this nonce. L1 mines only one of them.
     cost: Cost,
-    /// The latest transaction of this nonce that was signed during a proposer's duty.
-    of_proposer: Option<ProposerTransaction>,
-    last_signed: Instant,
+    /// The transaction of this nonce that a proposer first offered.
+    proposer_transaction: Option<ProposerTransaction>,
+    /// The start of the 24 hours for which the charge counts.
+    charged_at: Instant,
 }
 
 /// The cap that a transaction would exceed.
@@ -114,22 +115,20 @@ impl SpendingLedger {
 
         let mut accounts = self.accounts.lock();
         let charges = accounts.entry(account).or_default();
-        charges.retain(|_, charge| now.saturating_duration_since(charge.last_signed) < DAY);
+        charges.retain(|_, charge| now.saturating_duration_since(charge.charged_at) < DAY);
         let earlier = charges.get(&nonce).copied();
         let count = if context.has_proposer_duty { MAX_DAILY_NONCES } else { MAX_DAILY_NONCES_WITHOUT_DUTY };
         if earlier.is_none() && charges.len() >= count {
             return Err(SpendingRefusal::Nonces { account, count });
         }
-        let of_proposer = match context.has_proposer_duty {
-            true => Some(ProposerTransaction::of(transaction)),
-            false => earlier.and_then(|earlier| earlier.of_proposer),
-        };
-        let is_for_duty = context.has_proposer_duty || of_proposer.is_some_and(|signed| signed.is_replaced_by(transaction));
+        let proposed = earlier.and_then(|earlier| earlier.proposer_transaction);
+        let is_replacement = proposed.is_some_and(|proposed| proposed.is_replaced_by(transaction, now));
+        let is_for_duty = context.has_proposer_duty || is_replacement;
         let cost = if is_for_duty {
             Cost { fee_wei, fee_without_duty_wei: 0, value_wei }
         } else {
             context.check_tip(transaction)?;
-            let fee_wei = transaction.highest_fee_wei(gas::highest_use(transaction, rollups));
+            let fee_wei = transaction.highest_fee_wei(gas::most_gas_used(transaction, rollups));
             Cost { fee_wei, fee_without_duty_wei: fee_wei, value_wei }
         };
 
@@ -141,7 +140,13 @@ impl SpendingLedger {
             total.fee_without_duty_wei = 0;
         }
         self.check_daily(transaction, total, earlier.as_ref())?;
-        charges.insert(nonce, NonceCharge { cost, of_proposer, last_signed: now });
+        // A replacement is not recorded as the proposer's transaction, because it could then be raised by the same factors again.
+        let is_new_offer = context.has_proposer_duty && !is_replacement;
+        let proposer_transaction = if is_new_offer { Some(ProposerTransaction::of(transaction, now)) } else { proposed };
+        // A caller without a duty must not keep a proposer's fees in the ledger, until they fill the daily cap.
+        let kept = earlier.filter(|_| proposed.is_some() && !context.has_proposer_duty);
+        let charged_at = kept.map_or(now, |earlier| earlier.charged_at);
+        charges.insert(nonce, NonceCharge { cost, proposer_transaction, charged_at });
         if total.fee_wei > self.limits.daily_fees_wei / 2 {
             let fees_eth = ether(total.fee_wei);
             tracing::warn!(%account, fees_eth, "an account has used over half of OLLIN_MAX_DAILY_FEES_ETH: raise it before a checkpoint is refused");
@@ -165,7 +170,7 @@ impl SpendingLedger {
         check("the daily fees", total.fee_wei, "OLLIN_MAX_DAILY_FEES_ETH", self.limits.daily_fees_wei)?;
         check("the daily payments", total.value_wei, "OLLIN_MAX_DAILY_FUNDING_ETH", self.limits.daily_funding_wei)?;
         check(
-            "without a proposer's duty, the daily fees",
+            "without a proposer's duty of the login in the signer's URL, the daily fees",
             total.fee_without_duty_wei,
             "OLLIN_MAX_DAILY_FEES_WITHOUT_DUTY_ETH",
             self.limits.daily_fees_without_duty_wei,

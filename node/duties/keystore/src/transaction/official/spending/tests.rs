@@ -165,6 +165,29 @@ fn after_the_slot_a_proposers_nonce_takes_no_other_call_and_no_higher_raise() {
 }
 
 #[test]
+fn the_replacements_that_a_proposer_has_sent_are_no_base_for_further_raises_after_its_slot() {
+    let all = attempts(checkpoint(750_000, 0, GWEI));
+    for sent in [&all[..], &all[7..]] {
+        let replica = Replica::new();
+        sent.iter().for_each(|attempt| replica.sign(attempt, PROPOSING).unwrap());
+        assert!(replica.refusal(&empty(0, 2000 * GWEI), IDLE).contains("without a proposer's duty"));
+    }
+}
+
+#[test]
+fn a_caller_without_a_duty_neither_raises_nor_prolongs_the_charge_of_an_old_checkpoint() {
+    let limits = SpendingLimits { daily_fees_wei: ETH / 5, ..DEFAULT_LIMITS };
+    let (ledger, start, first) = (SpendingLedger::new(limits), Instant::now(), checkpoint(FALLBACK_GAS, 0, GWEI));
+    let charge = |transaction: &NodeTransaction, context, after| ledger.charge(transaction, &context, &[], start + after);
+    charge(&first, PROPOSING, Duration::ZERO).unwrap();
+    assert!(charge(&raised(&first, 800), IDLE, DAY / 24).is_err());
+    charge(&empty(0, 0), IDLE, DAY / 2).unwrap();
+    let most_of_the_cap = checkpoint(FALLBACK_GAS, 1, 11 * GWEI);
+    assert!(charge(&most_of_the_cap, PROPOSING, DAY / 2).is_err());
+    charge(&most_of_the_cap, PROPOSING, DAY).unwrap();
+}
+
+#[test]
 fn invalidations_prunes_and_payments_pass_without_a_duty_with_all_their_replacements() {
     let selectors =
         [invalidateBadAttestationCall::SELECTOR, invalidateInsufficientAttestationsCall::SELECTOR, pruneCall::SELECTOR];
@@ -251,7 +274,7 @@ fn a_nonce_counts_once_at_its_highest_fee_for_24_hours() {
 #[test]
 fn transactions_without_a_fee_neither_grow_the_ledger_without_bound_nor_take_a_proposers_nonces() {
     let (replica, charge) =
-        (Replica::new(), NonceCharge { cost: Cost::default(), of_proposer: None, last_signed: Instant::now() });
+        (Replica::new(), NonceCharge { cost: Cost::default(), proposer_transaction: None, charged_at: Instant::now() });
     for (count, context) in [(MAX_DAILY_NONCES_WITHOUT_DUTY, IDLE), (MAX_DAILY_NONCES, PROPOSING)] {
         replica.0.accounts.lock().insert(SENDER, (1..).take(count).map(|nonce| (nonce, charge)).collect());
         assert!(matches!(replica.sign(&empty(0, 0), context), Err(SpendingRefusal::Nonces { .. })));
