@@ -22,9 +22,10 @@ const L1_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) fn keystore(arguments: &InitArgs, warnings: &mut Vec<String>) -> Result<Vec<Address>> {
     let Some(path) = &arguments.keystore else { return Ok(Vec::new()) };
     let keystore = Keystore::load_for(path, arguments.usage.keystore_purpose())?;
-    let is_left_out = |code| arguments.without_publishers && code == KeystoreWarningCode::Publisher;
-    warnings
-        .extend(keystore.warnings().iter().filter(|warning| !is_left_out(warning.code)).map(|warning| warning.message.clone()));
+    let concerns_removed_key = |code| arguments.without_publishers && code == KeystoreWarningCode::Publisher;
+    warnings.extend(
+        keystore.warnings().iter().filter(|warning| !concerns_removed_key(warning.code)).map(|warning| warning.message.clone()),
+    );
     for file in keystores_with_references(path)? {
         warnings.push(format!("{} refers to other files, which were not copied: put them on each host", file.display()));
     }

@@ -106,7 +106,9 @@ fn write_host_files(folder: &Path, arguments: &InitArgs, nodes: &[Node<'_>]) -> 
         let name = file.with_extension("json");
         let copy = folder.join("keys").join(name.file_name().context("the keystore has no file name")?);
         let mut contents = fs::read(&file)?;
-        if arguments.without_publishers {
+        // A replica skips a hidden file that is no keystore, such as `._keystore.json` from macOS.
+        let is_hidden = file.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+        if arguments.without_publishers && (!is_hidden || String::from_utf8_lossy(&contents).contains(r#""schemaVersion""#)) {
             contents = publishers::remove_from(contents).with_context(|| format!("{} is not JSON", file.display()))?;
         }
         write_file(&copy, FILE_MODE, contents)?;

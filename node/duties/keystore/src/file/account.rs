@@ -275,7 +275,9 @@ fn key_files(place: &FieldLocation, path: &Path, reading: &mut LoadDiagnostics) 
     });
     let place = place.key("path");
     if files.is_empty() && unreadable.is_empty() {
-        reading.fault(place.fault(format!("is {}, which holds no *.json file", path.display()), "at least one key file", ""));
+        // A mount that has gone away leaves an empty directory.
+        let found = format!("is {}, which holds no *.json file", path.display());
+        reading.report_unreadable(place.fault(found, "at least one key file", ""));
     }
     for UnreadableFile { path, error } in unreadable {
         let found = value::describe_unreadable(&path, &error);

@@ -61,7 +61,7 @@ impl LoadDiagnostics {
     }
 
     /// Turns all but the first `count` skipped files into faults.
-    pub(super) fn require_files_since(&mut self, count: usize) {
+    pub(super) fn fail_for_files_skipped_after(&mut self, count: usize) {
         self.faults.extend(self.skipped_files.drain(count..));
     }
 

@@ -40,6 +40,8 @@ impl DirectoryListing {
         for path in json_entries(directory)? {
             let was_in_use = reading.earlier_files.contains(&path);
             if !was_in_use && path.symlink_metadata().is_ok_and(|entry| entry.is_dir()) {
+                // Docker makes a directory in place of a mounted file that is missing.
+                reading.warn(KeystoreWarningCode::Unused, format!("{} is not used: it is a directory", path.display()));
                 continue;
             }
             let text = read_regular_file(&path);

@@ -132,7 +132,7 @@ fn resolve_publishers(accounts: Vec<LocatedAccount>, purpose: KeystorePurpose, r
     let accounts: Vec<_> = accounts.into_iter().flat_map(|account| account.resolve(reading)).collect();
     if accounts.is_empty() {
         // Without any of these publishers, nobody would pay, or the attesters would pay instead.
-        reading.require_files_since(earlier_skipped);
+        reading.fail_for_files_skipped_after(earlier_skipped);
     }
     check_publishers(accounts, purpose, reading)
 }
@@ -149,7 +149,7 @@ fn open_local_keys(accounts: Vec<LocatedAccount>, reading: &mut LoadDiagnostics)
                 Signer::Varying(_) => skipped.push(place.fault("has its key at a remote signer", "a key on this host", "")),
             }
         }
-        reading.require_files_since(earlier_skipped);
+        reading.fail_for_files_skipped_after(earlier_skipped);
         skipped.extend(reading.faults.drain(earlier_faults..));
     }
     for fault in skipped {

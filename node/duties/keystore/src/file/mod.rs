@@ -115,7 +115,7 @@ pub(crate) fn open(
 ) -> Result<UnboundKeystore, KeystoreError> {
     let resolved = merge::resolve(read_documents(path, reading)?, purpose, reading);
     if resolved.keys.attesters.is_empty() || !reading.faults.is_empty() {
-        reading.require_files_since(0);
+        reading.fail_for_files_skipped_after(0);
     }
     reading.require_no_fault()?;
     reading.warn_about_skipped_files(purpose);

@@ -560,6 +560,7 @@ fn a_start_fails_and_names_the_unreadable_file_if_no_attester_or_no_publisher_of
     assert!(partial.is_incomplete && partial.warnings()[0].message.contains("the replica restarts"));
 
     let folder = Folder::new(&[]);
+    assert!(with(json!([KEY_0, {"path": folder.0.path(), "password": "x"}]), json!(KEY_1)).unwrap().is_incomplete);
     std::os::unix::fs::symlink("nowhere", folder.0.path().join("only.json")).unwrap();
     assert!(start(&folder).unwrap_err().to_string().contains("only.json cannot be read"));
 }
@@ -578,7 +579,7 @@ fn hidden_files_count_only_if_they_look_like_keystores_or_key_files() {
         fs::create_dir(directory.join("backup.json")).unwrap();
     }
     let loaded = folder.load().unwrap();
-    assert_eq!((loaded.attesters().count(), loaded.warnings().len(), loaded.is_exposed()), (2, 8, false));
+    assert_eq!((loaded.attesters().count(), loaded.warnings().len(), loaded.is_exposed()), (2, 10, false));
 
     folder.write(".second.json", r#"{"schemaVersion": 1, "valid"#);
     assert!(folder.faults()[0].file.ends_with(".second.json"), "a damaged keystore is reported although it is hidden");
