@@ -41,8 +41,12 @@ async fn forward_requests(wire: &mut PgConnection, client: &DatabaseClient, shar
             return Err(SqlError::CompanionAsksCompanion.into());
         }
         shared.last_use.touch();
-        // If the node goes away, the connections that carry its request are closed, so that the replicas drop a waiting claim.
-        match wire.run_until_closed(shared.forwarder.forward::<DatabaseConnection>(login, request)).await? {
+        let may_claim = request.windows(b"insert".len()).any(|word| word.eq_ignore_ascii_case(b"insert"));
+        let forwarding = shared.forwarder.forward::<DatabaseConnection>(login, request);
+        // If the node goes away, the connections that carry its claim are closed, so that the replicas drop it. Other requests go
+        // on, because a node that stops may still give a duty back.
+        let outcome = if may_claim { wire.run_until_closed(forwarding).await? } else { forwarding.await };
+        match outcome {
             Ok(answer) => {
                 wire.write(&answer.frames).await?;
                 if answer.is_fatal {
