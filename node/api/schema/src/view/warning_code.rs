@@ -162,8 +162,8 @@ warning_codes! {
     VotePolicy = "vote_policy",
     /// Other users can read the keystore. Run `chmod 600` on its files.
     KeystoreMode = "keystore_mode",
-    /// The keystore's files have changed and are invalid. This replica keeps its earlier keys, but would not start again. Its log
-    /// and `ollin keys check` name the fault.
+    /// A file of the keystore is invalid or cannot be read. This replica keeps the keys that it has, but would not start again with
+    /// all keys. Its log and `ollin keys check` name the fault.
     KeystoreNotReloaded = "keystore_not_reloaded",
     /// A key has left this replica's keystore, although its attester is not released. Put the key back, or run
     /// `ollin attester release`. If the key has moved to the official nodes, restart the replica.
