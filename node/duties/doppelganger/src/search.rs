@@ -42,7 +42,7 @@ pub struct SignerSearch {
     verified_time: Arc<dyn Fn() -> Option<Duration> + Send + Sync>,
 }
 
-/// One rollup's record, with the channels between its readers and the task that fills it.
+/// The record of one rollup, with the channels between its readers and the task that fills it.
 struct SearchedRollup {
     l1: RollupBasics,
     /// The Unix time at which the record was started.

@@ -29,7 +29,7 @@ const SLOTS_AHEAD: u64 = 2;
 /// The number of slots by which a duty may be behind. A node cancels its transaction when the slot has ended.
 const SLOTS_BEHIND: u64 = 1;
 
-/// What this replica has last read from L1 for the transactions of official nodes.
+/// The transaction counts and the gas price that this replica has last read from L1.
 #[derive(Default)]
 pub(super) struct L1Readings {
     /// The counts of the keystore's accounts. The lock is held for one lookup.

@@ -15,7 +15,7 @@ const CALL_TIP_FACTOR: u128 = 16;
 /// The same multiple for a cancellation, whose last speed-up offers up to 192 times the usual tip.
 const CANCELLATION_TIP_FACTOR: u128 = 256;
 
-/// What a replica knows about the circumstances of one transaction.
+/// The caller's duty and the state of L1 at the time of one transaction, as far as this replica knows them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransactionContext {
     /// True if the log has a proposer's duty of the caller in a slot near the present.
