@@ -47,7 +47,7 @@ pub struct ConsensusConfig {
 pub struct RaftTimers {
     pub heartbeat: Duration,
     /// The time for which the leader waits for the response to a heartbeat, or `None` to wait for one heartbeat interval. A later
-    /// response does not renew the leader's lease.
+    /// response does not renew the leader's lease. The next heartbeat to a follower waits until the previous one has ended.
     pub heartbeat_timeout: Option<Duration>,
     /// The minimum time that a follower waits before it starts an election. The wait begins when the leader's lease ends, which
     /// is the period after each heartbeat in which followers refuse to vote for another replica.

@@ -6,7 +6,6 @@
 //! lease (see "Absent on purpose" in `docs/ARCHITECTURE.md`).
 
 mod hand_over;
-mod heartbeat;
 mod leader_exit;
 mod stall;
 mod watchdog;
@@ -22,7 +21,6 @@ use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, watch};
 
 pub use hand_over::{HandOverError, HandOverRefusal, HandedOver};
-pub(crate) use heartbeat::send_heartbeats;
 pub(crate) use leader_exit::LeaderExitDetector;
 pub(crate) use stall::hand_over_when_stalled;
 pub(crate) use watchdog::Watchdog;

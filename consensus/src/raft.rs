@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::entry::RaftEntry;
+use openraft::errors::RaftError;
+use openraft::raft::{VoteRequest, VoteResponse};
+use openraft::storage::RaftStateMachine;
 use serde::{Deserialize, Serialize};
 
 use crate::membership::{Member, MembershipRecord};
@@ -72,6 +75,17 @@ impl VoteRecord {
     pub(crate) fn into_raft(self) -> Vote {
         if self.committed { Vote::new_committed(self.term, self.voted_for) } else { Vote::new(self.term, self.voted_for) }
     }
+}
+
+/// Passes a vote request to Raft, which considers it even if the current leader's lease has not ended. Terms and logs are
+/// compared as for any other request.
+pub(crate) async fn vote_despite_lease(
+    raft: &openraft::Raft<Raft, impl RaftStateMachine<Raft>>,
+    mut request: VoteRequest<Raft>,
+) -> Result<VoteResponse<Raft>, RaftError<Raft>> {
+    // openraft lifts the lease only for a request that names the voter's own current vote.
+    request.leadership_transfer_from = Some(raft.with_raft_state(|state| *state.vote_ref()).await?);
+    raft.vote(request).await
 }
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {

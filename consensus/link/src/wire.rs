@@ -22,9 +22,9 @@ pub const MAX_SNAPSHOT_BYTES: usize = 2 << 30;
 pub const MAX_ENVELOPE_BYTES: usize = 1 << 20;
 /// The lowest network throughput that the timeouts allow for, in bytes per second.
 const MIN_BYTES_PER_SECOND: usize = 128 << 10;
-/// The minimum timeout for sending data to another replica. openraft's own timeout for an append is one heartbeat interval, which
-/// is too short for a slow disk sync at the receiver or for several MiB over a slow network. Heartbeats use a separate
-/// connection, so the longer timeout does not delay them.
+/// The minimum timeout for sending data to another replica. The timeout of a heartbeat is too short for a slow disk sync at the
+/// receiver or for several MiB over a slow network. Heartbeats use a separate connection, so the longer timeout does not delay
+/// them.
 const MIN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the timeout for sending `bytes` bytes to another replica. It grows with the size, because a transfer that times out on

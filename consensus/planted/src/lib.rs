@@ -40,7 +40,7 @@ macro_rules! faults {
 
 faults! {
 
-    /// a restarted leader resumes leading from the vote on its disk, without winning an election
+    /// a restarted leader's store tells Raft that this replica still leads
     LeaderByMemory = "leader-by-memory",
     /// a new leader becomes active before it has applied the entries of earlier terms
     ActsBeforeBarrier = "acts-before-barrier",

@@ -12,7 +12,7 @@ use super::Leadership;
 use crate::log_error::{LogError, describe_leader};
 use crate::membership::MemberKind;
 use crate::primitives::incarnation::RaftId;
-use crate::raft::{Raft, Vote, log_id};
+use crate::raft::{Raft, Vote, log_id, vote_despite_lease};
 use crate::runtime;
 
 /// The minimum timeout for one hand-over attempt.
@@ -88,6 +88,7 @@ impl Leadership {
             return Err(HandOverRefusal::Witness { to }.into());
         }
         let halted = |error: &dyn std::error::Error| HandOverError::Halted { reason: error.to_string() };
+        let pause = self.inner.shared.recovery.pause_campaigns(&self.inner.raft);
         self.inner.raft.trigger().transfer_leader(id).await.map_err(|error| halted(&error))?;
         let wait = MIN_TRANSFER_TIMEOUT.max(self.inner.lease * 2);
         if let Some(leader) = self.another_leader(wait).await {
@@ -104,6 +105,7 @@ impl Leadership {
         }
         tracing::warn!(%to, "leadership was not taken over in time: an election is held");
         self.step_down(id, metrics.current_term).await;
+        drop(pause);
         let leader = self.any_leader(REELECTION_TIMEOUT, metrics.current_term).await.and_then(|id| self.name(id));
         Err(HandOverRefusal::NotTaken { to, waited_ms: runtime::elapsed_ms(started), leader }.into())
     }
@@ -131,9 +133,8 @@ impl Leadership {
             return;
         }
         let last = self.inner.shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
-        let mut request = VoteRequest::new(Vote::new(metrics.current_term.saturating_add(1), other), last);
-        request.leadership_transfer = true;
-        match runtime::timeout(MIN_TRANSFER_TIMEOUT, self.inner.raft.vote(request)).await {
+        let request = VoteRequest::new(Vote::new(metrics.current_term.saturating_add(1), other), last);
+        match runtime::timeout(MIN_TRANSFER_TIMEOUT, vote_despite_lease(&self.inner.raft, request)).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => tracing::error!(%error, "raft has stopped"),
             Err(_) => tracing::warn!("stepping down is delayed by the disk"),

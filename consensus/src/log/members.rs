@@ -8,10 +8,10 @@ use futures::future::join_all;
 use ollin_guard::SetupPhase;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_text::comma_separated;
-use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ChangeMembershipError, ClientWriteError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::{ChangeMembershipRequest, Precondition};
+use openraft::{ChangeMembers, EntryPayload};
 use tokio::sync::mpsc;
 
 use super::SigningLog;
@@ -135,31 +135,30 @@ impl SigningLog {
         let plan = rule::plan(order, &situation)?;
         let warnings = plan.warnings(&situation);
         failpoint::reach("order-taken", Slot::new(0)).await;
-        let (change, keep, subject) = match plan {
+        let name_of = |id| situation.members.get(&id).map_or(self.replica(), |member| member.name);
+        let (raft_id, replica, index) = match plan {
             MembershipPlan::Learner { member, dropped } => {
                 let replica = member.name;
                 let id = self.inner.writer.submit(submission::reservation(replica), deadline).await?;
                 failpoint::reach("id-reserved", Slot::new(0)).await;
                 let changes = [ChangeMembers::AddNodes(BTreeMap::from([(id, member)])), ChangeMembers::RemoveNodes(dropped)];
-                (changes.to_vec(), true, (id, replica))
+                (id, replica, self.change(ChangeMembers::Batch(changes.to_vec()), set_by, deadline).await?)
             }
-            MembershipPlan::Voters { added, removed, dropped, keep } => {
-                let id = added.iter().chain(&removed).next().copied().unwrap_or_default();
-                let subject = situation.members.get(&id).map_or(self.replica(), |member| member.name);
-                let mut changes = vec![ChangeMembers::AddVoterIds(added), ChangeMembers::RemoveVoters(removed)];
-                if !dropped.is_empty() {
-                    changes.push(ChangeMembers::RemoveNodes(dropped));
-                }
-                (changes, keep, (id, subject))
+            MembershipPlan::Voters { ref added, ref removed, .. } => {
+                let id = added.iter().chain(removed).next().copied().unwrap_or_default();
+                // openraft would add or remove a single voter in one entry. Earlier releases, which may run in the same cluster,
+                // were verified only with joint changes, so both entries are written here.
+                let [joint, target] = situation.joint_change(&plan);
+                let joint = self.append_membership(joint, set_by, deadline).await?;
+                (id, name_of(id), self.append_membership(target, Some(joint), deadline).await?.index)
             }
             MembershipPlan::Dropped(dropped) => {
                 let id = dropped.iter().next_back().copied().unwrap_or_default();
-                let subject = situation.members.get(&id).map_or(self.replica(), |member| member.name);
-                (vec![ChangeMembers::RemoveNodes(dropped)], true, (id, subject))
+                (id, name_of(id), self.change(ChangeMembers::RemoveNodes(dropped), set_by, deadline).await?)
             }
             MembershipPlan::Moved(members) => {
                 let id = members.keys().next_back().copied().unwrap_or_default();
-                (vec![ChangeMembers::SetNodes(members)], true, (id, order.subject()))
+                (id, order.subject(), self.change(ChangeMembers::SetNodes(members), set_by, deadline).await?)
             }
             MembershipPlan::Already(raft_id) => {
                 let index = set_by.map_or(0, |set_by| set_by.index);
@@ -167,42 +166,35 @@ impl SigningLog {
                 return Ok(MemberChanged { replica, raft_id, index, voters, already: true, warnings });
             }
         };
-        // The plan is valid only for the membership that it was made from. The precondition makes Raft refuse it if the
-        // membership has changed since.
-        let request = ChangeMembershipRequest::new(ChangeMembers::Batch(change), keep);
-        let request = request.with_preconditions([Precondition::LastMembershipLogId { last_membership_log_id: set_by }]);
-        let index = self.change(request, deadline).await?;
         failpoint::reach("members-changed", Slot::new(0)).await;
-        let (raft_id, replica) = subject;
         let voters = self.voter_names();
         tracing::info!(%order, raft_id = raft_id.get(), index, voters = comma_separated(&voters), "members changed");
         Ok(MemberChanged { replica, raft_id, index, voters, already: false, warnings })
     }
 
-    /// Submits a membership change to Raft, which commits it in one or two log entries. Returns the index of the last entry.
-    async fn change(&self, request: ChangeMembershipRequest<Raft>, deadline: Instant) -> Result<u64, MemberError> {
-        let started = runtime::now();
-        let changed = self.inner.raft.change_membership_with_payload(request);
-        let Ok(changed) = runtime::timeout_at(deadline, changed).await else {
-            return Err(LogError::unknown(started));
-        };
-        let error = match changed {
-            Ok(outcome) => return Ok(outcome.uniform.log_id.index),
-            Err(openraft::errors::RaftError::Fatal(fatal)) => return Err(MemberError::Halted { reason: fatal.to_string() }),
-            Err(openraft::errors::RaftError::APIError(error)) => error,
-        };
-        Err(match error {
-            ClientWriteError::PreconditionFailed(_)
-            | ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => MemberRefusal::UnderWay.into(),
-            // The outcome is unknown, because the joint configuration may already be in the log. The next leader then finishes
-            // the change.
-            ClientWriteError::ForwardToLeader(_)
-            | ClientWriteError::ChangeMembershipError(_)
-            | ClientWriteError::LogEntryDiscarded(_) => {
-                tracing::warn!(%error, "a change of the members did not complete");
-                LogError::unknown(started)
-            }
-        })
+    /// Commits a change that needs no joint configuration, and returns the index of its entry. Raft refuses the change if the entry
+    /// `set_by`, from which it was planned, no longer sets the membership.
+    async fn change(
+        &self,
+        change: ChangeMembers<RaftId, Member>,
+        set_by: Option<LogId>,
+        deadline: Instant,
+    ) -> Result<u64, MemberError> {
+        let request = ChangeMembershipRequest::new(change, true).with_preconditions(unchanged_since(set_by));
+        Ok(await_change(self.inner.raft.change_membership_with_payload(request), deadline).await?.uniform.log_id.index)
+    }
+
+    /// Commits `membership` as one log entry, and returns that entry's id. Raft refuses the change if the entry `set_by`, from
+    /// which it was planned, no longer sets the membership.
+    async fn append_membership(
+        &self,
+        membership: MembershipRecord,
+        set_by: Option<LogId>,
+        deadline: Instant,
+    ) -> Result<LogId, MemberError> {
+        let membership = membership.into_raft().expect("a plan keeps at least one voter, and its voters are members");
+        let appended = self.inner.raft.append_membership(membership, EntryPayload::Blank, unchanged_since(set_by));
+        Ok(await_change(appended, deadline).await?.log_id)
     }
 
     /// Finishes a joint membership change that the previous leader left, if this replica is the active leader. The voters that
@@ -213,9 +205,7 @@ impl SigningLog {
         if !acts || !situation.committed || situation.configurations.len() < 2 {
             return;
         }
-        let request = ChangeMembershipRequest::new(ChangeMembers::AddVoterIds(BTreeSet::new()), true);
-        let request = request.with_preconditions([Precondition::LastMembershipLogId { last_membership_log_id: set_by }]);
-        match self.change(request, runtime::now() + CHANGE_TIMEOUT).await {
+        match self.change(ChangeMembers::AddVoterIds(BTreeSet::new()), set_by, runtime::now() + CHANGE_TIMEOUT).await {
             Ok(index) => {
                 tracing::info!(index, "a change of the members that an earlier leader began is finished");
                 self.hand_over_if_not_voter().await;
@@ -312,4 +302,34 @@ impl SigningLog {
         let names = membership.voter_ids().filter_map(|id| membership.get_node(&id).map(|member: &Member| member.name));
         names.collect::<BTreeSet<_>>().into_iter().collect()
     }
+}
+
+fn unchanged_since(set_by: Option<LogId>) -> [Precondition<Raft>; 1] {
+    [Precondition::LastMembershipLogId { last_membership_log_id: set_by }]
+}
+
+/// Waits until Raft has committed or refused a membership entry.
+async fn await_change<T>(
+    change: impl Future<Output = Result<T, RaftError<Raft, ClientWriteError<Raft>>>>,
+    deadline: Instant,
+) -> Result<T, MemberError> {
+    let started = runtime::now();
+    let error = match runtime::timeout_at(deadline, change).await {
+        Ok(Ok(committed)) => return Ok(committed),
+        Ok(Err(RaftError::APIError(error))) => error,
+        Ok(Err(RaftError::Fatal(fatal))) => return Err(MemberError::Halted { reason: fatal.to_string() }),
+        Err(_) => return Err(LogError::unknown(started)),
+    };
+    Err(match error {
+        ClientWriteError::PreconditionFailed(_)
+        | ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => MemberRefusal::UnderWay.into(),
+        // The outcome is unknown, because the joint configuration may already be in the log. The next leader then finishes the
+        // change.
+        ClientWriteError::ForwardToLeader(_)
+        | ClientWriteError::ChangeMembershipError(_)
+        | ClientWriteError::LogEntryDiscarded(_) => {
+            tracing::warn!(%error, "a change of the members did not complete");
+            LogError::unknown(started)
+        }
+    })
 }

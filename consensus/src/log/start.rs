@@ -12,7 +12,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use ollin_link::{ClusterFile, ServeFuture, Wire};
-use ollin_planted::{Fault, planted};
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, watch};
@@ -28,7 +27,7 @@ use super::unknown_attester::UnknownAttesterQueue;
 use super::{Inner, OpenError, SigningLog};
 use crate::config::ConsensusConfig;
 use crate::leadership::{
-    LeaderExitDetector, Leadership, LeadershipHandles, Watchdog, hand_over_as_witness, hand_over_when_stalled, send_heartbeats,
+    LeaderExitDetector, Leadership, LeadershipHandles, Watchdog, hand_over_as_witness, hand_over_when_stalled,
 };
 use crate::log::writer::CommandWriter;
 use crate::membership::{Member, MemberKind, founders};
@@ -191,7 +190,7 @@ async fn start_raft(identified: &IdentifiedProcess, raft_config: Config) -> Resu
         shared.halt.clone(),
         config.rules,
     );
-    let network = RaftClientFactory::new(client.clone(), shared.clone());
+    let network = RaftClientFactory::new(client.clone(), shared.clone(), config.heartbeat_timeout.unwrap_or(config.heartbeat));
     let raft = openraft::Raft::new(raft_id, Arc::new(raft_config), network, log_store, machine).await;
     let raft = raft.map_err(|error| match shared.halt.reason() {
         Some(reason) => OpenError::Apply { reason },
@@ -273,7 +272,7 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         admitted: may_start_anew,
         stop: stop.clone(),
     };
-    let mut tasks = vec![
+    let tasks = vec![
         runtime::spawn(applicant.run()),
         runtime::spawn(serving),
         runtime::spawn(role_loop.run()),
@@ -284,9 +283,6 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         runtime::spawn(hand_over_when_stalled(Arc::clone(&leadership), stop.clone())),
         runtime::spawn(hand_over_as_witness(Arc::clone(&leadership), kind, stop.clone())),
     ];
-    if config.heartbeat_timeout.is_some() {
-        tasks.push(runtime::spawn(send_heartbeats(Arc::clone(&leadership), config.heartbeat, stop.clone())));
-    }
     let writer = CommandWriter {
         raft: raft.clone(),
         state: Arc::clone(&state),
@@ -331,16 +327,12 @@ fn raft_config(config: &ConsensusConfig) -> Result<Config, OpenError> {
     let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let raft = Config {
         cluster_name: "ollin".to_owned(),
-        // openraft uses this value as the timeout of a heartbeat too. If the two differ, `send_heartbeats` keeps the interval.
-        heartbeat_interval: milliseconds(config.heartbeat_timeout.unwrap_or(config.heartbeat)),
+        heartbeat_interval: milliseconds(config.heartbeat),
         election_timeout_min: milliseconds(config.election_timeout_min),
         election_timeout_max: milliseconds(config.election_timeout_max),
         install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
         max_payload_entries: 64,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_every),
-        // The threshold must exceed the number of entries between snapshots. Otherwise a follower could still count as lagging
-        // after it has installed a snapshot.
-        replication_lag_threshold: config.snapshot_every.saturating_mul(2),
         // With the default snapshot interval this keeps at least the last 10,000 entries, so that replicas can compare their
         // hash chains (safety rule R2).
         max_in_snapshot_log_to_keep: config.snapshot_every.saturating_mul(2),
@@ -348,9 +340,8 @@ fn raft_config(config: &ConsensusConfig) -> Result<Config, OpenError> {
         broadcast_submitted_on_append: Some(true),
         // Pre-vote keeps a replica that was partitioned from deposing a healthy leader when it reconnects.
         enable_pre_vote: Some(true),
-        // A restarted leader must win a new election, whatever its disk records (safety rule R1). The log store enforces this
-        // too.
-        enable_leader_restore: Some(planted(Fault::LeaderByMemory)),
+        // A restarted leader must win a new election (safety rule R1). With this option it would campaign before its recovery.
+        enable_leader_restore: Some(false),
         allow_log_reversion: Some(false),
         // Elections stay off until recovery has established whether this replica has lost any state (safety rule R6).
         enable_elect: false,

@@ -18,7 +18,7 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
 use super::request::{MemberRefusal, MemberRequest};
-use super::{Member, MemberKind};
+use super::{Member, MemberKind, MembershipRecord};
 use crate::primitives::incarnation::RaftId;
 
 /// The maximum number of entries that a member may lag behind the leader. A learner that lags more is not promoted, and a voter
@@ -147,6 +147,20 @@ impl MembershipContext {
                 health.silent_ms = None;
             }
         }
+    }
+
+    /// Returns the two memberships through which `plan` changes the voters: the joint one with the old and the new voters, and then
+    /// the one with only the new voters.
+    pub(crate) fn joint_change(&self, plan: &MembershipPlan) -> [MembershipRecord; 2] {
+        let (mut during, mut after) = (self.members.clone(), self.members.clone());
+        if let MembershipPlan::Voters { removed, dropped, keep, .. } = plan {
+            during.retain(|id, _| !dropped.contains(id));
+            after.retain(|id, _| !dropped.contains(id) && (*keep || !removed.contains(id)));
+        }
+        [
+            MembershipRecord { configurations: vec![self.voters(), self.voters_after(plan)], members: during },
+            MembershipRecord { configurations: vec![self.voters_after(plan)], members: after },
+        ]
     }
 
     fn voters(&self) -> BTreeSet<RaftId> {

@@ -30,14 +30,6 @@ impl DurableState {
         self.last.map(|last| (last.term, last.index))
     }
 
-    /// Checks whether this state proves both things that a successful append tells the leader with `vote`:
-    ///
-    /// - No vote of this replica for a later leader has taken effect. A vote, even for itself, counts only once it is synced.
-    /// - Its durable log matches the leader's up to `end`. A log that ends in the leader's term is a prefix of the leader's log.
-    pub(crate) fn confirms_append(&self, vote: VoteRecord, end: Option<TermIndex>) -> bool {
-        vote.committed && self.vote == Some(vote) && self.last.is_some_and(|last| last.term == vote.term) && end <= self.place()
-    }
-
     /// Checks whether `self` certainly still holds the vote and entries of `earlier`, an older state of the same Raft id. Returns
     /// false if the log now ends earlier, even though a leader of a later term may have truncated it legitimately.
     #[cfg(any(test, feature = "simulation"))]
@@ -106,23 +98,6 @@ pub(super) mod tests {
         assert!(!cut.has_lost(&before_its_first_entry), "the leader of term 3 may have cut it");
         assert!(!cut.keeps(&before_its_first_entry), "and may not");
         assert!(durable_state(4, 2, Some((3, 10))).keeps(&promised) && !durable_state(3, 2, Some((3, 10))).keeps(&promised));
-    }
-
-    #[test]
-    fn an_append_is_confirmed_only_by_the_leaders_vote_and_a_durable_prefix_of_its_log() {
-        let vote = VoteRecord { term: 3, voted_for: RaftId::new(1), committed: true };
-        let follower = |last| DurableState { vote: Some(vote), ..durable_state(3, 1, last) };
-        for (state, end, confirms) in [
-            (follower(Some((3, 10))), Some((3, 10)), true),
-            (follower(Some((3, 10))), Some((2, 7)), true),
-            (follower(Some((3, 10))), Some((3, 11)), false),
-            (follower(Some((2, 10))), Some((1, 7)), false),
-            (follower(None), None, false),
-            (durable_state(3, 1, Some((3, 10))), Some((3, 10)), false),
-            (durable_state(4, 2, Some((3, 10))), Some((3, 10)), false),
-        ] {
-            assert_eq!(state.confirms_append(vote, end), confirms, "{state:?} up to {end:?}");
-        }
     }
 
     #[test]

@@ -23,9 +23,10 @@ use super::{
 };
 use crate::primitives::chain::TermIndex;
 use crate::primitives::incarnation::{Incarnation, RaftId};
-use crate::raft::{Raft, Vote, log_id};
+use crate::raft::{Raft, Vote, log_id, vote_despite_lease};
 use crate::runtime;
 use crate::state::entry::StoredMembership;
+use crate::store::StateMachine;
 
 /// The longest time that a vote or acknowledgement sent before a restart is assumed to stay in flight. It matters for voters that
 /// did not answer the restarted replica's roll call, because they may still receive such a message.
@@ -95,6 +96,20 @@ struct CampaignConditions {
     wanted: Option<bool>,
     /// The time of the last vote request from a candidate with a shorter log than this replica's.
     outranked: Option<Instant>,
+    /// True while this replica waits for a successor to take over its leadership.
+    is_handing_over: bool,
+}
+
+/// A pause in this replica's campaigns during a hand-over. Dropping it ends the pause.
+pub(crate) struct CampaignPause<'a> {
+    recovery: &'a Recovery,
+    raft: &'a RaftWithMachine<StateMachine>,
+}
+
+impl Drop for CampaignPause<'_> {
+    fn drop(&mut self) {
+        self.recovery.set_handing_over(self.raft, false);
+    }
 }
 
 impl CampaignConditions {
@@ -105,7 +120,7 @@ impl CampaignConditions {
     /// recovering replica that waits for the same entries (safety rule R6), so it cannot win among three voters.
     fn enabled(&self) -> bool {
         let is_needed = || self.outranked.is_some_and(|at| runtime::elapsed(at) < SHORTER_CANDIDATE_TIMEOUT);
-        self.may && self.wanted.is_some_and(|wanted| wanted || is_needed())
+        self.may && !self.is_handing_over && self.wanted.is_some_and(|wanted| wanted || is_needed())
     }
 }
 
@@ -129,7 +144,7 @@ impl Recovery {
             missing: Mutex::default(),
             names: Mutex::default(),
             excused: watch::Sender::default(),
-            campaigns: Mutex::new(CampaignConditions { may: false, wanted: Some(true), outranked: None }),
+            campaigns: Mutex::new(CampaignConditions { may: false, wanted: Some(true), outranked: None, is_handing_over: false }),
             demands: CloseDemands::default(),
             limits: watch::Sender::default(),
             heard: Mutex::default(),
@@ -360,6 +375,19 @@ impl Recovery {
         raft.runtime_config().elect(campaigns.enabled());
     }
 
+    /// Stops this replica's campaigns until the result is dropped. openraft would otherwise give a successor only one election
+    /// timeout, and then make this replica campaign against it.
+    pub(crate) fn pause_campaigns<'a>(&'a self, raft: &'a RaftWithMachine<StateMachine>) -> CampaignPause<'a> {
+        self.set_handing_over(raft, true);
+        CampaignPause { recovery: self, raft }
+    }
+
+    fn set_handing_over(&self, raft: &RaftWithMachine<StateMachine>, is_handing_over: bool) {
+        let mut campaigns = self.inner.campaigns.lock();
+        campaigns.is_handing_over = is_handing_over;
+        raft.runtime_config().elect(campaigns.enabled());
+    }
+
     /// Handles a vote request from a candidate whose log ends at `last`. If that log is shorter than this replica's, campaigning
     /// is enabled even if the leader policy has turned it off.
     pub(crate) fn on_vote_request(&self, raft: &RaftWithMachine<impl RaftStateMachine<Raft>>, last: Option<TermIndex>) {
@@ -433,7 +461,9 @@ impl Recovery {
             return Ok(());
         }
         let last = durable_state.place().map(|(term, index)| log_id(term, index));
-        let answer = raft.vote(VoteRequest::new(Vote::new(term, NOBODY), last)).await.map_err(|error| error.to_string())?;
+        // After a restart, openraft grants the previous leader a new lease.
+        let answer = vote_despite_lease(raft, VoteRequest::new(Vote::new(term, NOBODY), last)).await;
+        let answer = answer.map_err(|error| error.to_string())?;
         let mut own = self.inner.own.subscribe();
         let durable = own.wait_for(|durable_state| durable_state.term() >= term);
         match runtime::timeout(IN_FLIGHT_TIMEOUT, durable).await {

@@ -91,6 +91,12 @@ impl StateMachine {
         Self { snapshots, chain, state, progress, halt, rules }
     }
 
+    /// Returns the same state machine, but one that does not compare the entries that it applies with the log.
+    #[cfg(test)]
+    pub(super) fn without_log(self) -> Self {
+        Self { chain: Arc::default(), ..self }
+    }
+
     /// Halts the replica because an entry or snapshot cannot be applied. Continuing would apply later entries to a different
     /// state than on the other replicas.
     fn stop(&self, error: impl std::error::Error + Send + Sync + 'static) -> io::Error {

@@ -129,13 +129,14 @@ async fn tamper(directory: &Path, index: u64, change: impl FnOnce(Vec<u8>) -> Op
     close(opened).await;
 }
 
+/// The stores for openraft's test suite. The suite skips entries when it applies them, which the hash chain would refuse.
 struct Builder;
 
 impl StoreBuilder<Raft, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), openraft::StorageError<Raft>> {
         let directory = tempfile::tempdir().unwrap();
         let opened = open(directory.path()).unwrap();
-        Ok((directory, opened.log, opened.machine))
+        Ok((directory, opened.log, opened.machine.without_log()))
     }
 }
 
@@ -149,7 +150,7 @@ struct InMemory;
 impl StoreBuilder<Raft, LogStore, StateMachine, ()> for InMemory {
     async fn build(&self) -> Result<((), LogStore, StateMachine), openraft::StorageError<Raft>> {
         let opened = open_on(Box::new(MemoryDisk::new("memory")), IDENTITY).unwrap();
-        Ok(((), opened.log, opened.machine))
+        Ok(((), opened.log, opened.machine.without_log()))
     }
 }
 

@@ -13,8 +13,8 @@ use ollin_link::{Lane, transfer_timeout};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{Backoff, RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, OptionalSend};
 use parking_lot::Mutex;
@@ -51,7 +51,7 @@ const MAX_BYTES_IN_FLIGHT: usize = 64 << 10;
 
 type RpcOutcome<T> = Result<T, RPCError<Raft>>;
 /// A stream of responses to pipelined appends.
-type AppendResponses<'s> = BoxStream<'s, RpcOutcome<StreamAppendResult<Raft>>>;
+type AppendResponses<'s> = BoxStream<'s, RpcOutcome<AppendResult<Raft>>>;
 
 /// The Raft ids of the replicas whose last response reported that they are halted or have a diverged log.
 type Halted = Arc<Mutex<BTreeSet<RaftId>>>;
@@ -61,6 +61,7 @@ pub(crate) struct RaftClientFactory {
     client: TransportClient,
     shared: TransportState,
     halted: Halted,
+    heartbeat_timeout: Duration,
 }
 
 /// The openraft client for one other replica on one lane (replication, heartbeats or snapshots).
@@ -70,15 +71,17 @@ pub(crate) struct RaftClient {
     target: RaftId,
     lane: Lane,
     halted: Halted,
+    heartbeat_timeout: Duration,
 }
 
 impl RaftClientFactory {
-    pub(crate) fn new(client: TransportClient, shared: TransportState) -> Self {
-        Self { client, shared, halted: Halted::default() }
+    pub(crate) fn new(client: TransportClient, shared: TransportState, heartbeat_timeout: Duration) -> Self {
+        Self { client, shared, halted: Halted::default(), heartbeat_timeout }
     }
 
     fn peer(&self, target: RaftId, lane: Lane) -> RaftClient {
-        RaftClient { client: self.client.clone(), shared: self.shared.clone(), target, lane, halted: Arc::clone(&self.halted) }
+        let (client, shared, halted) = (self.client.clone(), self.shared.clone(), Arc::clone(&self.halted));
+        RaftClient { client, shared, target, lane, halted, heartbeat_timeout: self.heartbeat_timeout }
     }
 }
 
@@ -161,7 +164,7 @@ impl RaftClient {
         let body = VoteRequestBody {
             vote: VoteRecord::from(&asked.vote),
             last: place(asked.last_log_id.as_ref()),
-            transfer: asked.leadership_transfer,
+            transfer: asked.leadership_transfer_from.is_some(),
         };
         let FrameResponse::Vote { vote, granted, last } = self.call(request(body), RPCTypes::Vote, option.soft_ttl()).await?
         else {
@@ -171,7 +174,8 @@ impl RaftClient {
     }
 
     /// Sends one append request. `follows` is true if an earlier append has not been answered yet.
-    async fn append(&self, rpc: AppendEntriesRequest<Raft>, follows: bool, option: &RPCOption) -> RpcOutcome<Appended> {
+    async fn append(&self, rpc: AppendEntriesRequest<Raft>, follows: bool) -> RpcOutcome<AppendResult<Raft>> {
+        let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
         let prev = place(rpc.prev_log_id.as_ref());
         let prev_chain = prev
             .and_then(|(term, index)| self.shared.chain.read().at(index).filter(|held| held.term == term).map(|held| held.chain));
@@ -181,16 +185,28 @@ impl RaftClient {
         let commit = place(rpc.leader_commit.as_ref());
         let request = FrameRequest::Append(AppendRequestBody { vote, prev, prev_chain, entries, commit, follows });
         let wait = match self.lane {
-            Lane::Replication => option.soft_ttl().max(transfer_timeout(bytes)),
-            Lane::Heartbeat | Lane::Snapshot | Lane::Link | Lane::Relay => option.soft_ttl(),
+            Lane::Replication => self.heartbeat_timeout.max(transfer_timeout(bytes)),
+            Lane::Heartbeat | Lane::Snapshot | Lane::Link | Lane::Relay => self.heartbeat_timeout,
         };
         let FrameResponse::Append(appended) = self.call(request, RPCTypes::AppendEntries, wait).await? else {
             return Err(unexpected(RPCTypes::AppendEntries));
         };
-        if let Appended::HigherVote(vote) = appended {
-            self.validate_vote(vote)?;
-        }
-        Ok(appended)
+        Ok(match appended {
+            Appended::Success => Ok(last),
+            // This append may have overtaken the previous append, which has been accepted since. Reporting a conflict would make
+            // openraft conclude that the follower lost entries. A network error makes it retry from the last matching entry
+            // instead.
+            Appended::Conflict if follows => {
+                return Err(RPCError::Network(NetworkError::from_string("an append came too early")));
+            }
+            Appended::Conflict => {
+                // A conflict without `prev` is invalid, because nothing can conflict with the start of a log.
+                let log_id = rpc.prev_log_id.ok_or_else(|| unexpected(RPCTypes::AppendEntries))?;
+                // Frames carry no hint, so openraft finds the last matching entry by bisection.
+                Err(AppendError::Conflict { log_id, hint: None })
+            }
+            Appended::HigherVote(vote) => Err(AppendError::HigherVote(self.validate_vote(vote)?.into_raft())),
+        })
     }
 
     /// Validates a vote from a response. Rejects a vote that shows this replica as the elected leader of a term in which it never
@@ -212,21 +228,13 @@ impl RaftClient {
 impl RaftNetworkV2<Raft> for RaftClient {
     type SnapshotData = Bytes;
 
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<Raft>,
-        option: RPCOption,
-    ) -> RpcOutcome<AppendEntriesResponse<Raft>> {
-        Ok(match self.append(rpc, false, &option).await? {
-            Appended::Success => AppendEntriesResponse::Success,
-            Appended::Conflict => AppendEntriesResponse::Conflict,
-            Appended::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into_raft()),
-        })
+    async fn append_entries(&mut self, rpc: AppendEntriesRequest<Raft>, _option: RPCOption) -> RpcOutcome<AppendResult<Raft>> {
+        self.append(rpc, false).await
     }
 
     /// Pipelines appends and yields their responses in order. The stream ends at the first failed append, because the appends
     /// after it would fail too.
-    fn stream_append<'s, S>(&'s mut self, requests: S, option: RPCOption) -> BoxFuture<'s, RpcOutcome<AppendResponses<'s>>>
+    fn stream_append<'s, S>(&'s mut self, requests: S, _option: RPCOption) -> BoxFuture<'s, RpcOutcome<AppendResponses<'s>>>
     where
         S: Stream<Item = AppendEntriesRequest<Raft>> + OptionalSend + Unpin + 'static,
     {
@@ -239,28 +247,13 @@ impl RaftNetworkV2<Raft> for RaftClient {
             Some((requests.next().await?, (requests, ahead)))
         });
         let answers = spaced.map(move |rpc| {
-            let (option, ahead) = (option.clone(), ahead.clone());
+            let ahead = ahead.clone();
             let (follows, bytes) = (*ahead.borrow() > 0, rpc.entries.iter().map(bytes_of).sum::<usize>());
             ahead.send_modify(|ahead| *ahead += bytes);
             async move {
-                let prev = rpc.prev_log_id;
-                let last = rpc.entries.last().map(|entry| entry.log_id).or(prev);
-                let appended = peer.append(rpc, follows, &option).await;
+                let appended = peer.append(rpc, follows).await;
                 ahead.send_modify(|ahead| *ahead -= bytes);
-                Ok(match appended? {
-                    Appended::Success => Ok(last),
-                    // This append may have overtaken the previous append, which has been accepted since. Reporting a conflict
-                    // would make openraft conclude that the follower lost entries. A network error makes it retry from the last
-                    // matching entry instead.
-                    Appended::Conflict if follows => {
-                        return Err(RPCError::Network(NetworkError::from_string("an append came too early")));
-                    }
-                    // A conflict without `prev` is invalid, because nothing can conflict with the start of a log.
-                    Appended::Conflict => {
-                        Err(StreamAppendError::Conflict(prev.ok_or_else(|| unexpected(RPCTypes::AppendEntries))?))
-                    }
-                    Appended::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote.into_raft())),
-                })
+                appended
             }
         });
         let answers = Some(answers.buffered(MAX_APPENDS_IN_FLIGHT).boxed());

@@ -13,9 +13,7 @@ use ollin_guard::CommandRejection;
 use ollin_link::{Fingerprint, Handler, ServiceEnvelope};
 use ollin_planted::{Fault, planted};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::storage::Snapshot;
 use tokio::sync::{OnceCell, mpsc, oneshot};
 
@@ -37,7 +35,7 @@ use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::primitives::release_info::ReleaseInfo;
 use crate::primitives::rules::{SupportedRules, UpgradeRefusal, Upgraded};
 use crate::primitives::seen_signature::SeenSignature;
-use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id};
+use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id, vote_despite_lease};
 use crate::state::entry::{LogEntry, StoredMembership};
 use crate::state::relayed::PendingRelay;
 use crate::state::votes::{VotePolicy, VotePolicyRefusal};
@@ -240,36 +238,21 @@ impl FrameServer {
         self.inner.turns.advance(last);
         let answer = match at_once {
             Poll::Ready(answer) => answer,
-            // The request stays in Raft's queue although nobody waits for its response.
-            Poll::Pending if self.can_confirm_during_sync(vote, last) => Ok(AppendEntriesResponse::Success),
             Poll::Pending => answer.await,
         };
         let answer = answer.map_err(|error| request_refused(&error))?;
         match answer {
-            AppendEntriesResponse::Success => {
+            Ok(_) => {
                 self.inner.shared.contacts.note_append(from.raft_id);
                 Ok(FrameResponse::Append(Appended::Success))
             }
-            AppendEntriesResponse::Conflict => {
+            Err(AppendError::Conflict { .. }) => {
                 let last = self.inner.shared.chain.read().last_position();
                 self.inner.turns.reset(last.map(|last| (last.term, last.index)));
                 Ok(FrameResponse::Append(Appended::Conflict))
             }
-            AppendEntriesResponse::HigherVote(vote) => Ok(FrameResponse::Append(Appended::HigherVote((&vote).into()))),
-            // This is not expected, because openraft accepts either all entries of a request or none.
-            AppendEntriesResponse::PartialSuccess(_) => {
-                Err(FrameRefusal::Request { reason: "the entries were taken in part".to_owned() })
-            }
+            Err(AppendError::HigherVote(vote)) => Ok(FrameResponse::Append(Appended::HigherVote((&vote).into()))),
         }
-    }
-
-    /// Checks whether an append that ends at `last`, usually a heartbeat, can be confirmed while later entries are being synced.
-    ///
-    /// Our version of openraft holds every response until all entries are synced, so two slow syncs in a row would end the
-    /// leader's lease. Version 0.10.2 does not, and makes this check needless. If all entries are synced, Raft responds at once.
-    fn can_confirm_during_sync(&self, vote: VoteRecord, last: Option<TermIndex>) -> bool {
-        let durable = self.inner.shared.recovery.durable_state();
-        durable.confirms_append(vote, last) && self.inner.shared.chain.read().last_stored() != durable.last
     }
 
     async fn dispatch(
@@ -286,10 +269,12 @@ impl FrameServer {
             }
             FrameRequest::Append(asked) => self.append(raft, sender, asked).await,
             FrameRequest::Vote(asked) => {
-                Ok(vote_response(&raft.vote(vote_request(asked)).await.map_err(|error| request_refused(&error))?))
+                let request = vote_request(&asked);
+                let answer = if asked.transfer { vote_despite_lease(raft, request).await } else { raft.vote(request).await };
+                Ok(vote_response(&answer.map_err(|error| request_refused(&error))?))
             }
             FrameRequest::PreVote(asked) => {
-                Ok(vote_response(&raft.pre_vote(vote_request(asked)).await.map_err(|error| request_refused(&error))?))
+                Ok(vote_response(&raft.pre_vote(vote_request(&asked)).await.map_err(|error| request_refused(&error))?))
             }
             FrameRequest::Snapshot { vote, state } => {
                 self.require_rules(&state)?;
@@ -450,10 +435,8 @@ fn request_refused(error: &dyn std::error::Error) -> FrameRefusal {
     FrameRefusal::Request { reason: error.to_string() }
 }
 
-fn vote_request(asked: VoteRequestBody) -> VoteRequest<Raft> {
-    let mut request = VoteRequest::new(asked.vote.into_raft(), asked.last.map(id));
-    request.leadership_transfer = asked.transfer;
-    request
+fn vote_request(asked: &VoteRequestBody) -> VoteRequest<Raft> {
+    VoteRequest::new(asked.vote.into_raft(), asked.last.map(id))
 }
 
 fn vote_response(answer: &VoteResponse<Raft>) -> FrameResponse {

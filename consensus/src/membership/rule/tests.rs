@@ -65,6 +65,21 @@ fn voters(added: &[u64], removed: &[u64]) -> MembershipPlan {
 }
 
 #[test]
+fn even_a_single_voter_is_changed_through_a_joint_membership() {
+    let now = four();
+    for (order, voters, members) in [
+        (promote(4), raft_ids([1, 2, 3, 40]), raft_ids([1, 2, 3, 40])),
+        (demote(3), raft_ids([1, 2]), raft_ids([1, 2, 3, 40])),
+        (remove(3), raft_ids([1, 2]), raft_ids([1, 2, 40])),
+        (replace(3, 4), raft_ids([1, 2, 40]), raft_ids([1, 2, 40])),
+    ] {
+        let [joint, target] = now.joint_change(&plan(&order, &now).unwrap());
+        assert_eq!((joint.configurations, &joint.members), (vec![raft_ids([1, 2, 3]), voters.clone()], &now.members), "{order}");
+        assert_eq!((target.configurations, target.members.into_keys().collect()), (vec![voters], members), "{order}");
+    }
+}
+
+#[test]
 fn healthy_members_can_be_added_promoted_demoted_replaced_and_removed() {
     let now = four();
     assert_eq!(plan(&add(5), &now), Ok(MembershipPlan::Learner { member: member(5), dropped: BTreeSet::new() }));

@@ -140,7 +140,7 @@ fn replication_client(wire: impl Wire) -> RaftClient {
     let (database, _) = Database::open(Box::new(MemoryDisk::new("leader"))).unwrap();
     let shared = shared(1);
     let client = TransportClient::new(shared.clone(), Arc::new(wire), RetiredMark::new(&Arc::new(database)));
-    RaftClientFactory::new(client, shared).peer(RaftId::new(2), Lane::Replication)
+    RaftClientFactory::new(client, shared, Duration::from_secs(5)).peer(RaftId::new(2), Lane::Replication)
 }
 
 fn append(index: u64) -> AppendEntriesRequest<Raft> {
@@ -155,7 +155,7 @@ fn append(index: u64) -> AppendEntriesRequest<Raft> {
 #[tokio::test]
 async fn an_append_response_from_a_superseded_process_is_treated_as_a_network_error() {
     let peer = replication_client(SupersededPeer { shared: shared(2) });
-    let answer = peer.append(append(1), false, &RPCOption::new(Duration::from_secs(5))).await;
+    let answer = peer.append(append(1), false).await;
     assert!(matches!(answer, Err(RPCError::Network(_))), "the answer counts: {answer:?}");
 }
 
@@ -163,15 +163,14 @@ async fn an_append_response_from_a_superseded_process_is_treated_as_a_network_er
 async fn a_halted_follower_gets_only_hello_requests_until_it_serves_again() {
     let (started, heard) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
     let peer = replication_client(Stopped { shared: shared(2), started: Arc::clone(&started), heard: Arc::clone(&heard) });
-    let option = RPCOption::new(Duration::from_secs(5));
     for _ in 0..3 {
-        assert!(peer.append(append(1), false, &option).await.is_err());
+        assert!(peer.append(append(1), false).await.is_err());
     }
     let sent = |heard: &[FrameRequest]| heard.iter().map(|asked| matches!(asked, FrameRequest::Append(_))).collect::<Vec<_>>();
     assert_eq!(sent(&heard.lock()), [true, false, false], "the entries went once");
     started.store(true, Ordering::Relaxed);
     for _ in 0..2 {
-        assert!(matches!(peer.append(append(1), false, &option).await, Ok(Appended::Success)));
+        assert!(matches!(peer.append(append(1), false).await, Ok(Ok(_))));
     }
     assert_eq!(sent(&heard.lock()[3..]), [false, true, true]);
 }
@@ -206,13 +205,13 @@ async fn a_snapshot_send_to_a_halted_follower_polls_until_it_responds_and_is_the
 #[tokio::test]
 async fn a_response_cannot_declare_a_replica_elected_in_a_term_it_never_campaigned_in() {
     let peer = replication_client(FalseElectionPeer { shared: shared(2), term: 9 });
-    let answer = peer.append(append(1), false, &RPCOption::new(Duration::from_secs(5))).await;
+    let answer = peer.append(append(1), false).await;
     assert!(matches!(answer, Err(RPCError::Network(_))), "it never stood in that term: {answer:?}");
     // The same response is valid if the replica has campaigned in that term since it sent the request.
     let stood = DurableState { vote: Some(VoteRecord { term: 9, ..LEADS }), last: None };
     peer.shared.recovery.synced(stood).unwrap();
-    let answer = peer.append(append(1), false, &RPCOption::new(Duration::from_secs(5))).await;
-    assert!(matches!(answer, Ok(Appended::HigherVote(_))), "{answer:?}");
+    let answer = peer.append(append(1), false).await;
+    assert!(matches!(answer, Ok(Err(AppendError::HigherVote(_)))), "{answer:?}");
 }
 
 #[tokio::test]
