@@ -12,7 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::RaftMetrics;
+use openraft::errors::Fatal;
 use openraft::metrics::WaitError;
 use openraft::raft::TransferLeaderRequest;
 use tokio::sync::mpsc;
@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Leadership, LeadershipHandles};
 use crate::primitives::incarnation::RaftId;
-use crate::raft::{Raft, log_id};
+use crate::raft::{Raft, Vote};
 use crate::runtime;
 use crate::transport::TransportCallError;
 
@@ -51,7 +51,7 @@ impl LeaderExitDetector {
                 biased;
                 () = self.stop.cancelled() => return,
                 member = broken.recv() => match member {
-                    Some(member) => self.check_member(member).await,
+                    Some(member) => self.stop.run_until_cancelled(self.check_member(member)).await.unwrap_or_default(),
                     None => return,
                 }
             }
@@ -59,54 +59,59 @@ impl LeaderExitDetector {
     }
 
     pub(crate) async fn check_member(&self, member: RaftId) {
-        let LeadershipHandles { shared, client, .. } = &self.leadership.inner;
+        let shared = &self.leadership.inner.shared;
         let metrics = self.leadership.metrics();
         let own = shared.me.raft_id;
         let voters: Vec<RaftId> = metrics.membership_config.voter_ids().collect();
-        if !shared.recovery.could_lead() {
+        // The vote need not be committed yet. The new leader's first append may still be waiting in Raft's queue.
+        if metrics.vote.leader_id.voted_for != member || member == own || !voters.contains(&own) {
             return;
         }
-        if metrics.current_leader != Some(member) || member == own || !metrics.vote.committed || !voters.contains(&own) {
-            return;
-        }
-        // Only a refused connection shows that no process is listening. A timeout may be a network problem, and a response means
-        // that the leader is alive.
-        let Err(TransportCallError::Unreachable { reason, .. }) = client.hello(member, PROBE_TIMEOUT).await else { return };
+        let Some(reason) = self.probe(metrics.vote).await else { return };
         tracing::warn!(
             leader = shared.name(member).map(|name| name.get()),
             reason,
-            "the leader's process has ended: campaigning without waiting for its lease"
+            "the leader's process has ended: an election is held without waiting for its lease"
         );
-        let others = voters.into_iter().filter(|id| *id != member);
-        self.campaign(&metrics, member, others.collect()).await;
+        let others: Vec<RaftId> = voters.into_iter().filter(|id| *id != member).collect();
+        if let Err(error) = self.campaign(metrics.vote, &others).await {
+            tracing::error!(%error, "raft has stopped");
+        }
     }
 
-    async fn campaign(&self, seen: &RaftMetrics<Raft>, leader: RaftId, voters: Vec<RaftId>) {
-        let LeadershipHandles { shared, raft, stalled, .. } = &self.leadership.inner;
+    /// Probes the address of the leader that `seen` names, and returns the error that shows that no process listens there. Returns
+    /// `None` if the leader responds, or if there is no clear result before its lease ends or another election begins.
+    async fn probe(&self, seen: Vote) -> Option<String> {
+        let LeadershipHandles { client, lease, .. } = &self.leadership.inner;
+        let (started, mut backoff) = (runtime::now(), QUICK_ROUND_INTERVAL);
+        while runtime::elapsed(started) < *lease && self.leadership.metrics().vote.leader_id == seen.leader_id {
+            match client.hello(seen.leader_id.voted_for, PROBE_TIMEOUT).await {
+                Ok(_) => return None,
+                Err(TransportCallError::Unreachable { reason, .. }) => return Some(reason),
+                // The network may be at fault, or this host may be busy, or the leader's process may still be ending.
+                Err(_) => runtime::sleep(backoff).await,
+            }
+            backoff = SLOW_ROUND_INTERVAL.min(backoff * 2);
+        }
+        None
+    }
+
+    async fn campaign(&self, seen: Vote, voters: &[RaftId]) -> Result<(), Fatal<Raft>> {
+        let shared = &self.leadership.inner.shared;
         let round_trip = voters.iter().filter_map(|id| shared.contacts.round_trip(*id)).max().unwrap_or_default();
         let round = QUICK_ROUND_INTERVAL.max(round_trip * 2);
-        let last = shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
-        // This transfer request names the dead leader as its target. Its only effect is to expire the lease locally, without
-        // starting a campaign.
-        let lease_over = TransferLeaderRequest::new(seen.vote, leader, last);
-        if let Err(error) = raft.handle_transfer_leader(lease_over).await {
-            tracing::error!(%error, "raft has stopped");
-            return;
-        }
+        self.end_lease(seen).await?;
         // Voters campaign one after another, best first, because two simultaneous candidates can split the vote.
-        let before = self.voters_ahead(&voters);
+        let before = self.voters_ahead(voters);
         runtime::sleep(round * before * 2).await;
         for _ in 0..QUICK_ROUNDS {
-            if self.leadership.metrics().vote != seen.vote || *stalled.borrow() || self.stop.is_cancelled() {
+            if self.leadership.metrics().vote.leader_id != seen.leader_id {
                 break;
             }
-            if let Err(error) = raft.trigger().elect(true).await {
-                tracing::error!(%error, "raft has stopped");
-                return;
-            }
+            self.start_round(seen).await?;
             runtime::sleep(round).await;
         }
-        self.stop.run_until_cancelled(self.keep_campaigning(seen, SLOW_ROUND_INTERVAL + round * QUICK_ROUNDS * before)).await;
+        self.keep_campaigning(seen, SLOW_ROUND_INTERVAL + round * QUICK_ROUNDS * before).await
     }
 
     /// Campaigns again after every `pause`, until a new leader is elected or the old leader's lease would have expired.
@@ -114,21 +119,34 @@ impl LeaderExitDetector {
     /// This follows the first quick pre-vote rounds after the leader's exit. Those rounds can fail on a busy host, where a round
     /// starts before the previous responses arrive, or when two candidates split the vote. With long election timeouts, the
     /// cluster would then stay without a leader for a long time.
-    async fn keep_campaigning(&self, seen: &RaftMetrics<Raft>, pause: Duration) {
-        let LeadershipHandles { raft, stalled, lease, .. } = &self.leadership.inner;
+    async fn keep_campaigning(&self, seen: Vote, pause: Duration) -> Result<(), Fatal<Raft>> {
+        let LeadershipHandles { raft, lease, .. } = &self.leadership.inner;
         let started = runtime::now();
         while runtime::elapsed(started) + pause < *lease {
             let wait = raft.wait(Some(pause));
-            match wait.metrics(|now| now.vote.committed && now.vote != seen.vote, "a successor").await {
-                Ok(_) | Err(WaitError::ShuttingDown) => return,
-                Err(WaitError::Timeout(..)) => {}
-            }
-            // A stalled disk skips only this round, because it may recover long before the election timeout.
-            let is_stalled = *stalled.borrow();
-            if !is_stalled && raft.trigger().elect(true).await.is_err() {
-                return;
+            match wait.metrics(|now| now.vote.committed && now.vote.leader_id != seen.leader_id, "a successor").await {
+                Ok(_) | Err(WaitError::ShuttingDown) => break,
+                Err(WaitError::Timeout(..)) => self.start_round(seen).await?,
             }
         }
+        Ok(())
+    }
+
+    /// Starts a pre-vote round if this replica is able to lead. A replica that is not able still ends the lease, or it would refuse
+    /// the other voters' pre-votes.
+    async fn start_round(&self, seen: Vote) -> Result<(), Fatal<Raft>> {
+        let LeadershipHandles { shared, raft, stalled, .. } = &self.leadership.inner;
+        // The leader's first append may have reached Raft only now, and started its lease.
+        self.end_lease(seen).await?;
+        let is_able = shared.recovery.could_lead() && !*stalled.borrow();
+        if is_able { raft.trigger().elect(true).await } else { Ok(()) }
+    }
+
+    /// Ends the lease of the leader that `seen` names. Does nothing if this replica follows another leader by now.
+    async fn end_lease(&self, seen: Vote) -> Result<(), Fatal<Raft>> {
+        // A transfer to the dead leader itself ends its lease here, and starts no campaign.
+        let transfer = TransferLeaderRequest::new(Vote { committed: true, ..seen }, seen.leader_id.voted_for, None);
+        self.leadership.inner.raft.handle_transfer_leader(transfer).await.map(drop)
     }
 
     /// Returns the number of voters that should campaign before this replica. These are the better-ranked voters, and equally

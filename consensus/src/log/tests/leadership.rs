@@ -2,9 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use openraft::RaftMetrics;
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
+
 use super::cluster::{self, Cluster, SECOND, attestation, request};
 use crate::leadership::{HandOverError, HandOverRefusal, LeaderExitDetector};
 use crate::log::ClaimError;
+use crate::raft::{Vote, log_id, vote_despite_lease};
 use crate::store::SyncClock;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -124,6 +129,52 @@ async fn a_killed_leader_is_replaced_without_waiting_for_the_election_timeout() 
     println!("{} ms from the leader's death to its successor's first act", took.as_millis());
     assert!(took < SECOND * 10, "nobody waited for a timer: {took:?}");
     cluster::claim_one(&successor, &attestation(10, 1)).await.unwrap();
+    cluster.kill_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_follower_that_cannot_lead_yet_votes_for_a_killed_leaders_successor_without_waiting() {
+    let mut cluster = Cluster::with_timers(Duration::from_millis(100), SECOND * 20, SECOND * 21).await;
+    let leader = cluster.leader().await.replica();
+    let starting = cluster.ids().into_iter().find(|id| *id != leader).unwrap();
+    cluster.log(starting.get()).inner.shared.recovery.defer_campaigns();
+    let died = Instant::now();
+    cluster.kill(leader).await;
+    assert_ne!(cluster.leader().await.replica(), starting);
+    assert!(died.elapsed() < SECOND * 15, "the successor waited for the lease: {:?}", died.elapsed());
+    cluster.kill_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_killed_leaders_first_append_that_arrives_late_does_not_delay_its_replacement() {
+    let mut cluster = Cluster::with_timers(Duration::from_millis(100), SECOND * 20, SECOND * 21).await;
+    let leader = cluster.leader().await.replica();
+    let raft = cluster.log(leader.get()).inner.raft.clone();
+    let RaftMetrics { id, current_term, .. } = raft.metrics().borrow_watched().clone();
+    let followers: Vec<_> = cluster.logs().into_iter().filter(|log| log.replica() != leader).collect();
+    // The followers report stalled disks, so that they notice the exit but do not campaign before the append has arrived.
+    let syncs: Vec<_> = followers.iter().map(|log| log.leadership().inner.sync_clock.clone()).collect();
+    let unfinished: Vec<_> = syncs.iter().map(SyncClock::begin).collect();
+    cluster::until(|| followers.iter().all(|log| *log.leadership().inner.stalled.borrow())).await;
+    // The leader is elected once more, and dies before any follower has heard of the result.
+    raft.shutdown().await.unwrap();
+    drop(raft);
+    for follower in &followers {
+        let request = VoteRequest::new(Vote::new(current_term + 1, id), Some(log_id(current_term, 1_000)));
+        assert!(vote_despite_lease(&follower.inner.raft, request).await.unwrap().vote_granted);
+        cluster::until(|| follower.view().term.get() > current_term).await;
+    }
+    let (died, vote) = (Instant::now(), Vote::new_committed(current_term + 1, id));
+    cluster.kill(leader).await;
+    cluster::until(|| syncs.iter().all(|clock| clock.age() > Some(SECOND * 3))).await;
+    for follower in &followers {
+        let append = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+        follower.inner.raft.append_entries(append).await.unwrap().unwrap();
+    }
+    drop(unfinished);
+    cluster.leader().await;
+    assert!(died.elapsed() < SECOND * 15, "the followers waited for the lease: {:?}", died.elapsed());
+    drop(followers);
     cluster.kill_all().await;
 }
 
