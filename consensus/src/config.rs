@@ -58,13 +58,13 @@ pub struct RaftTimers {
 }
 
 impl RaftTimers {
-    /// The timers for hosts that do other work too. The lease outlasts a stall of 500 ms, and an election starts at most 1.44 s
-    /// after the leader falls silent. Heartbeats are as frequent as with [`Self::ONE_REGION`], so that followers which still have
-    /// those timers start no election.
+    /// The timers for hosts that do other work too. The lease outlasts a stall of 500 ms, and an election starts at most 1.4 s
+    /// after the leader falls silent. A follower with [`Self::ONE_REGION`] waits at least 260 ms, so it starts no election between
+    /// two of these heartbeats.
     pub const SHARED_HOSTS: Self =
-        Self { heartbeat_timeout: Some(Duration::from_millis(180)), ..Self::from_millis(30, 250, 700) };
-    /// The timers for replicas that are up to 20 ms apart. An election starts about 310 ms after the leader fails, which is the
-    /// sum of the lease, the election timeout and the rest of a heartbeat interval.
+        Self { heartbeat_timeout: Some(Duration::from_millis(180)), ..Self::from_millis(100, 300, 700) };
+    /// The timers for replicas that are up to 20 ms apart. An election starts about 290 ms after the last heartbeat, which is
+    /// the sum of the lease and the election timeout.
     pub const ONE_REGION: Self = Self::from_millis(30, 100, 160);
     /// The timers for replicas that are up to 160 ms apart.
     pub const MULTI_REGION: Self = Self::from_millis(240, 800, 1_300);

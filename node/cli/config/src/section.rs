@@ -403,16 +403,16 @@ impl ClusterConfig {
 /// Applies the operator's overrides to the profile's timers, and checks that the election timeout spans enough heartbeats.
 fn timers(reader: &mut SettingsReader<'_>, profile: RaftTimers) -> RaftTimers {
     let mut timers = profile;
-    if let Some(heartbeat) = reader.optional("cluster.heartbeat_interval_ms", parse::milliseconds(20, 1000)) {
-        timers.heartbeat = heartbeat;
-    }
+    let heartbeat = reader.optional("cluster.heartbeat_interval_ms", parse::milliseconds(20, 1000));
     if let Some(election) = reader.optional("cluster.election_timeout_ms", parse::milliseconds(60, 60_000)) {
         (timers.election_timeout_min, timers.election_timeout_max) = (election, election * 2);
     }
+    // A short election timeout also shortens the profile's heartbeat interval, but not below that of the fastest profile.
+    let fitting = (timers.election_timeout_min / HEARTBEATS_PER_ELECTION_MIN).max(RaftTimers::ONE_REGION.heartbeat);
+    timers.heartbeat = heartbeat.unwrap_or(profile.heartbeat.min(fitting));
     // The profile's longer timeout for heartbeats is kept only where it still fits between the two other timers.
-    timers.heartbeat_timeout = timers
-        .heartbeat_timeout
-        .filter(|timeout| *timeout > timers.heartbeat && timers.election_timeout_min >= profile.election_timeout_min);
+    timers.heartbeat_timeout =
+        timers.heartbeat_timeout.filter(|timeout| timers.heartbeat < *timeout && *timeout < timers.election_timeout_min);
     let shortest = timers.heartbeat * HEARTBEATS_PER_ELECTION_MIN;
     if timers.election_timeout_min < shortest {
         let rule = format!("at least {} ({HEARTBEATS_PER_ELECTION_MIN} heartbeats)", shortest.as_millis());

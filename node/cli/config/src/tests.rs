@@ -355,8 +355,11 @@ fn raft_timers_default_to_the_timer_profile_and_can_be_overridden() {
     assert!(
         only_fault(&[("OLLIN_TIMER_PROFILE", "fast")]).contains("is fast, expected shared-hosts, one-region or multi-region")
     );
-    let faulty = only_fault(&[("OLLIN_HEARTBEAT_INTERVAL_MS", "100")]);
-    assert!(faulty.contains("cluster.election_timeout_ms is not set, expected at least 300 (3 heartbeats)"), "{faulty}");
+    let short = timers(&[("OLLIN_ELECTION_TIMEOUT_MS", "270")]);
+    assert_eq!((short.heartbeat, short.heartbeat_timeout), (Duration::from_millis(90), Some(Duration::from_millis(180))));
+    assert!(only_fault(&[("OLLIN_ELECTION_TIMEOUT_MS", "60")]).contains("expected at least 90 (3 heartbeats)"));
+    let faulty = only_fault(&[("OLLIN_HEARTBEAT_INTERVAL_MS", "150")]);
+    assert!(faulty.contains("cluster.election_timeout_ms is not set, expected at least 450 (3 heartbeats)"), "{faulty}");
 }
 
 #[test]
