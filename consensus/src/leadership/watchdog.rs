@@ -16,7 +16,10 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The duration after which an unfinished write or sync of the log aborts the process. The service manager then restarts the
 /// replica, which learns from the kernel what the disk really holds.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval between polls while a write or sync is unfinished.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval between polls otherwise. An operation that starts in between is seen long before `STALL_TIMEOUT`.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// The longest gap between two of the watchdog's polls that counts in full as time spent waiting for the disk. A longer gap means
 /// that the process or its machine was suspended, which must not count as a disk stall.
 const MAX_COUNTED_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -73,18 +76,22 @@ impl Watchdog {
                     tokio::select! {
                         biased;
                         () = self.stop.cancelled() => return,
-                        () = runtime::sleep(POLL_INTERVAL) => if !self.poll(&mut last) { return },
+                        () = runtime::sleep(self.poll_interval()) => if !self.poll(&mut last) { return },
                     }
                 }
             }));
         }
         let run = move || {
             while !self.stop.is_cancelled() && self.poll(&mut last) {
-                thread::sleep(POLL_INTERVAL);
+                thread::sleep(self.poll_interval());
             }
         };
         thread::Builder::new().name("raft-watchdog".to_owned()).spawn(run)?;
         Ok(Box::pin(std::future::ready(())))
+    }
+
+    fn poll_interval(&self) -> Duration {
+        if self.clock.age().is_some() || *self.stalled.borrow() { POLL_INTERVAL } else { IDLE_POLL_INTERVAL }
     }
 
     /// Checks the disk once and updates the `stalled` flag. Returns false if the disk is considered lost and polling should stop.

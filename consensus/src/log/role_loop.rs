@@ -45,9 +45,6 @@ impl RoleLoop {
         let mut halted = self.shared.halt.subscribe();
         let mut stalled = self.stalled.clone();
         let mut stopped = pin!(self.stop.cancelled());
-        // No event signals that the leader lease has expired, so check it four times per lease.
-        let tick = self.lease / 4;
-        let mut ticked = pin!(runtime::sleep(tick));
         let mut closing: Option<JoinHandle<()>> = None;
         let mut known = None;
         loop {
@@ -78,7 +75,8 @@ impl RoleLoop {
                 _ = halted.changed() => {}
                 changed = stalled.changed() => if changed.is_err() { break },
                 Some(()) = ended(closing.as_mut()) => closing = None,
-                () = ticked.as_mut() => ticked.set(runtime::sleep(tick)),
+                // No event signals that the leader lease has expired, so check it at least four times per lease.
+                () = runtime::sleep(self.lease / 4) => {}
             }
         }
         self.step(RoleEvent::Deposed);

@@ -23,8 +23,9 @@ use crate::wire::{Lane, MAX_FRAME_BYTES, WireError, WireRequest, WireRoute};
 /// started it times out. Otherwise a heartbeat, which times out after tens of milliseconds, could never open a connection over a
 /// slow network.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// The interval between keep-alive pings. The connection is closed if a ping is not answered within `PING_TIMEOUT`.
-const PING_INTERVAL: Duration = Duration::from_millis(500);
+/// The silence after which a connection is pinged. The connection is closed if the ping is not answered within `PING_TIMEOUT`.
+/// Replicas greet each other every second, so a working connection needs no pings.
+const PING_INTERVAL: Duration = Duration::from_millis(1_250);
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pool of outgoing connections to the other replicas.

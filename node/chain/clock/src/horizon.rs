@@ -7,14 +7,17 @@ use ollin_consensus::{LimitError, SigningLog, Usage};
 use ollin_l1::RollupBasics;
 use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::lending::exchange_time;
 use crate::limit_exchange::exchange_limits;
 use crate::verified_clock::{ClockReading, TimeSource, VerifiedClock};
 
-/// The interval at which the signing log's horizon is recomputed from the clock.
-const UPDATE_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval at which the signing log's horizon is recomputed while the time is known.
+const UPDATE_INTERVAL_MS: u32 = 250;
+/// The interval at which the clock is read again while the time is unknown.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A task that tracks the verified time and sets the signing log's horizon from it. Clones share the same clock state.
 #[derive(Clone)]
@@ -55,20 +58,24 @@ impl HorizonUpdater {
     /// This is a task of its own, so slow work on a slot cannot delay it. It also runs on followers, because a newly elected
     /// leader may need the horizon to close the slots that have begun.
     pub async fn run(self, shutdown: CancellationToken) {
+        let lacks_time = Notify::new();
         let updating = async {
             let mut before = ClockReading::default();
             while !shutdown.is_cancelled() {
                 let reading = self.read();
                 self.log_changes(&before, &reading);
+                if reading.time.is_none() {
+                    lacks_time.notify_one();
+                }
+                tokio::time::sleep(reading.time.map_or(RETRY_INTERVAL, time_until_update)).await;
                 before = reading;
-                tokio::time::sleep(UPDATE_INTERVAL).await;
             }
         };
         let schedule = self.l1.schedule();
         tokio::select! {
             () = updating => {}
             never = exchange_limits(&self.log, &schedule) => match never {},
-            never = exchange_time(&self) => match never {},
+            never = exchange_time(&self, &lacks_time) => match never {},
         }
     }
 
@@ -115,6 +122,11 @@ impl HorizonUpdater {
             tracing::warn!(%endpoint, "this L1 endpoint's newest block is more than a slot ahead of the clock");
         }
     }
+}
+
+/// Returns how long to wait at the time `now` for the next update. One update falls on each whole second, when a slot can begin.
+fn time_until_update(now: Duration) -> Duration {
+    Duration::from_millis((UPDATE_INTERVAL_MS - now.subsec_millis() % UPDATE_INTERVAL_MS).into())
 }
 
 #[cfg(test)]
@@ -176,7 +188,7 @@ mod tests {
         let ((head, feed), shutdown) = (watch::channel(genesis_time), CancellationToken::new());
         let task = tokio::spawn(HorizonUpdater::new(log.clone(), endpoint(feed, schedule).await).run(shutdown.clone()));
 
-        let (mut tick, deadline) = (tokio::time::interval(UPDATE_INTERVAL), Instant::now() + Duration::from_secs(60));
+        let (mut tick, deadline) = (tokio::time::interval(RETRY_INTERVAL), Instant::now() + Duration::from_secs(60));
         for (after_s, expected) in [(0, Some(0)), (3590, Some(1)), (36_000, None), (3591, Some(1))] {
             head.send_replace(genesis_time + after_s);
             while horizon_of(&log).await != expected {
@@ -186,5 +198,11 @@ mod tests {
         shutdown.cancel();
         task.await.unwrap();
         log.shutdown().await;
+    }
+
+    #[test]
+    fn the_horizon_is_updated_at_the_start_of_each_second() {
+        let waits = [7_000, 7_249, 7_760, 7_999].map(|now| time_until_update(Duration::from_millis(now)).as_millis());
+        assert_eq!(waits, [250, 1, 240, 1]);
     }
 }

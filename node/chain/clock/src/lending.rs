@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use ollin_consensus::{RulesVersion, ServiceLink};
 use ollin_link::{Audience, Service, ServiceRequest};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 use crate::horizon::HorizonUpdater;
 
@@ -19,10 +19,10 @@ const TIME: Service = Service { number: 8, version: 1, audience: Audience::FullM
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Answers other replicas' requests for the time, and asks for theirs whenever `horizon` has none.
-pub(crate) async fn exchange_time(horizon: &HorizonUpdater) -> Infallible {
+/// Answers other replicas' requests for the time, and asks for theirs whenever `lacks_time` is notified.
+pub(crate) async fn exchange_time(horizon: &HorizonUpdater, lacks_time: &Notify) -> Infallible {
     let (link, requests) = horizon.log.link(TIME);
-    tokio::join!(borrow(horizon, &link), lend(horizon, requests)).0
+    tokio::join!(borrow(horizon, &link, lacks_time), lend(horizon, requests)).0
 }
 
 async fn lend(horizon: &HorizonUpdater, mut requests: mpsc::Receiver<ServiceRequest>) {
@@ -34,9 +34,10 @@ async fn lend(horizon: &HorizonUpdater, mut requests: mpsc::Receiver<ServiceRequ
     }
 }
 
-async fn borrow(horizon: &HorizonUpdater, link: &ServiceLink) -> Infallible {
+async fn borrow(horizon: &HorizonUpdater, link: &ServiceLink, lacks_time: &Notify) -> Infallible {
     loop {
         tokio::time::sleep(RETRY_INTERVAL).await;
+        lacks_time.notified().await;
         if horizon.log.rules() < RulesVersion::LOGINS_AND_TIME || horizon.advance().is_some() {
             continue;
         }

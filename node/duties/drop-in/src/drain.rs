@@ -14,8 +14,7 @@ const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(11);
 /// Together with the 8 s that the rest of a replica gets to stop, it stays below the 30 s stop timeout of the systemd units and
 /// compose files.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(21);
-/// The interval at which the ports are opened or closed to match the replica's availability, and at which shutdown checks for
-/// remaining connections.
+/// The interval at which closed ports check whether they can open, and at which shutdown checks for remaining connections.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The time at which a node last used a connection. The lock is held for one read or update.

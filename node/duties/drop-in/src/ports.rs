@@ -1,12 +1,13 @@
 //! Runs the database and signer ports, and keeps them open only while this replica can serve requests.
 
 use std::net::{SocketAddr, TcpListener};
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::activity::PortActivity;
@@ -16,6 +17,9 @@ use crate::drain;
 use crate::listener::{AccessControl, PortListener};
 use crate::signing_service::{PortsContext, SigningService};
 use crate::{database, signer};
+
+/// The interval at which a replica that serves checks whether it must close its ports. Each request checks availability too.
+const SERVING_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The database and signer ports of one replica, with validated settings.
 pub struct Ports {
@@ -75,25 +79,34 @@ impl Ports {
     }
 
     async fn serve_and_drain(&mut self, service: &Arc<SigningService>, stop: &CancellationToken) {
-        self.serve_until(service, |_| stop.is_cancelled()).await;
+        // Nodes wait for closed ports to open, so availability is checked more often then.
+        let poll_interval = || if service.availability().is_ok() { SERVING_POLL_INTERVAL } else { drain::POLL_INTERVAL };
+        self.serve_until(service, poll_interval, |_| stop.is_cancelled()).await;
         let stopped = Instant::now();
-        self.serve_until(service, |connections| connections.is_empty() || service.last_use.is_drain_over(stopped)).await;
+        let is_drained = |connections: &JoinSet<()>| connections.is_empty() || service.last_use.is_drain_over(stopped);
+        self.serve_until(service, || drain::POLL_INTERVAL, is_drained).await;
         drain::abort_connections(&mut self.connections).await;
     }
 
-    async fn serve_until(&mut self, service: &Arc<SigningService>, is_done: impl Fn(&JoinSet<()>) -> bool) {
-        let mut ticks = interval(drain::POLL_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    async fn serve_until(
+        &mut self,
+        service: &Arc<SigningService>,
+        poll_interval: impl Fn() -> Duration,
+        is_done: impl Fn(&JoinSet<()>) -> bool,
+    ) {
         loop {
-            tokio::select! {
-                _ = ticks.tick() => {
-                    while self.connections.try_join_next().is_some() {}
-                    self.update_listeners(service).await;
-                    if is_done(&self.connections) {
-                        return;
-                    }
+            while self.connections.try_join_next().is_some() {}
+            let interval = poll_interval();
+            self.update_listeners(service).await;
+            if is_done(&self.connections) {
+                return;
+            }
+            let mut next_poll = pin!(sleep(interval));
+            loop {
+                tokio::select! {
+                    () = &mut next_poll => break,
+                    () = self.accept(service) => {}
                 }
-                () = self.accept(service) => {}
             }
         }
     }

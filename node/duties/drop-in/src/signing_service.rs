@@ -42,7 +42,10 @@ pub(crate) use sign::{MessageToSign, SignRequestError};
 use timeouts::PortTimeouts;
 use transaction_context::L1Readings;
 
-const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+/// The pause after a probe that has reached the leader. The ports close only after at least 3 s without such a probe.
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// The pause after a probe that has failed.
+const PROBE_BACKOFF: Duration = Duration::from_millis(200);
 /// The minimum time by which an official node's claim must be early for the operator to be warned. Smaller clock differences are
 /// normal, and the `INSERT` then simply waits until its slot is open for claims.
 const EARLY_CLAIM_THRESHOLD: Duration = Duration::from_secs(1);
@@ -171,10 +174,16 @@ impl SigningService {
     /// Probes the connection to the leader in a loop, so that a failure is known before a node sends a request.
     pub(crate) async fn keep_probing(&self) -> Infallible {
         loop {
-            if let Some(led) = self.log.probe(Instant::now() + self.waits.request).await {
-                *self.last_leader_contact.lock() = Some(led);
-            }
+            let Some(contact) = self.log.probe(Instant::now() + self.waits.request).await else {
+                sleep(PROBE_BACKOFF).await;
+                continue;
+            };
+            *self.last_leader_contact.lock() = Some(contact);
             sleep(PROBE_INTERVAL).await;
+            // The heartbeats of this pause count too. Otherwise the pause would shorten the time that the ports wait for a leader.
+            if let Some(contact) = self.log.time_since_leader_contact().and_then(|silence| Instant::now().checked_sub(silence)) {
+                *self.last_leader_contact.lock() = Some(contact);
+            }
         }
     }
 

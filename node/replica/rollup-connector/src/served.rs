@@ -13,9 +13,6 @@ use tokio::sync::watch;
 use crate::stored::recorded_votes;
 use crate::{ConnectedRollup, has_signer_port};
 
-/// The interval at which the signing log is checked for a new rollup.
-const LOG_POLL_INTERVAL: Duration = Duration::from_millis(100);
-
 /// The task that updates [`ServedRollups`]. Later rollups come from the signing log, so the list is complete while L1 is down.
 pub struct ServedRollupsUpdater {
     log: SigningLog,
@@ -40,9 +37,12 @@ impl ServedRollupsUpdater {
     /// Updates the list forever. `clock` tells whether L1 has been usable since the start.
     pub async fn run(self, clock: HorizonUpdater) -> Infallible {
         let follow_log = async {
+            let mut applied = self.log.applied();
             loop {
-                tokio::time::sleep(LOG_POLL_INTERVAL).await;
                 self.append_new_rollups();
+                if applied.changed().await.is_err() {
+                    return std::future::pending::<Infallible>().await;
+                }
             }
         };
         let rollups = self.rollups();
