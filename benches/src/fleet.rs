@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -62,7 +62,7 @@ impl Fleet {
     /// Starts the replicas and creates the cluster. Returns once there is a leader and every replica has finished recovery.
     pub(crate) fn start(directory: &Path, shape: FleetConfig) -> Result<Self> {
         fs::create_dir_all(directory)?;
-        let ports = free_ports(usize::try_from(shape.replicas)?)?;
+        let ports = ollin_ports::free(usize::try_from(shape.replicas)?)?;
         let listens: Vec<(u64, u16)> = (1..).zip(ports).collect();
         let mut proxies = Vec::new();
         let mut announced = Vec::new();
@@ -273,12 +273,6 @@ impl Drop for Fleet {
             drop(file.map(fs::remove_file));
         }
     }
-}
-
-/// Returns `count` loopback ports that were free a moment ago.
-pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let held = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<Vec<_>, _>>()?;
-    held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }
 
 /// Writes a keystore whose private keys are the numbers 1, 2, 3 and so on, and returns its path.

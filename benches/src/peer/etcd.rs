@@ -23,7 +23,6 @@ use tokio::task::JoinSet;
 
 use self::messages::{StatusResponse, TxnRequest, TxnResponse};
 use super::ServerProcess;
-use crate::fleet::free_ports;
 use crate::proxy::DelayProxy;
 use crate::request::{CallLatencies, Load};
 
@@ -51,7 +50,7 @@ impl Etcd {
     /// `value_bytes` bytes.
     pub(crate) fn start(directory: &Path, round_trip: Duration, value_bytes: usize) -> Result<Self> {
         fs::create_dir_all(directory)?;
-        let ports = free_ports(NODES * 2)?;
+        let ports = ollin_ports::free(NODES * 2)?;
         let (client_ports, peer_ports) = ports.split_at(NODES);
         let mut proxies = Vec::new();
         let mut peers = Vec::new();

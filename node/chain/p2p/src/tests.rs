@@ -4,7 +4,6 @@ mod crowd;
 mod raw_peer;
 mod reconnection;
 
-use std::net::TcpListener;
 use std::time::Duration;
 
 use ollin_protocol::gossip::{GossipTopic, ProtocolVersion, unwrap_message};
@@ -34,12 +33,7 @@ fn open(key: &PeerKey, config: &NetworkConfig) -> Result<(P2pNetwork, NetworkHan
 }
 
 fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
-/// Repeats `start` until it succeeds, because another test may take a free port first.
-fn retry_ports<T>(start: impl Fn() -> Option<T>) -> T {
-    (0..10).find_map(|_| start()).unwrap()
+    ollin_ports::free_address().unwrap().port()
 }
 
 impl Node {
@@ -55,16 +49,17 @@ impl Node {
             interval: Duration::from_millis(100),
             limits_subnets: false,
         });
-        let config =
-            || NetworkConfig { discovery: discovery.clone(), ..NetworkConfig::on_loopback(free_port(), listed.to_vec()) };
-        retry_ports(|| Self::try_start(&PeerKey::generate(), config()))
+        Self::start_as(
+            &PeerKey::generate(),
+            NetworkConfig { discovery, ..NetworkConfig::on_loopback(free_port(), listed.to_vec()) },
+        )
     }
 
-    fn try_start(key: &PeerKey, config: NetworkConfig) -> Option<Self> {
-        let (network, handle, inbound) = open(key, &config).ok()?;
+    fn start_as(key: &PeerKey, config: NetworkConfig) -> Self {
+        let (network, handle, inbound) = open(key, &config).unwrap();
         let shutdown = CancellationToken::new();
         tokio::spawn(network.run(shutdown.clone()));
-        Some(Self { handle, inbound, config, _running: shutdown.drop_guard() })
+        Self { handle, inbound, config, _running: shutdown.drop_guard() }
     }
 
     fn record(&self) -> NodeRecord {

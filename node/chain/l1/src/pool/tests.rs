@@ -123,7 +123,8 @@ fn pool(urls: Vec<Url>) -> (EndpointPool, RootProvider) {
 }
 
 fn pool_of(urls: Vec<Url>, chain_id: Option<u64>) -> (EndpointPool, RootProvider) {
-    let pool = EndpointPool::new(urls, crate::http::http_client().unwrap(), Duration::from_millis(300), chain_id);
+    // Only a hanging endpoint may reach this timeout, even on a busy machine.
+    let pool = EndpointPool::new(urls, crate::http::http_client().unwrap(), Duration::from_secs(5), chain_id);
     let provider = RootProvider::new(RpcClient::new(pool.clone(), true));
     (pool, provider)
 }

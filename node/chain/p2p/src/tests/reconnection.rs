@@ -31,7 +31,7 @@ fn record_at(key: &PeerKey, port: u16) -> NodeRecord {
 fn restart_without_closing(key: &PeerKey, listed: &[NodeRecord]) {
     let running = Runtime::new().unwrap();
     let node = running.block_on(async { Node::start_with(listed, None) });
-    let start_peer = || retry_ports(|| Node::try_start(key, NetworkConfig::on_loopback(free_port(), records(&[&node]))));
+    let start_peer = || Node::start_as(key, NetworkConfig::on_loopback(free_port(), records(&[&node])));
     // This runtime runs its tasks only within `block_on`. Afterwards its sockets stay open and silent, as after a power loss.
     let crashed = Builder::new_current_thread().enable_all().build().unwrap();
     crashed.block_on(async {
@@ -63,11 +63,11 @@ async fn nodes_that_dial_each_other_at_the_same_time_lose_no_gossip() {
     let start_pair = || {
         let (keys, ports) = ([(); 2].map(|()| PeerKey::generate()), [(); 2].map(|()| free_port()));
         let start = |own: usize, other: usize| {
-            Node::try_start(&keys[own], NetworkConfig::on_loopback(ports[own], vec![record_at(&keys[other], ports[other])]))
+            Node::start_as(&keys[own], NetworkConfig::on_loopback(ports[own], vec![record_at(&keys[other], ports[other])]))
         };
-        Some([start(0, 1)?, start(1, 0)?])
+        [start(0, 1), start(1, 0)]
     };
-    join_all((0..4).map(|_| exchange_gossip(retry_ports(start_pair)))).await;
+    join_all((0..4).map(|_| exchange_gossip(start_pair()))).await;
 }
 
 /// An official node behaves like this peer while it still holds a connection from before this node's restart.
