@@ -1,13 +1,7 @@
 //! Tests the L1 encodings and hashes against golden vectors made with the official packages and contracts. See
 //! `fixtures/README.md`.
 
-#![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
-
-#[allow(dead_code, unreachable_pub, reason = "shared by the vector tests, none of which needs all of it")]
-mod fixture;
-
 use alloy_primitives::{Address, FixedBytes, keccak256};
-use fixture::*;
 use ollin_protocol::attestations::{
     AttestationFault, CommitteeAttestations, CommitteeEntry, attestations_and_signers_message, required_signatures,
 };
@@ -29,6 +23,8 @@ use ollin_protocol::vote::{
     GovernanceSignal, SlashLevel, SlashingVote, decode_signal_call, decode_vote_call, pack_votes, unpack_votes,
 };
 use serde_json::Value;
+
+use crate::fixture::*;
 
 #[test]
 fn l1_encodings_and_hashes_match_the_official_vectors() {

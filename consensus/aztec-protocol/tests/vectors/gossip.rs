@@ -1,16 +1,6 @@
 //! Tests the encoding of gossip messages and peer requests against vectors from the official packages. See `fixtures/README.md`.
 
-#![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
-
-#[path = "fixture/compact.rs"]
-#[allow(unreachable_pub, reason = "shared by the vector tests")]
-mod compact;
-#[allow(dead_code, unreachable_pub, reason = "shared by the vector tests, none of which needs all of it")]
-mod fixture;
-
 use alloy_primitives::Address;
-use compact::expand_hex;
-use fixture::*;
 use ollin_protocol::gossip::{
     ConsensusMessage, GossipTopic, ProtocolVersion, SigningDomain, challenge_hash, message_id, unwrap_message, wrap_message,
 };
@@ -20,6 +10,9 @@ use ollin_protocol::request::{
 use ollin_protocol::signature::{eip191, recover};
 use ollin_protocol::tx::Tx;
 use serde_json::Value;
+
+use crate::compact::expand_hex;
+use crate::fixture::*;
 
 #[test]
 fn gossip_messages_and_peer_requests_are_encoded_as_by_the_official_node() {

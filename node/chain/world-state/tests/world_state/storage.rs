@@ -1,19 +1,15 @@
 //! Tests of the stored data, covering corrupted bytes, other formats and networks, and batches that are never written.
 
-#![allow(clippy::unwrap_used, reason = "a panic is the verdict")]
-
-#[allow(dead_code, unreachable_pub, reason = "shared by the tests, none of which needs all of it")]
-mod database;
-
 use std::sync::Arc;
 
-use database::{Database, FAMILIES, open};
 use ollin_protocol::blob::{PublicDataWrite, TxEffect};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
 use ollin_protocol::units::BlockNumber;
 use ollin_world_state::{ClosedBlock, CommitError, StateOpenError, StateReadError, Tree, WorldState};
 use rocksdb::{DB, Options, WriteBatch};
+
+use crate::database::{Database, FAMILIES, open};
 
 const GENESIS: BlockNumber = BlockNumber::new(0);
 

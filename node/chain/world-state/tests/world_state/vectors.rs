@@ -1,16 +1,6 @@
 //! Tests against golden vectors from the official world state, including whole chains rebuilt from their effects. See
 //! `../protocol/fixtures/README.md`.
 
-#![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
-
-#[allow(dead_code, unreachable_pub, reason = "shared by the tests, none of which needs all of it")]
-mod database;
-#[allow(dead_code, unreachable_pub, reason = "shared by the vector tests, none of which needs all of it")]
-#[path = "../../../../consensus/aztec-protocol/tests/fixture/mod.rs"]
-mod fixture;
-
-use database::Database;
-use fixture::*;
 use ollin_protocol::blob::{PublicDataWrite, TxEffect};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
@@ -18,6 +8,9 @@ use ollin_protocol::header::TreeSnapshot;
 use ollin_protocol::units::BlockNumber;
 use ollin_world_state::{ApplyEffectError, BlockState, Fork, Tree};
 use serde_json::Value;
+
+use crate::database::Database;
+use crate::fixture::*;
 
 /// The address of a fee-paying contract that an official node started with `--local-network` funds at genesis, in addition to the
 /// configured accounts.

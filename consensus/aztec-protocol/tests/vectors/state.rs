@@ -1,11 +1,5 @@
 //! Tests state trees, headers and blob fields against golden vectors made with the official packages. See `fixtures/README.md`.
 
-#![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
-
-#[allow(dead_code, unreachable_pub, reason = "shared by the vector tests, none of which needs all of it")]
-mod fixture;
-
-use fixture::*;
 use ollin_protocol::blob::{
     BlockEndMarker, BlockEndState, EffectError, TxEffect, TxStartMarker, checkpoint_end_marker, decode_checkpoint,
     decode_transaction, parse_checkpoint_end_marker,
@@ -26,6 +20,8 @@ use ollin_protocol::tree::{
 };
 use ollin_protocol::units::BlockNumber;
 use serde_json::Value;
+
+use crate::fixture::*;
 
 #[test]
 fn state_hashes_headers_and_tx_effects_match_the_official_vectors() {

@@ -1,14 +1,8 @@
 //! Property tests that compare the world state, over random histories, with a simple model. The model holds all leaves in memory
 //! and computes the roots directly from their definition.
 
-#![allow(clippy::unwrap_used, reason = "a panic is the verdict")]
-
-#[allow(dead_code, unreachable_pub, reason = "shared by the tests, none of which needs all of it")]
-mod database;
-
 use std::collections::BTreeMap;
 
-use database::Database;
 use ollin_protocol::blob::{PublicDataWrite, TxEffect};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
@@ -17,6 +11,8 @@ use ollin_protocol::tree::{Frontier, IndexedLeaf};
 use ollin_protocol::units::BlockNumber;
 use ollin_world_state::{ApplyEffectError, BlockSealError, BlockState, Fork, StateReadError, Tree};
 use proptest::prelude::*;
+
+use crate::database::Database;
 
 #[derive(Clone, Debug)]
 enum Step {

@@ -1,12 +1,6 @@
 //! Rebuilds whole chains that the official checkpoint builder and an official node produced, and compares the results with the
 //! recorded values. See `fixtures/README.md`.
 
-#![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
-
-#[allow(dead_code, unreachable_pub, reason = "shared by the vector tests, none of which needs all of it")]
-mod fixture;
-
-use fixture::*;
 use ollin_protocol::blob::{Blob, blob_commitments_hash, decode_checkpoint, encode_blob_input, fields_from_blobs};
 use ollin_protocol::chain::{
     BlockContent, BuiltBlock, BuiltCheckpoint, ChainState, CheckpointBuildError, CheckpointBuilder, CheckpointInputs,
@@ -18,6 +12,8 @@ use ollin_protocol::header::{BlockHeader, CheckpointHeader};
 use ollin_protocol::units::{BlockNumber, CheckpointNumber};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+
+use crate::fixture::*;
 
 #[test]
 fn rebuilt_checkpoints_equal_those_that_the_official_node_built() {

@@ -1,17 +1,6 @@
 //! Tests transactions and the contracts that they publish against vectors from the official packages. See `fixtures/README.md`.
 
-#![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
-
-#[allow(dead_code, unreachable_pub, reason = "shared by the vector tests, none of which needs all of it")]
-mod fixture;
-
-#[allow(unreachable_pub, reason = "shared by the tests of transactions")]
-#[path = "fixture/compact.rs"]
-mod compact;
-
 use alloy_primitives::B256;
-use compact::expand_hex;
-use fixture::*;
 use ollin_protocol::field::{FIELD_BYTES, Fr};
 use ollin_protocol::header::ByteReadError;
 use ollin_protocol::tx::{
@@ -20,6 +9,9 @@ use ollin_protocol::tx::{
 };
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+
+use crate::compact::expand_hex;
+use crate::fixture::*;
 
 #[test]
 fn transactions_and_contracts_are_decoded_and_hashed_as_by_the_official_node() {

@@ -1,12 +1,6 @@
 //! Tests the signing root of every kind of duty against signatures made by the official packages. See `fixtures/README.md`.
 
-#![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
-
-#[allow(dead_code, unreachable_pub, reason = "shared by the vector tests, none of which needs all of it")]
-mod fixture;
-
 use alloy_primitives::{Address, B256, keccak256};
-use fixture::*;
 use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry};
 use ollin_protocol::header::{BlockHeader, CheckpointHeader, GasFees};
 use ollin_protocol::payload::{AttestationPayload, BlockPayload, BundlePayload, CheckpointPayload, CheckpointStart, DutyPayload};
@@ -16,6 +10,8 @@ use ollin_protocol::units::DutyKind;
 use ollin_protocol::units::{BlockIndex, CheckpointNumber, L1BlockNumber, SigningRoot, Slot};
 use ollin_protocol::vote::{GovernanceSignal, SlashingVote};
 use serde_json::Value;
+
+use crate::fixture::*;
 
 #[test]
 fn the_signing_root_of_every_duty_matches_the_official_signatures() {
@@ -158,7 +154,7 @@ fn checkpoint_proposal(entry: &Value) -> CheckpointPayload {
     let checkpoint = CheckpointPayload {
         header,
         archive,
-        fee_asset_price_modifier: fixture::signed(&entry["feeAssetPriceModifier"]),
+        fee_asset_price_modifier: crate::fixture::signed(&entry["feeAssetPriceModifier"]),
         block_count: 1,
         last_block,
         checkpoint: CheckpointNumber::new(1),
@@ -179,7 +175,7 @@ fn attestation(entry: &Value, checkpoints: &[CheckpointPayload]) {
     let payload = DutyPayload::Attestation(AttestationPayload {
         header: checkpoint.header,
         archive: fr(&entry["archive"]),
-        fee_asset_price_modifier: fixture::signed(&entry["feeAssetPriceModifier"]),
+        fee_asset_price_modifier: crate::fixture::signed(&entry["feeAssetPriceModifier"]),
         proposer_signature,
     });
     assert_eq!(checkpoint.header.hash(), fr(&entry["headerHash"]));

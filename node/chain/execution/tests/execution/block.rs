@@ -1,19 +1,6 @@
 //! Tests block execution on a real world state, with blocks from an official local network and with synthetic blocks that reach
 //! each limit.
 
-#![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "tests, helpers included")]
-#![allow(dead_code, unreachable_pub, reason = "helpers of other crates' tests, of which not all is needed")]
-
-#[path = "../../../../consensus/aztec-protocol/tests/fixture/compact.rs"]
-mod compact;
-#[path = "../../world-state/tests/database/mod.rs"]
-mod database;
-#[path = "../../../../consensus/aztec-protocol/tests/fixture/mod.rs"]
-mod fixture;
-
-use compact::expand_hex;
-use database::Database;
-use fixture::{Fixture, bytes, frs, genesis_settings, list};
 use ollin_dev_l1::{FundedAccounts, test_transaction};
 use ollin_execution::{
     AllowList, BlockCapacity, BlockConditions, BlockExecution, ExecutionRuntime, PublishedContracts, SkipReason,
@@ -27,6 +14,10 @@ use ollin_protocol::tx::{
 };
 use ollin_protocol::units::{BlockNumber, CheckpointNumber};
 use ollin_world_state::Fork;
+
+use crate::compact::expand_hex;
+use crate::database::Database;
+use crate::fixture::{Fixture, bytes, frs, genesis_settings, list};
 
 const CONDITIONS: BlockConditions = BlockConditions {
     block: BlockNumber::new(2),
