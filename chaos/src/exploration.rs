@@ -9,7 +9,7 @@ use std::str::FromStr;
 
 use anyhow::Context;
 use clap::Args;
-use ollin_chaos::model::{CheckOutcome, ModelConfig, ModelRule, RuleExperiment, exhaust, ledger};
+use ollin_model::{CheckOutcome, ModelConfig, ModelRule, RuleExperiment, exhaust, ledger};
 
 /// The subdirectory for the counterexamples of the L1 publishing model, inside the directory that `chaos model --histories`
 /// writes to.

@@ -14,9 +14,8 @@
 //! These oracles check only what an outlet record can show. In particular, they can tell that an intent was committed before
 //! bytes left only where one signature or transaction depends on an earlier signature.
 //!
-//! The crate holds three more tools:
+//! The crate holds two more tools, and the crate [`ollin_model`] holds the models:
 //!
-//! - [`model`] describes the signing log abstractly and visits every reachable state.
 //! - [`simulation`] runs a whole cluster deterministically from a seed. It has its own oracles, which see more evidence.
 //! - The `io` module injects a disk fault at each file operation of a replica.
 
@@ -29,7 +28,6 @@ pub mod invariant;
 pub mod io;
 mod judge;
 mod line;
-pub mod model;
 mod shard;
 pub mod simulation;
 mod violation;

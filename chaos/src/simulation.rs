@@ -29,7 +29,6 @@ use ollin_protocol::units::Slot;
 
 pub use fault::{Outage, Power, SimulatedFault};
 pub use l1::L1EndpointFault;
-pub(crate) use l1::pays_twice;
 pub use operator::SimulatedMemberChange;
 pub use plan::{SimulationOptions, SimulationPlan};
 pub use trace::{HostId, SimulationEvent, SimulationTrace, SlotLimits, TimedEvent};

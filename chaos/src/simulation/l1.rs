@@ -8,6 +8,7 @@ use std::time::Duration;
 use alloy_primitives::{Address, B256, keccak256};
 use ollin_consensus::RecordedAttempt;
 use ollin_consensus::simulation::SimulatedWorld;
+use ollin_model::ledger::pays_twice;
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use parking_lot::Mutex;
 
@@ -270,16 +271,6 @@ impl Inner {
         let taken = self.mined(height).filter(|(block, attempt)| attempt.request.slot == slot_at(block.at));
         taken.map(|(_, attempt)| attempt.request.slot)
     }
-}
-
-/// Checks whether a pool lets the blob transaction `new` replace `held` at the same nonce. All three fees must be at least
-/// doubled.
-pub(crate) fn pays_twice(new: &RecordedAttempt, held: &RecordedAttempt) -> bool {
-    let fees = |attempt: &RecordedAttempt| {
-        let fees = attempt.request.fees;
-        [fees.max_priority_fee_per_gas, fees.max_fee_per_gas, fees.max_fee_per_blob_gas]
-    };
-    fees(new).into_iter().zip(fees(held)).all(|(new, held)| new >= held.saturating_mul(2))
 }
 
 /// Returns the simulated hash of the transaction for `attempt`. It depends only on the attempt, because every replica builds the

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ollin_chaos::model::{ModelConfig, ModelRule, RuleExperiment, exhaust};
+use ollin_model::{ModelConfig, ModelRule, RuleExperiment, exhaust};
 
 /// The time limit for checking one configuration, about twenty times what an idle machine needs. It is generous because the test
 /// checks states, not speed.

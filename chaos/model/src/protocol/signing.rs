@@ -1,10 +1,10 @@
 //! The signing steps of the signing log model: claiming duties, closing slots and releasing signatures.
 
 use super::ModelProtocol;
-use crate::model::cluster::ModelCluster;
-use crate::model::log::{ModelCommand, ModelEntry, ModelPayload, ModelSlot};
-use crate::model::replica::{ModelProcess, WaitingClaim};
-use crate::model::rule::ModelRule;
+use crate::cluster::ModelCluster;
+use crate::log::{ModelCommand, ModelEntry, ModelPayload, ModelSlot};
+use crate::replica::{ModelProcess, WaitingClaim};
+use crate::rule::ModelRule;
 
 impl ModelProtocol {
     fn has_keys(&self, process: ModelProcess) -> bool {
@@ -21,7 +21,7 @@ impl ModelProtocol {
 
     /// Checks whether `process` may grant claims. It must be a leader with keys, must have applied an entry of its own term, and
     /// must have closed all slots in which claims may have been lost.
-    pub(in crate::model) fn may_grant(&self, cluster: &ModelCluster, process: ModelProcess) -> bool {
+    pub(crate) fn may_grant(&self, cluster: &ModelCluster, process: ModelProcess) -> bool {
         let replica = cluster.at(process);
         let applied_own = replica.disk.log.get(replica.applied).is_some_and(|entry| entry.term == replica.disk.term);
         let closed = cluster.applied(process).closed;

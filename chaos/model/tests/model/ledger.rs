@@ -1,6 +1,6 @@
 //! Tests the L1 publishing model by visiting every state of its quick configurations and replaying its saved counterexamples.
 
-use ollin_chaos::model::ledger::{EXPERIMENTS, LedgerConfig, LedgerCounterexample, LedgerRule, exhaust};
+use ollin_model::ledger::{EXPERIMENTS, LedgerConfig, LedgerCounterexample, LedgerRule, exhaust};
 
 use crate::history::kept;
 use crate::world::CHECK_TIMEOUT;

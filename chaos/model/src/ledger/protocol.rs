@@ -15,8 +15,8 @@ use super::action::{LedgerAction, LedgerReplica};
 use super::rule::LedgerRule;
 use super::state::{LedgerState, PUBLISHER};
 use super::world::LedgerConfig;
-use crate::model::counterexample::{ImpossibleStep, replay};
-use crate::model::log::ModelPayload;
+use crate::counterexample::{ImpossibleStep, replay};
+use crate::log::ModelPayload;
 
 const MARKET: L1GasPrices = L1GasPrices { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
 /// The length of a slot, in seconds. The slot's L1 block comes one second after its start.

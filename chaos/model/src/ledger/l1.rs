@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 use ollin_consensus::RecordedAttempt;
 use ollin_protocol::units::Slot;
 
-use crate::simulation::pays_twice;
-
 /// The publisher's transactions on L1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ModelL1 {
@@ -61,4 +59,14 @@ impl ModelL1 {
     pub(super) fn finalize(&mut self) -> Option<()> {
         (self.finalized < self.transaction_count()).then(|| self.finalized += 1)
     }
+}
+
+/// Checks whether a pool lets the blob transaction `new` replace `held` at the same nonce. All three fees must be at least
+/// doubled.
+pub fn pays_twice(new: &RecordedAttempt, held: &RecordedAttempt) -> bool {
+    let fees = |attempt: &RecordedAttempt| {
+        let fees = attempt.request.fees;
+        [fees.max_priority_fee_per_gas, fees.max_fee_per_gas, fees.max_fee_per_blob_gas]
+    };
+    fees(new).into_iter().zip(fees(held)).all(|(new, held)| new >= held.saturating_mul(2))
 }

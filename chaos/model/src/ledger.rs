@@ -4,7 +4,7 @@
 //! The ledger, the leader's next action and its fees come from the production code
 //! ([`AttemptLedger`](ollin_consensus::state::attempt::AttemptLedger), [`decide`](ollin_publisher::decide::decide),
 //! [`next_fees`](ollin_publisher::fees::next_fees)). This model assumes that all replicas agree on the order of log entries. The
-//! parent module's model checks that assumption.
+//! model of the signing log checks that assumption.
 
 mod action;
 mod check;
@@ -16,7 +16,7 @@ mod world;
 
 pub use action::{LedgerAction, LedgerReplica};
 pub use check::exhaust;
-pub use l1::ModelL1;
+pub use l1::{ModelL1, pays_twice};
 pub use protocol::LedgerProtocol;
 pub use rule::LedgerRule;
 pub use state::LedgerState;

@@ -1,8 +1,8 @@
 //! The fault steps of the signing log model: restarts, power cuts, disk rollbacks, wipes and a cloned replica.
 
 use super::ModelProtocol;
-use crate::model::cluster::ModelCluster;
-use crate::model::replica::{ModelDisk, ModelProcess, ModelReplica, ProcessPhase, VOTER_COUNT};
+use crate::cluster::ModelCluster;
+use crate::replica::{ModelDisk, ModelProcess, ModelReplica, ProcessPhase, VOTER_COUNT};
 
 impl ModelProtocol {
     /// Kills and restarts a process in a single step. Downtime needs no state of its own, because other replicas cannot tell a

@@ -9,10 +9,10 @@ use super::protocol::LedgerProtocol;
 use super::rule::LedgerRule;
 use super::state::LedgerState;
 use super::world::LedgerConfig;
-use crate::model::check::{CheckOutcome, ModelViolation, shorten};
-use crate::model::experiment::RuleExperiment;
+use crate::check::{CheckOutcome, ModelViolation, shorten};
+use crate::experiment::RuleExperiment;
 
-pub(super) use crate::model::property::S4;
+pub(super) use crate::property::S4;
 
 const LANDED: &str = "a checkpoint lands";
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::model::rule::UnknownRule;
+use crate::rule::UnknownRule;
 
 /// A safety rule for publishing to L1, or a part of such a rule. The model can switch each off to show why it is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

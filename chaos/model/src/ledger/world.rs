@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::model::world::UnknownModelConfig;
+use crate::world::UnknownModelConfig;
 
 /// A named set of limits for the L1 publishing model. `chaos model` prints one result row for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,13 +2,13 @@
 //! claims (R7).
 
 use super::{ModelProtocol, ModelRequestKind};
-use crate::model::cluster::ModelCluster;
-use crate::model::log::ModelLogId;
-use crate::model::replica::{
+use crate::cluster::ModelCluster;
+use crate::log::ModelLogId;
+use crate::replica::{
     ModelLeaderState, ModelProcess, ModelReplica, ModelRole, ModelRollCall, ProcessPhase, RollCallRestrictions, VOTER_COUNT,
     Voters,
 };
-use crate::model::rule::ModelRule;
+use crate::rule::ModelRule;
 
 impl ModelProtocol {
     /// Starts a process, beginning with a roll call unless `anchored` is set. An anchor that matches the disk proves that no data

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::model::action::UnknownStep;
+use crate::action::UnknownStep;
 
 /// A replica in the L1 publishing model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -1,10 +1,10 @@
 //! The Raft steps of the signing log model: elections and log replication.
 
 use super::{ModelProtocol, ModelRequestKind};
-use crate::model::cluster::ModelCluster;
-use crate::model::log::{ModelCommand, ModelEntry, ModelSlot};
-use crate::model::replica::{ModelLeaderState, ModelProcess, ModelRole, ProcessPhase, VOTER_COUNT};
-use crate::model::rule::ModelRule;
+use crate::cluster::ModelCluster;
+use crate::log::{ModelCommand, ModelEntry, ModelSlot};
+use crate::replica::{ModelLeaderState, ModelProcess, ModelRole, ProcessPhase, VOTER_COUNT};
+use crate::rule::ModelRule;
 
 impl ModelProtocol {
     pub(super) fn campaign(&self, cluster: &ModelCluster, process: ModelProcess) -> Option<ModelCluster> {

@@ -6,11 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use ollin_chaos::model::{Counterexample, CounterexampleParseError, RuleExperiment};
+use ollin_model::{Counterexample, CounterexampleParseError, RuleExperiment};
 
 /// Returns the contents of the files in the subdirectory `place` of `chaos/histories`, keyed by file name without extension.
 pub(crate) fn files(place: &str) -> BTreeMap<String, String> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories").join(place);
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../histories").join(place);
     let entries = fs::read_dir(&directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
     let paths = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_file());
     let read = |path: PathBuf| (path.file_stem().unwrap().to_string_lossy().into_owned(), fs::read_to_string(&path).unwrap());

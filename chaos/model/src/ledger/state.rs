@@ -9,7 +9,7 @@ use ollin_protocol::units::Slot;
 
 use super::action::LedgerReplica;
 use super::l1::ModelL1;
-use crate::model::cluster::SignedPayloads;
+use crate::cluster::SignedPayloads;
 
 pub(super) const PUBLISHER: Address = Address::repeat_byte(0xb2);
 
