@@ -63,7 +63,6 @@ impl PatchedWorkspace {
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         let package = if needs_long_build(exhibit) { "ollin-consensus" } else { "ollin-guard" };
         cargo.args(["test", "--package", package, "--locked", "--no-run", "--message-format=json-render-diagnostics"]);
-        cargo.arg("--config=profile.dev.package.ollin-consensus.opt-level=0");
         cargo.arg("--config=profile.dev.package.ollin-guard.opt-level=0");
         cargo.env("CARGO_TARGET_DIR", &self.target).env("CARGO_INCREMENTAL", "1");
         for catcher in exhibit.catchers {

@@ -10,9 +10,9 @@ use tokio::process::Command;
 use super::artifacts::Artifacts;
 use super::exhibit::{Catcher, Seeds};
 
-/// The time limit for one test or simulation, which is needed because a planted fault may make it hang. It is well above the 30 s
-/// after which a single wait inside a test fails by itself.
-const TRIAL_TIMEOUT: Duration = Duration::from_secs(100);
+/// The time limit for one test or simulation, which is needed because a planted fault may make it hang. An unoptimised
+/// simulation takes about a second for each seed.
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(240);
 const MAX_SHOWN_LINES: usize = 12;
 
 /// The raw result of running one test or simulation.
