@@ -133,7 +133,7 @@ async fn replaced(world: &mut World, outcome: &mut ScenarioOutcome, old: u64) ->
 
 /// Deletes a follower's signing log, and checks that its status recommends `ollin cluster heal`. That command, sent to another
 /// replica, must bring the follower back under a new Raft id, which is returned.
-async fn healed(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<u64>> {
+pub(super) async fn healed(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<u64>> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let victim = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
     let old_id = status(world, victim).await?.replica.raft_id;

@@ -157,7 +157,7 @@ fn swap_data_directories(world: &World, [one, other]: [u64; 2]) -> Result<()> {
 
 /// Deletes a replica's anchor from shared memory, as a reboot would. The replica can then no longer prove locally that its store
 /// is up to date.
-fn delete_anchor(cluster: &str, id: u64) -> Result<()> {
+pub(super) fn delete_anchor(cluster: &str, id: u64) -> Result<()> {
     let directory = Path::new("/dev/shm").join(format!("ollin-{}", nix::unistd::geteuid()));
     let anchor = directory.join(format!("{cluster}-{id}.anchor"));
     match std::fs::remove_file(&anchor) {

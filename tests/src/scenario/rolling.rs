@@ -1,5 +1,6 @@
 //! The scenarios that upgrade a running cluster from an earlier release to the current build, one replica at a time.
 
+mod fourth;
 mod leader_change;
 
 use std::path::{Path, PathBuf};
@@ -7,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use ollin_schema::view::ProtectionName;
 
+pub(super) use self::fourth::run_fourth;
 use self::leader_change::LeaderChange;
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;

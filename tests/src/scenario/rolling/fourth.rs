@@ -1,0 +1,68 @@
+//! The scenario that mixes release 0.3.0 with the current build. The two use different versions of openraft.
+
+use anyhow::{Context, Result};
+
+use super::leader_change::LeaderChange;
+use super::{create_cluster, earlier_program, protected_slot, transfer, upgrade_to_newest_rules};
+use crate::report::ScenarioOutcome;
+use crate::scenario::SETTLE_TIMEOUT;
+use crate::scenario::failover::check_no_slot_lost;
+use crate::scenario::members::{healed, run, status, voters};
+use crate::scenario::restored_stores::delete_anchor;
+use crate::world::{World, program};
+
+/// The changes of leader between replica 3, which keeps the old release, and replica 1, which is upgraded first.
+const CHANGES: [(&str, LeaderChange); 2] =
+    [("old to new", LeaderChange { from: 3, to: 1, voter: 2 }), ("new to old", LeaderChange { from: 1, to: 3, voter: 2 })];
+
+/// Lets each release take over from the other, and then lead the other through a recovery and through changes of members. This is
+/// done first while the old release has the majority, and then while the current build has it.
+pub(in crate::scenario) async fn run_fourth(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("rolling-fourth", &["command", "exit", "Raft id", "voters"]);
+    create_cluster(world, &earlier_program("OLLIN_FOURTH_RELEASE", "dae77951")?).await?;
+    upgrade_to_newest_rules(world).await?;
+    let first_slot = world.wait_for_first_checkpoint().await?.slot();
+    for (upgraded, majority) in [(1, "old"), (2, "new")] {
+        world.kill(upgraded)?;
+        world.replica_mut(upgraded)?.set_program(program("ollin")?);
+        world.restart(upgraded).await?;
+        for (direction, change) in CHANGES {
+            let attempts = [change.by_transfer(world).await?, change.by_election(world).await?];
+            outcome
+                .figure(format!("{majority} majority, {direction}: attempts by transfer, by election"), format!("{attempts:?}"));
+            recover(world, change.to, change.from).await?;
+            demote_and_promote(world, &mut outcome, change).await?;
+            protected_slot(world, change.to).await?;
+        }
+    }
+    // Healing gives a replica a new Raft id, which replaces its old one in a joint change.
+    for leader in [3, 1] {
+        transfer(world, leader, leader).await?;
+        healed(world, &mut outcome).await?;
+    }
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
+    let last_slot = protected_slot(world, leader).await?;
+    check_no_slot_lost(world, first_slot, last_slot, &[], &mut outcome).await?;
+    let closed = status(world, leader).await?.closed;
+    outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
+    Ok(outcome)
+}
+
+/// Restarts `follower` as after a reboot, so that it must check its store with the other replicas before it takes part.
+async fn recover(world: &mut World, leader: u64, follower: u64) -> Result<()> {
+    let cluster = status(world, leader).await?.cluster_id.context("the status names no cluster")?;
+    world.kill(follower)?;
+    delete_anchor(&cluster, follower)?;
+    world.restart(follower).await?;
+    world.wait_until_caught_up(follower, SETTLE_TIMEOUT).await
+}
+
+/// Makes the successor of `change` take the previous leader's vote away, and give it back.
+async fn demote_and_promote(world: &World, outcome: &mut ScenarioOutcome, change: LeaderChange) -> Result<()> {
+    transfer(world, change.to, change.to).await?;
+    for (command, expected) in [("demote", 2), ("promote", 3)] {
+        let changed = run(world, outcome, change.to, &[command, &change.from.to_string()]).await?;
+        outcome.check(format!("replica {} leaves {expected} voters after `{command}`", change.to), voters(&changed) == expected);
+    }
+    Ok(())
+}
