@@ -21,10 +21,14 @@ pub(crate) fn block_on<T>(measurement: impl Future<Output = Result<T>>) -> Resul
 /// Writes the files of a cluster that holds `keys`, without the settings that only tests use.
 pub(crate) async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -> Result<DropInCluster> {
     let mut cluster = DropInCluster::prepare(site, name, keys).await?;
+    remove_test_settings(&mut cluster);
+    Ok(cluster)
+}
+
+pub(crate) fn remove_test_settings(cluster: &mut DropInCluster) {
     for replica in &mut cluster.replicas {
         ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset_env(name));
     }
-    Ok(cluster)
 }
 
 /// Returns what the official signer's script must know to make duties that `cluster` grants.

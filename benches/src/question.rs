@@ -9,6 +9,7 @@ mod footprint;
 mod fsync;
 mod growth;
 mod history;
+mod idle;
 mod many_keys;
 mod official_nodes;
 mod regions;
@@ -40,6 +41,8 @@ pub(crate) enum Benchmark {
     Bytes,
     /// Memory and CPU time of a replica.
     Footprint,
+    /// The processor time of an idle replica that only signs, and its requests to L1 in a day.
+    Idle,
     /// The time to restart a replica after a million duties.
     Start,
     /// The time to build and sync blocks, compared with the official world state.
@@ -75,6 +78,7 @@ impl Benchmark {
             Self::Failover => failover::answer(setting),
             Self::Bytes => bytes::answer(setting),
             Self::Footprint => footprint::answer(setting),
+            Self::Idle => idle::answer(setting),
             Self::Start => start::answer(setting),
             Self::State => state::answer(setting),
             Self::History => history::answer(setting),

@@ -1,6 +1,7 @@
 //! A JSON-RPC proxy between a replica and the development L1 that simulates a faulty L1 endpoint. It can be down, lag behind,
 //! return false data or drop transactions.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::chain::parse_quantity;
+use crate::clock::now_ms;
 use crate::rpc::quantity;
 
 /// The fault that the L1 proxy currently simulates.
@@ -29,6 +31,8 @@ pub enum L1ProxyMode {
     Down,
     /// The proxy shows L1 as it was this many blocks ago.
     Lag(u64),
+    /// The proxy shows each block only this long after its timestamp, as an endpoint of a public network does.
+    LateBlocks(Duration),
     /// The proxy returns an empty list for every log query.
     NoLogs,
     /// The proxy reports every transaction and receipt as unknown.
@@ -138,6 +142,7 @@ impl L1ProxyMode {
 pub struct L1Proxy {
     address: SocketAddr,
     mode: watch::Sender<L1ProxyMode>,
+    requests: watch::Receiver<BTreeMap<String, u64>>,
     _task: JoinSet<()>,
 }
 
@@ -146,6 +151,7 @@ struct L1ProxyState {
     target: String,
     client: reqwest::Client,
     mode: watch::Receiver<L1ProxyMode>,
+    requests: watch::Sender<BTreeMap<String, u64>>,
 }
 
 impl L1Proxy {
@@ -158,7 +164,8 @@ impl L1Proxy {
         let address = listener.local_addr()?;
         let (mode, seen) = watch::channel(L1ProxyMode::default());
         let client = reqwest::Client::builder().timeout(Duration::from_secs(10)).no_proxy().build()?;
-        let shared = L1ProxyState { target: target.to_owned(), client, mode: seen };
+        let (counts, requests) = watch::channel(BTreeMap::new());
+        let shared = L1ProxyState { target: target.to_owned(), client, mode: seen, requests: counts };
         let router = Router::new().route("/", post(handle_request)).with_state(shared);
         let mut task = JoinSet::new();
         task.spawn(async move {
@@ -166,11 +173,16 @@ impl L1Proxy {
                 tracing::warn!(%fault, "an L1 endpoint ended");
             }
         });
-        Ok(Self { address, mode, _task: task })
+        Ok(Self { address, mode, requests, _task: task })
     }
 
     pub const fn port(&self) -> u16 {
         self.address.port()
+    }
+
+    /// Returns how many requests have arrived so far, by JSON-RPC method. Each request in a batch counts.
+    pub fn requests(&self) -> BTreeMap<String, u64> {
+        self.requests.borrow().clone()
     }
 
     /// Switches the proxy to `mode` for all later requests.
@@ -203,22 +215,33 @@ impl L1ProxyState {
     }
 
     async fn one(&self, mode: L1ProxyMode, mut request: Value) -> Result<Value> {
+        let method = request.get("method").and_then(Value::as_str).unwrap_or_default().to_owned();
+        self.requests.send_modify(|requests| *requests.entry(method.clone()).or_default() += 1);
         if let Some(mut instead) = mode.fake_response(&request) {
             instead["jsonrpc"] = json!("2.0");
             instead["id"] = request.get("id").cloned().unwrap_or_default();
             return Ok(instead);
         }
-        let head = if matches!(mode, L1ProxyMode::Lag(_)) { self.head().await? } else { 0 };
+        let (mode, head) = if let L1ProxyMode::LateBlocks(delay) = mode {
+            let (number, age) = self.head().await?;
+            (L1ProxyMode::Lag(u64::from(age < delay)), number)
+        } else if matches!(mode, L1ProxyMode::Lag(_)) {
+            (mode, self.head().await?.0)
+        } else {
+            (mode, 0)
+        };
         mode.rewrite_request(&mut request, head);
-        let method = request.get("method").and_then(Value::as_str).unwrap_or_default().to_owned();
         let mut answer = self.ask(&request).await?;
         mode.rewrite_response(&method, head, &mut answer);
         Ok(answer)
     }
 
-    async fn head(&self) -> Result<u64> {
-        let answer = self.ask(&json!({"jsonrpc": "2.0", "id": 1, "method": "eth_blockNumber", "params": []})).await?;
-        parse_quantity(answer.get("result").context("no head")?)
+    /// Returns the number and the age of L1's newest block.
+    async fn head(&self) -> Result<(u64, Duration)> {
+        let request = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getBlockByNumber", "params": ["latest", false]});
+        let block = &self.ask(&request).await?["result"];
+        let age = Duration::from_millis(now_ms()).saturating_sub(Duration::from_secs(parse_quantity(&block["timestamp"])?));
+        Ok((parse_quantity(&block["number"])?, age))
     }
 
     async fn ask(&self, request: &Value) -> Result<Value> {

@@ -11,7 +11,7 @@ use alloy::primitives::keccak256;
 use alloy::signers::local::PrivateKeySigner;
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
-use ollin_dev_l1::DevAccount;
+use ollin_dev_l1::{DevAccount, DevL1Info};
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -24,7 +24,7 @@ use crate::log_collector::LogCollector;
 use crate::network::VirtualNetwork;
 use crate::replica::{ReplicaPorts, ReplicaProcess};
 use crate::wait::until;
-use crate::world::{ADMIN_KEY, command, last_json, prepare_member, program, shared_environment};
+use crate::world::{ADMIN_KEY, World, command, last_json, prepare_member, program, shared_environment};
 use crate::{backup, port};
 
 /// The names under which official nodes can log in to the test cluster. Each has a password in the cluster's secrets file.
@@ -67,13 +67,18 @@ impl DropInCluster {
     /// Writes the cluster's certificates, secrets and a keystore with `keys`, but starts nothing. If `keys` is empty, the
     /// replicas get no signer port.
     pub async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -> Result<Self> {
-        Self::prepare_on(site, name, keys, Placement::Loopback).await
+        Self::prepare_on(site.l1_info(), site.directory.join(name), keys, Placement::Loopback).await
+    }
+
+    /// Writes the cluster's files like `prepare`, for the chain that the replicas of `world` build.
+    pub async fn prepare_beside(world: &World, name: &str, keys: &[DevAccount]) -> Result<Self> {
+        Self::prepare_on(world.l1_info(), world.directory().join(name), keys, Placement::Loopback).await
     }
 
     /// Writes the cluster's files like `prepare`, but lists the replicas under [`HOST_NAME`]. The caller must make that name resolve
     /// to 127.0.0.1.
     pub async fn prepare_with_host_name(site: &TestChain, name: &str, keys: &[DevAccount]) -> Result<Self> {
-        Self::prepare_on(site, name, keys, Placement::LoopbackByName).await
+        Self::prepare_on(site.l1_info(), site.directory.join(name), keys, Placement::LoopbackByName).await
     }
 
     /// Writes the cluster's files like `prepare`, and gives each replica its own network namespace.
@@ -86,23 +91,22 @@ impl DropInCluster {
         for id in 1..=3 {
             network.add_host(id).await?;
         }
-        Self::prepare_on(site, name, keys, Placement::Namespaces(network)).await
+        Self::prepare_on(site.l1_info(), site.directory.join(name), keys, Placement::Namespaces(network)).await
     }
 
-    async fn prepare_on(site: &TestChain, name: &str, keys: &[DevAccount], placement: Placement<'_>) -> Result<Self> {
+    async fn prepare_on(l1: &DevL1Info, directory: PathBuf, keys: &[DevAccount], placement: Placement<'_>) -> Result<Self> {
         let network = if let Placement::Namespaces(network) = placement { Some(network) } else { None };
         let hosts: Vec<Ipv4Addr> = match network {
             Some(_) => (1..=3).map(VirtualNetwork::address).collect::<Result<_>>()?,
             None => (11..=13).map(|last| Ipv4Addr::new(127, 0, 0, last)).collect(),
         };
-        let directory = site.directory.join(name);
         std::fs::create_dir_all(&directory)?;
         let path = |file: &str| directory.join(file).display().to_string();
         let free = port::free(14)?;
         let (database_port, signer_port) = (free[12], (!keys.is_empty()).then_some(free[13]));
         write_private(&directory.join("admin-key"), ADMIN_KEY)?;
         write_private(&directory.join("secrets"), &NODES.map(|node| format!("{node} {}\n", secret(node))).concat())?;
-        let mut environment = shared_environment(site.l1_info(), &directory.join("keystore.json"), network);
+        let mut environment = shared_environment(l1, &directory.join("keystore.json"), network);
         environment.retain(|name, _| !["SEQ_", "P2P_", "BLOB_", "TEST_"].iter().any(|of_builders| name.starts_with(of_builders)));
         environment.insert("OLLIN_DATABASE_PORT".into(), database_port.to_string());
         environment.insert("OLLIN_PORTS_SECRET_FILE".into(), path("secrets"));
