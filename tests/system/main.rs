@@ -68,7 +68,7 @@ fn main() -> Result<ExitCode> {
 /// Returns the form in which nextest's profile runs the system tests, or `None` if it does not ask for them.
 fn form_of_profile() -> Option<RunLength> {
     match std::env::var("NEXTEST_PROFILE").ok()?.as_str() {
-        "ci" | "rotation" => Some(RunLength::Push),
+        "quick" | "ci" | "rotation" => Some(RunLength::Push),
         "full" | "full-only" => Some(RunLength::Full),
         _ => None,
     }
