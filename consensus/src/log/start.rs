@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use ollin_link::{ClusterFile, ServeFuture, Wire};
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::{Mutex, RwLock};
@@ -104,11 +105,16 @@ struct StartedRaft {
 }
 
 /// Starts a replica on a verified store: identifies the member, starts Raft, and spawns the background tasks.
-pub(super) async fn start(config: ConsensusConfig, verified: VerifiedParts) -> Result<SigningLog, OpenError> {
-    let raft_config = raft_config(&config)?;
-    let identified = identify(config, verified).await?;
-    let raft = start_raft(&identified, raft_config).await?;
-    start_tasks(identified, raft)
+///
+/// The future is boxed so that Raft is compiled once, in this crate. An `async fn` is compiled in every program that awaits it.
+#[inline(never)]
+pub(super) fn start(config: ConsensusConfig, verified: VerifiedParts) -> BoxFuture<'static, Result<SigningLog, OpenError>> {
+    Box::pin(async move {
+        let raft_config = raft_config(&config)?;
+        let identified = identify(config, verified).await?;
+        let raft = start_raft(&identified, raft_config).await?;
+        start_tasks(identified, raft)
+    })
 }
 
 /// Finds the store's Raft id, refuses a second process with that id, and compares the store with the local anchor.

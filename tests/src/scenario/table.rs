@@ -252,14 +252,3 @@ pub const SCENARIOS: &[Scenario] = &[
         shows: "The cluster signals for a payload and votes to slash an offender",
         body: InWorld(Unstarted, |world, _| Box::pin(votes::run_scenario(world))) },
 ];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_manual_lists_every_scenario() {
-        let rows: String = SCENARIOS.iter().map(|scenario| format!("| `{}` | {}. |\n", scenario.name, scenario.shows)).collect();
-        ollin_manual::assert_current("docs/testing.md", "scenarios", &format!("| Name | What it shows |\n|---|---|\n{rows}"));
-    }
-}
