@@ -20,9 +20,6 @@ use crate::packages::Packages;
 use crate::parameters::DeployParameters;
 use crate::rpc::AnvilRpc;
 
-/// The maximum number of deployment attempts. anvil sometimes leaves one transaction of a batch unmined, so that forge waits
-/// forever. Retrying on a fresh anvil fixes that.
-const MAX_DEPLOY_ATTEMPTS: u32 = 3;
 const FORGE_TIMEOUT: Duration = Duration::from_secs(120);
 const MULTICALL_TIMEOUT: Duration = Duration::from_secs(20);
 const RESULT_PREFIX: &str = "JSON DEPLOY RESULT:";
@@ -67,27 +64,14 @@ pub(crate) async fn deploy(
     scratch: &Path,
 ) -> Result<DeployedState, DevL1Error> {
     let project = Project::copy(packages, scratch).await?;
-    let mut detail = String::new();
-    for number in 1..=MAX_DEPLOY_ATTEMPTS {
-        tracing::info!("deploying the L1 contracts (try {number} of {MAX_DEPLOY_ATTEMPTS}, about 10 s)");
-        let anvil = Anvil::start(
-            &packages.anvil(),
-            (Ipv4Addr::LOCALHOST, 0).into(),
-            AnvilStartTime::At(unix_now_s().saturating_sub(backdate_s)),
-        )
-        .await?;
-        create_multicall(anvil.rpc()).await?;
-        match project.run_script("DeployAztecL1Contracts", parameters, anvil.url()).await? {
-            Ok(deployment) => {
-                let state = anvil.rpc().request("anvil_dumpState", ()).await?;
-                anvil.stop().await;
-                return Ok(DeployedState { deployment, state });
-            }
-            Err(reason) => detail = reason,
-        }
-        anvil.stop().await;
-    }
-    Err(DevL1Error::Forge { tries: MAX_DEPLOY_ATTEMPTS, detail })
+    tracing::info!("deploying the L1 contracts (about 10 s)");
+    let start = AnvilStartTime::At(unix_now_s().saturating_sub(backdate_s));
+    let anvil = Anvil::start(&packages.anvil(), (Ipv4Addr::LOCALHOST, 0).into(), start).await?;
+    create_multicall(anvil.rpc()).await?;
+    let deployment = project.run_script("DeployAztecL1Contracts", parameters, anvil.url(), Sending::OneByOne).await?;
+    let state = anvil.rpc().request("anvil_dumpState", ()).await?;
+    anvil.stop().await;
+    Ok(DeployedState { deployment, state })
 }
 
 /// Deploys Multicall3, through which publishers send their transactions.
@@ -102,6 +86,16 @@ async fn create_multicall(rpc: &AnvilRpc) -> Result<(), DevL1Error> {
         Ok((!code.is_empty()).then_some(()))
     })
     .await
+}
+
+/// The way in which forge sends a script's transactions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sending {
+    /// Each transaction waits for the receipt of the one before. An anvil that mines on arrival needs this, because it drops or
+    /// leaves unmined some of the transactions that arrive together, and forge then waits forever.
+    OneByOne,
+    /// All transactions are sent at once, which is quicker on an anvil that mines at intervals.
+    Together,
 }
 
 /// A temporary copy of the Foundry project with Aztec's L1 contracts. The deploy script runs in a copy because forge writes into
@@ -141,20 +135,20 @@ impl Project {
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))
     }
 
-    /// Runs one of the official deploy scripts once. The inner error describes a failure that can be retried.
+    /// Runs one of the official deploy scripts, and returns the result that it prints.
     pub(crate) async fn run_script<T: DeserializeOwned>(
         &self,
         script: &str,
         parameters: &DeployParameters,
         rpc_url: &Url,
-    ) -> Result<Result<T, String>, DevL1Error> {
+        sending: Sending,
+    ) -> Result<T, DevL1Error> {
         let project = self.directory.path().join("l1-contracts");
-        // Remove the broadcast records of an earlier attempt, because they refer to a chain that no longer exists.
-        let _ = std::fs::remove_dir_all(project.join("broadcast"));
         let run = Command::new(&self.forge)
             .args(["script", &format!("script/deploy/{script}.s.sol"), "--sig", "run()", "--broadcast"])
             .args(["--private-key", &DevAccount::at(DevAccount::DEPLOYER)?.private_key.to_string()])
             .args(["--rpc-url", rpc_url.as_str()])
+            .args((sending == Sending::OneByOne).then_some("--slow"))
             .current_dir(&project)
             .envs(&parameters.variables)
             .env("FOUNDRY_SOLC", self.directory.path().join("solc"))
@@ -164,9 +158,9 @@ impl Project {
             .kill_on_drop(true)
             .output();
         match tokio::time::timeout(FORGE_TIMEOUT, run).await {
-            Err(_) => Ok(Err(format!("no result within {} s", FORGE_TIMEOUT.as_secs()))),
+            Err(_) => Err(DevL1Error::Forge { detail: format!("no result within {} s", FORGE_TIMEOUT.as_secs()) }),
             Ok(Err(source)) => Err(DevL1Error::Spawn { program: self.forge.display().to_string(), source }),
-            Ok(Ok(output)) => Ok(read_result(&output)),
+            Ok(Ok(output)) => read_result(&output).map_err(|detail| DevL1Error::Forge { detail }),
         }
     }
 }

@@ -27,11 +27,10 @@ pub enum DevL1Error {
         /// The last lines of anvil's output.
         detail: String,
     },
-    /// Every attempt to run `forge script` failed.
-    #[error("the deployment by forge failed {tries} times; last: {detail}")]
+    /// `forge script` failed or timed out.
+    #[error("the deployment by forge failed: {detail}")]
     Forge {
-        tries: u32,
-        /// The exit status of the last attempt and the last lines of its standard error.
+        /// The exit status and the last lines of the standard error, or the timeout.
         detail: String,
     },
     /// A JSON-RPC request to anvil failed.

@@ -8,7 +8,7 @@ use alloy::primitives::{Address, B256};
 use serde::Deserialize;
 
 use crate::contracts::{IRollup, IRollupList};
-use crate::deployment::Project;
+use crate::deployment::{Project, Sending};
 use crate::dev_l1::{DevL1, DevL1Info, saturate_to_u64};
 use crate::error::DevL1Error;
 use crate::packages::Packages;
@@ -64,8 +64,8 @@ impl DevL1 {
             parameters.variables.insert("VK_TREE_ROOT", B256::repeat_byte(5).to_string());
         }
         let project = Project::copy(&Packages::install(self.cache()).await?, &self.cache().join("dev-l1")).await?;
-        let result = project.run_script("DeployRollupForUpgrade", &parameters, &first.rpc_url).await?;
-        let deployed: DeployedRollup = result.map_err(|detail| DevL1Error::Forge { tries: 1, detail })?;
+        let deployed: DeployedRollup =
+            project.run_script("DeployRollupForUpgrade", &parameters, &first.rpc_url, Sending::Together).await?;
         let genesis_time = IRollup::new(deployed.rollup_address, self.rpc().provider()).getGenesisTime().call().await;
         Ok(DevL1Info {
             rollup: deployed.rollup_address,
