@@ -108,7 +108,7 @@ pub(crate) struct CampaignPause<'a> {
 
 impl Drop for CampaignPause<'_> {
     fn drop(&mut self) {
-        self.recovery.set_handing_over(self.raft, false);
+        self.recovery.update_campaigns(self.raft, |campaigns| campaigns.is_handing_over = false);
     }
 }
 
@@ -370,21 +370,23 @@ impl Recovery {
 
     /// Sets whether the leader policy wants this replica to campaign. It campaigns only once recovery also permits it.
     pub(crate) fn set_campaigns(&self, raft: &RaftWithMachine<impl RaftStateMachine<Raft>>, wanted: bool) {
-        let mut campaigns = self.inner.campaigns.lock();
-        campaigns.wanted = Some(wanted);
-        raft.runtime_config().elect(campaigns.enabled());
+        self.update_campaigns(raft, |campaigns| campaigns.wanted = Some(wanted));
     }
 
     /// Stops this replica's campaigns until the result is dropped. openraft would otherwise give a successor only one election
     /// timeout, and then make this replica campaign against it.
     pub(crate) fn pause_campaigns<'a>(&'a self, raft: &'a RaftWithMachine<StateMachine>) -> CampaignPause<'a> {
-        self.set_handing_over(raft, true);
+        self.update_campaigns(raft, |campaigns| campaigns.is_handing_over = true);
         CampaignPause { recovery: self, raft }
     }
 
-    fn set_handing_over(&self, raft: &RaftWithMachine<StateMachine>, is_handing_over: bool) {
+    fn update_campaigns(
+        &self,
+        raft: &RaftWithMachine<impl RaftStateMachine<Raft>>,
+        update: impl FnOnce(&mut CampaignConditions),
+    ) {
         let mut campaigns = self.inner.campaigns.lock();
-        campaigns.is_handing_over = is_handing_over;
+        update(&mut campaigns);
         raft.runtime_config().elect(campaigns.enabled());
     }
 
