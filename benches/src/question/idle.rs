@@ -1,7 +1,7 @@
 //! Measures the processor time of an idle replica that only signs, and its requests to L1, at the pace of a public network.
 //!
 //! Another cluster publishes a checkpoint in every slot, so the replicas have a chain to follow. Their own keys are in no
-//! committee. Two companions stay connected to them, as those of two official nodes would.
+//! committee. Two nodes have started through their companions, which stay connected.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use ollin_dev_l1::{Prover, RollupProfile};
 use ollin_protocol::official::Family;
-use ollin_tests::drop_in::{CompanionProcess, DropInCluster, attesters};
+use ollin_tests::drop_in::{CompanionProcess, DropInCluster, SignerClient, TypedDataContracts, attesters};
 use ollin_tests::l1_proxy::{L1Proxy, L1ProxyMode};
 use ollin_tests::world::World;
 
@@ -42,7 +42,7 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     let profile = if setting.smoke { RollupProfile::Failover } else { RollupProfile::Real };
     let mut world = World::start(profile, Prover::Off, &setting.path("idle")).await?;
     let (mut cluster, endpoints) = start_signing_cluster(&world).await?;
-    let mut companions = Vec::new();
+    let (contracts, mut companions) = (TypedDataContracts::read(world.l1_info()).await?, Vec::new());
     for node in ["node-1", "node-2"] {
         companions.push(CompanionProcess::start(&cluster.access(node, &[1, 2, 3]), &cluster.directory.join(node)).await?);
     }
@@ -50,6 +50,10 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     let slots = last_unmeasured + 1..=last_unmeasured + setting.repetitions(MEASURED_SLOTS);
     println!("measuring slots {} to {}, of {} s each", slots.start(), slots.end(), world.clock().slot_duration);
     wait_for_end(&world, last_unmeasured).await;
+    // Replicas exchange what they know of a node for ten minutes after its last statement.
+    for companion in &companions {
+        SignerClient::new(companion.access.clone(), Family::V4, contracts)?.start().await?;
+    }
     let (leader, started, before) = (cluster.wait_until_serving().await?, Instant::now(), totals(&cluster, &endpoints)?);
     wait_for_end(&world, *slots.end()).await;
     let (span, after) = (started.elapsed(), totals(&cluster, &endpoints)?);

@@ -145,7 +145,8 @@ impl DropIn {
     pub async fn probe(&self, deadline: Instant) -> Option<Instant> {
         // Without a family, the leader may run an older release that cannot take relayed requests, so skip the request.
         // Official nodes then connect only to get the error about the missing setup.
-        if self.family().is_some() {
+        // The active leader needs no request either, because it is active only while a quorum acknowledges its heartbeats.
+        if self.family().is_some() && self.log.inner.role.borrow().active_term().is_none() {
             self.catch_up(deadline).await.ok()?;
         }
         runtime::now().checked_sub(self.time_since_leader_contact()?)

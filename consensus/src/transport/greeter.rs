@@ -18,15 +18,25 @@ use crate::runtime;
 
 const HELLO_INTERVAL: Duration = Duration::from_secs(1);
 const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
+/// The lanes whose connections are kept open. A member that responds is greeted on one of them in each round, in turn.
+const LANES: [Lane; 2] = [Lane::Replication, Lane::Heartbeat];
+
+/// The outcome of the previous round for one member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Contact {
+    Connected { next_lane: Lane },
+    Unconnected,
+}
 
 /// Sends `Hello` to all other members at a fixed interval, until `stop` is cancelled or this replica halts. The other replicas
 /// then see a halted replica as silent.
 pub(crate) async fn greet(client: TransportClient, shared: TransportState, stop: CancellationToken) {
     let own = shared.me.raft_id;
     let mut connected = BTreeSet::new();
-    while !shared.halt.is_halted() {
+    for lane in LANES.into_iter().cycle().take_while(|_| !shared.halt.is_halted()) {
         let others = shared.members().into_keys().filter(|id| *id != own);
-        let greeted = others.map(|id| greet_one(&client, &shared, id, connected.contains(&id)));
+        let contact = |id| if connected.contains(&id) { Contact::Connected { next_lane: lane } } else { Contact::Unconnected };
+        let greeted = others.map(|id| greet_one(&client, &shared, id, contact(id)));
         connected = join_all(greeted).await.into_iter().flatten().collect();
         if shared.take_stranger() {
             client.learn_members(HELLO_TIMEOUT).await;
@@ -41,7 +51,8 @@ pub(crate) async fn greet(client: TransportClient, shared: TransportState, stop:
 
 /// Sends `Hello` to one member and returns its id if it responds. The round-trip time is recorded only for an existing
 /// connection, because a handshake takes three round trips.
-async fn greet_one(client: &TransportClient, shared: &TransportState, id: RaftId, was_connected: bool) -> Option<RaftId> {
+async fn greet_one(client: &TransportClient, shared: &TransportState, id: RaftId, contact: Contact) -> Option<RaftId> {
+    let was_connected = contact != Contact::Unconnected;
     let hello = |lane| async move {
         let started = runtime::now();
         client.call(id, lane, FrameRequest::Hello, HELLO_TIMEOUT).await?;
@@ -50,8 +61,14 @@ async fn greet_one(client: &TransportClient, shared: &TransportState, id: RaftId
         }
         Ok::<_, TransportCallError>(())
     };
-    let (replication, heartbeat) = futures::join!(hello(Lane::Replication), hello(Lane::Heartbeat));
-    if let Err(error) = heartbeat.or(replication) {
+    let outcome = match contact {
+        Contact::Connected { next_lane } => hello(next_lane).await,
+        Contact::Unconnected => {
+            let (replication, heartbeat) = futures::join!(hello(Lane::Replication), hello(Lane::Heartbeat));
+            heartbeat.or(replication)
+        }
+    };
+    if let Err(error) = outcome {
         // Warn about an invalid response even if the member was not connected before, because that problem will not go away by
         // itself.
         if was_connected || matches!(error, TransportCallError::Broken { .. }) {

@@ -24,8 +24,8 @@ use crate::wire::{Lane, MAX_FRAME_BYTES, WireError, WireRequest, WireRoute};
 /// slow network.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The silence after which a connection is pinged. The connection is closed if the ping is not answered within `PING_TIMEOUT`.
-/// Replicas greet each other every second, so a working connection needs no pings.
-const PING_INTERVAL: Duration = Duration::from_millis(1_250);
+/// Raft's connections carry a greeting every two seconds, so they need no pings while they work.
+const PING_INTERVAL: Duration = Duration::from_millis(2_250);
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pool of outgoing connections to the other replicas.

@@ -43,7 +43,7 @@ use timeouts::PortTimeouts;
 use transaction_context::L1Readings;
 
 /// The pause after a probe that has reached the leader. The ports close only after at least 3 s without such a probe.
-const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a probe that has failed.
 const PROBE_BACKOFF: Duration = Duration::from_millis(200);
 /// The minimum time by which an official node's claim must be early for the operator to be warned. Smaller clock differences are

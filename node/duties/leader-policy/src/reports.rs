@@ -11,7 +11,7 @@ use ollin_consensus::{LogFitness, MemberKind, MemberView, ServiceLink, SigningLo
 use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 use crate::fitness::{Assessment, ClusterBaseline, FitnessClass, HealthReport};
 use crate::timers::millis;
@@ -22,7 +22,8 @@ pub(crate) const REPORT_SERVICE: Service = Service { number: 2, version: 1, audi
 /// sends this version, and the response uses the request's version.
 const REPORT_SERVICE_WITH_PEERS: Service = Service { version: 2, ..REPORT_SERVICE };
 
-const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval between a replica's requests. A response carries a report too, so two arrive from each member in this time.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The latest health reports of this replica and the other members. Clones share the same state, whose lock is held only for a
@@ -31,6 +32,8 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct HealthReports {
     log: SigningLog,
     known: Arc<Mutex<LatestReports>>,
+    /// The signal that this replica's report has changed in a way that the others must learn at once.
+    urgent_change: Arc<Notify>,
 }
 
 struct LatestReports {
@@ -59,16 +62,22 @@ impl HealthReports {
     /// Creates an empty set of reports. This replica reports itself as unable to lead until `set_readings` is called.
     pub fn new(log: SigningLog) -> Self {
         let readings = HealthReport { rules: log.view().supported, ..HealthReport::default() };
-        Self { log, known: Arc::new(Mutex::new(LatestReports { readings, others: BTreeMap::new(), last_request: None })) }
+        let known = LatestReports { readings, others: BTreeMap::new(), last_request: None };
+        Self { log, known: Arc::new(Mutex::new(known)), urgent_change: Arc::default() }
     }
 
-    /// Exchanges reports with every other member twice a second. This never returns.
+    /// Exchanges reports with every other member once a second, and at once when the readings change whether this replica can
+    /// grant, can sign or intends to leave. This never returns.
     pub async fn exchange(self) {
         let (link, questions) = self.log.link(REPORT_SERVICE);
         let tell_all = async {
             loop {
                 join_all(self.peers().iter().map(|peer| self.exchange_with(&link, peer.id))).await;
-                runtime::sleep(REPORT_INTERVAL).await;
+                tokio::select! {
+                    biased;
+                    () = self.urgent_change.notified() => {}
+                    () = runtime::sleep(REPORT_INTERVAL) => {}
+                }
             }
         };
         join(self.serve(questions), tell_all).await;
@@ -79,6 +88,10 @@ impl HealthReports {
     pub fn set_readings(&self, readings: HealthReport) {
         {
             let mut known = self.known.lock();
+            let urgent_parts = |report: &HealthReport| (report.can_grant, report.leaving, report.signs);
+            if urgent_parts(&known.readings) != urgent_parts(&readings) {
+                self.urgent_change.notify_one();
+            }
             known.readings = HealthReport { rules: known.readings.rules, ..readings };
         }
         self.order_voters();
@@ -114,7 +127,7 @@ impl HealthReports {
     }
 
     /// Checks whether other members respond to this replica while none of their own requests arrives. Members of every release
-    /// send a request twice a second, so this means that they cannot connect to this replica.
+    /// send a request at least every two seconds, so this means that they cannot connect to this replica.
     pub fn is_unreached(&self) -> bool {
         let is_recent = |at: Instant| runtime::elapsed(at) < MemberView::SILENCE_TIMEOUT;
         let known = self.known.lock();
