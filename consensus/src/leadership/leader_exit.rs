@@ -12,6 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::RaftMetrics;
 use openraft::errors::Fatal;
 use openraft::metrics::WaitError;
 use openraft::raft::TransferLeaderRequest;
@@ -20,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Leadership, LeadershipHandles};
 use crate::primitives::incarnation::RaftId;
-use crate::raft::{Raft, Vote};
+use crate::raft::{Raft, Vote, from_log_id};
 use crate::runtime;
 use crate::transport::TransportCallError;
 
@@ -114,17 +115,20 @@ impl LeaderExitDetector {
         self.keep_campaigning(seen, SLOW_ROUND_INTERVAL + round * QUICK_ROUNDS * before).await
     }
 
-    /// Campaigns again after every `pause`, until a new leader is elected or the old leader's lease would have expired.
+    /// Campaigns again after every `pause`, until a successor has committed an entry or the old leader's lease would have expired.
     ///
     /// This follows the first quick pre-vote rounds after the leader's exit. Those rounds can fail on a busy host, where a round
     /// starts before the previous responses arrive, or when two candidates split the vote. With long election timeouts, the
     /// cluster would then stay without a leader for a long time.
+    ///
+    /// An election alone does not end this. A voter whose own pre-vote has passed just before still raises its term, which deposes
+    /// the successor, and it then cannot win with its shorter log. A commit shows that a quorum follows the successor.
     async fn keep_campaigning(&self, seen: Vote, pause: Duration) -> Result<(), Fatal<Raft>> {
         let LeadershipHandles { raft, lease, .. } = &self.leadership.inner;
         let started = runtime::now();
         while runtime::elapsed(started) + pause < *lease {
             let wait = raft.wait(Some(pause));
-            match wait.metrics(|now| now.vote.committed && now.vote.leader_id != seen.leader_id, "a successor").await {
+            match wait.metrics(|now| has_successor_committed(now, seen), "a successor's first commit").await {
                 Ok(_) | Err(WaitError::ShuttingDown) => break,
                 Err(WaitError::Timeout(..)) => self.start_round(seen).await?,
             }
@@ -157,4 +161,10 @@ impl LeaderExitDetector {
         let before = voters.iter().filter(|id| rank(**id) < rank(shared.me.raft_id)).count();
         u32::try_from(before).unwrap_or(u32::MAX)
     }
+}
+
+/// Checks whether the current leader is another than `seen`, and this replica has applied an entry of that leader's term.
+fn has_successor_committed(metrics: &RaftMetrics<Raft>, seen: Vote) -> bool {
+    let applied_term = metrics.last_applied.as_ref().map(|id| from_log_id(id).0);
+    metrics.vote.committed && metrics.vote.leader_id != seen.leader_id && applied_term == Some(metrics.vote.leader_id.term)
 }
