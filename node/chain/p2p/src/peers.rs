@@ -266,6 +266,11 @@ impl PeerTable {
         let ConnectionState::Open(connection) = record.link else { return None };
         record.back_off(now, &mut self.random);
         let was_denied = !connection.has_passed && connection.challenged_at.is_none();
+        // If opening a connection takes longer than the jitter, two nodes that dial each other would refuse each other every time.
+        // So the one with the greater id waits twice as long from the second failure on.
+        if was_denied && record.failures > 1 && self.own > peer {
+            record.next_dial += record.next_dial.saturating_duration_since(now);
+        }
         give_up_after_failures(record, if was_denied { MAX_DENIED_CONNECTIONS } else { MAX_FAILED_DIALS }, now);
         // A quick disconnect after a challenge, without any gossip, counts as a refusal. A validator-only node gossips only to
         // peers whose authentication it accepted.

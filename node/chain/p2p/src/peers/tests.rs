@@ -179,6 +179,26 @@ fn a_peer_is_redialled_within_a_second_after_each_side_has_closed_a_different_co
 }
 
 #[test]
+fn two_nodes_that_keep_refusing_each_other_redial_further_and_further_apart() {
+    let start = Instant::now();
+    let redial_delay = |own: u16, other: u16, seed: u64, refusals: u32| {
+        let mut peers = PeerTable::new(peer(own), 3, seed);
+        for _ in 0..refusals {
+            peers.record(peer(other), start).next_dial = start;
+            peers.step(start, PeerEvent::Connected(peer(other), *ADDRESS.ip()));
+            peers.step(start, PeerEvent::Disconnected(peer(other)));
+        }
+        peers.record(peer(other), start).next_dial - start
+    };
+    for (refusals, least_ms) in [(2, 500), (3, 2500), (4, 6500)] {
+        for seed in 0..20 {
+            let apart = redial_delay(2, 1, seed, refusals).saturating_sub(redial_delay(1, 2, seed + 1, refusals));
+            assert!(apart >= Duration::from_millis(least_ms), "after {refusals} refusals, the redials are {apart:?} apart");
+        }
+    }
+}
+
+#[test]
 fn replicas_redial_silent_peers_after_losing_a_replica_and_never_peer_with_each_other() {
     let mut node = Node::new();
     let siblings = |numbers: &[u16]| {
