@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ollin_drop_in::{Ports, PortsContext};
+use ollin_drop_in::{NodeTimetable, Ports, PortsContext};
 use ollin_keystore::SpendingLedger;
 use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle};
 use tokio::sync::oneshot;
@@ -38,6 +38,10 @@ impl Engines<'_> {
             l1: chain.rollup.clone(),
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
             schedule: chain.rollup.schedule(),
+            node_timetable: NodeTimetable {
+                sub_slot: self.config.sequencer.block_duration,
+                l1_publishing_time: self.config.sequencer.l1_publishing_time,
+            },
             vote_contracts: Box::new(move |address| rollups.get(address).map(|rollup| rollup.votes).unwrap_or_default()),
             current_time: Box::new(move || horizon.advance()),
             draining: Box::new(move || leadership.borrow().draining),

@@ -29,7 +29,7 @@ function laterPool({ databaseUrl }, { version, insert }) {
   const pool = new pg.Pool({ connectionString: databaseUrl }).on('error', () => {});
   async function query(text, parameters) {
     if (text === schema.INSERT_OR_GET_DUTY) {
-      const checkpointNumber = parameters[5].endsWith('_VOTE') ? '0' : '5';
+      const checkpointNumber = parameters[5].endsWith('_VOTE') ? '0' : parameters[2];
       const retentionMs = insert.includes('$11') ? [86_400_000] : [];
       return pool.query(insert, [...parameters.toSpliced(4, 0, checkpointNumber), ...retentionMs]);
     }

@@ -42,6 +42,8 @@ pub struct SignerClient {
     pub node_id: String,
     /// The path in the signer's URL. It is the secret unless a test changes it.
     pub signer_path: String,
+    /// The difference between a slot and the checkpoint number that the client states for it. It is 0 unless a test changes it.
+    pub checkpoints_behind: u64,
     access: NodeAccess,
     connection: Option<PgTestClient>,
     http: reqwest::Client,
@@ -81,6 +83,7 @@ impl SignerClient {
             rollup,
             node_id: access.user.clone(),
             signer_path: access.secret.clone(),
+            checkpoints_behind: 0,
             access,
             connection: None,
             http,
@@ -164,7 +167,8 @@ impl SignerClient {
             vec![("rollup_address", rollup), ("validator_address", attester), ("slot", slot), ("block_number", block.into())];
         if self.schema != Schema::First {
             let is_vote = matches!(duty.kind, TestDutyKind::SlashingVote | TestDutyKind::GovernanceVote);
-            columns.push(("checkpoint_number", if is_vote { "0" } else { "5" }.into()));
+            let number = if is_vote { 0 } else { duty.slot.saturating_sub(self.checkpoints_behind) };
+            columns.push(("checkpoint_number", number.to_string()));
         }
         columns.extend([
             ("block_index_within_checkpoint", index),

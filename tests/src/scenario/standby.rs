@@ -1,7 +1,8 @@
-//! Tests the preference for a healthy builder (safety rule R33) on real replicas. The nodes are on the cluster's second rollup,
+//! Tests the preference for a healthy builder (safety rule R33) on real replicas. Most races are on the cluster's second rollup,
 //! which has short slots.
 
 mod drain;
+mod mainnet_timing;
 mod race;
 mod second_rollup;
 
@@ -28,6 +29,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let logins = FastNode::ALL.map(FastNode::name).into_iter().chain(["node-1", "node-2"]);
     let secrets: String = logins.map(|login| format!("{login} {}\n", cluster.access(login, &[]).secret)).collect();
     cluster.write_file("secrets", &secrets)?;
+    cluster.set_env("SEQ_BLOCK_DURATION_MS", &mainnet_timing::SUB_SLOT_MS.to_string());
     cluster.start().await?;
     let floor = cluster.create(Family::V5, &keys).await?;
     let rollup = site.deploy_rollup(NextRollup { slot_duration_s: Some(4), ..NextRollup::default() }).await?;
@@ -39,6 +41,15 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     // The first slot is the one that a node leaves unfinished, and it must have ended when the races begin.
     let first = rollup.clock.slot_now() + 1;
     try_join_all(races.iter_mut().map(|race| race.prepare(&cluster, first))).await?;
+    let ((), results) = tokio::try_join!(play_rounds(&mut races, rollup), mainnet_timing::play(site, &cluster, &keys[0]))?;
+    results.judge(&mut outcome);
+    races.iter().for_each(|race| race.judge(&mut outcome));
+    check_reports(&cluster, &mut outcome).await?;
+    drain::run(&mut cluster, rollup, &keys[0], &mut outcome).await?;
+    Ok(outcome)
+}
+
+async fn play_rounds(races: &mut [Race], rollup: TestRollup) -> Result<()> {
     let start = rollup.clock.slot_now() + 3;
     // A last slot of another proposer gives the status something recent to report.
     for step in 0..=ROUNDS * (OWN_SLOTS_PER_ROUND + 1) {
@@ -50,10 +61,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
             try_join_all(races.iter_mut().map(|race| race.build(slot))).await?;
         }
     }
-    races.iter().for_each(|race| race.judge(&mut outcome));
-    check_reports(&cluster, &mut outcome).await?;
-    drain::run(&mut cluster, rollup, &keys[0], &mut outcome).await?;
-    Ok(outcome)
+    Ok(())
 }
 
 /// Checks that every replica reports exactly the unhealthy nodes, whichever replica has received their requests.

@@ -1,7 +1,7 @@
 //! The networks that the official node knows, the defaults that they bring, and the settings that are dangerous on a public
 //! chain.
 //!
-//! Only a replica with `--sequencer` takes a network's defaults. Whether the network's rollup fits is decided later, by L1.
+//! Only a replica with `--sequencer` takes a network's profile and file. Whether the network's rollup fits is decided later, by L1.
 
 mod file;
 mod location;
@@ -90,6 +90,11 @@ pub(crate) fn add_defaults(layers: &mut MergedSettings, modules: Modules, file: 
     }
     if modules.sequencer && public_chain(layers).is_some() {
         layers.replace_default("PROVER_REAL_PROOFS", "true", SettingOrigin::PublicChain);
+    }
+    // A replica that only signs takes no profile, but must know how late the official nodes may sign a block.
+    if !modules.sequencer && public_chain(layers).is_some() {
+        let (variable, seconds) = profile::L1_PUBLISHING_TIME;
+        layers.replace_default(variable, seconds, SettingOrigin::PublicChain);
     }
 }
 

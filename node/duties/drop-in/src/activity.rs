@@ -3,12 +3,16 @@
 //! An official node logs a refusal only at level `verbose`, so this module logs refusals as warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use alloy_primitives::Address;
 use ollin_consensus::{LoginName, NodeId};
+use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 
+use crate::node_events::NodeEvents;
 use crate::standby::StandbyReason;
 use crate::stated_ids::{SharedLogin, StatedIds};
 
@@ -23,9 +27,13 @@ const EARLY_CLAIM_RETENTION: Duration = Duration::from_secs(3600);
 
 /// A shared record of the official nodes that sent requests to this process, and of the requests that it refused.
 ///
-/// Clones share the same data. The lock is held for one update at a time.
+/// Clones share the same data. Each lock is held for one update at a time.
 #[derive(Clone, Default)]
-pub struct PortActivity(Arc<Mutex<ActivityTable>>);
+pub struct PortActivity {
+    table: Arc<Mutex<ActivityTable>>,
+    /// The events that all replicas share. A companion records none.
+    pub(crate) events: Arc<Mutex<NodeEvents>>,
+}
 
 /// A point-in-time copy of the [`PortActivity`] at the database and signer ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,7 +104,7 @@ struct RefusalCounter {
 
 impl PortActivity {
     pub fn snapshot(&self) -> PortActivitySnapshot {
-        let book = self.0.lock();
+        let book = self.table.lock();
         let refusals = |(&reason, tally): (_, &RefusalCounter)| RefusalSummary {
             reason,
             count: tally.count,
@@ -116,9 +124,20 @@ impl PortActivity {
         }
     }
 
+    /// Returns the reason for which any replica first refused a transaction of `login` in `period`. Times count from the Unix
+    /// epoch, and refusals are kept for ten minutes.
+    pub fn refused_transaction(&self, login: Option<&LoginName>, period: Range<Duration>) -> Option<String> {
+        self.events.lock().refused_transaction(login, period).map(str::to_owned)
+    }
+
+    /// Returns the number that a node of version 5 or 6 has stated for the checkpoint of a recent slot.
+    pub fn checkpoint_number(&self, rollup: Address, slot: Slot) -> Option<u64> {
+        self.events.lock().checkpoint_number(rollup, slot)
+    }
+
     pub(crate) fn set_closed(&self, because: Option<String>) {
         metrics::gauge!("ollin_ports_open").set(u8::from(because.is_none()));
-        let before = std::mem::replace(&mut self.0.lock().closed_because, because.clone());
+        let before = std::mem::replace(&mut self.table.lock().closed_because, because.clone());
         match because {
             _ if because == before => {}
             Some(reason) => tracing::warn!(reason, "the ports for official nodes are closed"),
@@ -127,14 +146,14 @@ impl PortActivity {
     }
 
     pub(crate) fn set_all_revoked(&self, all_revoked: bool) {
-        let before = std::mem::replace(&mut self.0.lock().all_revoked, all_revoked);
+        let before = std::mem::replace(&mut self.table.lock().all_revoked, all_revoked);
         if all_revoked && !before {
             tracing::warn!("OLLIN_PORTS_SECRET_FILE names no node: all secrets are revoked, and no node can sign here");
         }
     }
 
     pub(crate) fn set_exposed_logins(&self, logins: Vec<String>) {
-        let before = std::mem::replace(&mut self.0.lock().exposed_logins, logins.clone());
+        let before = std::mem::replace(&mut self.table.lock().exposed_logins, logins.clone());
         for login in logins.iter().filter(|login| !before.contains(login)) {
             tracing::warn!(
                 login,
@@ -145,12 +164,12 @@ impl PortActivity {
     }
 
     pub(crate) fn set_exposed_publisher(&self, has_exposed_publisher: bool) {
-        self.0.lock().has_exposed_publisher = has_exposed_publisher;
+        self.table.lock().has_exposed_publisher = has_exposed_publisher;
     }
 
     /// Replaces the list of nodes with their reasons for standby, updates their metrics, and logs each change.
     pub(crate) fn set_standby(&self, nodes: BTreeMap<String, Option<StandbyReason>>) {
-        let mut book = self.0.lock();
+        let mut book = self.table.lock();
         let before = std::mem::replace(&mut book.standby, nodes.clone());
         for node in nodes.keys() {
             if book.nodes_with_metrics.len() < MAX_TRACKED_NODES {
@@ -174,12 +193,12 @@ impl PortActivity {
     /// Records the id that a node has stated with its login, if it has a login.
     pub(crate) fn record_stated_id(&self, login: Option<&LoginName>, id: &NodeId) {
         if let Some(login) = login {
-            self.0.lock().stated_ids.record(login, id, Instant::now());
+            self.table.lock().stated_ids.record(login, id, Instant::now());
         }
     }
 
     pub(crate) fn record_request(&self, node: String, present: Option<Duration>) {
-        let ActivityTable { nodes, nodes_with_metrics: measured, .. } = &mut *self.0.lock();
+        let ActivityTable { nodes, nodes_with_metrics: measured, .. } = &mut *self.table.lock();
         if measured.len() < MAX_TRACKED_NODES {
             measured.insert(node.clone());
         }
@@ -195,7 +214,7 @@ impl PortActivity {
 
     pub(crate) fn record_refusal(&self, reason: &'static str, what: &str) {
         metrics::counter!("ollin_official_refusals_total", "reason" => reason).increment(1);
-        let (now, mut book) = (Instant::now(), self.0.lock());
+        let (now, mut book) = (Instant::now(), self.table.lock());
         let tally =
             book.refusals.entry(reason).or_insert(RefusalCounter { count: 0, last: String::new(), at: now, next_log_at: now });
         (tally.count, tally.last, tally.at) = (tally.count + 1, what.to_owned(), now);
@@ -210,7 +229,7 @@ impl PortActivity {
     ///
     /// The node retries such a claim, and each retry is less early. Only the first attempt is recorded.
     pub(crate) fn record_early_claim(&self, by: Duration) {
-        let mut book = self.0.lock();
+        let mut book = self.table.lock();
         if book.early.is_some_and(|(first, at)| by <= first && at.elapsed() <= first + MIN_LOG_INTERVAL) {
             return;
         }

@@ -45,7 +45,12 @@ impl SignerBackend for SigningService {
         }
         let answer = match async { execute(self, caller, call?).await }.await {
             Ok(result) => json!({"jsonrpc": "2.0", "id": id, "result": result}).to_string().into(),
-            Err(error) => http::refuse(&self.activity, caller, &id, &error),
+            Err(error) => {
+                if error.is_about_transaction() {
+                    publishing::record_refusal(self, caller, &error);
+                }
+                http::refuse(&self.activity, caller, &id, &error)
+            }
         };
         (StatusCode::OK, answer)
     }

@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::activity::PortActivity;
 use crate::drain::LastUse;
-use crate::standby::Sightings;
+use crate::standby::{NodeTimetable, Sightings};
 use expiring_map::ExpiringMap;
 pub(crate) use insert::{InsertOutcome, InsertRequest};
 use recorder::SignatureRecorder;
@@ -63,6 +63,8 @@ pub struct PortsContext {
     pub keystore: Option<Arc<Keystore>>,
     /// The schedule of the cluster's first rollup. The signing log holds those of later rollups.
     pub schedule: Schedule,
+    /// The nodes' timetable, which limits how long the claim of a node on standby waits.
+    pub node_timetable: NodeTimetable,
     /// A function that returns the only contracts of a rollup for which a slashing `Vote` and a governance `Signal` are signed.
     pub vote_contracts: Box<dyn Fn(Address) -> VoteContracts + Send + Sync>,
     /// A function that returns the current time since the Unix epoch, from the clock that also determines the horizon and

@@ -1,13 +1,13 @@
 //! Decides which official nodes are on standby, so that a healthy node builds the slot even if an unhealthy one is faster.
 //!
 //! A node on standby attests as usual, and its claims for block 0 and for votes wait for another node (`delay`). The decision
-//! rests on the signing log and on the requests that the replicas have received (`sightings`). Replicas exchange the latter
-//! (`exchange`), because the requests of one duty may go to different replicas. A wrong decision costs building time only.
+//! rests on the signing log and on the requests that the replicas have received and exchanged (`sightings`). A single claim also
+//! waits if it seems to build on an outdated parent (`parent`). A wrong decision costs building time only.
 
 mod delay;
-mod exchange;
 #[cfg(test)]
 mod model;
+mod parent;
 mod sightings;
 #[cfg(test)]
 mod tests;
@@ -20,8 +20,9 @@ use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{BlockIndex, Slot};
 
+pub use delay::NodeTimetable;
 pub(crate) use delay::{ClaimDelay, DelayStep};
-pub(crate) use exchange::exchange_sightings;
+pub(crate) use parent::FirstBlockClaim;
 pub(crate) use sightings::{AttestationRecord, NodeIdentity, Sightings};
 
 const FIRST_BLOCK: DutyKind = DutyKind::BlockProposal { index: BlockIndex::new(0) };
@@ -39,6 +40,7 @@ pub(crate) struct StandbyCheck<'a, H> {
     pub(crate) history: &'a H,
     pub(crate) schedule: Schedule,
     pub(crate) family: Family,
+    pub(crate) timetable: NodeTimetable,
     /// The time since the Unix epoch.
     pub(crate) now: Duration,
 }
@@ -52,6 +54,9 @@ pub enum StandbyReason {
     NotAttesting(Slot),
     #[error("slot {0}, which it built last, has ended without a signed bundle: check its peers and its log")]
     UnfinishedSlot(Slot),
+    /// This reason applies to one claim of block 0, so the status never shows it.
+    #[error("it seems to have missed the checkpoint of slot {0}, and to build on an older one")]
+    OutdatedParent(Slot),
 }
 
 /// The queries of one rollup's signing log that decide on standby.
@@ -127,6 +132,7 @@ impl StandbyReason {
             Self::Drained => "drained",
             Self::NotAttesting(_) => "not_attesting",
             Self::UnfinishedSlot(_) => "unfinished_slot",
+            Self::OutdatedParent(_) => "outdated_parent",
         }
     }
 }

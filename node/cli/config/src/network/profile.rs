@@ -6,6 +6,9 @@
 
 type Variables = &'static [(&'static str, &'static str)];
 
+/// The seconds of a slot that the nodes of every public network reserve for L1.
+pub(super) const L1_PUBLISHING_TIME: (&str, &str) = ("SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "36");
+
 /// The values that devnet, testnet and mainnet share.
 const SHARED: Variables = &[
     ("ETHEREUM_SLOT_DURATION", "12"),
@@ -15,7 +18,7 @@ const SHARED: Variables = &[
     ("SEQ_MIN_TX_PER_BLOCK", "1"),
     ("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true"),
     ("SEQ_BLOCK_DURATION_MS", "6000"),
-    ("SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "36"),
+    L1_PUBLISHING_TIME,
     ("SLASH_MAX_PAYLOAD_SIZE", "50"),
     ("SLASH_EXECUTE_ROUNDS_LOOK_BACK", "4"),
 ];

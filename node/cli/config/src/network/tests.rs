@@ -102,7 +102,10 @@ async fn signing_only_replicas_and_witnesses_without_l1_ignore_the_network_file(
     let signing = StartRequest { modules: Modules { node: true, ..Modules::default() }, ..request() };
     let environment = host.environment(&[("L1_CHAIN_ID", "11155111"), ("REGISTRY_CONTRACT_ADDRESS", &REGISTRY.to_string())]);
     let config = NodeConfig::resolve(&signing, &environment).await.unwrap();
-    assert!(!config.print().contains("the profile of") && !config.print().contains("public chain"), "{}", config.print());
+    let printed = config.print();
+    let from_network: Vec<_> =
+        printed.lines().filter(|line| line.contains("the profile of") || line.contains("public chain")).collect();
+    assert_eq!(from_network, ["l1_publishing_time_s = 36 # default on a public chain"], "only the nodes' timetable applies");
     let unset = ["KEY_STORE_DIRECTORY", "ETHEREUM_HOSTS", "L1_CONSENSUS_HOST_URLS"].map(|name| (name, ""));
     assert!(host.resolve(&[&unset[..], &[("OLLIN_WITNESS", "true")]].concat()).await.l1.is_none());
 }

@@ -6,6 +6,7 @@ use alloy_primitives::Address;
 use ollin_consensus::LoginName;
 use ollin_protocol::official::Family;
 
+use super::column::DutyColumn;
 use super::error::SqlError;
 use super::harmless::HarmlessStatement;
 use super::parameters::ParameterReader;
@@ -13,7 +14,7 @@ use super::row;
 use super::schemas::NodeSchemas;
 use super::session::{Portal, StatementResult};
 use super::statement::Statement;
-use crate::signing_service::{ReplicaUnavailable, SelectedRollup, SigningService};
+use crate::signing_service::{InsertOutcome, ReplicaUnavailable, SelectedRollup, SigningService};
 
 /// The maximum number of recent duties that are scanned to answer a monitoring query from Aztec's high-availability guide. A
 /// whole committee has about 3,000 duties per hour.
@@ -42,8 +43,12 @@ pub(super) async fn execute(
             asked.insert.login = login;
             let rollup = select_rollup(service, asked.rollup).await?;
             service.admit_insert(&rollup, &asked.insert.token)?;
-            let delay = service.standby_delay(&rollup, &asked.insert);
+            let checkpoint_number = asked.numbers.get(&DutyColumn::CheckpointNumber).copied();
+            let delay = service.standby_delay(&rollup, &asked.insert, checkpoint_number);
             let inserted = service.insert(&rollup, &asked.insert, delay.unwrap_or_default()).await?;
+            if let (InsertOutcome::Granted, Some(number)) = (&inserted, checkpoint_number) {
+                service.record_checkpoint(&rollup, &asked.insert, number);
+            }
             let rows = vec![row::inserted(returned, &asked, &inserted, service.now_ms())];
             match delay {
                 // This replica may have halted during the wait.
@@ -81,7 +86,10 @@ pub(super) async fn execute(
             NOTHING_DELETED
         }
         Statement::DeleteOld(_) => NOTHING_DELETED,
-        Statement::SchemaVersion => column(&[schema().version]),
+        Statement::SchemaVersion => {
+            service.record_start(login.clone());
+            column(&[schema().version])
+        }
         Statement::Migrations => column(&schema().migrations),
         Statement::Begin => return Err(SqlError::ReadOnly),
         Statement::LatestDuties => StatementResult::Rows(row::latest(&service.latest_duties(MAX_LISTED_DUTIES))),

@@ -89,9 +89,13 @@ impl SignerCallError {
         }
     }
 
+    pub(super) const fn is_about_transaction(&self) -> bool {
+        matches!(self, Self::Transaction(_) | Self::TransactionField(_) | Self::TransactionWithToken | Self::TooLargeForToken)
+    }
+
     /// Returns the short reason code under which the status and the metrics count this error.
     pub(super) const fn reason(&self) -> &'static str {
-        if let Self::Transaction(_) | Self::TransactionField(_) | Self::TransactionWithToken | Self::TooLargeForToken = self {
+        if self.is_about_transaction() {
             return "transaction";
         }
         if matches!(self, Self::TypedData(TypedDataError::Rollup(_))) {

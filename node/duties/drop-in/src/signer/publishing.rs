@@ -1,5 +1,7 @@
 //! Serves the signer calls that concern an official node's publishers and its funding account (safety rule R35).
 
+use std::time::Duration;
+
 use alloy_primitives::{Address, Bytes};
 use ollin_keystore::{NodeTransaction, NodeTransactionError, TransactionContext};
 
@@ -43,4 +45,11 @@ pub(super) async fn sign(
     metrics::counter!("ollin_official_transactions_total").increment(1);
     tracing::info!(node = caller.name, %from, nonce, "signed an L1 transaction for an official node");
     Ok(signed)
+}
+
+/// Records a refused transaction, so that every replica can name it as the cause of a missed slot.
+pub(super) fn record_refusal(service: &SigningService, caller: &Caller, error: &SignerCallError) {
+    let Some(now) = (service.parts.current_time)() else { return };
+    let (login, l1_slot) = (caller.login.as_ref().map(Login::holder_name), service.parts.schedule.ethereum_slot_duration);
+    service.activity.events.lock().record_refused_transaction(login, &error.to_string(), now, Duration::from_secs(l1_slot));
 }

@@ -8,12 +8,28 @@ use ollin_consensus::{DropIn, Duty, DutyKind, HolderToken, LoginName, NodeId, Ru
 use tokio::time::sleep;
 
 use super::{InsertRequest, SelectedRollup, SigningService};
-use crate::standby::{CONTESTED_DUTIES, ClaimDelay, DutyHistory, NodeIdentity, StandbyCheck, StandbyReason, exchange_sightings};
+use crate::exchange::exchange;
+use crate::standby::{CONTESTED_DUTIES, ClaimDelay, DutyHistory, FirstBlockClaim, NodeIdentity, StandbyCheck, StandbyReason};
 
 /// The interval at which all nodes are judged for the status and the metrics. A claim is always judged when it arrives.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
 impl SigningService {
+    /// Records that a node with this login is starting.
+    pub(crate) fn record_start(&self, login: Option<LoginName>) {
+        if let Some(now) = (self.parts.current_time)() {
+            self.activity.events.lock().record_start(login, now);
+        }
+    }
+
+    /// Records the checkpoint number of a granted `INSERT`, if its duty shows that the checkpoint has been proposed.
+    pub(crate) fn record_checkpoint(&self, rollup: &SelectedRollup, insert: &InsertRequest, number: u64) {
+        if let (DutyKind::CheckpointProposal | DutyKind::Attestation, Some(now)) = (insert.duty.kind, (self.parts.current_time)())
+        {
+            self.activity.events.lock().record_checkpoint(insert.login.clone(), (rollup.address, insert.duty.slot), number, now);
+        }
+    }
+
     /// Records a statement that a node sends regularly even without duties.
     pub(crate) fn record_heartbeat(&self, id: NodeId, login: Option<LoginName>) {
         let now = (self.parts.current_time)();
@@ -42,20 +58,34 @@ impl SigningService {
         }
     }
 
-    /// Returns the delay for an `INSERT`, or `None` if the node is not on standby or this kind of duty never waits.
-    pub(crate) fn standby_delay(&self, rollup: &SelectedRollup, insert: &InsertRequest) -> Option<ClaimDelay> {
+    /// Returns the delay for an `INSERT`, or `None` if the node is not on standby or this kind of duty never waits. Nodes of 4.x
+    /// state no `checkpoint_number`.
+    pub(crate) fn standby_delay(
+        &self,
+        rollup: &SelectedRollup,
+        insert: &InsertRequest,
+        checkpoint_number: Option<u64>,
+    ) -> Option<ClaimDelay> {
         if !CONTESTED_DUTIES.contains(&insert.duty.kind) {
             return None;
         }
         let (check, node) = (self.standby_check(rollup)?, identity(insert));
         let seen = self.sightings.lock().attestations(&node, rollup.address);
-        let reason = check.reason(&node, insert.duty.attester, seen)?;
+        let outdated_parent = || {
+            let claim =
+                FirstBlockClaim { node: &node, rollup: rollup.address, duty: insert.duty, checkpoint_number: checkpoint_number? };
+            let events = self.activity.events.lock().clone();
+            let reason = check.outdated_parent(&claim, seen, &events)?;
+            tracing::info!(node = %node.id, slot = %insert.duty.slot, "a node's claim waits for another node, because {reason}");
+            Some(reason)
+        };
+        let reason = check.reason(&node, insert.duty.attester, seen).or_else(outdated_parent)?;
         metrics::counter!("ollin_official_standby_claims_total", "reason" => reason.code()).increment(1);
         let since_first_try = self.delayed_claims.time_since_first_seen((rollup.address, insert.token.clone()));
         Some(check.delay(insert.duty.slot, since_first_try))
     }
 
-    /// Exchanges the sightings of nodes with the other replicas, and keeps the status and the metrics up to date.
+    /// Exchanges the sightings and the events of nodes with the other replicas, and keeps the status and the metrics up to date.
     pub(crate) async fn watch_nodes(&self) -> Infallible {
         let report = async {
             loop {
@@ -65,13 +95,15 @@ impl SigningService {
         };
         tokio::select! {
             never = report => never,
-            never = exchange_sightings(&self.parts.log, &self.sightings) => never,
+            never = exchange(&self.parts.log, &self.sightings) => never,
+            never = exchange(&self.parts.log, &self.activity.events) => never,
         }
     }
 
     fn judge_all_nodes(&self) -> BTreeMap<String, Option<StandbyReason>> {
         if let Some(now) = (self.parts.current_time)() {
             self.sightings.lock().forget_silent_nodes(now);
+            self.activity.events.lock().forget_old(now);
         }
         let (sightings, mut judged) = (self.sightings.lock().clone(), BTreeMap::new());
         for (node, last_insert) in sightings.nodes() {
@@ -89,7 +121,8 @@ impl SigningService {
     /// Returns `None` if no node may be put on standby. Under older rules, a replica may not report what it has received.
     fn standby_check<'a>(&self, rollup: &'a SelectedRollup) -> Option<StandbyCheck<'a, DropIn>> {
         let family = self.log.family().filter(|_| self.parts.log.rules() >= RulesVersion::ROLLUPS)?;
-        Some(StandbyCheck { history: &rollup.log, schedule: rollup.schedule, family, now: (self.parts.current_time)()? })
+        let (timetable, now) = (self.parts.node_timetable, (self.parts.current_time)()?);
+        Some(StandbyCheck { history: &rollup.log, schedule: rollup.schedule, family, timetable, now })
     }
 }
 

@@ -7,12 +7,25 @@ use std::time::Duration;
 
 use ollin_consensus::{DutyRecord, HolderToken};
 use ollin_planted::{Fault, planted};
+use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 
 use super::StandbyCheck;
 
 /// The longest time that a claim waits for another node.
 const MAX_DELAY: Duration = Duration::from_secs(2);
+/// The number of sub-slots in a slot if their length is not set. Mainnet has this proportion.
+const DEFAULT_SUB_SLOTS: u32 = 12;
+
+/// The settings of the official nodes that determine how late a block may be signed. A node does not state them, so they come
+/// from the replica's own settings.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NodeTimetable {
+    /// The length of a sub-slot, in which one block is built.
+    pub sub_slot: Option<Duration>,
+    /// The time at the end of a slot that a node of 4.x reserves for L1. Later nodes publish in the following slot.
+    pub l1_publishing_time: Duration,
+}
 
 /// The time for which one `INSERT` waits for another node to claim the duty. The default is not to wait.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,11 +47,26 @@ impl<H> StandbyCheck<'_, H> {
     /// Returns the delay for a standby node's claim in `slot`. `since_first_try` is the time since its lock token was first seen,
     /// so that a retry does not wait again.
     ///
-    /// The delay ends before the last third of the time in which the slot is built, when waiting could cost the whole slot.
+    /// The delay ends when further waiting could cost the whole slot.
     pub(crate) fn delay(&self, slot: Slot, since_first_try: Duration) -> ClaimDelay {
+        ClaimDelay(MAX_DELAY.saturating_sub(since_first_try).min(self.end_of_waiting(slot).saturating_sub(self.now)))
+    }
+
+    /// Returns the time two sub-slots before the end of the time in which `slot` is built. The committee needs the last sub-slot
+    /// to execute the checkpoint, and the node needs the one before to send it. A node without transactions asks for block 0 in
+    /// the sub-slot before these two, so its claim still waits.
+    ///
+    /// Sources: npm @aztec/sequencer-client 4.1.2, `src/sequencer/timetable.ts`; for 5 and 6 aztec-labs-eng/aztec-node,
+    /// `stdlib/src/timetable/proposer_timetable.ts`.
+    fn end_of_waiting(&self, slot: Slot) -> Duration {
+        let slot_duration = Duration::from_secs(self.schedule.slot_duration);
+        let sub_slot = self.timetable.sub_slot.unwrap_or(slot_duration / DEFAULT_SUB_SLOTS);
+        let building_time = match self.family {
+            Family::V4 => slot_duration.saturating_sub(self.timetable.l1_publishing_time),
+            Family::V5 => slot_duration,
+        };
         let build_start = Duration::from_secs(self.schedule.build_start(slot.saturating_sub(self.family.slots_ahead())));
-        let last_third = build_start.saturating_add(Duration::from_secs(self.schedule.slot_duration) / 3 * 2);
-        ClaimDelay(MAX_DELAY.saturating_sub(since_first_try).min(last_third.saturating_sub(self.now)))
+        build_start.saturating_add(building_time.saturating_sub(sub_slot.saturating_mul(2)))
     }
 }
 

@@ -8,8 +8,11 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::{Duty, Holder, LoginName, MAX_ROLLUPS, NodeId};
+use ollin_link::{Audience, Service};
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
+
+use crate::exchange::SharedRecord;
 
 /// The maximum number of nodes. A limit is needed because nodes choose their own ids.
 pub(super) const MAX_NODES: usize = 64;
@@ -72,11 +75,6 @@ impl Sightings {
         nodes.for_each(|(_, sighting)| sighting.complete(rollup, slot));
     }
 
-    /// Adds another replica's sightings. The order and the repetition of merges make no difference.
-    pub(super) fn merge(&mut self, other: Self) {
-        other.0.into_iter().take(MAX_NODES).for_each(|(node, sighting)| self.add(node, sighting));
-    }
-
     pub(crate) fn forget_silent_nodes(&mut self, now: Duration) {
         self.0.retain(|_, sighting| now.abs_diff(sighting.last_heard) < RETENTION);
     }
@@ -110,6 +108,14 @@ impl Sightings {
         if let Some(oldest) = oldest.map(|(node, _)| node.clone()) {
             self.0.remove(&oldest);
         }
+    }
+}
+
+impl SharedRecord for Sightings {
+    const SERVICE: Service = Service { number: 9, version: 1, audience: Audience::FullMembers, queue: 16 };
+
+    fn merge(&mut self, other: Self) {
+        other.0.into_iter().take(MAX_NODES).for_each(|(node, sighting)| self.add(node, sighting));
     }
 }
 

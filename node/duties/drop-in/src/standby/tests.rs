@@ -7,9 +7,10 @@ use ollin_consensus::{Holder, HolderToken};
 use ollin_fuzz::Fuzz;
 use ollin_protocol::units::SigningRoot;
 
-use super::exchange::SIGHTINGS;
 use super::sightings::MAX_NODES;
 use super::*;
+use crate::exchange::SharedRecord;
+use crate::node_events::NodeEvents;
 
 const SCHEDULE: Schedule = Schedule { genesis_time: 0, slot_duration: 20, epoch_duration: 32, ethereum_slot_duration: 4 };
 const ROLLUP: Address = Address::repeat_byte(1);
@@ -22,6 +23,7 @@ pub(super) struct History {
     pub(super) drained: BTreeSet<NodeId>,
     pub(super) now: Duration,
     sightings: Sightings,
+    events: NodeEvents,
 }
 
 impl DutyHistory for History {
@@ -68,10 +70,23 @@ impl History {
 
     fn start(&mut self, name: &str) {
         self.sightings.record_heartbeat(node(name), self.now);
+        self.events.record_start(node(name).login, self.now);
+    }
+
+    /// Signs a duty of the checkpoint with the number 45.
+    fn sign_checkpoint_45(&mut self, name: &str, duty: Duty) {
+        self.sign(name, duty);
+        self.events.record_checkpoint(node(name).login, (ROLLUP, duty.slot), 45, self.now);
+    }
+
+    /// Checks whether the node's claim of block 0 in slot 101 waits because of its checkpoint number.
+    fn is_outdated(&self, name: &str, checkpoint_number: u64) -> bool {
+        let claim = FirstBlockClaim { node: &node(name), rollup: ROLLUP, duty: duty(101, FIRST_BLOCK), checkpoint_number };
+        self.check().outdated_parent(&claim, self.sightings.attestations(claim.node, ROLLUP), &self.events).is_some()
     }
 
     pub(super) fn check(&self) -> StandbyCheck<'_, Self> {
-        StandbyCheck { history: self, schedule: SCHEDULE, family: Family::V5, now: self.now }
+        StandbyCheck { history: self, schedule: SCHEDULE, family: Family::V5, timetable: NodeTimetable::default(), now: self.now }
     }
 
     pub(super) fn reason(&self, name: &str) -> Option<StandbyReason> {
@@ -150,6 +165,35 @@ fn a_node_whose_last_slot_ended_without_a_bundle_is_on_standby_for_64_slots_or_u
 }
 
 #[test]
+fn after_our_own_slot_a_low_checkpoint_number_waits_only_if_the_node_has_just_started() {
+    let mut history = History::default();
+    history.at(90, 0).start("running");
+    history.at(99, 15_000).start("builder");
+    history.at(100, 0).sign("builder", duty(100, FIRST_BLOCK));
+    history.at(100, 12_000).sign_checkpoint_45("builder", duty(100, DutyKind::CheckpointProposal));
+    history.at(100, 15_000).start("restarted");
+    history.at(101, 0);
+    assert_eq!([30, 45, 46].map(|number| history.is_outdated("restarted", number)), [true, true, false]);
+    for (event, number) in [("a prune", 30), ("an invalidation", 45)] {
+        assert_eq!(["running", "builder"].map(|name| history.is_outdated(name, number)), [false; 2], "after {event}");
+    }
+    history.start("builder");
+    assert!(history.is_outdated("builder", 45), "the builder has restarted since");
+}
+
+#[test]
+fn after_another_proposers_slot_a_low_checkpoint_number_waits_only_if_the_node_has_not_attested() {
+    let mut history = History::default();
+    history.at(90, 0).start("without the proposal");
+    history.at(100, 0).start("attester");
+    assert!(!history.at(101, 0).is_outdated("attester", 45), "no checkpoint is known in the slot before");
+    history.at(100, 17_000).sign_checkpoint_45("attester", duty(100, DutyKind::Attestation));
+    history.at(101, 0);
+    assert_eq!([45, 46].map(|number| history.is_outdated("without the proposal", number)), [true, false]);
+    assert_eq!([30, 45].map(|number| history.is_outdated("attester", number)), [false; 2]);
+}
+
+#[test]
 fn an_update_at_another_replica_counts_after_the_exchange_and_only_on_its_rollup() {
     let (mut first, mut second, one) = (Sightings::default(), Sightings::default(), node("one"));
     first.record_insert(one.clone(), (ROLLUP, duty(100, DutyKind::Attestation)), Duration::from_secs(5));
@@ -179,8 +223,8 @@ fn fuzzed_sightings_never_exceed_the_limit_of_nodes() {
     let (mut full, mut seed) = (History::default(), History::default());
     (0..2 * MAX_NODES).for_each(|number| full.start(&number.to_string()));
     seed.at(100, 0).sign("one", duty(100, DutyKind::Attestation));
-    Fuzz::new("sightings").seeds([SIGHTINGS.encode(&seed.sightings).to_vec()]).run(|bytes| {
-        let Some(received) = SIGHTINGS.decode(bytes) else { return };
+    Fuzz::new("sightings").seeds([Sightings::SERVICE.encode(&seed.sightings).to_vec()]).run(|bytes| {
+        let Some(received) = Sightings::SERVICE.decode(bytes) else { return };
         let mut sightings = full.sightings.clone();
         sightings.merge(received);
         assert_eq!(sightings.nodes().count(), MAX_NODES);
