@@ -250,6 +250,16 @@ tests:
       - {expr: 'count(ALERTS{alertname="OllinUnknownAttester", alertstate="firing"})', eval_time: 6m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="OllinUnknownAttester"})', eval_time: 70m, exp_samples: []}
 
+  - name: a single skipped proposal raises one alert for an hour
+    interval: 1m
+    input_series:
+      - {series: 'ollin_proposals_skipped_total{instance="one"}', values: 0x4 1x90}
+      - {series: 'ollin_proposals_skipped_total{instance="two"}', values: 0x4 1x90}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="OllinProposalSkipped"})', eval_time: 4m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="OllinProposalSkipped", alertstate="firing"})', eval_time: 6m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="OllinProposalSkipped"})', eval_time: 70m, exp_samples: []}
+
   - name: the first refusal of a transaction pages, and a wrong password does not
     interval: 1m
     input_series:

@@ -45,6 +45,14 @@ groups:
           summary: More than a tenth of the {{ $labels.kind }}s of the last six hours were missed.
           runbook: docs/trouble.md#missed-duties
 
+      # A node that skips one proposal usually skips the next one too, which may be days away.
+      - alert: OllinProposalSkipped
+        expr: max by (cluster) (increase(ollin_proposals_skipped_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: No official node asked for the proposal of a slot. Check the nodes' peers, their sync and their publishers' funds.
+          runbook: docs/trouble.md#missed-duties
+
       - alert: OllinAttesterFrozen
         expr: max by (cluster) (ollin_warning{code="frozen"})
         labels: {severity: critical}

@@ -1,5 +1,6 @@
 //! The scenarios in which a cluster loses its duties or its spare replicas, and must say so wherever an operator looks.
 
+mod miss_causes;
 mod native;
 mod official;
 mod signer;

@@ -34,6 +34,7 @@ pub mod discovery;
 mod each_endpoint;
 mod endpoint;
 mod error;
+mod escape_hatch;
 #[cfg(test)]
 mod fuzz;
 mod governance;

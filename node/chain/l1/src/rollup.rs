@@ -7,10 +7,10 @@ use alloy::providers::Provider;
 use alloy::rpc::types::{Filter, Log, Transaction, TransactionTrait};
 use alloy::sol_types::SolEvent;
 use ollin_protocol::field::Fr;
-use ollin_protocol::units::{CheckpointNumber, Epoch, L1BlockNumber};
+use ollin_protocol::units::{CheckpointNumber, L1BlockNumber};
 
 use crate::client::L1;
-use crate::contract::{IEscapeHatch, IInbox, IRollup};
+use crate::contract::{IInbox, IRollup};
 use crate::error::L1Error;
 use crate::logs::{FoundEvents, LogCheck};
 use crate::reader::{L1Block, name_call_error, to_field, to_u64};
@@ -257,28 +257,6 @@ impl L1 {
             total: state.totalMessagesInserted,
             in_progress: CheckpointNumber::new(state.inProgress),
         })
-    }
-
-    /// Checks whether the escape hatch is open in `epoch`, in which case the epoch's checkpoints carry no attestations. The hatch
-    /// counts as closed if the rollup has no hatch or a call reverts.
-    ///
-    /// # Errors
-    /// [`L1Error`] if L1 cannot be read.
-    pub async fn escape_hatch_open(&self, block: B256, epoch: Epoch) -> Result<bool, L1Error> {
-        let epoch = U256::from(epoch.get());
-        let reader = &self.inner.reader;
-        let call = IRollup::getEscapeHatchForEpochCall { epoch };
-        let hatch = match reader.call_at("Rollup.getEscapeHatchForEpoch", self.contracts().rollup, call, at(block)).await {
-            Ok(hatch) if hatch != Address::ZERO => hatch,
-            Ok(_) | Err(L1Error::Reverted { .. }) => return Ok(false),
-            Err(error) => return Err(error),
-        };
-        let call = IEscapeHatch::isHatchOpenCall { epoch };
-        match reader.call_at("EscapeHatch.isHatchOpen", hatch, call, at(block)).await {
-            Ok(answer) => Ok(answer.open),
-            Err(L1Error::Reverted { .. }) => Ok(false),
-            Err(error) => Err(error),
-        }
     }
 
     /// Returns the checkpoints proposed in L1 blocks `from..=to`, in log order.

@@ -9,6 +9,7 @@
 //! After downtime, the skipped slots are evaluated an epoch at a time, with two L1 calls and one record per reason. Duties of
 //! drop-in attesters are evaluated without an archiver, and only as far back as the log has records.
 
+mod drop_in;
 mod evaluation;
 mod file;
 mod monitor;
@@ -32,7 +33,7 @@ use ollin_leader_policy::ChainHandles;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 use ollin_publisher::PublishReport;
-use ollin_schema::view::{DutyName, FitnessName, LeadershipSection, MissReason, MissedDuties, MissedDuty};
+use ollin_schema::view::{FitnessName, LeadershipSection, MissReason, MissedDuties, MissedDuty};
 use ollin_sequencer::SlotReport;
 use ollin_validator::UnattestedSlot;
 use tokio::sync::{mpsc, watch};
@@ -81,7 +82,7 @@ pub struct RecorderSources {
     pub leadership: watch::Receiver<LeadershipSection>,
     /// The recent requests of official nodes, or `None` if this replica has no port for them.
     pub official_nodes: Option<PortActivity>,
-    /// True if the settings make the sequencer propose a checkpoint even without transactions.
+    /// True if the settings make the sequencer, or the official nodes, propose a checkpoint even without transactions.
     pub builds_if_empty: bool,
 }
 
@@ -218,7 +219,8 @@ impl MissedDutyRecorder {
             Err(error) => return Ok(Err(error)),
         };
         self.record(next..=last, missed)?;
-        self.seen.forget(last);
+        // Nodes of versions 5 and 6 have built the next slot during the last one.
+        self.seen.forget(last.saturating_sub(1));
         self.next = last.next();
         Ok(Ok(()))
     }
@@ -291,39 +293,9 @@ impl MissedDutyRecorder {
     /// Checks whether the rollup's escape hatch is open in `slot`, in which case the committee owes nothing. The hatch counts as
     /// closed if L1 cannot tell.
     async fn is_hatch_open(&self, slot: Slot) -> bool {
-        let ChainHandles { l1, head, .. } = &self.sources.chain;
-        let Some((l1, head)) = l1.get().zip(head.latest()) else { return false };
-        l1.escape_hatch_open(head.hash, l1.schedule().epoch_of(slot)).await.unwrap_or(false)
-    }
-
-    async fn evaluate_drop_in(&self, slot: Slot) -> Result<(FinishedSlot, Vec<MissedDuty>), L1Error> {
-        let ChainHandles { rollup: basics, head, .. } = &self.sources.chain;
-        let (proposer, committee) = match basics.proposer_and_committee(slot).await {
-            Err(error) if error.is_revert_or_missing_contract() => {
-                tracing::warn!(%slot, %error, "cannot read the slot's proposer and committee from L1");
-                (None, Vec::new())
-            }
-            turn => turn?,
-        };
-        let facts = self.facts(slot, proposer, committee);
-        let mut missed = official::unsigned(&facts, |duty| self.rollup.drop_in().record(duty));
-        missed.extend(official::unrequested(&facts, DutyKind::CheckpointProposal, facts.proposer.as_slice()));
-        let unattested = official::unrequested(&facts, DutyKind::Attestation, &facts.committee);
-        // A proposal that was not signed is recorded already, and needs no second record for not reaching L1.
-        let unsigned_kinds = [DutyName::BlockProposal, DutyName::CheckpointProposal, DutyName::AttestationsAndSigners];
-        let unpublished =
-            official::unpublished(&facts).filter(|_| !missed.iter().any(|duty| unsigned_kinds.contains(&duty.kind)));
-        // A slot without a checkpoint may have had nothing to attest. Query L1 for the checkpoint only if an attestation is
-        // missing, or if the checkpoint is ours.
-        if let Some(head) = head.latest().filter(|_| !unattested.is_empty() || unpublished.is_some()) {
-            match basics.has_grown_in(slot, &head).await {
-                Ok(true) => missed.extend(unattested),
-                Ok(false) => missed.extend(unpublished),
-                Err(error @ L1Error::Unreachable(_)) => return Err(error),
-                Err(error) => tracing::warn!(%slot, %error, "cannot read from L1 whether the slot had a checkpoint"),
-            }
-        }
-        Ok((facts, missed))
+        let ChainHandles { rollup, head, .. } = &self.sources.chain;
+        let Some(head) = head.latest() else { return false };
+        rollup.escape_hatch_open(head.hash, rollup.schedule().epoch_of(slot)).await.unwrap_or(false)
     }
 
     /// Collects the facts of a recent slot. If its checkpoint is ours and on L1, the slot is watched for reorgs from now on.

@@ -24,9 +24,11 @@ const WARNING_THRESHOLD: u64 = 3;
 
 /// The explanations of the reasons that tend to persist. A record's own detail is not shown in the warning, because it may name
 /// hosts and the warning is public.
-const EXPLANATIONS: [(MissReason, &str); 14] = [
+const EXPLANATIONS: [(MissReason, &str); 16] = [
     (MissReason::SignerFailed, "a key or a remote signer gave no signature"),
-    (MissReason::PublishFailed, "L1 refuses the transaction, or the publisher cannot pay for it"),
+    (MissReason::PublishFailed, "L1 refuses the transaction, the publisher cannot pay for it, or Ollin refused to sign it"),
+    (MissReason::NotBuilt, "building failed, or the official node that began it has stopped"),
+    (MissReason::InputChanged, "the parent checkpoint was lost, or L1 has changed"),
     (MissReason::NotMined, "the checkpoint did not reach L1 within its slot"),
     (MissReason::FeesAboveCap, "L1's fees are above the caps"),
     (MissReason::TooFewAttestations, "too few members of the committee attested"),

@@ -6,16 +6,24 @@ use std::slice;
 use anyhow::Result;
 use ollin_protocol::official::Family;
 
-use super::{check_creation_is_quiet, check_doctor, check_healthy, check_missed, missed_in_a_row};
+use super::{check_creation_is_quiet, check_doctor, check_healthy, check_missed, miss_causes, missed_in_a_row};
 use crate::drop_in::{DropInCluster, SignerClient, TestChain, TestDuty, TestDutyKind, new_lock_token};
 use crate::prometheus::Prometheus;
 use crate::report::ScenarioOutcome;
 use crate::scenario::dashboard::{self, ScrapedReplicas};
 
 pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
+    let (mut outcome, causes) = tokio::try_join!(check_warnings(site), miss_causes::find(site))?;
+    causes.into_iter().for_each(|(what, is_shown)| outcome.check(what, is_shown));
+    Ok(outcome)
+}
+
+/// Checks when the warning of missed duties begins and ends, for nodes of 4.x that build no empty checkpoints.
+async fn check_warnings(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("official-health", &[]);
     let validator = &site.l1_info().validators[0];
     let mut cluster = DropInCluster::prepare(site, "cluster", slice::from_ref(validator)).await?;
+    cluster.set_env("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "false");
     cluster.start().await?;
     let floor = cluster.create(Family::V4, slice::from_ref(validator)).await?;
     let prometheus = Prometheus::start(&site.directory, &cluster.replicas).await?;

@@ -157,9 +157,10 @@ pub enum MissReason {
     Late,
     /// There were no transactions to include, and empty checkpoints are disabled.
     NothingToBuild,
-    /// The checkpoint could not be built.
+    /// The checkpoint could not be built, or the official node that began it has stopped.
     NotBuilt,
-    /// The L1 state that the claimed payload depends on changed, through a reorg, a prune or a change of fees.
+    /// The L1 state that the claimed payload depends on changed, through a reorg, a prune or a change of fees. With official
+    /// nodes, the parent checkpoint did not reach L1.
     InputChanged,
     /// The duty was already bound to another payload, and this replica could not continue with that payload.
     Conflict,
@@ -169,7 +170,7 @@ pub enum MissReason {
     SignerFailed,
     /// L1's fees were above the configured caps.
     FeesAboveCap,
-    /// The L1 transaction failed in simulation, was mined without effect, or could not be sent.
+    /// The L1 transaction failed in simulation, was mined without effect, could not be sent, or was refused at the signer port.
     PublishFailed,
     /// The L1 transaction was sent, but no L1 block within the slot included it.
     NotMined,

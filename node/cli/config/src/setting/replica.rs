@@ -297,7 +297,8 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "sequencer.build_checkpoint_if_empty",
         "SEQ_BUILD_CHECKPOINT_IF_EMPTY",
         Portable,
-        "Builds a block, even an empty one, in a slot that has none by its last sub-slot.",
+        "Builds a block, even an empty one, in a slot that has none by its last sub-slot. In drop-in mode, \
+         it says [whether the nodes do](trouble.md#missed-duties).",
     )
     .switch()
     .flag("sequencer.buildCheckpointIfEmpty")
@@ -351,7 +352,8 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "sequencer.block_duration_ms",
         "SEQ_BLOCK_DURATION_MS",
         Portable,
-        "The length of a sub-slot, the part of a slot in which one block is built.",
+        "The length of a sub-slot, the part of a slot in which one block is built. In drop-in mode, it describes \
+         [the nodes' timetable](changes.md#which-node-builds).",
     )
     .number()
     .flag("sequencer.blockDurationMs")

@@ -2,12 +2,53 @@
 //! reported a signature, or a signed checkpoint did not reach L1. This module does no IO.
 
 use alloy_primitives::Address;
-use ollin_consensus::DutyRecord;
+use ollin_consensus::{DutyRecord, Holder};
 use ollin_guard::{Duty, DutyKind, Usage};
+use ollin_protocol::units::Slot;
 use ollin_schema::view::{DutyName, MissReason, MissedDuty};
 
 use super::evaluation::FinishedSlot;
 use crate::list::duty_name;
+
+/// A checkpoint that an official node has claimed for the slot's proposer.
+pub(super) struct ClaimedCheckpoint<'a> {
+    pub(super) proposer: Address,
+    /// The node that has built it, or `None` if its claims were imported.
+    pub(super) builder: Option<&'a Holder>,
+    /// True if the node has also claimed the bundle, which it then sends to L1.
+    pub(super) has_bundle: bool,
+}
+
+/// A known cause for a claimed checkpoint not reaching L1.
+pub(super) enum LossCause {
+    /// A replica has refused one of the builder's transactions, for this reason.
+    RefusedTransaction(String),
+    /// The checkpoint builds on that of this slot, which did not reach L1.
+    LostParent(Slot),
+}
+
+/// Returns the official node that has claimed the blocks or the checkpoint of the slot's proposer.
+pub(super) fn builder(facts: &FinishedSlot, record: impl Fn(&Duty) -> Option<DutyRecord>) -> Option<Holder> {
+    let is_proposal = |duty: &&Duty| matches!(duty.kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal);
+    facts
+        .bound
+        .iter()
+        .filter(|duty| Some(duty.attester) == facts.proposer)
+        .filter(is_proposal)
+        .find_map(|duty| record(duty)?.holder)
+}
+
+/// Returns the missed duty of a drop-in proposer whose checkpoint is not bound in the log. It names the `builder` that has begun
+/// the slot, unless the cluster itself may have stopped that node.
+pub(super) fn unproposed(facts: &FinishedSlot, builder: Option<&Holder>) -> Option<MissedDuty> {
+    let missed = unrequested(facts, DutyKind::CheckpointProposal, facts.proposer.as_slice()).pop()?;
+    let Some(Holder { node, .. }) = builder.filter(|_| [MissReason::NotAsked, MissReason::NotRunning].contains(&missed.reason))
+    else {
+        return Some(missed);
+    };
+    let detail = format!("node {node} began to build it, and stopped before the checkpoint: see that node's log");
+    Some(MissedDuty { reason: MissReason::NotBuilt, detail, ..missed })
+}
 
 /// Returns a missed duty of `kind` for each drop-in attester in `attesters` whose duty is not bound in the log.
 pub(super) fn unrequested(facts: &FinishedSlot, kind: DutyKind, attesters: &[Address]) -> Vec<MissedDuty> {
@@ -32,24 +73,35 @@ pub(super) fn unsigned(facts: &FinishedSlot, record: impl Fn(&Duty) -> Option<Du
     facts.bound.iter().filter(|duty| facts.is_bound_as(&duty.attester, Usage::DropIn)).filter_map(missed).collect()
 }
 
-/// Returns the record to write if L1 has no checkpoint for the slot, or `None` unless a drop-in attester is the slot's proposer
-/// and has claimed its checkpoint.
-pub(super) fn unpublished(facts: &FinishedSlot) -> Option<MissedDuty> {
-    let attester = facts.proposer.filter(|proposer| facts.is_bound_as(proposer, Usage::DropIn))?;
-    let is_bound = |kind| facts.bound.contains(&Duty { slot: facts.slot, kind, attester });
-    let (reason, detail) = if is_bound(DutyKind::AttestationsAndSigners) {
-        (
+/// Returns the slot's checkpoint if a drop-in attester is the slot's proposer and has claimed it.
+pub(super) fn claimed_checkpoint<'a>(facts: &FinishedSlot, builder: Option<&'a Holder>) -> Option<ClaimedCheckpoint<'a>> {
+    let proposer = facts.proposer.filter(|proposer| facts.is_bound_as(proposer, Usage::DropIn))?;
+    let is_bound = |kind| facts.bound.contains(&Duty { slot: facts.slot, kind, attester: proposer });
+    let has_bundle = is_bound(DutyKind::AttestationsAndSigners);
+    is_bound(DutyKind::CheckpointProposal).then_some(ClaimedCheckpoint { proposer, builder, has_bundle })
+}
+
+/// Returns the missed duty for a claimed checkpoint that is not on L1.
+pub(super) fn unpublished(facts: &FinishedSlot, checkpoint: &ClaimedCheckpoint<'_>, cause: Option<LossCause>) -> MissedDuty {
+    let builder = checkpoint.builder.map_or_else(|| "its builder".to_owned(), |holder| format!("node {}", holder.node));
+    let (reason, detail) = match (cause, checkpoint.has_bundle) {
+        (Some(LossCause::LostParent(parent)), _) => (
+            MissReason::InputChanged,
+            format!("{builder} built it on its parent, the checkpoint of slot {parent}, which did not reach L1"),
+        ),
+        (Some(LossCause::RefusedTransaction(reason)), _) => {
+            (MissReason::PublishFailed, format!("its bundle was signed, and Ollin refused a transaction of {builder}: {reason}"))
+        }
+        (None, true) => (
             MissReason::NotMined,
-            "its bundle was signed, and is not on L1: see the official nodes' logs and their publishers' funds",
-        )
-    } else {
-        (
+            format!("its bundle was signed, and is not on L1: see the log of {builder} and its publishers' funds"),
+        ),
+        (None, false) => (
             MissReason::TooFewAttestations,
-            "its checkpoint was signed, and no official node asked to sign its attestations: see their logs",
-        )
+            format!("{builder} signed its checkpoint, and then stopped or collected too few attestations: see that node's log"),
+        ),
     };
-    is_bound(DutyKind::CheckpointProposal)
-        .then(|| facts.missed(DutyName::CheckpointProposal, vec![attester], reason, detail.to_owned()))
+    facts.missed(DutyName::CheckpointProposal, vec![checkpoint.proposer], reason, detail)
 }
 
 /// Returns the reason why no official node's request is in the log. The nodes are not blamed if this replica was down or the
@@ -77,6 +129,40 @@ mod tests {
     fn mixed() -> FinishedSlot {
         let drop_in = AttesterState { usage: Usage::DropIn, ..AttesterState::default() };
         FinishedSlot { attester_states: [(OURS, drop_in), (ALSO_OURS, AttesterState::default())].into(), ..facts() }
+    }
+
+    fn node_2() -> Holder {
+        let name = || "node-2".to_owned();
+        Holder { node: name().try_into().unwrap(), token: name().try_into().unwrap(), since_ms: 0, login: None }
+    }
+
+    #[test]
+    fn a_slot_that_was_begun_names_its_builder_unless_the_cluster_had_no_leader() {
+        let stopped = unproposed(&mixed(), Some(&node_2())).unwrap();
+        assert_eq!(stopped.reason, MissReason::NotBuilt);
+        assert!(stopped.detail.starts_with("node node-2 began to build it"), "{}", stopped.detail);
+        assert_eq!(unproposed(&mixed(), None).unwrap().reason, MissReason::NotAsked);
+        let leaderless = FinishedSlot { seen: SlotObservations { leaderless: 60, ..mixed().seen }, ..mixed() };
+        assert_eq!(unproposed(&leaderless, Some(&node_2())).unwrap().reason, MissReason::NoQuorum);
+    }
+
+    #[test]
+    fn a_checkpoint_that_is_not_on_l1_names_its_builder_and_the_known_cause() {
+        let (proposal, builder) = (duty(DutyKind::CheckpointProposal, OURS), node_2());
+        let proposed = FinishedSlot { bound: [proposal].into(), ..mixed() };
+        let bundled = FinishedSlot { bound: [proposal, duty(DutyKind::AttestationsAndSigners, OURS)].into(), ..mixed() };
+        let refused = Some(LossCause::RefusedTransaction("over the cap".to_owned()));
+        for (facts, cause, reason, words) in [
+            (&bundled, None, MissReason::NotMined, "publishers' funds"),
+            (&bundled, refused, MissReason::PublishFailed, "over the cap"),
+            (&bundled, Some(LossCause::LostParent(Slot::new(6))), MissReason::InputChanged, "slot 6"),
+            (&proposed, Some(LossCause::LostParent(Slot::new(6))), MissReason::InputChanged, "slot 6"),
+            (&proposed, None, MissReason::TooFewAttestations, "stopped"),
+        ] {
+            let missed = unpublished(facts, &claimed_checkpoint(facts, Some(&builder)).unwrap(), cause);
+            assert_eq!(missed.reason, reason);
+            assert!(missed.detail.contains("node node-2") && missed.detail.contains(words), "{}", missed.detail);
+        }
     }
 
     #[test]

@@ -19,18 +19,20 @@ const NOT_OWED: [MissReason; 4] = [MissReason::NothingToBuild, MissReason::Floor
 /// The circumstances that show whether a slot without any proposal was left empty on purpose.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EmptySlotRules {
-    /// True if this replica's settings make it propose a checkpoint even without transactions.
+    /// True if this replica's settings make it propose a checkpoint even without transactions. Official nodes are taken to have
+    /// the same settings.
     pub(super) builds_if_empty: bool,
-    /// True if an official node has contacted this replica recently. A running node that asks for no proposal is taken to have
-    /// had nothing to build, because it does not report its reason.
+    /// True if an official node has contacted this replica recently. Unless it builds empty checkpoints, a running node that asks
+    /// for no proposal is taken to have had nothing to build, because it does not report its reason.
     pub(super) hears_official_node: bool,
 }
 
 /// Returns this replica's own review of a slot, given all duties that were recorded as `missed` in it.
 pub(super) fn review(facts: &FinishedSlot, missed: &[MissedDuty], rules: EmptySlotRules) -> SlotReview {
     let is_untouched = !facts.has_bound_proposal();
-    let is_unasked = |duty: &MissedDuty| is_untouched && is_proposal(duty) && duty.reason == MissReason::NotAsked;
-    let is_owed = |duty: &&MissedDuty| !(NOT_OWED.contains(&duty.reason) || rules.hears_official_node && is_unasked(duty));
+    let may_be_idle =
+        |duty: &MissedDuty| !rules.builds_if_empty && is_untouched && is_proposal(duty) && duty.reason == MissReason::NotAsked;
+    let is_owed = |duty: &&MissedDuty| !(NOT_OWED.contains(&duty.reason) || rules.hears_official_node && may_be_idle(duty));
     let proposal = missed.iter().filter(is_owed).find(|duty| is_proposal(duty));
     let attestations: Vec<_> = missed.iter().filter(is_owed).filter(|duty| duty.kind == DutyName::Attestation).collect();
     let claimant = drop_in_duties(facts, DutyKind::CheckpointProposal).next().map(|duty| duty.attester);
@@ -53,7 +55,7 @@ pub(super) fn review(facts: &FinishedSlot, missed: &[MissedDuty], rules: EmptySl
     };
     let is_native_proposer = facts.proposer.is_some_and(|proposer| facts.is_ours(&proposer));
     let has_native_duty = is_native_proposer || facts.committee.iter().any(|member| facts.is_ours(member));
-    let second_opinion = if proposal.is_some_and(is_unasked) {
+    let second_opinion = if proposal.is_some_and(may_be_idle) {
         SecondOpinion::Everybody
     } else if has_native_duty && tally != SlotTally::default() {
         let has_led_alone = facts.seen.leaders == [facts.replica];
@@ -189,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unrequested_proposal_is_missed_only_if_no_official_node_is_active_or_a_block_was_claimed() {
+    fn without_empty_checkpoints_an_unrequested_proposal_is_missed_only_if_no_official_node_is_active_or_a_block_was_claimed() {
         let (idle, heard) = (drop_in(&[]), EmptySlotRules { hears_official_node: true, ..RULES });
         let missed = official::unrequested(&idle, DutyKind::CheckpointProposal, &[OURS]);
         let silent = review(&idle, &missed, RULES);
@@ -203,10 +205,18 @@ mod tests {
     }
 
     #[test]
+    fn with_empty_checkpoints_a_proposal_that_a_running_node_skips_is_missed_whatever_other_replicas_say() {
+        let (skipped, rules) = (drop_in(&[]), EmptySlotRules { builds_if_empty: true, hears_official_node: true });
+        let review = review(&skipped, &official::unrequested(&skipped, DutyKind::CheckpointProposal, &[OURS]), rules);
+        assert_eq!(counts(&review), ([0, 1, 0, 0], Some(MissReason::NotAsked)));
+        assert_eq!(review.second_opinion, SecondOpinion::Nobody);
+    }
+
+    #[test]
     fn an_official_nodes_checkpoint_counts_as_done_only_on_l1_and_votes_are_not_tallied() {
         let signed = drop_in(&[DutyKind::CheckpointProposal, DutyKind::Attestation, DutyKind::AttestationsAndSigners]);
         assert_eq!(counts(&review(&signed, &[], RULES)), ([1, 0, 1, 0], None));
-        let lost = Vec::from_iter(official::unpublished(&signed));
+        let lost = [official::unpublished(&signed, &official::claimed_checkpoint(&signed, None).unwrap(), None)];
         assert_eq!(counts(&review(&signed, &lost, RULES)), ([0, 1, 1, 0], Some(MissReason::NotMined)));
         let voted = drop_in(&[DutyKind::SlashingVote, DutyKind::GovernanceVote]);
         let unsigned = [voted.missed(DutyName::SlashingVote, vec![OURS], MissReason::NotSigned, String::new())];

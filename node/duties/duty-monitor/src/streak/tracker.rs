@@ -8,6 +8,7 @@ use futures::future::{join, join_all};
 use ollin_consensus::{ServiceLink, SigningLog};
 use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_protocol::units::{ReplicaId, Slot};
+use ollin_schema::view::MissReason;
 use tokio::sync::{mpsc, watch};
 
 use super::tally::Opinions;
@@ -160,12 +161,13 @@ fn add_to_metrics(tally: &SlotTally) {
         metrics::counter!("ollin_duties_total", "kind" => kind, "result" => "done").increment(done);
         metrics::counter!("ollin_duties_total", "kind" => kind, "result" => "missed").increment(missed);
     }
+    let is_skipped = tally.proposals.reason == Some(MissReason::NotAsked);
+    metrics::counter!("ollin_proposals_skipped_total").increment(is_skipped.into());
 }
 
 #[cfg(test)]
 mod tests {
     use ollin_fuzz::Fuzz;
-    use ollin_schema::view::MissReason;
 
     use super::*;
 

@@ -49,6 +49,10 @@ pub static REPLICA: &[MetricSpec] = &[
         "The number of slots in a row with a missed duty, and the latest reason. At 0, the reason is `none`.",
     ),
     counter("ollin_duties_missed_total{reason}", "Missed duties, by [reason](trouble.md#missed-duties)."),
+    counter(
+        "ollin_proposals_skipped_total",
+        "The number of slots that count as missed because no official node asked for the proposal. Every replica counts all of them.",
+    ),
     counter("ollin_slots_missed_total", "Slots whose checkpoint was claimed for publication but did not reach L1."),
     counter(
         "ollin_slots_unprotected_total",
@@ -116,7 +120,8 @@ pub static REPLICA: &[MetricSpec] = &[
     gauge("ollin_official_drained{node}", "1 while an official node is drained, for the first 64 node ids."),
     counter(
         "ollin_official_standby_claims_total{reason}",
-        "Inserts for block 0 or a vote from a node on standby, by reason: `drained`, `not_attesting` or `unfinished_slot`.",
+        "Inserts for block 0 or a vote from a node on standby, by reason: `drained`, `not_attesting`, `unfinished_slot` or \
+         `outdated_parent`.",
     ),
     counter("ollin_official_signatures_total", "Signatures that the signer port returned."),
     counter("ollin_official_transactions_total", "L1 transactions that the signer port signed."),
