@@ -29,6 +29,8 @@ use crate::recovery::RecoveryStatus;
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const FLOOR: u64 = 5;
+/// The heartbeat interval and the election timeouts of a test that keeps using one leader. A busy machine does not depose it.
+pub(super) const STEADY_TIMERS: [Duration; 3] = [Duration::from_millis(100), Duration::from_secs(3), Duration::from_secs(4)];
 const ATTESTERS: [Address; 2] = [ATTESTER, Address::repeat_byte(0xa2)];
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -72,6 +74,11 @@ impl Cluster {
     /// Starts three replicas and creates the cluster, which then accepts claims for slots above [`FLOOR`].
     pub(super) async fn created() -> Self {
         Self::started().await.create().await
+    }
+
+    /// Starts and creates a cluster with [`STEADY_TIMERS`]. End it with [`Self::kill_all`], because its lease is long.
+    pub(super) async fn steady() -> Self {
+        Self::started_with(STEADY_TIMERS).await.create().await
     }
 
     /// Starts three replicas with the given Raft timers and creates the cluster.

@@ -22,11 +22,18 @@ impl Cluster {
     /// Creates a replica's certificate, adds the replica as a learner and starts it.
     pub(super) async fn add(&mut self, id: u64, kind: MemberKind) -> SigningLog {
         let order = self.add_request(id, kind);
-        // Prefer to send the request to a follower that is not a witness, so that forwarding to the leader is tested too.
-        let leader = self.leader().await;
-        let other = self.logs().into_iter().find(|log| log.replica() != leader.replica() && !is_witness(log));
-        let asked = other.unwrap_or(leader);
-        let changed = asked.change_members(order).await.unwrap();
+        // A busy machine can cause an election meanwhile. The request is safe to repeat.
+        let (asked, changed) = cluster::eventually("a new learner", async || {
+            // Prefer to send the request to a follower that is not a witness, so that forwarding to the leader is tested too.
+            let leader = self.leader().await;
+            let other = self.logs().into_iter().find(|log| log.replica() != leader.replica() && !is_witness(log));
+            let asked = other.unwrap_or(leader);
+            match asked.change_members(order.clone()).await {
+                Err(MemberError::NotLeader { .. } | MemberError::Unknown { .. }) => None,
+                changed => Some((asked, changed.unwrap())),
+            }
+        })
+        .await;
         assert!(asked.view().applied.is_some_and(|applied| applied.get() >= changed.index), "whoever asked here sees it");
         let started = self.start(name(id)).await.unwrap();
         cluster::until(|| started.view().phase == SetupPhase::Open).await;
