@@ -35,6 +35,7 @@ mod each_endpoint;
 mod endpoint;
 mod error;
 mod escape_hatch;
+mod exchange;
 #[cfg(test)]
 mod fuzz;
 mod governance;

@@ -4,7 +4,7 @@
 //! tries the next endpoint if the current endpoint is unreachable, times out, is overloaded or sends an invalid response. A
 //! contract revert is a final response. Any other JSON-RPC error (such as an unknown method or missing state) is returned only if
 //! no other endpoint succeeds. If no endpoint responds and one has only limited the rate of requests, the request waits a second
-//! and is tried again.
+//! and is tried again. Providers also fail a few requests at random, so the last endpoint that is up gets several tries.
 //!
 //! Alloy's own fallback layer does not fit. It queries several endpoints at once and takes the first response even if that is an
 //! error, and with one active endpoint it never fails over.
@@ -14,33 +14,26 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use alloy::rpc::json_rpc::{RequestPacket, Response, ResponsePacket, ResponsePayload};
+use alloy::rpc::json_rpc::{RequestPacket, ResponsePacket};
 use alloy::transports::{TransportError, TransportErrorKind, TransportFut};
-use ollin_http::{redact_message, server_message};
-use reqwest::StatusCode;
 use tokio::time::Instant;
 use tower::Service;
 use url::Url;
 
 use crate::endpoint::{EndpointHead, EndpointStatus, PoolEndpoint, lag};
-use crate::http::{HttpError, read_body, requested_backoff, status_error, with_timeout};
+use crate::exchange::{Exchange, is_final};
+use crate::http::{HttpError, with_timeout};
 use crate::probe::head_of;
 
-/// The maximum size of a JSON-RPC response, in bytes.
-const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// The number of times that a request waits for an endpoint that has answered "too many requests".
 const MAX_WAITS: u32 = 3;
-/// The JSON-RPC error code for a contract revert.
-const REVERTED: i64 = 3;
+/// The number of times that a request is repeated at the last endpoint that is up, if that fails it.
+const MAX_RETRIES: u32 = 3;
 /// The sort rank of an endpoint that serves another chain or whose blocks lie in the future. It comes after all other endpoints.
 const UNUSABLE_RANK: u8 = 3;
-/// The JSON-RPC error code for "limit exceeded" (EIP-1474). It usually means a rate limit.
-const LIMIT_EXCEEDED: i64 = -32005;
 /// The RPC method that sends a transaction. Unlike other methods, it is sent even to an endpoint that has requested a pause
 /// (`Retry-After`), because a slot depends on it.
-const SEND_METHOD: &str = "eth_sendRawTransaction";
-/// The methods for which Infura and Besu use "limit exceeded" to mean a limit on blocks, results or gas instead of a rate limit.
-const WITH_OWN_LIMITS: [&str; 2] = ["eth_getLogs", SEND_METHOD];
+pub(crate) const SEND_METHOD: &str = "eth_sendRawTransaction";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointFailure {
@@ -105,10 +98,17 @@ impl EndpointPool {
         let (client, slot_duration) = (client.clone(), AtomicU64::new(0));
         let endpoints = vec![Arc::clone(endpoint)];
         // A caller that has another endpoint to ask should not wait for this one.
-        let has_other = self.endpoints().iter().any(|other| !Arc::ptr_eq(other, endpoint) && !other.health.lock().is_down());
-        let max_waits = if has_other { 0 } else { self.inner.max_waits };
+        let max_waits = if self.has_other_up(endpoint) { 0 } else { self.inner.max_waits };
         let inner = Inner { endpoints, client, request_timeout: *request_timeout, chain_id: *chain_id, slot_duration, max_waits };
         Self { inner: Arc::new(inner) }
+    }
+
+    fn has_other_up(&self, endpoint: &PoolEndpoint) -> bool {
+        let is_usable = |other: &PoolEndpoint| {
+            let health = other.health.lock();
+            !health.is_down() && !health.is_wrong_chain() && !health.is_ahead
+        };
+        self.endpoints().iter().any(|other| !std::ptr::eq(other.as_ref(), endpoint) && is_usable(other))
     }
 
     /// Returns the status of each endpoint, in the configured order.
@@ -216,7 +216,12 @@ impl EndpointPool {
         if let Some(said) = resting.filter(|_| packet.method_names().all(|method| method != SEND_METHOD)) {
             return Err(HttpError::Paused { said });
         }
-        let answer = with_timeout(&endpoint.url, self.inner.request_timeout, self.exchange(endpoint, packet)).await;
+        let is_up = !endpoint.health.lock().is_down();
+        // A pool of one endpoint does not wait if its caller has another endpoint to ask.
+        let is_last_resort = self.inner.max_waits > 0 && !self.has_other_up(endpoint);
+        let retries = if is_up && is_last_resort { MAX_RETRIES } else { 0 };
+        let exchange = Exchange { client: &self.inner.client, url: &endpoint.url, packet, is_up };
+        let answer = with_timeout(&endpoint.url, self.inner.request_timeout, exchange.with_retries(retries)).await;
         match &answer {
             Ok(answer) => {
                 if let Some(head) = Some(answer).filter(|_| asks_for_head(packet)).and_then(head_of) {
@@ -238,56 +243,12 @@ impl EndpointPool {
         }
         answer
     }
-
-    async fn exchange(&self, endpoint: &PoolEndpoint, packet: &RequestPacket) -> Result<ResponsePacket, HttpError> {
-        let request = self.inner.client.post(endpoint.url.clone()).json(packet).headers(packet.headers());
-        let response = request.send().await?;
-        let status = response.status();
-        if is_endpoint_failure(status) {
-            return Err(status_error(response, &endpoint.url, &packet.headers()).await);
-        }
-        let body = read_body(response, MAX_RESPONSE_BYTES).await?;
-        // A JSON-RPC error may arrive with HTTP status 400, so parse the body whatever the status is.
-        let mut answer: ResponsePacket = serde_json::from_slice(&body).map_err(|_| HttpError::NoJsonRpc {
-            status: status.as_u16(),
-            said: redact_message(&server_message(&body), &endpoint.url, []),
-        })?;
-        if let ResponsePacket::Single(Response { payload: ResponsePayload::Failure(error), .. }) = &mut answer {
-            error.message = redact_message(&error.message, &endpoint.url, []).into();
-            let rest = error.data.as_ref().and_then(|data| requested_backoff(&serde_json::from_str(data.get()).ok()?));
-            let has_own_limits = packet.method_names().any(|method| WITH_OWN_LIMITS.contains(&method));
-            if error.code == 429 || rest.is_some() || (error.code == LIMIT_EXCEEDED && !has_own_limits) {
-                return Err(HttpError::RateLimited { code: error.code, said: error.message.to_string(), rest });
-            }
-        }
-        Ok(answer)
-    }
 }
 
 /// Checks whether the packet is a single request for the newest block.
 fn asks_for_head(packet: &RequestPacket) -> bool {
     let RequestPacket::Single(request) = packet else { return false };
     request.method() == "eth_getBlockByNumber" && request.params().is_some_and(|params| params.get().starts_with(r#"["latest""#))
-}
-
-/// Checks whether a response is final, so that no other endpoint needs to be tried. A result and a contract revert are both
-/// final.
-fn is_final(answer: &ResponsePacket) -> bool {
-    answer.as_error().is_none_or(|error| error.code == REVERTED || error.as_revert_data().is_some())
-}
-
-/// Checks whether an HTTP status indicates a problem with the endpoint or with our account there, as opposed to a problem with
-/// the request.
-fn is_endpoint_failure(status: StatusCode) -> bool {
-    let ours = [
-        StatusCode::UNAUTHORIZED,
-        StatusCode::PAYMENT_REQUIRED,
-        StatusCode::FORBIDDEN,
-        StatusCode::PROXY_AUTHENTICATION_REQUIRED,
-        StatusCode::REQUEST_TIMEOUT,
-        StatusCode::TOO_MANY_REQUESTS,
-    ];
-    status.is_server_error() || status.is_redirection() || ours.contains(&status)
 }
 
 impl Service<RequestPacket> for EndpointPool {

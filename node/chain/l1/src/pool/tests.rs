@@ -30,6 +30,8 @@ enum ServerBehavior {
     Status(u16),
     /// The server responds with this HTTP status, these header lines, and this `data` in a JSON-RPC error.
     Refuses { status: u16, headers: &'static str, data: &'static str },
+    /// The server gives this HTTP status and body to its first `times` requests, and answers the later ones.
+    FailsAtFirst { times: u64, status: u16, body: &'static str },
     /// The server never responds.
     Hangs,
 }
@@ -56,7 +58,9 @@ impl Server {
         let task = tokio::spawn(async move {
             while let Ok((mut stream, _)) = listener.accept().await {
                 let request = read_request(&mut stream).await;
-                count.fetch_add(1, Ordering::Relaxed);
+                let number = count.fetch_add(1, Ordering::Relaxed);
+                let has_recovered = matches!(manner, ServerBehavior::FailsAtFirst { times, .. } if number >= times);
+                let manner = if has_recovered { ServerBehavior::Answers { head: 1 } } else { manner };
                 if manner == ServerBehavior::Hangs {
                     std::future::pending::<()>().await;
                 }
@@ -110,6 +114,7 @@ fn respond(manner: ServerBehavior, request: &str) -> (u16, String) {
         ServerBehavior::Refuses { status, data, .. } => {
             (status, format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{{"code":-32000,"message":"slow down","data":{data}}}}}"#))
         }
+        ServerBehavior::FailsAtFirst { status, body, .. } => (status, body.replace("ID", &id.to_string())),
         ServerBehavior::Hangs => (200, String::new()),
     }
 }
@@ -223,7 +228,6 @@ async fn a_request_waits_a_few_times_for_the_only_endpoint_if_that_limits_the_ra
         (ServerBehavior::Limits, 4),
         (refuses(429, "retry-after: 20\r\n"), 1),
         (refuses(402, ""), 1),
-        (refuses(500, ""), 1),
     ];
     let client = crate::http::http_client().unwrap();
     let check = async |(manner, tries)| {
@@ -319,4 +323,38 @@ async fn a_request_pinned_to_one_endpoint_does_not_fall_back_to_another() {
     assert_eq!(good.asked(), 0);
     assert_eq!(alone(1).get_chain_id().await.unwrap(), 1);
     assert!(!pool.status()[0].healthy, "its health is known to all");
+}
+
+#[tokio::test]
+async fn the_only_endpoint_gets_a_request_again_after_a_random_failure_and_does_not_count_as_down() {
+    let internal_error = r#"{"jsonrpc":"2.0","id":ID,"error":{"code":-32603,"message":"internal error"}}"#;
+    for (status, body) in [(502, "Bad Gateway"), (503, ""), (200, internal_error)] {
+        let server = Server::start(ServerBehavior::FailsAtFirst { times: 2, status, body }).await;
+        let (pool, provider) = pool(vec![server.url.clone()]);
+        assert_eq!(provider.get_chain_id().await.unwrap(), 1, "HTTP {status}");
+        assert_eq!((server.asked(), pool.status()[0].last_error.clone()), (3, None), "HTTP {status}");
+    }
+}
+
+#[tokio::test]
+async fn a_request_is_not_repeated_at_an_endpoint_that_is_down() {
+    let server = Server::start(ServerBehavior::Status(502)).await;
+    let (_, provider) = pool(vec![server.url.clone()]);
+    for asked in [4, 5] {
+        provider.get_chain_id().await.unwrap_err();
+        assert_eq!(server.asked(), asked);
+    }
+}
+
+#[tokio::test]
+async fn every_form_of_a_refused_range_of_logs_is_an_error_of_the_request_and_not_of_the_endpoint() {
+    let error = r#"{"jsonrpc":"2.0","id":ID,"error":{"code":-32600,"message":"too wide"}}"#;
+    let in_list = r#"[{"jsonrpc":"2.0","id":ID,"error":{"code":-32600,"message":"too wide"}}]"#;
+    for (status, body) in [(403, error), (403, "too wide"), (413, "too wide"), (400, "too wide"), (400, error), (200, in_list)] {
+        let server = Server::start(ServerBehavior::FailsAtFirst { times: 1, status, body }).await;
+        let (pool, provider) = pool(vec![server.url.clone()]);
+        let refused = provider.get_logs(&alloy::rpc::types::Filter::new().from_block(1).to_block(20)).await.unwrap_err();
+        assert!(refused.as_error_resp().is_some_and(|error| error.message.contains("too wide")), "HTTP {status}: {refused}");
+        assert_eq!(pool.status()[0].last_error, None, "HTTP {status}");
+    }
 }
