@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use anyhow::Context;
 use clap::Args;
-use ollin_chaos::simulation::{SimulatedRun, SimulationOptions, keep_panics_quiet, run};
+use ollin_chaos::simulation::{SimulatedMode, SimulatedRun, SimulationOptions, keep_panics_quiet, run};
 
 /// The arguments of `chaos simulate`.
 #[derive(Args)]
@@ -17,6 +17,9 @@ pub(crate) struct SimulateArguments {
     /// A single seed, or a range `A..B` that excludes B.
     #[arg(long, value_parser = parse_seeds)]
     seeds: Range<u64>,
+    /// The use of the simulated clusters. A seed gives another run in each mode.
+    #[arg(long, value_enum, default_value_t)]
+    mode: SimulatedMode,
     /// Print every event of each simulated run.
     #[arg(long)]
     trace: bool,
@@ -35,7 +38,7 @@ pub(crate) fn simulate(arguments: &SimulateArguments) -> anyhow::Result<ExitCode
     keep_panics_quiet();
     let processors = thread::available_parallelism().context("the number of processors")?;
     let threads = if arguments.trace { 1 } else { arguments.threads.unwrap_or(processors.get()) };
-    let switches = SimulationOptions { honest_disks: arguments.honest_disks };
+    let switches = SimulationOptions { mode: arguments.mode, honest_disks: arguments.honest_disks };
     let started = Instant::now();
     let next = AtomicU64::new(arguments.seeds.start);
     let (sender, runs) = mpsc::sync_channel::<SimulatedRun>(threads);

@@ -1,11 +1,10 @@
 //! A deterministic simulation of a whole cluster on one thread, with a seeded network, disks, clocks and L1.
 //!
 //! The simulation runs production code: the guard, state machine, store, role tracking, transport rules and openraft from
-//! `ollin-consensus`, and the decision logic of the sequencer and publisher. Tasks, time, randomness, disks, the network, L1 and
+//! `ollin-consensus`, the decision logic of the sequencer and publisher, and in drop-in mode the verified clock. Tasks, time, randomness, disks, the network, L1 and
 //! payload building are simulated. The seed determines the entire run, and [`run`] checks the result.
 
 mod cluster;
-#[cfg(test)]
 mod drop_in;
 mod duties;
 mod evidence;
@@ -14,10 +13,12 @@ mod host;
 mod inject;
 mod l1;
 mod leader_policy;
+mod mode;
 mod network;
 mod operator;
 pub(crate) mod payload;
 mod plan;
+mod process;
 mod publish;
 mod supervisor;
 mod trace;
@@ -27,8 +28,10 @@ use std::time::Duration;
 
 use ollin_protocol::units::Slot;
 
+pub use drop_in::{EndpointFault, EndpointSelection, OperatorCommand};
 pub use fault::{Outage, Power, SimulatedFault};
 pub use l1::L1EndpointFault;
+pub use mode::SimulatedMode;
 pub use operator::SimulatedMemberChange;
 pub use plan::{SimulationOptions, SimulationPlan};
 pub use trace::{HostId, SimulationEvent, SimulationTrace, SlotLimits, TimedEvent};
@@ -36,13 +39,6 @@ pub use verdict::{SimulationViolation, judge_trace};
 
 use cluster::SimulatedCluster;
 pub use cluster::keep_panics_quiet;
-
-/// The simulated time at which faults may begin. The cluster has been created by then.
-pub const FAULTS_START_AT: Duration = Duration::from_millis(700);
-/// The simulated time at which all faults are repaired.
-pub const HEALED_AT: Duration = Duration::from_millis(4700);
-/// The simulated time at which a run ends.
-pub const RUN_ENDS_AT: Duration = Duration::from_secs(8);
 
 /// The result of simulating one seed.
 #[derive(Debug)]
@@ -86,6 +82,11 @@ mod tests {
         let mut faults: Vec<_> = others.iter().chain(of_the_third).map(|(at, fault)| (ms(*at), fault.clone())).collect();
         faults.sort_by_key(|(at, _)| *at);
         SimulationPlan { faults, ..SimulationPlan::generate(0, SimulationOptions::default()).without_faults() }
+    }
+
+    fn seeds_of_both_modes() -> impl Iterator<Item = (u64, SimulationOptions)> {
+        let of_mode = |mode| (0..4).map(move |seed| (seed, SimulationOptions { mode, honest_disks: false }));
+        [SimulatedMode::Native, SimulatedMode::DropIn].into_iter().flat_map(of_mode)
     }
 
     fn wrong(plan: &SimulationPlan) -> Vec<(u64, Vec<SimulationViolation>)> {
@@ -151,8 +152,8 @@ mod tests {
 
     #[test]
     fn a_finished_simulation_leaks_no_reference_to_its_event_recorder() {
-        for seed in 0..4 {
-            let plan = SimulationPlan::generate(seed, SimulationOptions::default());
+        for (seed, options) in seeds_of_both_modes() {
+            let plan = SimulationPlan::generate(seed, options);
             let cluster = SimulatedCluster::new(seed, &plan);
             let recorder = cluster.recorder.clone();
             assert!(cluster.run(&plan).signatures() > 0, "seed {seed}: the logs did nothing");
@@ -163,8 +164,8 @@ mod tests {
     #[test]
     fn a_simulation_is_deterministic_for_a_seed_and_violates_no_invariant() {
         let mut signatures = 0;
-        for seed in 0..4 {
-            let [first, again] = [(), ()].map(|()| run(seed, SimulationOptions::default()));
+        for (seed, options) in seeds_of_both_modes() {
+            let [first, again] = [(), ()].map(|()| run(seed, options));
             assert_eq!(first.findings, [], "seed {seed}");
             signatures += first.story.signatures();
             let told = first.story.events.iter().zip(&again.story.events);

@@ -101,7 +101,7 @@ pub(crate) fn timeout_at<F: Future>(deadline: Instant, future: F) -> Timeout<F> 
 }
 
 /// Returns an unpredictable random number, or the next seeded number in a simulation.
-pub(crate) fn random() -> u64 {
+pub fn random() -> u64 {
     #[cfg(any(test, feature = "simulation"))]
     if let Some(world) = SimulatedWorld::current() {
         return world.random();

@@ -22,7 +22,8 @@ pub struct NodeSignature {
 /// Returns a violation for each block or checkpoint that was signed by an official node other than the slot's first signer, and
 /// for each block that was signed after its slot's checkpoint.
 ///
-/// `signatures` are in the order in which the nodes obtained them.
+/// `signatures` are in the order in which the nodes obtained them. If a node has several requests in flight, a block takes the
+/// place of its request instead.
 pub fn one_builder(signatures: &[NodeSignature]) -> Vec<Violation> {
     let mut builders = BTreeMap::new();
     let mut violations = Vec::new();

@@ -2,7 +2,7 @@
 
 use ollin_planted::Fault;
 
-use super::exhibit::Catcher::{Seeds as Simulated, Test};
+use super::exhibit::Catcher::{DropInSeeds, Seeds as Simulated, Test};
 use super::exhibit::Planting::{Patch, Switch};
 use super::exhibit::Suite::{
     AdminService, Builder, Chaos, Clock, Consensus, DropIn, Evidence, Gossip, Guard, GuardTests, Keystore, KeystoreTests, Model,
@@ -291,11 +291,11 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::ClosesByBorrowedTime), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Clock, "verified_clock::tests::time_from_another_replica_is_used_only_for_claims_and_only_until_l1_verifies_the_clock", "slots are closed by a borrowed time"),
-        Test(Chaos, "simulation::drop_in::drop_in_signing_survives_l1_faults_without_equivocation_or_two_builders_in_a_slot", "two roots"),
+        Test(Chaos, "simulation::drop_in::scripts::restored_hosts_sign_nothing_twice_if_one_of_them_reaches_an_endpoint_with_the_true_time", "two roots"),
     ] },
     Exhibit { fault: Switch(Fault::ClosesDespiteEndpointAhead), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Clock, "verified_clock::tests::an_l1_endpoint_with_future_timestamps_blocks_claims_unless_live_endpoints_outnumber_it", "slots are closed beside"),
-        Test(Chaos, "simulation::drop_in::drop_in_signing_survives_l1_faults_without_equivocation_or_two_builders_in_a_slot", "two roots"),
+        Test(Chaos, "simulation::drop_in::scripts::restored_hosts_sign_nothing_twice_if_one_of_them_reaches_an_endpoint_with_the_true_time", "two roots"),
     ] },
     Exhibit { fault: Switch(Fault::BorrowsPastTime), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Clock, "verified_clock::tests::time_from_another_replica_is_refused_if_it_contradicts_the_wall_clock_log_or_l1", "the time is behind the log"),
@@ -304,14 +304,14 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Clock, "verified_clock::tests::an_endpoint_that_alternates_between_old_blocks_gives_no_undisputed_time_to_a_clock_that_was_set_back", "an old block gives an undisputed time"),
     ] },
     Exhibit { fault: Switch(Fault::LaggingLimitKept), rule: "R36", place: "node/chain/clock/src/lagging_limit.rs", catchers: &[
-        Test(Chaos, "simulation::drop_in::lagging_limits::a_closing_is_repeated_when_the_clocks_are_corrected", "two roots"),
-        Test(Chaos, "simulation::drop_in::lagging_limits::the_slots_that_had_begun_when_a_key_was_added_by_a_lagging_clock_are_closed", "last slot is open"),
+        Test(Chaos, "simulation::drop_in::scripts::the_slots_that_had_begun_when_a_key_was_added_by_a_lagging_clock_are_closed", "last slot is open"),
+        DropInSeeds(0..10, "S3:"),
     ] },
     Exhibit { fault: Switch(Fault::LimitsLostAtRestart), rule: "R36", place: "consensus/src/recovery/recover.rs", catchers: &[
-        Test(Chaos, "simulation::drop_in::lagging_limits::a_closing_is_repeated_if_all_processes_restart_with_corrected_clocks", "two roots"),
+        DropInSeeds(50..56, "S3:"),
     ] },
     Exhibit { fault: Switch(Fault::LimitsNotShared), rule: "R36", place: "consensus/src/log/slot_limit.rs", catchers: &[
-        Test(Chaos, "simulation::drop_in::lagging_limits::a_closing_is_repeated_if_its_leader_is_gone_before_the_clocks_are_corrected", "two roots"),
+        DropInSeeds(40..46, "S3:"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_members_new_process_is_trusted_only_once_confirmed_at_the_members_address", "right: Other"),
@@ -405,10 +405,12 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::IdleDespiteMissingLogs), rule: "R37", place: "node/duties/doppelganger/src/completeness.rs", catchers: &[
         Test(Evidence, "completeness::tests::a_whole_history_explains_the_tip_and_one_without_any_single_event_does_not", "goes unnoticed"),
         Test(Evidence, "search::tests::no_key_is_idle_while_the_logs_lag_behind_the_blocks", "although logs are missing"),
+        DropInSeeds(0..10, "R37:"),
     ] },
     Exhibit { fault: Switch(Fault::IdleByOldRecord), rule: "R37", place: "node/duties/doppelganger/src/record.rs", catchers: &[
         Test(Evidence, "record::tests::a_key_is_idle_only_if_the_record_covers_the_slots_up_to_the_verified_time", "an old record shows idle keys"),
         Test(Evidence, "search::tests::no_key_is_idle_while_the_newest_block_is_old_and_the_status_says_so", "idle by an old record"),
+        DropInSeeds(0..20, "R37:"),
     ] },
     Exhibit { fault: Switch(Fault::AdmittedWithoutSetting), rule: "R30", place: "node/replica/admin-service/src/admission/policy.rs", catchers: &[
         Test(AdminService, "admission::model::no_history_lets_the_cluster_sign_a_slot_that_another_signer_has_signed", "two signers of key"),
@@ -539,33 +541,36 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::BlockTakenOver), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::no_interleaving_of_two_nodes_signs_a_block_beyond_the_slots_checkpoint", "the proposer is slashed"),
         Test(Consensus, "log::tests::drop_in::the_leader_lets_only_one_official_node_build_a_slot", "a block was taken over"),
+        DropInSeeds(0..10, "R28:"),
     ] },
     Exhibit { fault: Switch(Fault::SecondBuilder), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::only_the_holder_of_block_0_may_claim_later_blocks_and_the_checkpoint", "a second builder"),
         Test(Consensus, "log::tests::drop_in::the_leader_lets_only_one_official_node_build_a_slot", "a second builder"),
+        DropInSeeds(0..10, "R28:"),
     ] },
     Exhibit { fault: Switch(Fault::LoginIgnored), rule: "R28", place: "consensus/src/state/holder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::a_claim_with_the_builders_node_id_and_lock_token_but_another_login_is_refused", "another login continues"),
-        Test(Chaos, "simulation::drop_in::drop_in_signing_survives_l1_faults_without_equivocation_or_two_builders_in_a_slot", "TwoBuilders"),
+        DropInSeeds(0..10, "R28:"),
     ] },
     Exhibit { fault: Switch(Fault::BlockAfterCheckpoint), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::a_new_block_claim_is_refused_once_the_slots_checkpoint_is_claimed", "a block after the checkpoint"),
+        DropInSeeds(0..10, "R28:"),
     ] },
     Exhibit { fault: Switch(Fault::ClosesFirstRollupOnly), rule: "R31", place: "consensus/src/state/all_rollups.rs", catchers: &[
         Test(Consensus, "log::tests::rollups::a_restore_and_a_recovery_close_the_forgotten_duties_of_a_later_rollup", "a forgotten duty is bound again"),
-        Test(Chaos, "simulation::drop_in::rollups::added_rollups_and_keys_sign_only_between_their_floors_and_their_release_and_never_twice", "two roots"),
+        DropInSeeds(0..10, "S3:"),
     ] },
     Exhibit { fault: Switch(Fault::ConvertedBySlotStart), rule: "R31", place: "consensus/src/state/all_rollups.rs", catchers: &[
         Test(Consensus, "state::all_rollups::tests::a_converted_closing_covers_every_admitted_slot", "an admitted slot stays open"),
-        Test(Chaos, "simulation::drop_in::rollups::added_rollups_and_keys_sign_only_between_their_floors_and_their_release_and_never_twice", "an earlier signer may have signed it"),
+        DropInSeeds(0..10, "R31: an earlier signer"),
     ] },
     Exhibit { fault: Switch(Fault::ReleasedOnFirstRollupOnly), rule: "R31", place: "consensus/src/state/all_rollups.rs", catchers: &[
         Test(Consensus, "state::all_rollups::tests::a_release_ends_the_signing_on_present_and_future_rollups", "it signs after its release"),
-        Test(Chaos, "simulation::drop_in::rollups::added_rollups_and_keys_sign_only_between_their_floors_and_their_release_and_never_twice", "granted after the release"),
+        DropInSeeds(0..10, "R31: the key was released"),
     ] },
     Exhibit { fault: Switch(Fault::UnnamedRollupShared), rule: "R32", place: "consensus/src/state/add_rollup.rs", catchers: &[
         Test(Consensus, "state::add_rollup::tests::only_rollups_whose_signatures_name_the_rollup_share_a_cluster", "a 4.x cluster has two rollups"),
-        Test(Chaos, "simulation::drop_in::rollups::added_rollups_and_keys_sign_only_between_their_floors_and_their_release_and_never_twice", "does not name its rollup"),
+        DropInSeeds(0..10, "R32:"),
     ] },
     Exhibit { fault: Switch(Fault::StandbyRefused), rule: "R33", place: "node/duties/drop-in/src/standby/delay.rs", catchers: &[
         Test(DropIn, "standby::model::a_preference_only_delays_a_claim", "a preference has refused a claim"),

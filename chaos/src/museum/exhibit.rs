@@ -1,5 +1,7 @@
 //! The types that describe a planted fault and the tests that must catch it.
 
+use std::ops::Range;
+
 use ollin_planted::Fault;
 
 /// One entry in the museum's catalogue, which pairs a planted fault with the tests that must catch it.
@@ -32,6 +34,8 @@ pub(crate) enum Catcher {
     Test(Suite, &'static str, &'static str),
     /// The simulator catches the fault. The fields are the seeds to run and text that identifies the expected oracle violation.
     Seeds(Seeds, &'static str),
+    /// The simulator catches the fault in drop-in mode, with one of these seeds.
+    DropInSeeds(Range<u64>, &'static str),
 }
 
 /// A test binary of the workspace that contains tests which catch planted faults.
@@ -100,13 +104,14 @@ impl Catcher {
         match self {
             Self::Test(suite, test, _) => format!("{} {test}", suite.target().1),
             Self::Seeds(Seeds { end }, says) => format!("simulate --seeds 0..{end}: {says}"),
+            Self::DropInSeeds(seeds, says) => format!("simulate --mode drop-in --seeds {seeds:?}: {says}"),
         }
     }
 
     /// Returns the text that the output must contain when the test or simulation fails.
     pub(crate) fn expected_failure(&self) -> &'static str {
         match self {
-            Self::Test(_, _, says) | Self::Seeds(_, says) => says,
+            Self::Test(_, _, says) | Self::Seeds(_, says) | Self::DropInSeeds(_, says) => says,
         }
     }
 
@@ -117,7 +122,7 @@ impl Catcher {
                 !matches!(suite, Suite::KeystoreTests | Suite::Chaos)
                     && !["log::tests::", "readiness::"].iter().any(|cluster| test.starts_with(cluster))
             }
-            Self::Seeds(..) => false,
+            Self::Seeds(..) | Self::DropInSeeds(..) => false,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Runs one test or simulation, with or without a planted fault, and classifies the result.
 
+use std::ops::Range;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -84,11 +85,8 @@ pub(crate) async fn run(catcher: &Catcher, fault: Option<Fault>, artifacts: &Art
             command.args([test, "--exact", "--nocapture", "--test-threads=1"]).current_dir(&binary.directory);
             command
         }
-        Catcher::Seeds(Seeds { end }, _) => {
-            let mut command = Command::new(std::env::current_exe().context("this program")?);
-            command.args(["simulate", "--threads=1", "--max-failures=1", "--seeds", &format!("0..{end}")]);
-            command
-        }
+        Catcher::Seeds(Seeds { end }, _) => simulation("native", &(0..*end))?,
+        Catcher::DropInSeeds(seeds, _) => simulation("drop-in", seeds)?,
     };
     command.env_remove("OLLIN_PLANTED").env_remove("RUST_BACKTRACE").stdin(Stdio::null()).kill_on_drop(true);
     if let Some(fault) = fault {
@@ -103,6 +101,12 @@ pub(crate) async fn run(catcher: &Catcher, fault: Option<Fault>, artifacts: &Art
         ensure!(output.contains("running 1 test"), "there is no such test: {}", catcher.name());
     }
     Ok(Trial { passed: ended.status.success(), output })
+}
+
+fn simulation(mode: &str, seeds: &Range<u64>) -> anyhow::Result<Command> {
+    let mut command = Command::new(std::env::current_exe().context("this program")?);
+    command.args(["simulate", "--threads=1", "--max-failures=1", "--mode", mode, "--seeds", &format!("{seeds:?}")]);
+    Ok(command)
 }
 
 #[cfg(test)]

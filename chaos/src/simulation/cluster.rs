@@ -6,31 +6,38 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ollin_consensus::RaftTimers;
+use alloy_primitives::Address;
 use ollin_consensus::simulation::{MemoryDisk, ProcessId, SimulatedWorld, SyncTimes};
-use ollin_protocol::units::{ReplicaId, Slot};
+use ollin_consensus::{RaftTimers, RollupView};
+use ollin_protocol::units::ReplicaId;
 
-use super::duties::{ProcessContext, run_replica};
+use super::drop_in::{SigningReplicas, SimulatedEndpoints};
+use super::duties::run_native_replica;
 use super::evidence::DiskRegistry;
 use super::fault::SimulatedFault;
-use super::host::{L1_SLOT, SharedLogCell, SimulatedHost, TrueTime, address, fingerprint, floor, slot_at};
+use super::host::{L1_SLOT, SharedLogCell, SimulatedHost, TrueTime, address, fingerprint};
 use super::l1::SimulatedL1;
+use super::mode::SimulatedMode;
 use super::network::{SimulatedNetwork, SimulatedWire};
 use super::operator::OperatorView;
-use super::payload::{KINDS, duty};
+use super::payload::ROLLUP;
 use super::plan::SimulationPlan;
-use super::supervisor::POLL_INTERVAL;
+use super::process::ProcessContext;
 use super::trace::{HostId, SimulationEvent, SimulationTrace, SlotLimits, TraceRecorder};
-use super::{HEALED_AT, RUN_ENDS_AT};
 
 /// The simulated machines and their environment, with the schedule of steps that have yet to run.
 pub(super) struct SimulatedCluster {
+    pub(super) mode: SimulatedMode,
     pub(super) world: SimulatedWorld,
     pub(super) network: SimulatedNetwork,
     pub(super) recorder: TraceRecorder,
     pub(super) operator_view: OperatorView,
     pub(super) disks: DiskRegistry,
     pub(super) l1: SimulatedL1,
+    pub(super) endpoints: SimulatedEndpoints,
+    pub(super) signing_replicas: SigningReplicas,
+    /// The keys that another signer uses, each with the time at which it began.
+    pub(super) other_signers: BTreeMap<Address, Duration>,
     pub(super) calendar: TrueTime,
     replicas: Vec<ReplicaId>,
     pub(super) hosts: BTreeMap<HostId, SimulatedHost>,
@@ -63,12 +70,16 @@ impl SimulatedCluster {
     pub(super) fn new(seed: u64, plan: &SimulationPlan) -> Self {
         let (recorder, calendar) = (TraceRecorder::default(), TrueTime::default());
         let mut cluster = Self {
+            mode: plan.mode,
             world: SimulatedWorld::new(seed),
             network: SimulatedNetwork::new(plan.latency, recorder.clone()),
             recorder,
             operator_view: OperatorView::default(),
             disks: DiskRegistry::default(),
             l1: SimulatedL1::new(calendar.clone()),
+            endpoints: SimulatedEndpoints::default(),
+            signing_replicas: SigningReplicas::default(),
+            other_signers: BTreeMap::new(),
             calendar,
             replicas: plan.hosts.iter().map(|host| ReplicaId::new(host.0)).collect(),
             hosts: BTreeMap::new(),
@@ -91,22 +102,30 @@ impl SimulatedCluster {
         for (at, fault) in &plan.faults {
             self.at(*at, ScheduledStep::Inject(fault.clone()));
         }
-        self.at(HEALED_AT, ScheduledStep::Heal);
-        self.at(POLL_INTERVAL, ScheduledStep::Poll);
-        self.at(L1_SLOT, ScheduledStep::MakeBlock);
+        self.at(self.mode.healed_at(), ScheduledStep::Heal);
+        self.at(self.mode.poll_interval(), ScheduledStep::Poll);
+        match self.mode {
+            SimulatedMode::Native => self.at(L1_SLOT, ScheduledStep::MakeBlock),
+            SimulatedMode::DropIn => self.world.enter(|| self.start_nodes()),
+        }
         while let Some(((at, _), step)) = self.agenda.pop_first() {
-            if let Err(livelock) = self.world.run_until(at.min(RUN_ENDS_AT)) {
+            if let Err(livelock) = self.world.run_until(at.min(self.mode.ends_at())) {
                 self.record(SimulationEvent::Stuck { reason: livelock.to_string() });
                 break;
             }
-            if at >= RUN_ENDS_AT {
+            if at >= self.mode.ends_at() {
                 self.conclude();
                 break;
             }
             let world = self.world.clone();
             world.enter(|| self.step(step));
         }
-        let story = SimulationTrace { timer_scale: plan.timer_scale, slept: self.calendar.slept(), ..self.recorder.take() };
+        let story = SimulationTrace {
+            mode: self.mode,
+            timer_scale: plan.timer_scale,
+            slept: self.calendar.slept(),
+            ..self.recorder.take()
+        };
         // Drop the cluster inside its simulated runtime, which also ends any tasks that still run.
         let ended = catch_unwind(AssertUnwindSafe(|| self.world.clone().enter(|| drop(self))));
         assert!(ended.is_ok(), "the end of a world panicked");
@@ -204,7 +223,14 @@ impl SimulatedCluster {
         };
         self.network.power_on(&plug.address);
         self.record(SimulationEvent::Started { host: id, replica });
-        drop(world.spawn_in(process, run_replica(site, plug)));
+        let (mode, replicas, endpoints) = (self.mode, self.signing_replicas.clone(), self.endpoints.clone());
+        drop(world.spawn_in(process, async move {
+            let Some(log) = site.open(plug).await else { return };
+            match mode {
+                SimulatedMode::Native => run_native_replica(site, log).await,
+                SimulatedMode::DropIn => replicas.run(site, log, endpoints).await,
+            }
+        }));
     }
 
     /// Kills a host's process. Its written data and the anchor in the machine's memory survive.
@@ -232,6 +258,7 @@ impl SimulatedCluster {
         let process = host.process.take()?;
         drop(host.log.lock().take());
         self.operator_view.ended(id);
+        self.signing_replicas.ended(id);
         self.world.kill(process);
         Some(process)
     }
@@ -248,6 +275,7 @@ impl SimulatedCluster {
     fn heal(&mut self) {
         self.network.end_all_outages();
         self.l1.heal();
+        self.endpoints.heal();
         self.network.set_conditions(self.latency, 0);
         let copies: Vec<HostId> = self.hosts.values().filter(|host| host.is_copy()).map(|host| host.id).collect();
         for copy in copies {
@@ -267,24 +295,27 @@ impl SimulatedCluster {
         self.record(SimulationEvent::Healed);
     }
 
-    /// Records the active leader's final state and the slots whose checkpoints reached L1.
+    /// Records the active leader's final state on each rollup, and the slots whose checkpoints reached L1.
     ///
     /// A recently deposed leader may still consider itself active, so the leader with the highest term is used.
     fn conclude(&mut self) {
-        let first = floor().get();
-        let last = slot_at(RUN_ENDS_AT + self.calendar.slept()).get() + 10;
         let acting = self.hosts.values().filter_map(|host| {
             let log = host.log()?;
             let term = log.role().borrow().active_term()?;
             Some((term, host.id, log))
         });
         let Some((_, host, log)) = acting.max_by_key(|(term, host, _)| (*term, *host)) else { return };
-        let slots = (first..=last).map(Slot::new);
-        let duties = slots.flat_map(|slot| KINDS.map(|kind| duty(kind, slot)));
-        let bound = duties.filter_map(|duty| log.bound(&duty).map(|bound| (duty, bound.root))).collect();
         let view = self.world.enter(|| log.view());
-        self.record(SimulationEvent::Final { host, phase: view.phase, bound, lines: SlotLimits::of(&view) });
-        self.record(SimulationEvent::Landed { slots: self.l1.landed() });
+        let (rollup, lines) = (ROLLUP, SlotLimits::of(&view));
+        self.record(SimulationEvent::Final { host, phase: view.phase, rollup, bound: log.duties(), lines });
+        for RollupView { address: rollup, floor, watermark, closed, .. } in log.rollups().into_iter().skip(1) {
+            let bound = log.on_rollup(rollup).map(|log| log.duties()).unwrap_or_default();
+            let lines = SlotLimits { floor, watermark, closed };
+            self.record(SimulationEvent::Final { host, phase: view.phase, rollup, bound, lines });
+        }
+        if self.mode == SimulatedMode::Native {
+            self.record(SimulationEvent::Landed { slots: self.l1.landed() });
+        }
     }
 }
 

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use alloy_primitives::B256;
 use ollin_consensus::StoreTable;
 use ollin_consensus::simulation::{DiskImage, MemoryDisk};
-use ollin_protocol::units::SigningRoot;
 use parking_lot::Mutex;
 
 use super::trace::{DurabilityEvidence, HostId};
@@ -39,13 +39,13 @@ impl DiskRegistry {
         }
     }
 
-    /// Counts the voters whose disks durably hold `root` in a log entry or snapshot, and returns that count with the quorum size.
+    /// Counts the voters whose disks durably hold the bytes `claim` in a log entry or snapshot, and returns that count with the quorum size.
     ///
     /// `memberships` lists the Raft configurations that may have committed the claim, and the result is for the one that comes
     /// closest to a quorum. A joint configuration needs a quorum in both voter sets, so its weaker set counts.
-    pub(super) fn evidence(&self, root: &SigningRoot, memberships: &[Vec<BTreeSet<u64>>], applied: bool) -> DurabilityEvidence {
+    pub(super) fn evidence(&self, claim: &B256, memberships: &[Vec<BTreeSet<u64>>], applied: bool) -> DurabilityEvidence {
         let stores = self.stores.lock();
-        let holds = |id: &&u64| stores.get(id).is_some_and(|store| store.holds(root));
+        let holds = |id: &&u64| stores.get(id).is_some_and(|store| store.holds(claim));
         let count = |voters: &BTreeSet<u64>| (voters.iter().filter(holds).count(), voters.len() / 2 + 1);
         let lacking = |(durable, quorum): &(usize, usize)| quorum.saturating_sub(*durable);
         let under = |membership: &Vec<BTreeSet<u64>>| membership.iter().map(count).max_by_key(lacking);
@@ -55,15 +55,15 @@ impl DiskRegistry {
 }
 
 impl RegisteredStore {
-    fn holds(&self, root: &SigningRoot) -> bool {
-        self.disks.values().chain(&self.taken).any(|disk| holds(&disk.image(), root))
+    fn holds(&self, claim: &B256) -> bool {
+        self.disks.values().chain(&self.taken).any(|disk| holds(&disk.image(), claim))
     }
 }
 
-fn holds(image: &DiskImage, root: &SigningRoot) -> bool {
-    let needle = root.get().as_slice();
+fn holds(image: &DiskImage, claim: &B256) -> bool {
+    let needle = claim.as_slice();
     let tables = [StoreTable::Log, StoreTable::State];
-    // Search backwards, because the root is usually in one of the last entries.
+    // Search backwards, because the claim is usually in one of the last entries.
     tables.iter().any(|table| image.table(*table).values().rev().any(|value| contains(value, needle)))
 }
 

@@ -2,15 +2,20 @@
 
 use std::time::Duration;
 
+use alloy_primitives::Address;
+
+use super::drop_in::{EndpointFault, EndpointSelection, OperatorCommand};
 use super::l1::L1EndpointFault;
 use super::operator::SimulatedMemberChange;
 use super::trace::HostId;
 
-/// A fault in a simulated run. A fault with a `down` field ends after that duration, and all faults are repaired at `HEALED_AT`.
+/// A fault in a simulated run. A fault with a `down` field ends after that duration, and all faults are repaired together before the run ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SimulatedFault {
     /// A process is killed. Its machine stays up, so written data and the anchor survive.
     Kill { host: HostId, down: Duration },
+    /// The process of each active leader is killed.
+    KillLeader { down: Duration },
     /// A machine loses power. It loses its anchor and all unsynced write batches except the first `kept`.
     Crash { host: HostId, kept: usize, down: Duration },
     /// A process is paused and resumes after `down`. Its clock keeps advancing meanwhile.
@@ -51,6 +56,40 @@ pub enum SimulatedFault {
     Standstill { slots: u64 },
     /// An operator changes the cluster's membership. This is not a fault, but it is scheduled in the same way.
     Members(SimulatedMemberChange),
+    /// In drop-in mode, some L1 endpoints have a problem.
+    Endpoints { selection: EndpointSelection, fault: EndpointFault, down: Duration },
+    /// In drop-in mode, another signer begins to attest with `key` in every slot.
+    OtherSigner { key: Address },
+    /// In drop-in mode, an operator sends a command.
+    Command(OperatorCommand),
+}
+
+impl SimulatedFault {
+    /// Returns for how long the fault may keep replicas from hearing each other, or `None` if it does not.
+    pub(super) fn separates_for(&self) -> Option<Duration> {
+        match *self {
+            Self::Kill { down, .. }
+            | Self::KillLeader { down }
+            | Self::Crash { down, .. }
+            | Self::Pause { down, .. }
+            | Self::Cut { down, .. }
+            | Self::Weather { down, .. }
+            | Self::PowerCut { down, .. }
+            | Self::RolledBack { down, .. }
+            | Self::AllRolledBack { down, .. }
+            | Self::SlowDisk { down, .. } => Some(down),
+            Self::FailingDisk { .. } | Self::Wiped { .. } | Self::Cloned { .. } | Self::Members(_) => Some(Duration::MAX),
+            Self::WrongClock { .. }
+            | Self::Transfer { .. }
+            | Self::L1 { .. }
+            | Self::L1Drops { .. }
+            | Self::Reorg { .. }
+            | Self::Standstill { .. }
+            | Self::Endpoints { .. }
+            | Self::OtherSigner { .. }
+            | Self::Command(_) => None,
+        }
+    }
 }
 
 /// The power state of a machine while its disk is replaced, which decides whether the anchor in its memory survives.

@@ -233,11 +233,6 @@ pub(super) fn start_of(slot: Slot) -> Duration {
     SLOT * u32::try_from(slot.get().saturating_sub(FIRST_SLOT)).unwrap_or(u32::MAX)
 }
 
-/// Returns the slot in which a simulated run starts. All slots up to it have begun by the time the cluster is created.
-pub(super) fn floor() -> Slot {
-    Slot::new(FIRST_SLOT)
-}
-
 /// Returns the simulated rollup's slot schedule. Its fields normally count seconds, but the simulation uses milliseconds.
 pub(super) fn schedule() -> Schedule {
     Schedule { genesis_time: 0, slot_duration: ms(SLOT), epoch_duration: 32, ethereum_slot_duration: ms(L1_SLOT) }

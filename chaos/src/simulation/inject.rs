@@ -24,6 +24,13 @@ impl SimulatedCluster {
                 self.kill(host);
                 self.after(down, ScheduledStep::Start(host));
             }
+            SimulatedFault::KillLeader { down } => {
+                let leads = |host: &&SimulatedHost| host.log().is_some_and(|log| log.role().borrow().active_term().is_some());
+                for host in self.hosts.values().filter(leads).map(|host| host.id).collect::<Vec<_>>() {
+                    self.kill(host);
+                    self.after(down, ScheduledStep::Start(host));
+                }
+            }
             SimulatedFault::Crash { host, kept, down } => self.crash(host, kept, down),
             SimulatedFault::PowerCut { kept, down } => {
                 for host in self.ids() {
@@ -75,6 +82,11 @@ impl SimulatedCluster {
             SimulatedFault::Reorg { depth } => self.l1.reorg(&self.world, depth),
             SimulatedFault::Standstill { slots } => self.calendar.sleep(slots),
             SimulatedFault::Members(change) => self.change_members(change),
+            SimulatedFault::Endpoints { selection, fault, down } => {
+                self.endpoints.strike(selection, fault, self.world.elapsed() + down)
+            }
+            SimulatedFault::OtherSigner { key } => drop(self.other_signers.entry(key).or_insert(self.world.elapsed())),
+            SimulatedFault::Command(command) => self.send_command(command),
         }
     }
 

@@ -13,9 +13,9 @@ use ollin_leader_policy::fitness::{
 use ollin_leader_policy::{HealthReports, MemberHealth};
 use ollin_protocol::units::ReplicaId;
 
-use super::duties::{ProcessContext, pause};
 use super::host::SLOT;
 use super::network::world;
+use super::process::{ProcessContext, pause};
 use super::trace::SimulationEvent;
 
 /// The interval between fitness assessments.

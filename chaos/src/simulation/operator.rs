@@ -11,9 +11,9 @@ use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 
 use super::cluster::SimulatedCluster;
-use super::duties::pause;
 use super::host::{SharedLogCell, address, fingerprint};
 use super::network::world;
+use super::process::pause;
 use super::trace::{HostId, SimulationEvent, TraceRecorder};
 
 /// The delay before an operator retries a membership request.

@@ -12,7 +12,9 @@ use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{BlockIndex, CheckpointNumber, L1BlockNumber, Slot};
 
-/// The address of the simulated cluster's only attester.
+/// The rollup that the simulated cluster is created for.
+pub(crate) const ROLLUP: Address = Address::repeat_byte(0xcc);
+/// The attester that proposes in every simulated slot.
 pub(crate) const ATTESTER: Address = Address::repeat_byte(0xa1);
 
 /// The duties of a proposer's slot, in the order in which they are claimed.

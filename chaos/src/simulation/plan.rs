@@ -9,16 +9,20 @@ use rand::{Rng, SeedableRng};
 
 use super::fault::{Outage, Power, SimulatedFault};
 use super::l1::L1EndpointFault;
+use super::mode::SimulatedMode;
 use super::operator::SimulatedMemberChange;
 use super::trace::HostId;
-use super::{FAULTS_START_AT, HEALED_AT};
 
 /// The number of machines that a simulated cluster starts with.
 const HOST_COUNT: u64 = 3;
 
+/// Faults with their start times.
+pub(super) type FaultSchedule = Vec<(Duration, SimulatedFault)>;
+
 /// The options that restrict which faults a generated plan may contain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SimulationOptions {
+    pub mode: SimulatedMode,
     /// True if no fault may roll back, copy or wipe a disk.
     pub honest_disks: bool,
 }
@@ -26,9 +30,10 @@ pub struct SimulationOptions {
 /// The schedule of faults for one simulated run, with the run's machines and timing parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimulationPlan {
+    pub mode: SimulatedMode,
     pub hosts: Vec<HostId>,
     /// The faults with their start times, in chronological order.
-    pub faults: Vec<(Duration, SimulatedFault)>,
+    pub faults: FaultSchedule,
     /// The maximum duration of a sync on a healthy disk.
     pub sync: Duration,
     /// The maximum one-way delay of a frame on a healthy network.
@@ -52,18 +57,27 @@ impl SimulationPlan {
     /// Generates a random plan from `seed`.
     pub fn generate(seed: u64, switches: SimulationOptions) -> Self {
         let random = StdRng::seed_from_u64(seed ^ 0x6f6c_6c69_6e00_0000);
-        let mut draw = FaultGenerator { random, dishonest: LossyDisks::Nobody };
+        let mode = switches.mode;
+        let mut draw = FaultGenerator { random, mode, dishonest: LossyDisks::Nobody };
         if !switches.honest_disks {
             draw.dishonest = draw.dishonest();
         }
-        let count = draw.random.random_range(1..=8);
         let mut faults = Vec::new();
+        let mut count = draw.random.random_range(1..=8);
+        if mode == SimulatedMode::DropIn {
+            draw.commands(&mut faults);
+            if !switches.honest_disks && draw.coin() {
+                draw.restore_of_all(&mut faults);
+                // With many further faults, few restored clusters would sign again before their forgotten slots are over.
+                count /= 3;
+            }
+        }
         for _ in 0..count {
-            let at = draw.between(FAULTS_START_AT, HEALED_AT);
+            let at = draw.fault_time();
             draw.fault(at, &mut faults);
         }
         if draw.random.random_range(0..4) == 0 {
-            let at = draw.between(FAULTS_START_AT, HEALED_AT / 2);
+            let at = draw.between(mode.faults_start_at(), mode.healed_at() / 2);
             faults.push((at, SimulatedFault::Members(draw.change())));
         }
         faults.sort_by_key(|(at, _)| *at);
@@ -72,17 +86,26 @@ impl SimulationPlan {
         let mut timers = RaftTimers::ONE_REGION;
         // Simulated slots are short, so relative to a slot the longer timers resemble those of a multi-region cluster. The
         // shortest timers are chosen least often, because they produce the most frames and so cost the most to simulate.
-        let slowness = [1, 2, 2, 3, 3, 4, 4, 4][draw.random.random_range(0..8)];
+        let factors = match mode {
+            SimulatedMode::Native => [1, 2, 2, 3, 3, 4, 4, 4],
+            SimulatedMode::DropIn => [3, 4, 4, 5, 5, 6, 8, 8],
+        };
+        let slowness = factors[draw.random.random_range(0..8)];
         for timer in [&mut timers.heartbeat, &mut timers.election_timeout_min, &mut timers.election_timeout_max] {
             *timer *= slowness;
         }
-        if draw.random.random_range(0..8) == 0 {
-            let at = draw.between(FAULTS_START_AT, HEALED_AT);
+        if mode == SimulatedMode::Native && draw.random.random_range(0..8) == 0 {
+            let at = draw.fault_time();
             faults.push((at, SimulatedFault::Standstill { slots: draw.random.random_range(1..100) }));
             faults.sort_by_key(|(at, _)| *at);
         }
-        Self { hosts: (1..=HOST_COUNT).map(HostId).collect(), faults, sync, latency: way, timers, timer_scale: slowness }
+        Self { mode, hosts: founding_hosts().collect(), faults, sync, latency: way, timers, timer_scale: slowness }
     }
+}
+
+/// Returns the machines that a simulated cluster starts with.
+pub(super) fn founding_hosts() -> impl Iterator<Item = HostId> {
+    (1..=HOST_COUNT).map(HostId)
 }
 
 #[cfg(test)]
@@ -94,8 +117,9 @@ impl SimulationPlan {
     }
 }
 
-struct FaultGenerator {
-    random: StdRng,
+pub(super) struct FaultGenerator {
+    pub(super) random: StdRng,
+    mode: SimulatedMode,
     dishonest: LossyDisks,
 }
 
@@ -110,7 +134,7 @@ impl FaultGenerator {
 
     /// Adds one random fault to `faults`. A fault that loses disk data sometimes gets a second fault on another machine, which
     /// makes recovery harder.
-    fn fault(&mut self, at: Duration, faults: &mut Vec<(Duration, SimulatedFault)>) {
+    fn fault(&mut self, at: Duration, faults: &mut FaultSchedule) {
         let forgets = self.random.random_range(0..3) == 0;
         let host = match self.dishonest {
             LossyDisks::One(host) if forgets => host,
@@ -133,6 +157,7 @@ impl FaultGenerator {
         let host = self.host();
         let down = self.ms(20, 3000);
         match self.random.random_range(0..18) {
+            14.. if self.mode == SimulatedMode::DropIn => self.endpoint_fault(),
             0 | 1 => SimulatedFault::Kill { host, down },
             2 | 3 => self.crash(host),
             4 | 5 => SimulatedFault::Pause { host, down },
@@ -207,7 +232,7 @@ impl FaultGenerator {
         }
     }
 
-    fn host(&mut self) -> HostId {
+    pub(super) fn host(&mut self) -> HostId {
         HostId(self.random.random_range(1..=HOST_COUNT))
     }
 
@@ -219,12 +244,16 @@ impl FaultGenerator {
         self.random.random_range(0..4)
     }
 
-    fn coin(&mut self) -> bool {
+    pub(super) fn coin(&mut self) -> bool {
         self.random.random_range(0..2) == 0
     }
 
-    fn ms(&mut self, least: u64, most: u64) -> Duration {
+    pub(super) fn ms(&mut self, least: u64, most: u64) -> Duration {
         Duration::from_millis(self.random.random_range(least..=most))
+    }
+
+    pub(super) fn fault_time(&mut self) -> Duration {
+        self.between(self.mode.faults_start_at(), self.mode.healed_at())
     }
 
     fn between(&mut self, from: Duration, to: Duration) -> Duration {
@@ -237,33 +266,19 @@ mod tests {
     use super::*;
 
     fn forgets(fault: &SimulatedFault) -> Option<HostId> {
-        match *fault {
-            SimulatedFault::RolledBack { host, .. }
-            | SimulatedFault::Wiped { host, .. }
-            | SimulatedFault::Cloned { host, .. } => Some(host),
-            SimulatedFault::AllRolledBack { .. } => Some(HostId(0)),
-            SimulatedFault::Kill { .. }
-            | SimulatedFault::Crash { .. }
-            | SimulatedFault::Pause { .. }
-            | SimulatedFault::Cut { .. }
-            | SimulatedFault::Weather { .. }
-            | SimulatedFault::SlowDisk { .. }
-            | SimulatedFault::FailingDisk { .. }
-            | SimulatedFault::WrongClock { .. }
-            | SimulatedFault::PowerCut { .. }
-            | SimulatedFault::Transfer { .. }
-            | SimulatedFault::L1 { .. }
-            | SimulatedFault::L1Drops { .. }
-            | SimulatedFault::Reorg { .. }
-            | SimulatedFault::Standstill { .. }
-            | SimulatedFault::Members(_) => None,
+        if let SimulatedFault::RolledBack { host, .. }
+        | SimulatedFault::Wiped { host, .. }
+        | SimulatedFault::Cloned { host, .. } = fault
+        {
+            return Some(*host);
         }
+        matches!(fault, SimulatedFault::AllRolledBack { .. }).then_some(HostId(0))
     }
 
     #[test]
     fn fault_plans_lose_data_on_zero_one_or_several_disks_unless_disk_loss_is_disabled() {
         let forgetful = |seed, honest_disks| {
-            let plan = SimulationPlan::generate(seed, SimulationOptions { honest_disks });
+            let plan = SimulationPlan::generate(seed, SimulationOptions { honest_disks, ..SimulationOptions::default() });
             plan.faults.iter().filter_map(|(_, fault)| forgets(fault)).collect::<std::collections::BTreeSet<_>>().len()
         };
         let counts: Vec<usize> = (0..200).map(|seed| forgetful(seed, false)).collect();

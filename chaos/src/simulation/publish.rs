@@ -16,10 +16,10 @@ use ollin_publisher::decide::{PublishAction, PublishFacts, decide};
 use ollin_publisher::fees::{AboveCap, FeeCaps, L1GasPrices, next_fees};
 use ollin_publisher::finality::{NonceObservation, NonceStatus, follow};
 
-use super::duties::{ProcessContext, pause};
 use super::host::{L1_SLOT, schedule, slot_at, timestamp};
 use super::l1::{PUBLISHER, SimulatedL1Head, transaction_hash};
 use super::network::world;
+use super::process::{ProcessContext, pause};
 use super::trace::SimulationEvent;
 
 /// The interval between iterations of the publisher's loop.

@@ -9,8 +9,6 @@ use ollin_consensus::simulation::ProcessId;
 use super::cluster::{ScheduledStep, SimulatedCluster, take_panic_message};
 use super::trace::{HostId, SimulationEvent, SlotLimits, StateSample};
 
-/// The interval at which the simulation polls all machines.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The number of polls between samples of each replica's state, which the oracles later compare.
 const POLLS_PER_SAMPLE: u64 = 10;
 /// The delay before the supervisor restarts a stopped process.
@@ -38,7 +36,7 @@ impl SimulatedCluster {
             self.restart_if_stopped(id, process);
             self.run_operator_actions(id);
         }
-        self.after(POLL_INTERVAL, ScheduledStep::Poll);
+        self.after(self.mode.poll_interval(), ScheduledStep::Poll);
     }
 
     fn sample(&mut self, id: HostId) {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use alloy_primitives::Address;
 use ollin_consensus::simulation::StateDigest;
 use ollin_consensus::{MemberRequest, RecordedAttempt, RecoveryStatus, Role};
 use ollin_guard::{Duty, SetupPhase};
@@ -11,7 +12,9 @@ use ollin_leader_policy::fitness::FitnessClass;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use parking_lot::Mutex;
 
+use super::drop_in::OperatorCommand;
 use super::fault::SimulatedFault;
+use super::mode::SimulatedMode;
 
 /// The identifier of a simulated machine. A machine has a disk, a clock and a network connection, and runs at most one replica
 /// process.
@@ -90,11 +93,34 @@ pub enum SimulationEvent {
     Signed {
         host: HostId,
         replica: ReplicaId,
+        rollup: Address,
         duty: Duty,
         root: SigningRoot,
         took: Duration,
         evidence: DurabilityEvidence,
     },
+    /// An official node received a grant and signed the duty.
+    NodeSigned {
+        node: &'static str,
+        rollup: Address,
+        duty: Duty,
+        /// The time of the node's first request for the duty.
+        asked_at: Duration,
+    },
+    /// A replica's verified time began or ceased to be more than a slot behind the true time.
+    TimeLags {
+        host: HostId,
+        lags: bool,
+    },
+    /// A leader submitted an operator's command to the log. `time` is its verified Unix time, and `limit` is the command's floor
+    /// or last slot.
+    CommandSubmitted {
+        host: HostId,
+        command: OperatorCommand,
+        time: Duration,
+        limit: Slot,
+    },
+    CommandDone(OperatorCommand),
     /// A replica's assessment of its own fitness to lead changed to `class`.
     Class {
         host: HostId,
@@ -138,11 +164,12 @@ pub enum SimulationEvent {
         host: HostId,
         state: StateSample,
     },
-    /// The run ended with these duties bound in the leader's state. `phase` shows whether the cluster was open or still sealed,
+    /// The run ended with these duties bound on one rollup in the leader's state. `phase` shows whether the cluster was open or still sealed,
     /// and `lines` holds its floor, watermark and closed slot.
     Final {
         host: HostId,
         phase: SetupPhase,
+        rollup: Address,
         bound: Vec<(Duty, SigningRoot)>,
         lines: SlotLimits,
     },
@@ -190,6 +217,7 @@ pub struct SlotLimits {
 /// The complete event trace of a simulated run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SimulationTrace {
+    pub mode: SimulatedMode,
     /// The events in chronological order.
     pub events: Vec<TimedEvent>,
     /// A hash of every delivered frame and its delivery time.
@@ -210,6 +238,27 @@ impl SimulationTrace {
         let mut first = None;
         let taken = |told: &&TimedEvent| matches!(&told.event, SimulationEvent::DiskLostData { replica, .. } | SimulationEvent::CloneWasAhead { replica, .. } if *first.get_or_insert(*replica) != *replica);
         self.events.iter().find(taken).map(|told| told.at)
+    }
+
+    /// Returns the injected faults, each with its time.
+    pub fn faults(&self) -> impl Iterator<Item = (Duration, &SimulatedFault)> {
+        self.events.iter().filter_map(|told| {
+            if let SimulationEvent::FaultInjected(fault) = &told.event { Some((told.at, fault)) } else { None }
+        })
+    }
+
+    /// Returns the slot limits with which the run has ended on `wanted`. All are `None` if it ended without a leader.
+    pub fn final_limits(&self, wanted: Address) -> SlotLimits {
+        let limits = |told: &TimedEvent| {
+            if let SimulationEvent::Final { rollup, lines, .. } = told.event
+                && rollup == wanted
+            {
+                Some(lines)
+            } else {
+                None
+            }
+        };
+        self.events.iter().rev().find_map(limits).unwrap_or_default()
     }
 
     /// Returns the number of signatures released during the run.
@@ -287,10 +336,16 @@ impl fmt::Display for SimulationEvent {
             Self::FaultInjected(fault) => write!(f, "fault: {fault:?}"),
             Self::Healed => write!(f, "everything is healed"),
             Self::Role { host, replica, role } => write!(f, "{host}: replica {replica} is {role:?}"),
-            Self::Signed { host, duty, root, evidence, .. } => {
+            Self::Signed { host, rollup, duty, root, evidence, .. } => {
                 let DurabilityEvidence { durable, quorum, .. } = evidence;
-                write!(f, "{host}: signs {root} for {duty}, durable on {durable} of {quorum} disks")
+                write!(f, "{host}: signs {root} for {duty} on {rollup:#}, durable on {durable} of {quorum} disks")
             }
+            Self::NodeSigned { node, rollup, duty, .. } => write!(f, "{node} signs {duty} on {rollup:#}"),
+            Self::TimeLags { host, lags } => write!(f, "{host}: its time {}", if *lags { "lags" } else { "is right or unknown" }),
+            Self::CommandSubmitted { host, command, time, limit } => {
+                write!(f, "{host}: submits {command:?} at {time:?} with slot {limit}")
+            }
+            Self::CommandDone(command) => write!(f, "{command:?} is done"),
             Self::Class { host, class, .. } => write!(f, "{host}: is {class}"),
             Self::HandsOver { host, own, to, class } => {
                 write!(f, "{host}: is {own} and hands over to replica {to}, which is {class}")
@@ -306,8 +361,8 @@ impl fmt::Display for SimulationEvent {
                 let (index, chain, state) = (digest.index, &digest.chain[..4], &digest.state[..4]);
                 write!(f, "{host}: applied {index} ({}.., {}..), {lines}", hex::encode(chain), hex::encode(state))
             }
-            Self::Final { host, phase, bound, lines } => {
-                write!(f, "{host}: {} duties are bound at the end, {lines}, the log is {phase:?}", bound.len())
+            Self::Final { host, phase, rollup, bound, lines } => {
+                write!(f, "{host}: {} duties are bound on {rollup:#} at the end, {lines}, the log is {phase:?}", bound.len())
             }
             Self::Landed { slots } => {
                 let slots: Vec<String> = slots.iter().map(ToString::to_string).collect();

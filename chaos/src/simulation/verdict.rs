@@ -6,31 +6,41 @@
 mod committed_before;
 mod determinism;
 mod fit_leader;
+mod idle_keys;
+mod lagging_time;
 mod no_amnesia;
 mod no_forgetting;
 mod no_stuck_duty;
+mod one_builder;
 mod one_live_attempt;
 mod one_root;
 mod resume;
+mod slot_limits;
 
 use std::time::Duration;
 
+use alloy_primitives::Address;
 use ollin_consensus::Term;
 use ollin_guard::Duty;
 use ollin_leader_policy::fitness::FitnessClass;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 
+use super::mode::SimulatedMode;
 use super::trace::{HostId, SimulationTrace};
+use crate::Violation;
 
 pub use committed_before::committed_before;
 pub use determinism::determinism;
 pub use fit_leader::fit_leader;
+pub use idle_keys::idle_keys;
 pub use no_amnesia::no_amnesia;
 pub use no_forgetting::no_forgetting;
 pub use no_stuck_duty::no_stuck_duty;
+pub use one_builder::one_builder;
 pub use one_live_attempt::one_live_attempt;
 pub use one_root::one_root;
 pub use resume::resume;
+pub use slot_limits::slot_limits;
 
 /// A violation that an oracle found in a simulated run, with the evidence for it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -107,16 +117,36 @@ pub enum SimulationViolation {
     /// move back and forth.
     #[error("V3: leadership went to and fro: {count} hand-overs by fitness")]
     LeadershipFlapped { count: usize },
+    /// Two official nodes built one slot, or a block followed the slot's checkpoint. This violates rule R28.
+    #[error("{violation}, on {rollup}")]
+    Builders { rollup: Address, violation: Violation },
+    /// A duty was signed outside the slots in which the cluster may sign for its attester and rollup.
+    #[error("{reason}: {duty} on {rollup} left {host} at {at:?}")]
+    OutsideLimits { reason: &'static str, rollup: Address, duty: Duty, host: HostId, at: Duration },
+    /// A key counted as idle although L1 had shown another signer for more than two slots. This violates rule R37.
+    #[error("R37: {host} takes {key} for idle at {at:?}, although another signer has used it since {since:?}")]
+    KeyAtWork { key: Address, host: HostId, at: Duration, since: Duration },
     /// The simulation itself stopped making progress.
     #[error("the run is stuck at {at:?}: {reason}")]
     Livelock { at: Duration, reason: String },
 }
 
-/// Runs every oracle on the event trace of a simulated run and returns all violations.
+type Oracle = fn(&SimulationTrace) -> Vec<SimulationViolation>;
+
+/// Runs the oracles of its mode on the event trace of a simulated run and returns all violations.
 pub fn judge_trace(story: &SimulationTrace) -> Vec<SimulationViolation> {
-    let oracles =
-        [one_root, committed_before, no_forgetting, one_live_attempt, determinism, no_amnesia, resume, no_stuck_duty, fit_leader];
-    oracles.iter().flat_map(|oracle| oracle(story)).collect()
+    let judge = |oracles: &[Oracle], story: &SimulationTrace| oracles.iter().flat_map(|oracle| oracle(story)).collect::<Vec<_>>();
+    let of_both = judge(&[committed_before, determinism, no_amnesia, no_stuck_duty], story);
+    match story.mode {
+        SimulatedMode::Native => {
+            [judge(&[one_root, no_forgetting, one_live_attempt, resume, fit_leader], story), of_both].concat()
+        }
+        SimulatedMode::DropIn => {
+            let not_excused = lagging_time::without_excused_signatures(story);
+            [judge(&[one_root, no_forgetting, one_builder], &not_excused), judge(&[slot_limits, idle_keys], story), of_both]
+                .concat()
+        }
+    }
 }
 
 #[cfg(test)]

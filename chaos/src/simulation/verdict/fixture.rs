@@ -9,6 +9,7 @@ use ollin_guard::{Duty, DutyKind};
 use ollin_leader_policy::fitness::FitnessClass;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 
+use crate::simulation::payload::ROLLUP;
 use crate::simulation::trace::{
     DurabilityEvidence, HostId, SimulationEvent, SimulationTrace, SlotLimits, StateSample, TimedEvent,
 };
@@ -28,7 +29,15 @@ pub(super) fn root(byte: u8) -> SigningRoot {
 
 pub(super) fn signed_with(host: u64, slot: u64, root_byte: u8, evidence: DurabilityEvidence) -> SimulationEvent {
     let (host, replica) = (HostId(host), ReplicaId::new(host));
-    SimulationEvent::Signed { host, replica, duty: duty(slot), root: root(root_byte), took: Duration::ZERO, evidence }
+    SimulationEvent::Signed {
+        host,
+        replica,
+        rollup: ROLLUP,
+        duty: duty(slot),
+        root: root(root_byte),
+        took: Duration::ZERO,
+        evidence,
+    }
 }
 
 pub(super) fn signed(host: u64, slot: u64, root_byte: u8) -> SimulationEvent {

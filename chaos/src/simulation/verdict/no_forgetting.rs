@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ollin_guard::SetupPhase;
+use alloy_primitives::Address;
+use ollin_guard::{Duty, SetupPhase};
 use ollin_protocol::units::Slot;
 
 use super::SimulationViolation;
@@ -27,27 +28,30 @@ pub fn no_forgetting(story: &SimulationTrace) -> Vec<SimulationViolation> {
 }
 
 fn forgotten(story: &SimulationTrace) -> Vec<SimulationViolation> {
-    let end = story.events.iter().rev().find_map(|told| match &told.event {
-        SimulationEvent::Final { phase, bound, lines, .. } => {
-            Some((*phase, bound.iter().copied().collect::<BTreeMap<_, _>>(), *lines))
+    let (mut is_open, mut bound, mut limits) = (None, BTreeMap::new(), BTreeMap::new());
+    for told in &story.events {
+        if let SimulationEvent::Final { phase, rollup, bound: duties, lines, .. } = &told.event {
+            is_open = Some(*phase == SetupPhase::Open);
+            bound.extend(duties.iter().map(|(duty, root)| ((*rollup, *duty), *root)));
+            limits.insert(*rollup, *lines);
         }
-        _ => None,
-    });
-    let Some((phase, bound, lines)) = end else { return Vec::new() };
+    }
     let may_forget = story.quorum_lost_data_at().is_some();
-    if may_forget && phase != SetupPhase::Open {
+    if is_open.is_none_or(|is_open| may_forget && !is_open) {
         return Vec::new();
     }
     let signed = story.events.iter().filter_map(|told| match &told.event {
-        SimulationEvent::Signed { duty, root, .. } => Some((*duty, *root)),
+        SimulationEvent::Signed { rollup, duty, root, .. } => Some(((*rollup, *duty), *root)),
         _ => None,
     });
+    // If a quorum lost data, a missing binding is harmless where no new claim is granted. A lost rollup grants none at all.
+    let must_be_kept = |(rollup, duty): &(Address, Duty)| match limits.get(rollup) {
+        Some(lines) => Some(duty.slot) > lines.watermark.max(lines.closed.max(lines.floor).filter(|_| may_forget)),
+        None => !may_forget,
+    };
     let signed: BTreeSet<_> = signed.collect();
-    // If a quorum lost data, a missing binding is harmless up to this slot, because no new claim is granted there.
-    let closed = lines.closed.max(lines.floor).filter(|_| may_forget);
-    let kept = |slot: Slot| lines.watermark.is_none_or(|line| slot > line) && closed.is_none_or(|line| slot > line);
-    let lost = signed.into_iter().filter(|(duty, root)| kept(duty.slot) && bound.get(duty) != Some(root));
-    lost.map(|(duty, root)| SimulationViolation::Forgotten { duty, root, bound: bound.get(&duty).copied() }).collect()
+    let lost = signed.into_iter().filter(|(key, root)| must_be_kept(key) && bound.get(key) != Some(root));
+    lost.map(|(key, root)| SimulationViolation::Forgotten { duty: key.1, root, bound: bound.get(&key).copied() }).collect()
 }
 
 /// Returns one sampled state per log index. Samples taken after a quorum may have lost entries are left out.
@@ -80,12 +84,13 @@ fn fallen(
 mod tests {
     use super::super::fixture::{duty, root, sampled, signed, story, taken};
     use super::*;
+    use crate::simulation::payload::ROLLUP;
     use crate::simulation::trace::HostId;
 
     fn end(bound: Vec<(u64, u8)>, watermark: Option<u64>, closed: Option<u64>) -> SimulationEvent {
         let bound = bound.into_iter().map(|(slot, byte)| (duty(slot), root(byte))).collect();
         let lines = SlotLimits { floor: None, watermark: watermark.map(Slot::new), closed: closed.map(Slot::new) };
-        SimulationEvent::Final { host: HostId(1), phase: SetupPhase::Open, bound, lines }
+        SimulationEvent::Final { host: HostId(1), rollup: ROLLUP, phase: SetupPhase::Open, bound, lines }
     }
 
     #[test]
@@ -111,7 +116,7 @@ mod tests {
             let lines = SlotLimits { floor: Some(Slot::new(floor)), watermark: None, closed: None };
             no_forgetting(&left(
                 [1, 2],
-                SimulationEvent::Final { host: HostId(1), phase: SetupPhase::Open, bound: Vec::new(), lines },
+                SimulationEvent::Final { host: HostId(1), rollup: ROLLUP, phase: SetupPhase::Open, bound: Vec::new(), lines },
             ))
         };
         assert_eq!((anew(7).len(), anew(6).len()), (0, 1), "the cluster was created anew above what it had signed, or not");
@@ -125,7 +130,13 @@ mod tests {
     fn a_claim_missing_from_an_unopened_guard_is_allowed_only_if_a_quorum_lost_its_disks() {
         let left = |phase, hosts: [u64; 2]| {
             let [first, second] = hosts.map(|host| taken(host, host));
-            let end = SimulationEvent::Final { host: HostId(1), phase, bound: Vec::new(), lines: SlotLimits::default() };
+            let end = SimulationEvent::Final {
+                host: HostId(1),
+                rollup: ROLLUP,
+                phase,
+                bound: Vec::new(),
+                lines: SlotLimits::default(),
+            };
             no_forgetting(&story([(1, signed(1, 7, 0xaa)), (2, first), (3, second), (4, end)]))
         };
         for sealed in [SetupPhase::Unbound, SetupPhase::Bound, SetupPhase::Imported] {

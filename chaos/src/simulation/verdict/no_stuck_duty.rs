@@ -9,12 +9,11 @@ use ollin_guard::DutyKind;
 use ollin_protocol::units::Slot;
 
 use super::SimulationViolation;
+use crate::simulation::drop_in::rollup::{START, slot_being_built};
 use crate::simulation::fault::SimulatedFault;
-use crate::simulation::trace::{HostId, SimulationEvent, SimulationTrace, TimedEvent};
-use crate::simulation::{RUN_ENDS_AT, whole_slots_between};
-
-/// The time that the cluster may take after all faults are repaired before it must complete its slots again.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
+use crate::simulation::payload::ROLLUP;
+use crate::simulation::trace::{HostId, SimulationEvent, SimulationTrace};
+use crate::simulation::{SimulatedMode, whole_slots_between};
 
 /// Checks that every slot is completed once the faults are repaired, and that no replica halts or panics unless its disk has lost
 /// data.
@@ -67,10 +66,19 @@ pub fn no_stuck_duty(story: &SimulationTrace) -> Vec<SimulationViolation> {
             findings.push(SimulationViolation::StoppedForGood { host: *host, at: told.at, reason: reason.clone() });
         }
     }
-    if forgetful.is_empty() || others_remember && others_suffice(story, &forgetful) {
+    if forgetful.is_empty() || is_one_restore(story) || others_remember && others_suffice(story, &forgetful) {
         findings.extend(stuck_slots(story));
     }
     findings
+}
+
+/// Checks whether a run in drop-in mode has lost data only in one restore of all hosts, from which no operator has to help it.
+fn is_one_restore(story: &SimulationTrace) -> bool {
+    use SimulatedFault::{AllRolledBack, Cloned, Members, RolledBack, Wiped};
+    let mut faults = story.faults().filter(|(_, fault)| {
+        matches!(fault, AllRolledBack { .. } | RolledBack { .. } | Wiped { .. } | Cloned { .. } | Members(_))
+    });
+    story.mode == SimulatedMode::DropIn && matches!((faults.next(), faults.next()), (Some((_, AllRolledBack { .. })), None))
 }
 
 /// Checks whether the undamaged replicas can make progress without an operator, although the machine in `forgetful` has lost
@@ -81,7 +89,7 @@ pub fn no_stuck_duty(story: &SimulationTrace) -> Vec<SimulationViolation> {
 fn others_suffice(story: &SimulationTrace, forgetful: &BTreeSet<HostId>) -> bool {
     let Some(healed) = healed(story) else { return false };
     let mut whole = BTreeMap::new();
-    for told in story.events.iter().filter(|told| told.at <= healed + RECOVERY_TIMEOUT) {
+    for told in story.events.iter().filter(|told| told.at <= healed + story.mode.recovery_timeout()) {
         match told.event {
             SimulationEvent::FaultInjected(SimulatedFault::Members(_)) => return false,
             SimulationEvent::Opened { host, memory, .. } | SimulationEvent::Memory { host, memory }
@@ -110,15 +118,16 @@ fn stuck_slots(story: &SimulationTrace) -> Vec<SimulationViolation> {
         _ => None,
     });
     // Skip the slots that were closed because a claim may have been lost. Not signing in them is correct (safety rule R7).
-    let closed_at = |told: &TimedEvent| match &told.event {
-        SimulationEvent::Final { lines, .. } => lines.closed,
-        _ => None,
+    let limits = story.final_limits(ROLLUP);
+    let (from, to) = (healed + story.mode.recovery_timeout() + story.slept, story.mode.ends_at() + story.slept);
+    let slots: Vec<Slot> = match story.mode {
+        SimulatedMode::Native => whole_slots_between(from, to).collect(),
+        SimulatedMode::DropIn => {
+            let slot_at = |time: Duration| slot_being_built(ROLLUP, START + time).get();
+            (slot_at(from)..slot_at(to)).map(Slot::new).collect()
+        }
     };
-    let closed = story.events.iter().filter_map(closed_at).max();
-    let expected = || {
-        whole_slots_between(healed + RECOVERY_TIMEOUT + story.slept, RUN_ENDS_AT + story.slept)
-            .filter(|slot| Some(*slot) > closed)
-    };
+    let expected = || slots.iter().copied().filter(|slot| Some(*slot) > limits.closed);
     let unworked = expected().filter(|slot| !worked.contains(slot)).map(|slot| SimulationViolation::StuckSlot { slot });
     let is_missing = |slot: &Slot| landed.as_ref().is_some_and(|landed| worked.contains(slot) && !landed.contains(slot));
     let unlanded = expected().filter(is_missing).map(|slot| SimulationViolation::NotLanded { slot });
@@ -142,7 +151,7 @@ mod tests {
     use ollin_protocol::units::ReplicaId;
 
     use super::*;
-    use crate::simulation::{HEALED_AT, SlotLimits};
+    use crate::simulation::SlotLimits;
 
     fn healed_then(slots: &[u64]) -> Vec<(u64, SimulationEvent)> {
         let worked = slots.iter().map(|slot| (7_900, signed(1, *slot, 0xaa)));
@@ -151,7 +160,11 @@ mod tests {
 
     #[test]
     fn a_simulation_lasts_at_least_one_full_slot_after_recovery_from_all_faults() {
-        assert!(whole_slots_between(HEALED_AT + RECOVERY_TIMEOUT, RUN_ENDS_AT).count() > 0);
+        for mode in [SimulatedMode::Native, SimulatedMode::DropIn] {
+            let story =
+                SimulationTrace { mode, ..story([(mode.healed_at().as_millis().try_into().unwrap(), SimulationEvent::Healed)]) };
+            assert_ne!(no_stuck_duty(&story), [], "{mode:?}");
+        }
     }
 
     #[test]
@@ -180,7 +193,8 @@ mod tests {
     fn a_closed_slot_is_not_reported_as_stuck() {
         let closed_up_to = |slot| SlotLimits { closed: Some(Slot::new(slot)), ..SlotLimits::default() };
         let story_of = |lines| {
-            let last = SimulationEvent::Final { host: HostId(1), phase: SetupPhase::Open, bound: Vec::new(), lines };
+            let last =
+                SimulationEvent::Final { host: HostId(1), rollup: ROLLUP, phase: SetupPhase::Open, bound: Vec::new(), lines };
             story(healed_then(&[106]).into_iter().chain([(7_999, last)]))
         };
         assert_eq!(no_stuck_duty(&story_of(closed_up_to(107))), []);

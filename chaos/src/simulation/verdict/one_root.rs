@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use super::SimulationViolation;
 use crate::simulation::trace::{SimulationEvent, SimulationTrace};
 
-/// Checks that all signatures for a duty have the same root, across all machines, including cloned and rolled-back machines.
+/// Checks that all signatures for a duty of a rollup have the same root, across all machines, including cloned and rolled-back machines.
 pub fn one_root(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let mut seen = BTreeMap::new();
     let mut findings = Vec::new();
     for told in &story.events {
-        let SimulationEvent::Signed { host, duty, root, .. } = &told.event else { continue };
-        let (first, first_host, first_at) = *seen.entry(*duty).or_insert((*root, *host, told.at));
+        let SimulationEvent::Signed { host, rollup, duty, root, .. } = &told.event else { continue };
+        let (first, first_host, first_at) = *seen.entry((*rollup, *duty)).or_insert((*root, *host, told.at));
         if first != *root {
             let (second, second_host, second_at) = (*root, *host, told.at);
             findings.push(SimulationViolation::TwoRoots {

@@ -1,10 +1,11 @@
 //! Keeps the signing log's horizon up to date. The horizon is the latest slot for which claims are admitted (safety rule R7).
+//!
+//! The task uses the monotonic clock and the timers of the signing log's runtime, so that the simulation can run it.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use ollin_consensus::{LimitError, SigningLog, Usage};
-use ollin_l1::RollupBasics;
+use ollin_consensus::{LimitError, SigningLog, Usage, runtime};
 use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -12,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::lending::exchange_time;
 use crate::limit_exchange::exchange_limits;
+use crate::time_sources::TimeSources;
 use crate::verified_clock::{ClockReading, TimeSource, VerifiedClock};
 
 /// The interval at which the signing log's horizon is recomputed while the time is known.
@@ -23,7 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Clone)]
 pub struct HorizonUpdater {
     pub(crate) log: SigningLog,
-    l1: RollupBasics,
+    sources: Arc<dyn TimeSources>,
     /// The verified clock. The lock is held while the time is read and the horizon is set, so that an older reading never
     /// overwrites a newer one.
     clock: Arc<Mutex<VerifiedClock>>,
@@ -31,20 +33,24 @@ pub struct HorizonUpdater {
 
 impl HorizonUpdater {
     /// Creates the task that sets the horizon of `log` from this host's clocks and the heads of the L1 endpoints.
-    pub fn new(log: SigningLog, l1: RollupBasics) -> Self {
-        Self { log, clock: Arc::new(Mutex::new(VerifiedClock::new(l1.schedule()))), l1 }
+    pub fn new(log: SigningLog, sources: impl TimeSources) -> Self {
+        Self { log, clock: Arc::new(Mutex::new(VerifiedClock::new(sources.schedule()))), sources: Arc::new(sources) }
     }
 
     /// Creates the task for a replica that has taken the rollup's schedule from the signing log. It can only borrow another
     /// replica's time until [`Self::confirm_schedule`] is called.
-    pub fn with_stored_schedule(log: SigningLog, l1: RollupBasics) -> Self {
-        Self { log, clock: Arc::new(Mutex::new(VerifiedClock::with_stored_schedule(l1.schedule()))), l1 }
+    pub fn with_stored_schedule(log: SigningLog, sources: impl TimeSources) -> Self {
+        Self {
+            log,
+            clock: Arc::new(Mutex::new(VerifiedClock::with_stored_schedule(sources.schedule()))),
+            sources: Arc::new(sources),
+        }
     }
 
     /// Records that L1 has confirmed the stored schedule. All endpoints are asked first, so that the quickest endpoint does not
     /// verify a time that a slower endpoint contradicts.
     pub async fn confirm_schedule(&self) {
-        self.l1.probe_all().await;
+        self.sources.probe_all().await;
         self.clock.lock().confirm_schedule();
     }
 
@@ -67,12 +73,13 @@ impl HorizonUpdater {
                 if reading.time.is_none() {
                     lacks_time.notify_one();
                 }
-                tokio::time::sleep(reading.time.map_or(RETRY_INTERVAL, time_until_update)).await;
+                runtime::sleep(reading.time.map_or(RETRY_INTERVAL, time_until_update)).await;
                 before = reading;
             }
         };
-        let schedule = self.l1.schedule();
+        let schedule = self.sources.schedule();
         tokio::select! {
+            biased;
             () = updating => {}
             never = exchange_limits(&self.log, &schedule) => match never {},
             never = exchange_time(&self, &lacks_time) => match never {},
@@ -88,9 +95,9 @@ impl HorizonUpdater {
     /// those endpoints over.
     pub fn read(&self) -> ClockReading {
         let mut clock = self.clock.lock();
-        let reading = clock.read(crate::now(), Instant::now(), &self.l1.head_times());
-        reading.set_horizon(&self.log, &self.l1.schedule());
-        self.l1.pass_over(if reading.time.is_some() { &reading.endpoints_ahead } else { &[] });
+        let reading = clock.read(self.sources.wall_clock(), runtime::now(), &self.sources.head_times());
+        reading.set_horizon(&self.log, &self.sources.schedule());
+        self.sources.pass_over(if reading.time.is_some() { &reading.endpoints_ahead } else { &[] });
         reading
     }
 
@@ -105,7 +112,7 @@ impl HorizonUpdater {
 
     pub(crate) fn borrow(&self, lent: Duration) {
         let required_horizon = self.log.horizon_of_bound_duties();
-        self.clock.lock().borrow(lent, (crate::now(), Instant::now()), required_horizon);
+        self.clock.lock().borrow(lent, (self.sources.wall_clock(), runtime::now()), required_horizon);
     }
 
     fn log_changes(&self, before: &ClockReading, now: &ClockReading) {
@@ -118,7 +125,7 @@ impl HorizonUpdater {
             Some(TimeSource::NewBlock) => tracing::info!("clock and L1 agree"),
         }
         for position in now.endpoints_ahead.iter().filter(|position| !before.endpoints_ahead.contains(position)) {
-            let endpoint = self.l1.endpoints().swap_remove(*position).url_redacted;
+            let endpoint = self.sources.endpoint_name(*position);
             tracing::warn!(%endpoint, "this L1 endpoint's newest block is more than a slot ahead of the clock");
         }
     }
@@ -131,10 +138,12 @@ fn time_until_update(now: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Instant;
+
     use axum::{Json, Router};
     use ollin_consensus::certificates::{self, NewReplica};
     use ollin_consensus::{ClaimError, ClaimRejection, ClaimRequest, ConsensusConfig, DutyKind};
-    use ollin_l1::{L1ClientConfig, RollupId};
+    use ollin_l1::{L1ClientConfig, RollupBasics, RollupId};
     use ollin_protocol::official::HashForm;
     use ollin_protocol::payload::{DutyPayload, OpaquePayload};
     use ollin_protocol::schedule::Schedule;

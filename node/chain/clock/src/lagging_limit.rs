@@ -24,7 +24,7 @@ pub(crate) fn close_after_lagging_limits(log: &SigningLog, schedule: &Schedule, 
 }
 
 /// Returns the limits whose slots may still be claimed on any rollup. `schedule` is that of the cluster's first rollup.
-pub fn recent_limits(log: &SigningLog, schedule: &Schedule) -> Vec<RecentLimit> {
+pub(crate) fn recent_limits(log: &SigningLog, schedule: &Schedule) -> Vec<RecentLimit> {
     log.recent_limits(max_limit_age(log, schedule))
 }
 

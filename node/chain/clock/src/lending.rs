@@ -4,9 +4,9 @@
 //! replica that is running can, because it has followed its monotonic clock since the time was last verified.
 
 use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use ollin_consensus::{RulesVersion, ServiceLink};
+use ollin_consensus::{RulesVersion, ServiceLink, runtime};
 use ollin_link::{Audience, Service, ServiceRequest};
 use tokio::sync::{Notify, mpsc};
 
@@ -36,15 +36,15 @@ async fn lend(horizon: &HorizonUpdater, mut requests: mpsc::Receiver<ServiceRequ
 
 async fn borrow(horizon: &HorizonUpdater, link: &ServiceLink, lacks_time: &Notify) -> Infallible {
     loop {
-        tokio::time::sleep(RETRY_INTERVAL).await;
+        runtime::sleep(RETRY_INTERVAL).await;
         lacks_time.notified().await;
         if horizon.log.rules() < RulesVersion::LOGINS_AND_TIME || horizon.advance().is_some() {
             continue;
         }
         let asked = link.replicas().into_iter().map(|replica| async move {
-            let (nonce, sent) = (rand::random::<u64>(), Instant::now());
+            let (nonce, sent) = (runtime::random(), runtime::now());
             let response = link.ask(replica, &TIME.encode(&nonce), RESPONSE_TIMEOUT).await.ok();
-            if let Some(time) = response.and_then(|response| lent_time(&response, nonce, sent.elapsed())) {
+            if let Some(time) = response.and_then(|response| lent_time(&response, nonce, runtime::elapsed(sent))) {
                 horizon.borrow(time);
             }
         });

@@ -4,7 +4,7 @@
 //! build blocks and on replicas that only sign. A new L1 block has these effects:
 //!
 //! 1. [`HeadFeed`] delivers the new L1 head.
-//! 2. [`HorizonUpdater`] compares every endpoint's head with the wall clock, through a [`VerifiedClock`]. If they agree, it updates
+//! 2. [`HorizonUpdater`] compares every endpoint's head with the wall clock, through a `VerifiedClock`. If they agree, it updates
 //!    the horizon, the latest slot for which the log admits claims (rule R7). Without L1 it borrows another replica's time.
 //!    If the time shows that a recent closing or floor was too low, it first demands a closing (rule R36).
 //! 3. [`Retention`] raises the watermark, below which the log drops its records, once old slots are final on L1.
@@ -15,6 +15,7 @@ mod lagging_limit;
 mod lending;
 mod limit_exchange;
 mod retention;
+mod time_sources;
 mod verified_clock;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -24,10 +25,9 @@ use ollin_protocol::units::Slot;
 
 pub use head::{HeadFeed, HeadPoller};
 pub use horizon::HorizonUpdater;
-pub use lagging_limit::recent_limits;
-pub use ollin_l1::HeadTime;
 pub use retention::Retention;
-pub use verified_clock::{ClockReading, TimeSource, VerifiedClock};
+pub use time_sources::TimeSources;
+pub use verified_clock::{ClockReading, TimeSource};
 
 /// Returns this host's wall-clock time since the Unix epoch.
 pub fn now() -> Duration {

@@ -4,11 +4,11 @@
 //! it may be the next leader.
 
 use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use ollin_consensus::{RecentLimit, ServiceLink, SigningLog};
+use ollin_consensus::{RecentLimit, ServiceLink, SigningLog, runtime};
 use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::ReplicaId;
@@ -23,6 +23,9 @@ const LIMITS: Service = Service { number: 10, version: 1, audience: Audience::Fu
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between requests while this replica knows a recent limit. They reach a replica that was down or cut off.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(250);
+/// The shortest time between a round of requests and one that another replica's request causes. Two replicas that each fail to adopt
+/// the other's limit would otherwise multiply their requests without bound.
+const MIN_ROUND_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Exchanges the recent limits with the other replicas, forever. It sends nothing while there are none, except at the start
 /// and when this replica's role changes.
@@ -52,21 +55,26 @@ async fn ask(log: &SigningLog, schedule: &Schedule, link: &ServiceLink, is_behin
             while in_flight.next().await.is_some() {}
             std::future::pending::<Infallible>().await
         };
+        let must_catch_up = async {
+            runtime::sleep(MIN_ROUND_INTERVAL).await;
+            is_behind.notified().await;
+        };
         tokio::select! {
+            biased;
             never = send_all => match never {},
             Ok(()) = new_limits.changed() => {}
             Ok(()) = role.changed() => {}
-            () = is_behind.notified() => {}
-            () = tokio::time::sleep(REPEAT_INTERVAL), if has_limits => {}
+            () = must_catch_up => {}
+            () = runtime::sleep(REPEAT_INTERVAL), if has_limits => {}
         }
     }
 }
 
 async fn ask_one(log: &SigningLog, schedule: &Schedule, link: &ServiceLink, replica: ReplicaId) {
-    let sent = Instant::now();
+    let sent = runtime::now();
     let response = link.ask(replica, &LIMITS.encode(&recent_limits(log, schedule)), RESPONSE_TIMEOUT).await.ok();
     // A timeout does not fire if the response arrives while this process is paused, so the delay is checked again.
-    let timely = response.filter(|_| sent.elapsed() <= RESPONSE_TIMEOUT);
+    let timely = response.filter(|_| runtime::elapsed(sent) <= RESPONSE_TIMEOUT);
     if let Some(limits) = timely.and_then(|response| decode(log, schedule, &response)) {
         log.adopt_limits(&limits, sent);
     }

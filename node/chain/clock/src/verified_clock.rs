@@ -25,7 +25,7 @@ use crate::lagging_limit::close_after_lagging_limits;
 
 /// A clock that reports the time only while the wall clock, the monotonic clock and L1 are consistent.
 #[derive(Debug)]
-pub struct VerifiedClock {
+pub(crate) struct VerifiedClock {
     schedule: Schedule,
     /// False while the schedule comes from the signing log and L1 has not confirmed it. Until then, L1's heads can contradict the
     /// time but cannot verify it.
@@ -49,7 +49,7 @@ pub enum TimeSource {
     Borrowed,
 }
 
-/// The result of reading a [`VerifiedClock`].
+/// The result of reading the verified clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClockReading {
     /// The time since the Unix epoch up to which claims are admitted, or `None` if it is unknown.
@@ -80,18 +80,18 @@ struct KnownTime {
 
 impl VerifiedClock {
     /// Creates a clock for a schedule that was read from L1.
-    pub const fn new(schedule: Schedule) -> Self {
+    pub(crate) const fn new(schedule: Schedule) -> Self {
         Self { schedule, is_schedule_confirmed: true, endpoints: Vec::new(), latest_agreed_head: None, known: None }
     }
 
     /// Creates a clock for a schedule that was read from the signing log. It can only borrow a time until
     /// [`Self::confirm_schedule`] is called.
-    pub const fn with_stored_schedule(schedule: Schedule) -> Self {
+    pub(crate) const fn with_stored_schedule(schedule: Schedule) -> Self {
         Self { schedule, is_schedule_confirmed: false, endpoints: Vec::new(), latest_agreed_head: None, known: None }
     }
 
     /// Records that L1 has confirmed the schedule. The heads of the next reading count as new.
-    pub fn confirm_schedule(&mut self) {
+    pub(crate) fn confirm_schedule(&mut self) {
         self.is_schedule_confirmed = true;
         self.endpoints.iter_mut().for_each(|endpoint| endpoint.timestamp = None);
     }
@@ -102,7 +102,7 @@ impl VerifiedClock {
 
     /// Reads the time, given the wall clock, the monotonic clock and the timestamp of each L1 endpoint's newest block. Once they
     /// disagree, the time is unknown until a new block agrees with the wall clock or a time is borrowed.
-    pub fn read(&mut self, wall: Duration, now: Instant, heads: &[HeadTime]) -> ClockReading {
+    pub(crate) fn read(&mut self, wall: Duration, now: Instant, heads: &[HeadTime]) -> ClockReading {
         let (slot, continued) = (self.schedule.slot_duration, self.extrapolate(wall, now));
         let verified = self.verify(wall, now, heads).filter(|new| new.source == TimeSource::NewBlock || continued.is_none());
         let known = verified.or(continued);
@@ -136,7 +136,7 @@ impl VerifiedClock {
     /// [`SigningLog::horizon_of_bound_duties`].
     ///
     /// The time must be within a slot of the wall clock, and must not be behind a slot that the log already binds.
-    pub fn borrow(&mut self, lent: Duration, (wall, now): (Duration, Instant), required_horizon: Option<Slot>) {
+    pub(crate) fn borrow(&mut self, lent: Duration, (wall, now): (Duration, Instant), required_horizon: Option<Slot>) {
         let agrees_with_clock = wall.abs_diff(lent).as_secs() <= self.schedule.slot_duration;
         let covers_bound_duties =
             self.schedule.slot_of_next_block(lent.as_secs()) >= required_horizon || planted(Fault::BorrowsPastTime);
@@ -207,7 +207,7 @@ impl ClockReading {
     /// claims based on a clock.
     ///
     /// Before that, it demands a closing if this time shows that a recent closing or floor was too low (safety rule R36).
-    pub fn set_horizon(&self, log: &SigningLog, schedule: &Schedule) {
+    pub(crate) fn set_horizon(&self, log: &SigningLog, schedule: &Schedule) {
         if let Some(time) = self.time_for_checking_limits(schedule) {
             close_after_lagging_limits(log, schedule, time.saturating_add(schedule.ethereum_slot_duration));
         }

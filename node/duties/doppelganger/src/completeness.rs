@@ -6,7 +6,7 @@ use ollin_planted::{Fault, planted};
 
 /// Checks whether `changes` lead from the tip `before` to the tip `after` without a gap. If `before` is unknown, the first change
 /// is taken as it is, and an empty list explains any tip.
-pub(crate) fn explains_tip(before: Option<PendingTip>, changes: &[TipChange], after: PendingTip) -> bool {
+pub fn explains_tip(before: Option<PendingTip>, changes: &[TipChange], after: PendingTip) -> bool {
     let mut number: Option<u64> = before.map(|tip| tip.checkpoint.get());
     // An event that removes checkpoints does not state the root of the new tip.
     let mut archive: Option<B256> = before.map(|tip| tip.archive);

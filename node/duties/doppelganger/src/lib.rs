@@ -47,11 +47,12 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 pub use checkpoint::{AttestationValidity, Checkpoint};
+pub use completeness::explains_tip;
 use gaps::Gaps;
 use other_signer::OtherSignerCheck;
-pub use other_signer::OtherSigners;
+pub use other_signer::{OtherSigners, UnprovenAttestation};
 pub use recent_use::{ObservedAttestation, RecentUse, Uncertainty, last_closed_slot};
-pub use record::RECENT_SLOTS;
+pub use record::{CheckpointSigners, RECENT_SLOTS, SignerRecord};
 pub use search::SignerSearch;
 use vote::VoteContext;
 

@@ -45,7 +45,7 @@ struct OtherSignerFinding {
 
 /// An attestation whose slot may be wrong. Its signature is private, so no other module can turn it into grounds for a freeze.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct UnprovenAttestation {
+pub struct UnprovenAttestation {
     pub(crate) evidence: ForeignSignature,
     signature: Signature,
 }

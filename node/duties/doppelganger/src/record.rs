@@ -21,7 +21,7 @@ const MAX_LAG_SLOTS: u64 = 2;
 /// The signers of every checkpoint that was proposed in recent slots. A checkpoint stays in the record after a prune, an
 /// invalidation or a reorg has removed it, because its signatures were still made.
 #[derive(Debug)]
-pub(crate) struct SignerRecord {
+pub struct SignerRecord {
     schedule: Schedule,
     checkpoints: BTreeMap<CheckpointKey, RecordedCheckpoint>,
     /// The number of times that a checkpoint was added.
@@ -45,7 +45,7 @@ pub(crate) struct RecordedCheckpoint {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum CheckpointSigners {
+pub enum CheckpointSigners {
     Known(Vec<UnprovenAttestation>),
     /// A contract has assembled the call, so the attestations are not in the transaction. Any proposer can do that, which must not
     /// block the keys that were not on its committee. `None` means that the committee could not be read either.
@@ -55,11 +55,11 @@ pub(crate) enum CheckpointSigners {
 }
 
 impl SignerRecord {
-    pub(crate) const fn new(schedule: Schedule) -> Self {
+    pub const fn new(schedule: Schedule) -> Self {
         Self { schedule, checkpoints: BTreeMap::new(), additions: 0, covered: 0..0, obstacle: None }
     }
 
-    pub(crate) fn add(&mut self, event: CheckpointProposed, slot: Slot, signers: CheckpointSigners) {
+    pub fn add(&mut self, event: CheckpointProposed, slot: Slot, signers: CheckpointSigners) {
         self.additions += 1;
         self.checkpoints.insert(key(&event), RecordedCheckpoint { event, slot, signers, addition: self.additions });
     }
@@ -81,11 +81,11 @@ impl SignerRecord {
     }
 
     /// Records that no proposal is missing between these Unix times.
-    pub(crate) const fn cover(&mut self, times: Range<u64>) {
+    pub const fn cover(&mut self, times: Range<u64>) {
         (self.covered, self.obstacle) = (times, None);
     }
 
-    pub(crate) const fn fail(&mut self, obstacle: Uncertainty) {
+    pub const fn fail(&mut self, obstacle: Uncertainty) {
         self.obstacle = Some(obstacle);
     }
 
@@ -109,7 +109,7 @@ impl SignerRecord {
 
     /// Returns what the record shows of the use of `keys` in the `slots` slots before the verified Unix time `now`. A key is idle
     /// if the result does not name it.
-    pub(crate) fn recent_use(&self, keys: &BTreeSet<Address>, slots: u64, now: Option<u64>) -> RecentUse {
+    pub fn recent_use(&self, keys: &BTreeSet<Address>, slots: u64, now: Option<u64>) -> RecentUse {
         let mut found = RecentUse::default();
         let since = first_slot(&self.schedule, slots, now.unwrap_or(self.covered.end));
         for RecordedCheckpoint { event, slot, signers, .. } in self.checkpoints.values().rev().filter(|one| one.slot >= since) {

@@ -1,0 +1,148 @@
+//! A simulated replica that only signs. It runs the real task that sets the horizon, and answers claims as the ports do.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use alloy_primitives::Address;
+use ollin_clock::HorizonUpdater;
+use ollin_consensus::simulation::ProcessId;
+use ollin_consensus::{DutyRecord, HoldRequest, LogError, RulesVersion, SetupPhase, SigningLog};
+use ollin_guard::{Binding, Usage};
+use ollin_protocol::official::Family;
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use super::endpoints::{HostTimeSources, SimulatedEndpoints};
+use super::rollup::{FIRST, SCHEDULE, START, parameters, schedule};
+use super::{LEAVING_KEY, pick};
+use crate::simulation::network::world;
+use crate::simulation::payload::ATTESTER;
+use crate::simulation::process::{ProcessContext, pause};
+use crate::simulation::trace::{HostId, SimulationEvent};
+
+/// The interval at which a replica repeats a step of its set-up, and at which its time is compared with the true time.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The time after which the outcome of a claim or a command is unknown.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The running replicas, which nodes and operators can reach. Clones share the same state.
+#[derive(Clone, Default)]
+pub(in crate::simulation) struct SigningReplicas {
+    running: Arc<Mutex<BTreeMap<HostId, SigningReplica>>>,
+}
+
+#[derive(Clone)]
+pub(super) struct SigningReplica {
+    pub(super) process: ProcessId,
+    pub(super) site: Arc<ProcessContext>,
+    pub(super) log: SigningLog,
+    pub(super) horizon: HorizonUpdater,
+    pub(super) sources: HostTimeSources,
+}
+
+/// A replica's answer to a claim.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ClaimAnswer {
+    Granted,
+    Refused,
+    /// The replica cannot decide, and the companion may try another one.
+    Unavailable,
+}
+
+impl SigningReplicas {
+    /// Runs the current process as a replica that only signs, until it is killed.
+    pub(in crate::simulation) async fn run(self, site: Arc<ProcessContext>, log: SigningLog, endpoints: SimulatedEndpoints) {
+        let sources = HostTimeSources::new(site.host, site.clock.clone(), endpoints);
+        let horizon = HorizonUpdater::with_stored_schedule(log.clone(), sources.clone());
+        let replica = SigningReplica { process: world().current_process(), site, log, horizon, sources };
+        self.running.lock().insert(replica.site.host, replica.clone());
+        drop(world().spawn(replica.horizon.clone().run(CancellationToken::new())));
+        drop(world().spawn(replica.clone().record_lag()));
+        replica.set_up().await;
+    }
+
+    pub(in crate::simulation) fn ended(&self, host: HostId) {
+        self.running.lock().remove(&host);
+    }
+
+    pub(super) fn any(&self) -> Option<SigningReplica> {
+        pick(&self.running.lock().values().collect::<Vec<_>>()).cloned()
+    }
+
+    /// Returns a replica that takes itself for the active leader.
+    pub(super) fn leader(&self) -> Option<SigningReplica> {
+        self.running.lock().values().rfind(|replica| replica.log.role().borrow().active_term().is_some()).cloned()
+    }
+}
+
+impl SigningReplica {
+    /// Waits for L1 to confirm the schedule, and then takes the steps that open a cluster. A restore can undo any of them.
+    async fn set_up(&self) {
+        while self.sources.first_view().is_none() {
+            pause(POLL_INTERVAL).await;
+        }
+        self.horizon.confirm_schedule().await;
+        // A step that fails is repeated, so its error is ignored.
+        while self.log.view().phase != SetupPhase::Open || self.log.rollup_parameters().is_none() {
+            pause(POLL_INTERVAL / 4).await;
+            if self.log.view().phase == SetupPhase::Open {
+                drop(self.log.record_rollup_parameters(parameters(FIRST), deadline()).await);
+            } else if self.site.replicas.first() == Some(&self.site.replica) {
+                self.create().await;
+            }
+        }
+    }
+
+    async fn create(&self) {
+        if self.log.rules() < RulesVersion::ROLLUPS {
+            drop(self.log.upgrade().await);
+        } else if self.log.drop_in().declare_family(Family::V5).await.is_ok()
+            && let Ok(floor) = self.horizon.slot_limit(Usage::DropIn)
+        {
+            let attesters = [ATTESTER, LEAVING_KEY].map(|attester| (attester, Usage::DropIn)).into();
+            drop(self.log.create_cluster(Binding { chain_id: 1, rollup: FIRST, attesters }, floor).await);
+        }
+    }
+
+    /// Records when the replica's verified time begins and ceases to be more than a slot behind the true time.
+    async fn record_lag(self) {
+        let mut has_lagged = false;
+        loop {
+            let limit = START + world().elapsed() - Duration::from_secs(SCHEDULE.slot_duration);
+            let lags = self.horizon.advance().is_some_and(|time| time < limit);
+            if std::mem::replace(&mut has_lagged, lags) != lags {
+                self.site.record(SimulationEvent::TimeLags { host: self.site.host, lags });
+            }
+            pause(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Decides on a node's claim by the rules of the database port. It takes a duty over at once wherever the log allows that.
+    pub(super) async fn claim(&self, rollup: Address, mut hold: HoldRequest) -> ClaimAnswer {
+        let (Ok(()), Some(now)) = (self.log.drop_in().ready(), self.horizon.advance()) else { return ClaimAnswer::Unavailable };
+        let Some(log) = self.log.drop_in().on_rollup(rollup) else { return ClaimAnswer::Refused };
+        if Some(hold.duty.slot.saturating_add(1)) < schedule(rollup).slot_at(now.as_secs()) {
+            return ClaimAnswer::Refused;
+        }
+        let record = log.record(&hold.duty).filter(|_| log.allows_take_over(hold.duty.kind));
+        hold.replaces = record.as_ref().and_then(DutyRecord::held_by).map(|holder| holder.token.clone());
+        let (duty, hash, asked_at) = (hold.duty, hold.hash, world().elapsed());
+        match log.hold(hold, deadline()).await {
+            Ok(grant) => {
+                // The log stores the hash of an official node's message, and computes the root from it.
+                self.site.record_signature(&self.log, &grant, hash, asked_at);
+                ClaimAnswer::Granted
+            }
+            Err(error) => {
+                self.site.not_granted(duty, &error);
+                if matches!(error, LogError::Refused(_)) { ClaimAnswer::Refused } else { ClaimAnswer::Unavailable }
+            }
+        }
+    }
+}
+
+/// Returns the deadline of a claim or a command that is sent now.
+pub(super) fn deadline() -> Instant {
+    world().now() + REQUEST_TIMEOUT
+}

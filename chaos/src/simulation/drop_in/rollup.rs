@@ -1,0 +1,46 @@
+//! The rollups of a run in drop-in mode. Their slots differ in length, and their slot numbers overlap.
+
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use alloy_primitives::{Address, B256};
+use ollin_consensus::RollupParameters;
+use ollin_protocol::schedule::Schedule;
+use ollin_protocol::tx::{PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
+use ollin_protocol::units::Slot;
+
+pub(in crate::simulation) use crate::simulation::payload::ROLLUP as FIRST;
+
+/// The Unix time at the start of a run.
+pub(in crate::simulation) const START: Duration = Duration::from_secs(1000);
+/// The schedule of the cluster's first rollup.
+pub(in crate::simulation) const SCHEDULE: Schedule =
+    Schedule { genesis_time: 0, slot_duration: 2, epoch_duration: 32, ethereum_slot_duration: 1 };
+
+/// A rollup with shorter slots than the first.
+pub(in crate::simulation) const FAST: Address = Address::repeat_byte(1);
+/// A rollup with longer slots than the first.
+pub(in crate::simulation) const SLOW: Address = Address::repeat_byte(2);
+/// A rollup with the circuits of 4.1.2, whose signatures do not name it.
+pub(in crate::simulation) const UNNAMED: Address = Address::repeat_byte(3);
+
+pub(in crate::simulation) fn schedule(rollup: Address) -> Schedule {
+    match rollup {
+        FAST => Schedule { genesis_time: 510, slot_duration: 1, ..SCHEDULE },
+        SLOW => Schedule { genesis_time: 993, slot_duration: 5, ..SCHEDULE },
+        _ => SCHEDULE,
+    }
+}
+
+pub(super) fn parameters(rollup: Address) -> RollupParameters {
+    let Schedule { genesis_time, slot_duration, epoch_duration, .. } = schedule(rollup);
+    let [slot_duration, epoch_duration] =
+        [slot_duration, epoch_duration].map(|length| NonZeroU64::new(length).expect("no simulated schedule has a length of 0"));
+    let circuits = if rollup == UNNAMED { [VK_TREE_ROOT, PROTOCOL_CONTRACTS_HASH] } else { [B256::ZERO; 2] };
+    RollupParameters { genesis_time, slot_duration, epoch_duration, circuits, governance_proposer: None, slashing_proposer: None }
+}
+
+/// Returns the latest slot of `rollup` that a node may work on at the Unix time `time`. Nodes of 5 and 6 build one slot ahead.
+pub(in crate::simulation) fn slot_being_built(rollup: Address, time: Duration) -> Slot {
+    schedule(rollup).slot_of_next_block(time.as_secs()).unwrap_or_default().saturating_add(1)
+}

@@ -1,0 +1,108 @@
+//! Fixed schedules of faults in drop-in mode. Each asserts something that the oracles cannot demand of a random run.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::endpoints::ENDPOINT_COUNT;
+use super::plan::restore_with_clocks;
+use super::rollup::{FAST, FIRST, SLOW, START, UNNAMED, slot_being_built};
+use super::{EndpointFault, EndpointSelection, LEAVING_KEY, NEW_KEYS, OperatorCommand};
+use crate::simulation::plan::founding_hosts;
+use crate::simulation::verdict::one_root;
+use crate::simulation::{
+    HostId, SimulatedFault, SimulatedMode, SimulationEvent, SimulationOptions, SimulationPlan, SimulationTrace, run_plan,
+};
+
+const SEEDS: Range<u64> = 0..3;
+
+/// Runs the faults, each at its second, and returns the trace of each seed. No oracle may object, and no lagging time excuses a
+/// second root.
+fn play(faults: impl IntoIterator<Item = (u64, SimulatedFault)>) -> Vec<SimulationTrace> {
+    let options = SimulationOptions { mode: SimulatedMode::DropIn, ..SimulationOptions::default() };
+    let faults = faults.into_iter().map(|(second, fault)| (Duration::from_secs(second), fault)).collect();
+    let plan = SimulationPlan { faults, ..SimulationPlan::generate(0, options) };
+    let checked = |seed| {
+        let run = run_plan(seed, &plan);
+        assert_eq!(one_root(&run.story), [], "seed {seed}: two roots");
+        assert_eq!(run.findings, [], "seed {seed}");
+        run.story
+    };
+    SEEDS.map(checked).collect()
+}
+
+fn endpoints(host: Option<HostId>, count: usize, fault: EndpointFault, seconds: u64) -> SimulatedFault {
+    SimulatedFault::Endpoints { selection: EndpointSelection { host, count }, fault, down: Duration::from_secs(seconds) }
+}
+
+fn rolling_restart() -> impl Iterator<Item = (u64, SimulatedFault)> {
+    founding_hosts().map(|host| (7 + 2 * host.0, SimulatedFault::Kill { host, down: Duration::from_millis(10) }))
+}
+
+fn restore(second: u64, by_seconds: u64) -> impl Iterator<Item = (u64, SimulatedFault)> {
+    restore_with_clocks(Duration::from_secs(by_seconds), Duration::from_millis(10)).into_iter().map(move |fault| (second, fault))
+}
+
+fn signs_during(story: &SimulationTrace, seconds: Range<u64>) -> bool {
+    story.events.iter().any(|told| seconds.contains(&told.at.as_secs()) && matches!(told.event, SimulationEvent::Signed { .. }))
+}
+
+#[test]
+fn signing_goes_on_after_a_rolling_restart_without_l1() {
+    for story in play(rolling_restart().chain([(8, endpoints(None, ENDPOINT_COUNT, EndpointFault::Down, 18))])) {
+        assert!(signs_during(&story, 18..22));
+    }
+}
+
+#[test]
+fn signing_goes_on_beside_an_endpoint_that_is_an_hour_ahead() {
+    for story in play([(8, endpoints(None, 1, EndpointFault::Ahead(3_600), 18))]) {
+        assert!(signs_during(&story, 12..16));
+    }
+}
+
+#[test]
+fn restored_hosts_sign_nothing_twice_if_one_of_them_reaches_an_endpoint_with_the_true_time() {
+    for informed in founding_hosts() {
+        let others = founding_hosts().filter(|host| *host != informed);
+        let down = others.map(|host| (16, endpoints(Some(host), ENDPOINT_COUNT, EndpointFault::Down, 10)));
+        let restored = (16, endpoints(Some(informed), ENDPOINT_COUNT - 1, EndpointFault::FollowsClock, 10));
+        play(down.chain([restored]).chain(restore(16, 8)));
+    }
+}
+
+#[test]
+fn the_slots_that_had_begun_when_a_key_was_added_by_a_lagging_clock_are_closed() {
+    let lagging = founding_hosts().map(|host| (10, SimulatedFault::WrongClock { host, by_ms: -4_000 }));
+    let add_key = (24, SimulatedFault::Command(OperatorCommand::AddKey(NEW_KEYS[0])));
+    for story in play(lagging.chain([(10, endpoints(None, ENDPOINT_COUNT, EndpointFault::FollowsClock, 16)), add_key])) {
+        let being_built = slot_being_built(FIRST, START + Duration::from_secs(24));
+        assert!(story.final_limits(FIRST).closed >= Some(being_built), "the previous signer's last slot is open");
+    }
+}
+
+#[test]
+fn right_clocks_cause_no_closing_after_a_floor_and_restarts() {
+    let add_key = (8, SimulatedFault::Command(OperatorCommand::AddKey(NEW_KEYS[0])));
+    for story in play(rolling_restart().chain([add_key])) {
+        assert!(story.events.iter().any(|told| matches!(told.event, SimulationEvent::CommandDone(_))));
+        assert!(story.final_limits(FIRST).closed < Some(slot_being_built(FIRST, START + Duration::from_secs(8))));
+    }
+}
+
+#[test]
+fn every_rollup_with_named_signatures_signs_after_a_restore_and_a_release() {
+    use OperatorCommand::{AddKey, AddRollup, ReleaseKey};
+    let commands =
+        [(3, AddRollup(FAST)), (3, AddRollup(UNNAMED)), (4, AddKey(NEW_KEYS[0])), (7, AddRollup(SLOW)), (13, AddRollup(SLOW))];
+    let commands = commands.into_iter().chain([(15, ReleaseKey(LEAVING_KEY)), (18, AddKey(LEAVING_KEY))]);
+    let backup = (12, SimulatedFault::AllRolledBack { by: Duration::from_secs(6), down: Duration::from_millis(10) });
+    let stories = play(commands.map(|(second, command)| (second, SimulatedFault::Command(command))).chain([backup]));
+    for wanted in [FIRST, FAST, SLOW] {
+        let is_of_new_key = |event: &SimulationEvent| matches!(event, SimulationEvent::Signed { rollup, duty, .. } if (*rollup, duty.attester) == (wanted, NEW_KEYS[0]));
+        let mut events = stories.iter().flat_map(|story| &story.events);
+        assert!(
+            events.any(|told| told.at.as_secs() >= 20 && is_of_new_key(&told.event)),
+            "the new key does not sign on {wanted}"
+        );
+    }
+}
