@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use ollin_dev_l1::DevAccount;
-use ollin_tests::drop_in::{DropInCluster, TestChain};
+use ollin_tests::cluster::TestCluster;
+use ollin_tests::test_chain::TestChain;
 use serde_json::{Value, json};
 
 /// The pause between two duties of one caller. It imitates a real node, whose duties are at least this far apart. A database
@@ -19,20 +20,22 @@ pub(crate) fn block_on<T>(measurement: impl Future<Output = Result<T>>) -> Resul
 }
 
 /// Writes the files of a cluster that holds `keys`, without the settings that only tests use.
-pub(crate) async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -> Result<DropInCluster> {
-    let mut cluster = DropInCluster::prepare(site, name, keys).await?;
+pub(crate) async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -> Result<TestCluster> {
+    let mut cluster = TestCluster::prepare(site, name, keys).await?;
     remove_test_settings(&mut cluster);
+    // A proxy would take processor time from the measured clients.
+    cluster.set_env("ETHEREUM_HOSTS", site.l1_info().rpc_url.as_str());
     Ok(cluster)
 }
 
-pub(crate) fn remove_test_settings(cluster: &mut DropInCluster) {
+pub(crate) fn remove_test_settings(cluster: &mut TestCluster) {
     for replica in &mut cluster.replicas {
         ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset_env(name));
     }
 }
 
 /// Returns what the official signer's script must know to make duties that `cluster` grants.
-pub(crate) fn describe_chain(site: &TestChain, cluster: &DropInCluster, keys: &[DevAccount]) -> Value {
+pub(crate) fn describe_chain(site: &TestChain, cluster: &TestCluster, keys: &[DevAccount]) -> Value {
     json!({
         "rollup": site.rollup.address,
         "genesis": site.clock.genesis_time,

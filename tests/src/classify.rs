@@ -1,11 +1,13 @@
 //! Decides for scenarios and drills whether a slot was published on L1, missed for a reason that the test accepts, or lost.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use ollin_chaos::{Emitted, OutletHistory};
 
 use crate::chain::LandedCheckpoint;
 use crate::clock::SlotClock;
+use crate::drop_in::SlotRoutine;
 
 /// The length below which a disruption explains no slot, in milliseconds. A successor must then still finish the slot.
 const HARMLESS_MS: u64 = 500;
@@ -80,6 +82,8 @@ pub fn slot_of(emitted: &Emitted) -> u64 {
 pub enum SlotVerdict {
     /// The slot's checkpoint was published in the L1 block with this number.
     Landed(u64),
+    /// A test node has signed all duties of the slot in time. Test nodes do not publish.
+    Signed,
     /// The slot was missed, but excusably. Nothing was claimed for it, and no leader was active at the deadline for starting its
     /// checkpoint.
     Excused,
@@ -104,9 +108,21 @@ impl SlotVerdict {
         if !facts.claimed && leaderless {
             return Self::Excused;
         }
-        let (start_ms, end_ms) = (clock.build_start_ms(facts.slot), clock.slot_end(facts.slot) * 1000);
+        Self::of_missed_slot(clock.build_start_ms(facts.slot)..clock.slot_end(facts.slot) * 1000, outages)
+    }
+
+    /// Classifies one slot in drop-in mode, in which test nodes have signed the `completed` slots. Their claims wait for a new leader,
+    /// so a time without one excuses nothing by itself.
+    pub fn of_signed_slot(slot: u64, completed: &BTreeSet<u64>, outages: Outages<'_>, clock: &SlotClock) -> Self {
+        let work_ms = SlotRoutine::start_ms(clock, slot)..SlotRoutine::deadline_ms(clock, slot);
+        if completed.contains(&slot) { Self::Signed } else { Self::of_missed_slot(work_ms, outages) }
+    }
+
+    fn of_missed_slot(work_ms: Range<u64>, outages: Outages<'_>) -> Self {
         let is_disrupted = outages.disruptions.iter().any(|period| {
-            period.from_ms < end_ms && period.until_ms > start_ms && period.until_ms.saturating_sub(period.from_ms) >= HARMLESS_MS
+            period.from_ms < work_ms.end
+                && period.until_ms > work_ms.start
+                && period.until_ms.saturating_sub(period.from_ms) >= HARMLESS_MS
         });
         if is_disrupted { Self::Disrupted } else { Self::Lost }
     }
@@ -116,6 +132,7 @@ impl std::fmt::Display for SlotVerdict {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Landed(l1_block) => write!(f, "landed in {l1_block}"),
+            Self::Signed => f.write_str("signed in time"),
             Self::Excused => f.write_str("missed while no replica led"),
             Self::Disrupted => f.write_str("lost to the injected fault"),
             Self::Lost => f.write_str("LOST"),

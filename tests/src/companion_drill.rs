@@ -15,18 +15,19 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use clap::Args;
-use ollin_chaos::invariant::one_root;
-use ollin_chaos::{OutletHistory, SignerKind};
 use ollin_dev_l1::Options;
 use ollin_protocol::official::Family;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
+use crate::cluster::{ClusterMode, Placement, TestCluster};
 use crate::drill::PROFILE;
-use crate::drop_in::{CompanionProcess, DropInCluster, SigningSetup, TestChain, attester};
-use crate::network::{self, VirtualNetwork};
+use crate::drop_in::{CompanionProcess, SigningSetup, attester};
+use crate::judge::Verdict;
+use crate::network::VirtualNetwork;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 use fault::{CompanionDrillFault, FaultInjector};
 use stream::{ATTESTERS_PER_PAIR, DutyTally, SignerPair};
 
@@ -68,14 +69,14 @@ struct CompanionDrillRound {
 /// Fails if the cluster or the nodes do not start, or if a replica does not recover from a fault.
 pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -> Result<ScenarioOutcome> {
     std::fs::create_dir_all(directory)?;
-    let mut network = VirtualNetwork::start(directory, directory)?;
+    let network = Placement::Namespaces(VirtualNetwork::start(directory)?);
     let site =
         TestChain::start_with(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(PROFILE) }, directory).await?;
     let attesters: Vec<_> = (0..2 * ATTESTERS_PER_PAIR).map(|number| attester(number.into())).collect();
     let (of_companions, of_direct) = attesters.split_at(ATTESTERS_PER_PAIR.into());
-    let mut cluster = DropInCluster::prepare_in_namespaces(&site, "cluster", &attesters, &mut network).await?;
+    let mut cluster = TestCluster::prepare_in(&site, directory.join("cluster"), ClusterMode::DropIn, network, &attesters).await?;
     cluster.use_timer_profile(&plan.timers);
-    let (endpoints, mut collectors) = (cluster.use_l1_proxies(&site, network::L1).await?, cluster.use_log_collectors()?);
+    let (endpoints, mut collectors) = (cluster.use_l1_proxies().await?, cluster.use_log_collectors()?);
     cluster.start().await?;
     let floor = cluster.create(Family::V4, &attesters).await?;
 
@@ -94,14 +95,14 @@ pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -
     site.wait_for_slot(floor + 1).await?;
 
     let (is_over, steps) = (Cell::new(false), [Cell::new(0), Cell::new(0)]);
-    let mut hosts = FaultInjector { cluster, network, endpoints, collectors, companions: &companions, steps: &steps[0] };
+    let mut hosts = FaultInjector { cluster, endpoints, collectors, companions: &companions, steps: &steps[0] };
     let faults = async {
         let rounds = inject_faults(&mut hosts, &plan.faults(seed)).await;
         is_over.set(true);
         rounds
     };
     let (rounds, with, without) = tokio::try_join!(faults, with.run(&is_over, &steps[0]), without.run(&is_over, &steps[1]))?;
-    judge(plan, &rounds, [&with, &without], &hosts.cluster)
+    judge(plan, &rounds, [&with, &without], &site)
 }
 
 impl CompanionDrillPlan {
@@ -131,7 +132,7 @@ fn judge(
     plan: &CompanionDrillPlan,
     rounds: &[CompanionDrillRound],
     [with, without]: [&DutyTally; 2],
-    cluster: &DropInCluster,
+    site: &TestChain,
 ) -> Result<ScenarioOutcome> {
     let heads =
         ["fault", "times", "cost a duty with companions", "without", "slowest duty with companions: median", "99 %", "most"];
@@ -161,17 +162,6 @@ fn judge(
         format!("{prompt} of {}", rounds.len()),
     );
     outcome.check(format!("without companions the same faults cost duties: {without}"), without.lost() > 0);
-    outcome.check("no duty has two roots at the nodes", with.equivocations + without.equivocations == 0);
-
-    let mut history = OutletHistory::default();
-    for replica in &cluster.replicas {
-        history.add_record(&replica.id().to_string(), &std::fs::read(replica.outlet_path())?)?;
-    }
-    let violations: Vec<String> = one_root(&history, SignerKind::Deterministic).iter().map(ToString::to_string).collect();
-    let signatures = history.emissions.len();
-    outcome.check(
-        format!("no duty has two roots in {signatures} signatures of the replicas {violations:?}"),
-        signatures > 0 && violations.is_empty(),
-    );
+    Verdict::of_drop_in_clusters(site)?.record(&mut outcome);
     Ok(outcome)
 }

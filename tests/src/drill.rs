@@ -13,6 +13,8 @@
 //! A round only checks that the cluster recovers. Safety is checked by the oracles. A lost slot fails the drill, unless a
 //! round has recorded that its fault disrupted the cluster at that time.
 //!
+//! In drop-in mode, two test nodes request the duties, and a slot counts as landed once its bundle is signed in time.
+//!
 //! Each replica runs in its own network namespace ([`crate::network`]), so the harness must be alone in its namespaces. The
 //! `chaos-drill` program sets that up.
 
@@ -25,6 +27,7 @@ mod disk;
 mod history;
 mod kill;
 mod l1;
+mod nodes;
 mod partition;
 mod report;
 mod run;
@@ -36,6 +39,7 @@ pub use run::{DrillRequest, PROFILE, run_drills};
 use anyhow::Result;
 use clap::ValueEnum;
 
+use crate::cluster::ClusterMode;
 use crate::fake_clock::MonotonicClock;
 use context::DrillContext;
 
@@ -116,6 +120,11 @@ impl DrillName {
             (DrillSize::Release, Self::KillAtPoint | Self::StopAtPoint) => 200,
             (DrillSize::Release, _) => 50,
         }
+    }
+
+    /// Checks whether the drill makes sense in `mode`. Replicas that only sign send no transaction to L1.
+    pub const fn runs_in(self, mode: ClusterMode) -> bool {
+        !matches!((mode, self), (ClusterMode::DropIn, Self::L1Drop | Self::L1Underprice))
     }
 
     pub fn cli_name(self) -> String {

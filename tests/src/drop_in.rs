@@ -1,7 +1,7 @@
 //! Test support for drop-in mode, in which replicas only sign for official nodes through their database port and signer port.
 //!
-//! A [`TestChain`] is a development L1 that can host any number of [`DropInCluster`]s. [`SignerClient`] imitates the signer of an
-//! official node of either family. It shares no SQL statements or EIP-712 typed data with the code under test.
+//! [`SignerClient`] imitates the signer of an official node of either family. It shares no SQL statements or EIP-712 typed data with
+//! the code under test.
 //! [`OfficialSignerScript`] runs the real signer of Aztec 4.1.2. A [`SigningSetup`] configures that signer, or a whole official
 //! node, with the settings printed in the manual (see [`manual`]).
 //!
@@ -10,9 +10,9 @@
 
 mod access;
 mod client;
-mod cluster;
 mod companion;
 mod duty;
+mod keys;
 mod later_signer;
 pub mod manual;
 mod node;
@@ -20,21 +20,21 @@ mod operator;
 mod rollup;
 mod routine;
 mod setup;
+mod signature_record;
 mod signer_script;
-mod site;
 pub mod statement;
 pub mod wire;
 
 pub use access::{HOST_NAME, NodeAccess};
 pub use client::{SignerClient, SignerRpcError, SigningOutcome, new_lock_token};
-pub use cluster::{CommandOutput, DropInCluster, attester, attesters, keystore};
 pub use companion::CompanionProcess;
 pub use duty::{TestDuty, TestDutyKind, TypedDataContracts, digest, signer_of};
+pub use keys::{attester, attesters, keystore};
 pub use later_signer::{LaterRelease, LaterSigner};
 pub use node::{NodeSettings, TestNode};
 pub use operator::{Operator, retry};
 pub use rollup::TestRollup;
 pub use routine::{Pace, SlotRoutine};
 pub use setup::SigningSetup;
+pub(crate) use signature_record::{RecordedSignature, SIGNATURES_FILE};
 pub use signer_script::OfficialSignerScript;
-pub use site::{STEP_TIMEOUT, TestChain};

@@ -1,239 +1,200 @@
-//! A JSON-RPC proxy between a replica and the development L1 that simulates a faulty L1 endpoint. It can be down, lag behind,
-//! return false data or drop transactions.
+//! The proxy between replicas and the development L1. It has a provider's limits ([`ProviderTerms`]), simulates one fault at a time
+//! ([`L1ProxyMode`]), counts requests, and serves blobs.
+
+mod blobs;
+mod mode;
+mod provider;
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::time::Duration;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use alloy::primitives::B256;
 use anyhow::{Context, Result};
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Json, Response};
-use axum::routing::post;
+use axum::serve::ListenerExt;
+use ollin_dev_l1::DevL1Info;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::chain::parse_quantity;
 use crate::clock::now_ms;
-use crate::rpc::quantity;
+use crate::replica::ReplicaProcess;
+use blobs::BlobOverrides;
+pub use mode::L1ProxyMode;
+use provider::Provider;
+pub use provider::ProviderTerms;
 
-/// The fault that the L1 proxy currently simulates.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum L1ProxyMode {
-    /// The proxy forwards all requests and responses unchanged.
-    #[default]
-    Honest,
-    /// The proxy fails every request with an HTTP error.
-    Down,
-    /// The proxy shows L1 as it was this many blocks ago.
-    Lag(u64),
-    /// The proxy shows each block only this long after its timestamp, as an endpoint of a public network does.
-    LateBlocks(Duration),
-    /// The proxy returns an empty list for every log query.
-    NoLogs,
-    /// The proxy reports every transaction and receipt as unknown.
-    NoTransactions,
-    /// The proxy reports every account's nonce as one too high.
-    NonceAhead,
-    /// The proxy reports every account's nonce as one too low.
-    NonceBehind,
-    /// The proxy reports the newest block as finalized.
-    AllFinal,
-    /// The proxy reports block timestamps two minutes too late.
-    FutureTimestamps,
-    /// The proxy reports that the registry names another rollup as canonical.
-    RollupReplaced,
-    /// The proxy reports a slot length of 60 s for every rollup.
-    OtherSlotDuration,
-    /// The proxy acknowledges submitted transactions but does not forward them.
-    DropSends,
-    /// The proxy rejects every submitted transaction as an underpriced replacement.
-    Underpriced,
-    /// The proxy rejects every submitted transaction as "already known", without forwarding it.
-    AlreadyKnown,
-}
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(60);
 
-impl L1ProxyMode {
-    /// The modes in which the proxy returns false data about the chain.
-    pub const LIES: [Self; 6] =
-        [Self::NoLogs, Self::NoTransactions, Self::NonceAhead, Self::NonceBehind, Self::AllFinal, Self::FutureTimestamps];
-
-    /// Returns the fake result or error for a request that this mode does not forward to L1.
-    fn fake_response(self, request: &Value) -> Option<Value> {
-        let method = request.get("method").and_then(Value::as_str).unwrap_or_default();
-        let raw = || request.pointer("/params/0").and_then(Value::as_str).unwrap_or_default().to_owned();
-        let error = |message: &str| json!({"error": {"code": -32000, "message": message}});
-        match (self, method) {
-            (Self::NoLogs, "eth_getLogs") => Some(json!({"result": []})),
-            (Self::NoTransactions, "eth_getTransactionReceipt" | "eth_getTransactionByHash") => Some(json!({"result": null})),
-            (Self::RollupReplaced, "eth_call") if calls(request, "getCanonicalRollup()") => {
-                Some(json!({"result": alloy::primitives::Address::repeat_byte(0x77).into_word()}))
-            }
-            (Self::OtherSlotDuration, "eth_call") if calls(request, "getSlotDuration()") => {
-                Some(json!({"result": format!("{:#066x}", 60)}))
-            }
-            (Self::DropSends, "eth_sendRawTransaction") => Some(json!({"result": hash_of(&raw())})),
-            (Self::Underpriced, "eth_sendRawTransaction") => Some(error("replacement transaction underpriced")),
-            (Self::AlreadyKnown, "eth_sendRawTransaction") => Some(error("already known")),
-            _ => None,
-        }
-    }
-
-    /// Rewrites the block tags in a request. In the `Lag` mode, `latest` and `pending` become a block number below `head`, which
-    /// is L1's newest block. In the `AllFinal` mode, `finalized` and `safe` become `latest`.
-    fn rewrite_request(self, request: &mut Value, head: u64) {
-        let (tags, shown) = if let Self::Lag(blocks) = self {
-            (["latest", "pending"], quantity(head.saturating_sub(blocks)))
-        } else if self == Self::AllFinal {
-            (["finalized", "safe"], json!("latest"))
-        } else {
-            return;
-        };
-        let bend = |value: &mut Value| {
-            if value.as_str().is_some_and(|text| tags.contains(&text)) {
-                *value = shown.clone();
-            }
-        };
-        let Some(Value::Array(params)) = request.get_mut("params") else { return };
-        for param in params {
-            bend(param);
-            param.as_object_mut().into_iter().flat_map(|fields| fields.values_mut()).for_each(bend);
-        }
-    }
-
-    /// Falsifies L1's response according to this mode.
-    fn rewrite_response(self, method: &str, head: u64, answer: &mut Value) {
-        let Some(result) = answer.get_mut("result") else { return };
-        let add = |value: &mut Value, by: u64| {
-            if let Ok(number) = parse_quantity(value) {
-                *value = quantity(number.saturating_add(by));
-            }
-        };
-        match (self, method) {
-            (Self::Lag(blocks), "eth_blockNumber") => *result = quantity(head.saturating_sub(blocks)),
-            (Self::Lag(blocks), "eth_getTransactionReceipt") => {
-                let mined = result.get("blockNumber").and_then(|number| parse_quantity(number).ok());
-                if mined.is_some_and(|mined| mined > head.saturating_sub(blocks)) {
-                    *result = Value::Null;
-                }
-            }
-            (Self::NonceAhead, "eth_getTransactionCount") => add(result, 1),
-            (Self::NonceBehind, "eth_getTransactionCount") => {
-                if let Ok(number) = parse_quantity(result) {
-                    *result = quantity(number.saturating_sub(1));
-                }
-            }
-            (Self::FutureTimestamps, "eth_getBlockByNumber") => {
-                if let Some(timestamp) = result.get_mut("timestamp") {
-                    add(timestamp, 120);
-                }
-            }
-            _ => {}
-        }
-    }
-}
-
-/// A proxy that simulates a faulty L1 endpoint. It runs until it is dropped.
+/// A running proxy, which stops when it is dropped.
 #[derive(Debug)]
 pub struct L1Proxy {
-    address: SocketAddr,
-    mode: watch::Sender<L1ProxyMode>,
-    requests: watch::Receiver<BTreeMap<String, u64>>,
+    url: String,
+    shared: Arc<SharedProxy>,
     _task: JoinSet<()>,
 }
 
-#[derive(Clone)]
-struct L1ProxyState {
-    target: String,
+#[derive(Debug)]
+struct SharedProxy {
+    l1: DevL1Info,
     client: reqwest::Client,
-    mode: watch::Receiver<L1ProxyMode>,
-    requests: watch::Sender<BTreeMap<String, u64>>,
+    /// The settings and counts, which the test and all connections share.
+    state: Mutex<ProxyState>,
+}
+
+#[derive(Debug)]
+struct ProxyState {
+    mode: L1ProxyMode,
+    provider: Provider,
+    blobs: BlobOverrides,
+    requests: BTreeMap<String, u64>,
+    /// The number of L1's newest block when a client last asked for it. The provider counts its history from there.
+    head: u64,
 }
 
 impl L1Proxy {
-    /// Starts a proxy to the L1 endpoint `target`, listening on all of the harness's addresses. It begins without any fault.
+    /// Starts a proxy on loopback, without limits and without a fault.
     ///
     /// # Errors
     /// When no port can be bound.
-    pub async fn start(target: &str) -> Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).await.context("a port for an L1 endpoint")?;
-        let address = listener.local_addr()?;
-        let (mode, seen) = watch::channel(L1ProxyMode::default());
-        let client = reqwest::Client::builder().timeout(Duration::from_secs(10)).no_proxy().build()?;
-        let (counts, requests) = watch::channel(BTreeMap::new());
-        let shared = L1ProxyState { target: target.to_owned(), client, mode: seen, requests: counts };
-        let router = Router::new().route("/", post(handle_request)).with_state(shared);
-        let mut task = JoinSet::new();
+    pub async fn start(l1: &DevL1Info) -> Result<Self> {
+        Self::start_at(Ipv4Addr::LOCALHOST, l1, ProviderTerms::default()).await
+    }
+
+    /// Starts a proxy at the address `host`, with a provider's terms.
+    ///
+    /// # Errors
+    /// When no port can be bound.
+    pub async fn start_at(host: Ipv4Addr, l1: &DevL1Info, terms: ProviderTerms) -> Result<Self> {
+        let listener = TcpListener::bind((host, 0)).await.context("a port for an L1 endpoint")?;
+        let url = format!("http://{}", listener.local_addr()?);
+        let (mode, provider) = (L1ProxyMode::default(), Provider::new(terms));
+        let state =
+            Mutex::new(ProxyState { mode, provider, blobs: BlobOverrides::default(), requests: BTreeMap::new(), head: 0 });
+        let client = reqwest::Client::builder().timeout(FORWARD_TIMEOUT).no_proxy().build()?;
+        let shared = Arc::new(SharedProxy { l1: l1.clone(), client, state });
+        let (router, mut task) = (Router::new().fallback(handle_request).with_state(Arc::clone(&shared)), JoinSet::new());
         task.spawn(async move {
-            if let Err(fault) = axum::serve(listener, router).await {
+            if let Err(fault) = axum::serve(listener.tap_io(|stream| drop(stream.set_nodelay(true))), router).await {
                 tracing::warn!(%fault, "an L1 endpoint ended");
             }
         });
-        Ok(Self { address, mode, requests, _task: task })
+        Ok(Self { url, shared, _task: task })
     }
 
-    pub const fn port(&self) -> u16 {
-        self.address.port()
+    pub fn url(&self) -> &str {
+        &self.url
     }
 
-    /// Returns how many requests have arrived so far, by JSON-RPC method. Each request in a batch counts.
-    pub fn requests(&self) -> BTreeMap<String, u64> {
-        self.requests.borrow().clone()
+    /// Makes `replica` get L1 and blobs only from this proxy, from its next start on.
+    pub fn connect(&self, replica: &mut ReplicaProcess) {
+        replica.set_env("ETHEREUM_HOSTS", &self.url);
+        replica.unset_env("BLOB_FILE_STORE_URLS");
+        let source =
+            if self.shared.state.lock().blobs.is_beacon_node() { "L1_CONSENSUS_HOST_URLS" } else { "BLOB_FILE_STORE_URLS" };
+        replica.set_env(source, &self.url);
     }
 
     /// Switches the proxy to `mode` for all later requests.
     pub fn set(&self, mode: L1ProxyMode) {
-        self.mode.send_replace(mode);
+        self.shared.state.lock().mode = mode;
+    }
+
+    /// Serves these blobs, given by versioned hash, as a beacon node.
+    pub fn add_blobs(&self, blobs: BTreeMap<B256, Vec<u8>>) {
+        blobs.into_iter().for_each(|(hash, blob)| self.shared.state.lock().blobs.add(hash, &blob));
+    }
+
+    /// Stops serving the blobs with these versioned hashes.
+    pub fn expire(&self, hashes: impl IntoIterator<Item = B256>) {
+        self.shared.state.lock().blobs.expired.extend(hashes);
+    }
+
+    /// Returns the number of requests so far, by JSON-RPC method. Each request in a batch counts, and those for blobs count as `blob`.
+    pub fn requests(&self) -> BTreeMap<String, u64> {
+        self.shared.state.lock().requests.clone()
     }
 }
 
-async fn handle_request(State(shared): State<L1ProxyState>, body: Bytes) -> Response {
-    let mode = *shared.mode.borrow();
-    if mode == L1ProxyMode::Down {
+async fn handle_request(State(proxy): State<Arc<SharedProxy>>, method: Method, uri: Uri, body: Bytes) -> Response {
+    let delay = proxy.state.lock().provider.terms.delay;
+    if !delay.is_zero() {
+        tokio::time::sleep(delay).await;
+    }
+    if proxy.state.lock().mode == L1ProxyMode::Down {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
-    let Ok(request) = serde_json::from_slice::<Value>(&body) else { return StatusCode::BAD_REQUEST.into_response() };
-    let answered = if let Value::Array(many) = request {
-        shared.all(mode, many).await.map(Value::Array)
-    } else {
-        shared.one(mode, request).await
-    };
-    answered.map_or_else(|_| StatusCode::BAD_GATEWAY.into_response(), |answer| Json(answer).into_response())
+    let answered = if method == Method::POST { proxy.call(&body).await } else { proxy.blob(&uri.to_string()).await };
+    answered.unwrap_or_else(|_| StatusCode::BAD_GATEWAY.into_response())
 }
 
-impl L1ProxyState {
-    async fn all(&self, mode: L1ProxyMode, requests: Vec<Value>) -> Result<Vec<Value>> {
-        let mut answers = Vec::with_capacity(requests.len());
-        for request in requests {
-            answers.push(self.one(mode, request).await?);
+impl SharedProxy {
+    async fn call(&self, body: &[u8]) -> Result<Response> {
+        let request: Value = serde_json::from_slice(body)?;
+        let calls = request.as_array().map_or(std::slice::from_ref(&request), Vec::as_slice);
+        let mut answers = Vec::new();
+        for call in calls {
+            match self.admit(call) {
+                Ok(mode) => answers.push(self.answer(mode, call.clone()).await?),
+                Err(refusal) => return Ok(refusal.into_response()),
+            }
         }
-        Ok(answers)
+        Ok(Json(if request.is_array() { Value::Array(answers) } else { answers.remove(0) }).into_response())
     }
 
-    async fn one(&self, mode: L1ProxyMode, mut request: Value) -> Result<Value> {
-        let method = request.get("method").and_then(Value::as_str).unwrap_or_default().to_owned();
-        self.requests.send_modify(|requests| *requests.entry(method.clone()).or_default() += 1);
-        if let Some(mut instead) = mode.fake_response(&request) {
-            instead["jsonrpc"] = json!("2.0");
-            instead["id"] = request.get("id").cloned().unwrap_or_default();
+    /// Counts a request, and returns the mode in which to answer it or the provider's refusal.
+    fn admit(&self, request: &Value) -> Result<L1ProxyMode, provider::Refusal> {
+        let ProxyState { mode, provider, requests, head, .. } = &mut *self.state.lock();
+        *requests.entry(method_of(request).to_owned()).or_default() += 1;
+        provider.refusal(request, *head, Instant::now()).map_or(Ok(mode.of_member(requests.values().sum())), Err)
+    }
+
+    async fn answer(&self, mode: L1ProxyMode, mut request: Value) -> Result<Value> {
+        let (method, asks_for_head) = (method_of(&request).to_owned(), request["params"][0] == "latest");
+        let is_expired = method == "anvil_getBlobByHash" && self.state.lock().blobs.is_expired(&request["params"].to_string());
+        if let Some(mut instead) = is_expired.then(|| json!({"result": null})).or_else(|| mode.fake_response(&request)) {
+            (instead["jsonrpc"], instead["id"]) = (json!("2.0"), request["id"].take());
             return Ok(instead);
         }
         let (mode, head) = if let L1ProxyMode::LateBlocks(delay) = mode {
             let (number, age) = self.head().await?;
             (L1ProxyMode::Lag(u64::from(age < delay)), number)
-        } else if matches!(mode, L1ProxyMode::Lag(_)) {
+        } else if matches!(mode, L1ProxyMode::Lag(_) | L1ProxyMode::LogsLag(_)) {
             (mode, self.head().await?.0)
         } else {
             (mode, 0)
         };
         mode.rewrite_request(&mut request, head);
         let mut answer = self.ask(&request).await?;
+        if asks_for_head && let Ok(number) = parse_quantity(&answer["result"]["number"]) {
+            self.state.lock().head = number;
+        }
         mode.rewrite_response(&method, head, &mut answer);
         Ok(answer)
+    }
+
+    async fn blob(&self, path: &str) -> Result<Response> {
+        let own_response = {
+            let mut state = self.state.lock();
+            *state.requests.entry("blob".to_owned()).or_default() += 1;
+            if state.blobs.is_expired(path) {
+                return Ok(StatusCode::NOT_FOUND.into_response());
+            }
+            state.blobs.beacon_response(path)
+        };
+        if let Some(response) = own_response {
+            return Ok(response.into_response());
+        }
+        let response = self.client.get(self.l1.blob_url.join(path)?).send().await?;
+        Ok((response.status(), response.bytes().await?).into_response())
     }
 
     /// Returns the number and the age of L1's newest block.
@@ -245,73 +206,10 @@ impl L1ProxyState {
     }
 
     async fn ask(&self, request: &Value) -> Result<Value> {
-        Ok(self.client.post(&self.target).json(request).send().await?.json().await?)
+        Ok(self.client.post(self.l1.rpc_url.as_str()).json(request).send().await?.json().await?)
     }
 }
 
-/// Checks whether an `eth_call` request calls the function with this `signature`.
-fn calls(request: &Value, signature: &str) -> bool {
-    request["params"].to_string().contains(&alloy::hex::encode_prefixed(&alloy::primitives::keccak256(signature)[..4]))
-}
-
-/// Returns the transaction hash of a hex-encoded raw transaction.
-fn hash_of(raw: &str) -> Value {
-    let bytes = alloy::hex::decode(raw).unwrap_or_default();
-    json!(alloy::primitives::keccak256(bytes))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn call(method: &str, params: Value) -> Value {
-        json!({"jsonrpc": "2.0", "id": 7, "method": method, "params": params})
-    }
-
-    #[test]
-    fn a_lagging_l1_proxy_rewrites_requests_and_responses_to_an_older_head() {
-        let lag = L1ProxyMode::Lag(3);
-        let mut request = call("eth_getLogs", json!([{"fromBlock": "0x1", "toBlock": "latest"}]));
-        lag.rewrite_request(&mut request, 10);
-        assert_eq!(request["params"], json!([{"fromBlock": "0x1", "toBlock": "0x7"}]));
-        let mut request = call("eth_call", json!([{"to": "0xab"}, "latest"]));
-        lag.rewrite_request(&mut request, 10);
-        assert_eq!(request["params"], json!([{"to": "0xab"}, "0x7"]));
-        let mut answer = json!({"result": "0xa"});
-        lag.rewrite_response("eth_blockNumber", 10, &mut answer);
-        assert_eq!(answer["result"], "0x7");
-        let mut answer = json!({"result": {"blockNumber": "0x8"}});
-        lag.rewrite_response("eth_getTransactionReceipt", 10, &mut answer);
-        assert!(answer["result"].is_null(), "not yet mined");
-    }
-
-    #[test]
-    fn each_faulty_l1_proxy_mode_falsifies_the_rpc_method_it_targets() {
-        let asked = call("eth_getTransactionCount", json!(["0xab", "latest"]));
-        for mode in L1ProxyMode::LIES {
-            assert!(mode.fake_response(&asked).is_none(), "{mode:?}");
-        }
-        let mut answer = json!({"result": "0x5"});
-        L1ProxyMode::NonceAhead.rewrite_response("eth_getTransactionCount", 0, &mut answer);
-        assert_eq!(answer["result"], "0x6");
-        L1ProxyMode::NonceBehind.rewrite_response("eth_getTransactionCount", 0, &mut answer);
-        assert_eq!(answer["result"], "0x5");
-        assert_eq!(L1ProxyMode::NoLogs.fake_response(&call("eth_getLogs", json!([]))).unwrap()["result"], json!([]));
-        let mut final_block = call("eth_getBlockByNumber", json!(["finalized", false]));
-        L1ProxyMode::AllFinal.rewrite_request(&mut final_block, 0);
-        assert_eq!(final_block["params"], json!(["latest", false]));
-        let mut block = json!({"result": {"timestamp": "0x10"}});
-        L1ProxyMode::FutureTimestamps.rewrite_response("eth_getBlockByNumber", 0, &mut block);
-        assert_eq!(block["result"]["timestamp"], "0x88");
-    }
-
-    #[test]
-    fn the_l1_proxy_returns_a_hash_for_a_dropped_tx_and_an_error_for_an_underpriced_tx() {
-        let send = call("eth_sendRawTransaction", json!(["0x02"]));
-        let taken = L1ProxyMode::DropSends.fake_response(&send).unwrap();
-        assert_eq!(taken["result"], json!(alloy::primitives::keccak256([2])));
-        let refused = L1ProxyMode::Underpriced.fake_response(&send).unwrap();
-        assert_eq!(refused["error"]["message"], "replacement transaction underpriced");
-        assert!(L1ProxyMode::Honest.fake_response(&send).is_none());
-    }
+fn method_of(request: &Value) -> &str {
+    request["method"].as_str().unwrap_or_default()
 }

@@ -3,12 +3,13 @@
 //!
 //! A scenario runs in these steps:
 //!
-//! 1. The harness starts a [`world::World`], which is a development L1 and three [`replica::ReplicaProcess`] processes with their
-//!    own directories.
+//! 1. The harness starts a development L1 ([`test_chain::TestChain`]). It or the scenario prepares a [`cluster::TestCluster`] of
+//!    three replicas, in either mode. A [`world::World`] is an L1 with one cluster.
 //! 2. The scenario (see [`scenario`]) injects a fault. For example, it pauses the leader at a [`failpoint`] and kills it.
 //! 3. The scenario observes the replicas' status ports and L1 (see [`chain`]), and records its checks in a
 //!    [`report::ScenarioOutcome`].
-//! 4. The [`judge`] module passes every outlet record and the checkpoints on L1 to the oracles of `ollin-chaos`.
+//! 4. The [`judge`] module passes every outlet record, the nodes' own signatures and the checkpoints on L1 to the oracles of
+//!    `ollin-chaos`.
 //! 5. The [`report`] module prints the results.
 //!
 //! The harness never reads the signing log, and never just waits for time to pass. Every wait is for a condition and has a
@@ -24,6 +25,7 @@ pub mod chain;
 pub mod child;
 pub mod classify;
 pub mod clock;
+pub mod cluster;
 pub mod companion_drill;
 pub mod contract;
 pub mod drill;
@@ -31,7 +33,6 @@ pub mod drop_in;
 pub mod explorer;
 pub mod failpoint;
 pub mod fake_clock;
-pub mod history_proxy;
 pub mod idle_clients;
 pub mod judge;
 pub mod l1_proxy;
@@ -41,12 +42,14 @@ pub mod network;
 pub mod official;
 pub mod peering;
 pub mod postgres;
+pub mod program;
 pub mod prometheus;
 pub mod proxy;
 pub mod replica;
 pub mod report;
 pub mod rpc;
 pub mod scenario;
+pub mod test_chain;
 pub mod traffic;
 pub mod wait;
 pub mod wallet;

@@ -47,17 +47,14 @@ struct VirtualHost {
 pub struct VirtualNetwork {
     hosts: BTreeMap<u64, VirtualHost>,
     logs: PathBuf,
-    /// The directory that holds one anchor directory for each replica. It is on an in-memory file system, as anchors require.
-    anchors: PathBuf,
 }
 
 impl VirtualNetwork {
-    /// Creates the bridge. The processes that keep the namespaces alive will log to `logs`, and the replicas' anchors will be
-    /// stored under `anchors`.
+    /// Creates the bridge. The processes that keep the namespaces alive will log to `logs`.
     ///
     /// # Errors
     /// When the harness is not in a private network namespace, or lacks permission to configure it.
-    pub fn start(logs: &Path, anchors: &Path) -> Result<Self> {
+    pub fn start(logs: &Path) -> Result<Self> {
         ensure!(is_private_namespace()?, "the harness has to be in a network namespace of its own: `unshare --net`");
         ip(&["link", "set", "lo", "up"])?;
         // Delete any devices left by an earlier test cluster, because the kernel cleans up its namespaces asynchronously.
@@ -71,7 +68,7 @@ impl VirtualNetwork {
             ip(&["addr", "add", &format!("{address}/24"), "dev", BRIDGE])?;
         }
         ip(&["link", "set", BRIDGE, "up"])?;
-        Ok(Self { hosts: BTreeMap::new(), logs: logs.to_owned(), anchors: anchors.to_owned() })
+        Ok(Self { hosts: BTreeMap::new(), logs: logs.to_owned() })
     }
 
     /// Returns the IP address of a replica's simulated host.
@@ -119,16 +116,6 @@ impl VirtualNetwork {
     /// When there is no such host.
     pub fn prefix(&self, id: u64) -> Result<Vec<OsString>> {
         Ok(vec![which("nsenter")?.into(), self.of(id)?.nsenter_argument(), "--".into()])
-    }
-
-    /// Returns the directory for a replica's anchor, creating it if needed.
-    ///
-    /// # Errors
-    /// When the directory cannot be made.
-    pub fn anchors(&self, id: u64) -> Result<PathBuf> {
-        let directory = self.anchors.join(format!("replica-{id}"));
-        std::fs::create_dir_all(&directory).with_context(|| format!("making {}", directory.display()))?;
-        Ok(directory)
     }
 
     /// Drops all packets from replica `from` to replica `to`. The opposite direction is not affected.

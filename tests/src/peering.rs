@@ -27,6 +27,7 @@ use crate::official::{LOOPBACK_P2P_SETTINGS, OfficialNodeProcess};
 use crate::port;
 use crate::proxy::TcpProxy;
 use crate::rpc::Rpc;
+use crate::test_chain::outlet_paths;
 use crate::wait::until;
 use crate::world::World;
 
@@ -112,7 +113,7 @@ impl MixedCommittee {
                 identities.iter().zip(&proxies).map(|(identity, proxy)| identity.record_at(&facts, proxy.address().port()));
             let listed =
                 through_proxies.chain(later.iter().map(|identity| identity.record(&facts))).map(|record| record.to_string());
-            let replica = world.replica_mut(id)?;
+            let replica = world.replica_mut(id);
             replica.set_env("P2P_TRUSTED_PEERS", listed.collect::<Vec<_>>().join(","));
             replica.set_env("KEY_STORE_DIRECTORY", &keystore);
             LOOPBACK_P2P_SETTINGS.iter().chain(settings).for_each(|(name, value)| replica.set_env(name, *value));
@@ -220,7 +221,7 @@ pub async fn proposer(world: &World, slot: u64) -> Result<(KeyOwner, B256)> {
 /// When no replica has signed the bundle.
 pub fn bundle_signed_ms(world: &World, slot: u64) -> Result<u64> {
     let mut times = Vec::new();
-    for record in world.outlet_paths().into_iter().filter_map(|path| std::fs::read_to_string(path).ok()) {
+    for record in outlet_paths(world.directory())?.into_iter().filter_map(|path| std::fs::read_to_string(path).ok()) {
         let lines = record.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
         let bundles = lines.filter(|line| line["slot"] == slot && line["kind"] == "attestations_and_signers");
         times.extend(bundles.filter_map(|line| line["time_ms"].as_u64()));

@@ -11,10 +11,11 @@ use nix::unistd::{User, geteuid};
 use tempfile::TempDir;
 
 use crate::child::{Child, ProcessSpec, run};
+use crate::drop_in::NodeAccess;
 use crate::drop_in::wire::PgTestClient;
-use crate::drop_in::{NodeAccess, STEP_TIMEOUT};
 use crate::network::which;
 use crate::port;
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 /// A PostgreSQL server on the loopback address that accepts every login without a password. The superuser is `postgres`, and
@@ -89,6 +90,7 @@ impl PostgresServer {
     pub fn access(&self, database: &str) -> NodeAccess {
         NodeAccess {
             client_name: "",
+            signatures_file: None,
             hosts: vec![Ipv4Addr::LOCALHOST],
             database_port: self.port,
             signer_port: None,

@@ -1,39 +1,59 @@
 //! Makes tests of the commands of `chaos`: drills, planted faults, the simulation, disk faults and the models.
 
+use std::ops::Range;
 use std::path::Path;
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use ollin_planted::Fault;
+use ollin_tests::cluster::ClusterMode;
 use ollin_tests::drill::{DrillName, DrillSize};
+use ollin_tests::program::program;
 use ollin_tests::scenario::ScenarioOptions;
-use ollin_tests::world::program;
 
 use crate::SystemTest;
 use crate::process::{self, ROOT};
 
-const SIMULATED_SEEDS: usize = 2_000;
-const SEEDS_PER_TEST: usize = 100;
+/// The number of tests that run seeds of the simulation in each mode.
+const SIMULATION_TESTS: usize = 20;
+const NATIVE_SEEDS_PER_TEST: usize = 100;
+/// The number of seeds of one test in drop-in mode, whose runs are longer.
+const DROP_IN_SEEDS_PER_TEST: usize = 30;
 
 const NEEDS_BUILD: &str = "a build of the workspace with the feature ollin/failpoints";
 
 pub(crate) fn tests(options: ScenarioOptions) -> Result<Vec<SystemTest>> {
-    let mut tests: Vec<SystemTest> = DrillName::value_variants().iter().map(|name| drill(*name, options)).collect();
+    let mut tests = Vec::new();
+    for mode in [ClusterMode::Native, ClusterMode::DropIn] {
+        tests
+            .extend(DrillName::value_variants().iter().filter(|name| name.runs_in(mode)).map(|name| drill(*name, mode, options)));
+    }
     tests.extend(["shared-hosts", "multi-region"].map(|timers| companion_drill(timers, options.seed)));
     tests.extend(fault_names()?.iter().map(|name| planted_fault(name)));
-    tests.extend((0..SIMULATED_SEEDS).step_by(SEEDS_PER_TEST).map(simulation));
+    for (mode, seeds) in [(ClusterMode::Native, NATIVE_SEEDS_PER_TEST), (ClusterMode::DropIn, DROP_IN_SEEDS_PER_TEST)] {
+        tests.extend((0..SIMULATION_TESTS).map(|number| simulation(mode, number * seeds..(number + 1) * seeds)));
+    }
     tests.extend(["leader", "follower", "recovering"].map(disk_faults));
     tests.push(chaos("model::all-states", "No reachable state violates a safety property", NEEDS_BUILD, "model --full".into()));
     Ok(tests)
 }
 
-fn drill(drill: DrillName, ScenarioOptions { form, seed }: ScenarioOptions) -> SystemTest {
+/// Returns the prefix of a test's name and the flag of `chaos` for a mode.
+const fn prefix_and_flag(mode: ClusterMode) -> (&'static str, &'static str) {
+    match mode {
+        ClusterMode::Native => ("", "--mode native"),
+        ClusterMode::DropIn => ("drop-in-", "--mode drop-in"),
+    }
+}
+
+fn drill(drill: DrillName, mode: ClusterMode, ScenarioOptions { form, seed }: ScenarioOptions) -> SystemTest {
     let (name, rounds) = (drill.cli_name(), drill.rounds(form.pick(DrillSize::Push, DrillSize::Full)));
+    let (prefix, flag) = prefix_and_flag(mode);
     chaos(
-        &format!("drill::{name}"),
+        &format!("drill::{prefix}{name}"),
         "The cluster recovers from this fault and signs nothing twice",
         "the development L1, network namespaces and libfaketime",
-        format!("drill {name} --times {rounds} --seed {seed}"),
+        format!("drill {name} {flag} --times {rounds} --seed {seed}"),
     )
 }
 
@@ -51,10 +71,15 @@ fn planted_fault(name: &str) -> SystemTest {
     chaos(&format!("museum::{name}"), "A test catches this planted fault", NEEDS_BUILD, format!("museum --only {name}"))
 }
 
-fn simulation(first: usize) -> SystemTest {
-    let end = first + SEEDS_PER_TEST;
+fn simulation(mode: ClusterMode, Range { start: first, end }: Range<usize>) -> SystemTest {
+    let (prefix, flag) = prefix_and_flag(mode);
     let shows = "Simulated clusters stay safe and live under random faults";
-    chaos(&format!("simulation::seeds-{first}-to-{}", end - 1), shows, NEEDS_BUILD, format!("simulate --seeds {first}..{end}"))
+    chaos(
+        &format!("simulation::{prefix}seeds-{first}-to-{}", end - 1),
+        shows,
+        NEEDS_BUILD,
+        format!("simulate {flag} --seeds {first}..{end}"),
+    )
 }
 
 fn disk_faults(role: &str) -> SystemTest {

@@ -2,8 +2,8 @@
 
 use anyhow::{Result, ensure};
 use libtest_mimic::Trial;
+use ollin_tests::program::cache_directory;
 use ollin_tests::scenario::{SCENARIOS, Scenario, ScenarioOptions};
-use ollin_tests::world::cache_directory;
 
 use crate::SystemTest;
 

@@ -219,7 +219,7 @@ async fn next_round(facts: &DevL1Info, listener: &mut HarnessPeer) -> Result<Slo
 async fn kill_while_collecting(world: &mut World, peering: &MixedCommittee) -> Result<u64> {
     peering.connect(world).await?;
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    let failpoints = world.replica(leader)?.failpoints().clone();
+    let failpoints = world.replica(leader).failpoints().clone();
     failpoints.arm(Failpoint::Collecting)?;
     let slot = failpoints.wait_for_hit(Failpoint::Collecting, world.clock().slots(24)).await?.slot;
     let killed_ms = world.kill(leader)?;

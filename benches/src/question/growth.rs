@@ -73,9 +73,9 @@ async fn measure(setting: &BenchSettings, (megabytes, pending): (u64, u64)) -> R
     start_with_archive(&mut world, megabytes).await?;
     let leader = world.wait_for_leader(None, SETTLE_TIMEOUT).await?.0;
     let deposit = traffic::build_public_tx(&world, &[], &[contract::deposit(PAYER, u128::MAX >> 1)]);
-    traffic::slot_of(&world, traffic::send(world.replica(leader)?.public(), &deposit).await?).await?;
+    traffic::slot_of(&world, traffic::send(world.replica(leader).public(), &deposit).await?).await?;
 
-    let (leader, template) = (world.replica(leader)?, test_transaction(world.l1_info().rollup_version, 0));
+    let (leader, template) = (world.replica(leader), test_transaction(world.l1_info().rollup_version, 0));
     let mut transfers = (1..).map(|number| transfer(&template, number));
     // New blocks keep removing transfers from the pool, so send more until the pool has reached its target size.
     while let Some(lacking) = pending
@@ -108,7 +108,7 @@ async fn measure(setting: &BenchSettings, (megabytes, pending): (u64, u64)) -> R
 /// restarts the replicas listed in [`RUNNING`].
 async fn start_with_archive(world: &mut World, megabytes: u64) -> Result<()> {
     for id in 1..=3 {
-        let replica = world.replica_mut(id)?;
+        let replica = world.replica_mut(id);
         replica.set_env("P2P_MAX_PENDING_TX_COUNT", "16384");
         replica.set_env("SEQ_MAX_TX_PER_BLOCK", BLOCK.to_string());
         replica.start()?;
@@ -118,8 +118,8 @@ async fn start_with_archive(world: &mut World, megabytes: u64) -> Result<()> {
     (1..=3).try_for_each(|id| world.kill(id).map(drop))?;
     let tables = made_up::write_tables(&world.directory().join("tables"), megabytes)?;
     for id in RUNNING {
-        tables.add_to(&world.replica(id)?.directory().join("data/archiver"))?;
-        world.replica_mut(id)?.start()?;
+        tables.add_to(&world.replica(id).directory().join("data/archiver"))?;
+        world.replica_mut(id).start()?;
     }
     Ok(())
 }

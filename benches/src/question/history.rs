@@ -92,7 +92,7 @@ async fn make_chain(world: &mut World, blocks: u64) -> Result<u64> {
 }
 
 async fn measure_replica(world: &mut World, id: u64, height: u64) -> Result<ChainSyncTimes> {
-    let replica = world.replica_mut(id)?;
+    let replica = world.replica_mut(id);
     for store in ["data/archiver", "data/pool"] {
         std::fs::remove_dir_all(replica.directory().join(store))?;
     }

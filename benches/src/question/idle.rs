@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use ollin_dev_l1::{Prover, RollupProfile};
 use ollin_protocol::official::Family;
-use ollin_tests::drop_in::{CompanionProcess, DropInCluster, SignerClient, TypedDataContracts, attesters};
+use ollin_tests::cluster::TestCluster;
+use ollin_tests::drop_in::{CompanionProcess, SignerClient, TypedDataContracts, attesters};
 use ollin_tests::l1_proxy::{L1Proxy, L1ProxyMode};
 use ollin_tests::world::World;
 
@@ -72,14 +73,14 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
 }
 
 /// Starts and creates the measured cluster, with the default timers. Returns it with each replica's own L1 endpoint.
-async fn start_signing_cluster(world: &World) -> Result<(DropInCluster, Vec<L1Proxy>)> {
+async fn start_signing_cluster(world: &World) -> Result<(TestCluster, Vec<L1Proxy>)> {
     let (keys, mut endpoints) = (attesters(0..KEYS), Vec::new());
-    let mut cluster = DropInCluster::prepare_beside(world, "signing", &keys).await?;
+    let mut cluster = TestCluster::prepare(&world.site, "signing", &keys).await?;
     drop_in::remove_test_settings(&mut cluster);
     for replica in &mut cluster.replicas {
-        let endpoint = L1Proxy::start(world.l1_info().rpc_url.as_str()).await?;
+        let endpoint = L1Proxy::start(world.l1_info()).await?;
         endpoint.set(L1ProxyMode::LateBlocks(BLOCK_DELAY));
-        replica.set_env("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", endpoint.port()));
+        replica.set_env("ETHEREUM_HOSTS", endpoint.url());
         replica.use_default_timers();
         endpoints.push(endpoint);
     }
@@ -94,7 +95,7 @@ async fn wait_for_end(world: &World, slot: u64) {
     tokio::time::sleep(Duration::from_millis(end_ms.saturating_sub(ollin_tests::clock::now_ms()))).await;
 }
 
-fn totals(cluster: &DropInCluster, endpoints: &[L1Proxy]) -> Result<Vec<Totals>> {
+fn totals(cluster: &TestCluster, endpoints: &[L1Proxy]) -> Result<Vec<Totals>> {
     let mut totals = Vec::new();
     for (replica, endpoint) in cluster.replicas.iter().zip(endpoints) {
         let processor_time = process::cpu_time(replica.child().context("a replica has ended")?.pid())?;

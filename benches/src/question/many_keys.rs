@@ -9,9 +9,9 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use ollin_dev_l1::{DevAccount, NextRollup, RollupProfile};
 use ollin_protocol::official::Family;
-use ollin_tests::drop_in::{
-    CompanionProcess, DropInCluster, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, TestRollup, attesters,
-};
+use ollin_tests::cluster::TestCluster;
+use ollin_tests::drop_in::{CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, attesters};
+use ollin_tests::test_chain::TestChain;
 
 use crate::drop_in::{self, PAUSE};
 use crate::process;
@@ -26,7 +26,7 @@ const SLOTS: u64 = 30;
 
 /// A cluster, and a node that signs at its signer port through a companion.
 struct MeasuredCluster {
-    cluster: DropInCluster,
+    cluster: TestCluster,
     leader: u64,
     _companion: CompanionProcess,
     node: SignerClient,
@@ -86,7 +86,7 @@ impl MeasuredCluster {
             let added = cluster.ollin(leader, &words).await?.ensure_success()?;
             rollups.push((*rollup, added.json["floor"].as_u64().context("`rollup add` names no floor")?));
         }
-        let replicas = cluster.access("node-1", &DropInCluster::ids_starting_with(leader));
+        let replicas = cluster.access("node-1", &TestCluster::ids_starting_with(leader));
         let companion = CompanionProcess::start(&replicas, &cluster.directory.join("companion")).await?;
         companion.wait_until_preferred(cluster.host(leader)).await?;
         let node = SignerClient::new(companion.access.clone(), Family::V5, site.rollup)?;

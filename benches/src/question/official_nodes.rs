@@ -6,7 +6,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use ollin_dev_l1::RollupProfile;
 use ollin_protocol::official::Family;
-use ollin_tests::drop_in::{CompanionProcess, DropInCluster, NodeAccess, TestChain, attester};
+use ollin_tests::cluster::TestCluster;
+use ollin_tests::drop_in::{CompanionProcess, NodeAccess, attester};
+use ollin_tests::test_chain::TestChain;
 use serde_json::json;
 
 use crate::drop_in::{self, PAUSE};
@@ -57,7 +59,7 @@ async fn measure(setting: &BenchSettings, official: &mut OfficialSignerProcess, 
     cluster.start().await?;
     site.wait_for_slot(cluster.create(Family::V4, &attesters).await? + 1).await?;
 
-    let direct = cluster.access("node-1", &DropInCluster::ids_starting_with(cluster.leader().await?));
+    let direct = cluster.access("node-1", &TestCluster::ids_starting_with(cluster.leader().await?));
     let companion = CompanionProcess::start(&direct, &setting.path("companion")).await?;
     companion.wait_until_preferred(direct.hosts[0]).await?;
     official.use_chain(&drop_in::describe_chain(&site, &cluster, &attesters))?;

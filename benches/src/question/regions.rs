@@ -8,8 +8,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use ollin_dev_l1::RollupProfile;
 use ollin_protocol::official::Family;
-use ollin_tests::drop_in::{CompanionProcess, DropInCluster, NodeAccess, TestChain, attesters};
+use ollin_tests::cluster::TestCluster;
+use ollin_tests::drop_in::{CompanionProcess, NodeAccess, attesters};
 use ollin_tests::port;
+use ollin_tests::test_chain::TestChain;
 use serde_json::json;
 
 use crate::drop_in::{self, PAUSE};
@@ -68,8 +70,7 @@ async fn measure(setting: &BenchSettings, mut official: OfficialSignerProcess, p
 
     let leader = cluster.leader().await?;
     let (mut companions, mut subjects) = (Vec::new(), Vec::new());
-    for (((login, region), nearest), postgres) in
-        NODES.into_iter().zip(DropInCluster::ids_starting_with(leader)).zip(postgres_urls)
+    for (((login, region), nearest), postgres) in NODES.into_iter().zip(TestCluster::ids_starting_with(leader)).zip(postgres_urls)
     {
         let companion = CompanionProcess::start(&access_beside(&cluster, login, nearest)?, &setting.path(login)).await?;
         companion.wait_until_preferred(cluster.host(nearest)).await?;
@@ -86,7 +87,7 @@ async fn measure(setting: &BenchSettings, mut official: OfficialSignerProcess, p
 }
 
 /// Puts each replica into a region of its own. A proxy takes the replica's registered address, and the replica listens behind it.
-fn separate_replicas(cluster: &mut DropInCluster) -> Result<()> {
+fn separate_replicas(cluster: &mut TestCluster) -> Result<()> {
     cluster.use_timer_profile("multi-region");
     for (replica, port) in cluster.replicas.iter_mut().zip(port::free(3)?) {
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
@@ -98,8 +99,8 @@ fn separate_replicas(cluster: &mut DropInCluster) -> Result<()> {
 
 /// Returns the way to the replicas from the region of the replica `nearest`. That replica is listed last, so that the companion
 /// has to find it.
-fn access_beside(cluster: &DropInCluster, login: &str, nearest: u64) -> Result<NodeAccess> {
-    let [_, second, third] = DropInCluster::ids_starting_with(nearest);
+fn access_beside(cluster: &TestCluster, login: &str, nearest: u64) -> Result<NodeAccess> {
+    let [_, second, third] = TestCluster::ids_starting_with(nearest);
     let (direct, proxied) = (cluster.access(login, &[second, third, nearest]), port::free(2)?);
     for host in direct.hosts.iter().copied() {
         let delay = if host == cluster.host(nearest) { Duration::ZERO } else { ROUND_TRIP / 2 };

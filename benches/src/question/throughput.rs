@@ -93,7 +93,7 @@ async fn compare(setting: &BenchSettings) -> Result<ReportSection> {
 /// Starts the replicas, and returns them with the leader first.
 async fn start_cluster(world: &mut World) -> Result<Vec<MeasuredNode>> {
     for id in 1..=3 {
-        let replica = world.replica_mut(id)?;
+        let replica = world.replica_mut(id);
         LIMITS.iter().for_each(|(name, value)| replica.set_env(name, *value));
         replica.start()?;
     }

@@ -4,13 +4,14 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use ollin_chaos::TestShard;
+use ollin_tests::cluster::ClusterMode;
 use ollin_tests::companion_drill;
 use ollin_tests::drill::{DrillName, DrillReport, DrillRequest, DrillSize, PROFILE, load_reports, print_summary, run_drills};
 use ollin_tests::network::which;
-use ollin_tests::world::cache_directory;
+use ollin_tests::program::cache_directory;
 
 /// The environment variable that marks a process as already running in its own network and mount namespaces.
 const IN_NAMESPACE_VARIABLE: &str = "OLLIN_DRILL_APART";
@@ -33,6 +34,9 @@ enum DrillCommand {
         /// The number of rounds of each drill.
         #[arg(long, default_value_t = 3)]
         times: u32,
+        /// The use of the cluster. In drop-in mode, two test nodes with companions request the duties.
+        #[arg(long, value_enum, default_value_t)]
+        mode: ClusterMode,
         #[command(flatten)]
         common: CommonDrillArgs,
     },
@@ -52,6 +56,9 @@ enum DrillCommand {
         /// The size of the run, which sets the number of rounds of each drill.
         #[arg(long, default_value = "release")]
         form: DrillSize,
+        /// The use of the cluster. Drills that make no sense in this mode are left out.
+        #[arg(long, value_enum, default_value_t)]
+        mode: ClusterMode,
         /// Skips this drill. May be repeated.
         #[arg(long)]
         without: Vec<DrillName>,
@@ -85,12 +92,12 @@ struct CommonDrillArgs {
 async fn main() -> ExitCode {
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr).init();
     let result = match ScenarioCli::parse().command {
-        DrillCommand::Drill { names, times, common } => drill(&names, |_| times, &common).await,
-        DrillCommand::Gate { form, without, sample, common } => {
+        DrillCommand::Drill { names, times, mode, common } => drill(&names, mode, |_| times, &common).await,
+        DrillCommand::Gate { form, mode, without, sample, common } => {
             let all = DrillName::value_variants().iter().copied();
             let drawn: Vec<DrillName> = sample.map_or_else(|| all.clone().collect(), |sample| sample.of(all.clone()).collect());
-            let names: Vec<DrillName> = drawn.into_iter().filter(|name| !without.contains(name)).collect();
-            drill(&names, |name| name.rounds(form), &common).await
+            let names: Vec<DrillName> = drawn.into_iter().filter(|name| name.runs_in(mode) && !without.contains(name)).collect();
+            drill(&names, mode, |name| name.rounds(form), &common).await
         }
         DrillCommand::Companion { plan, common } => companion(&plan, &common).await,
         DrillCommand::Tally { directory } => load_reports(&directory).map(|reports| verdict(&reports)),
@@ -111,12 +118,21 @@ fn list() {
     }
 }
 
-async fn drill(names: &[DrillName], times: impl Fn(DrillName) -> u32, common: &CommonDrillArgs) -> Result<ExitCode> {
+async fn drill(
+    names: &[DrillName],
+    mode: ClusterMode,
+    times: impl Fn(DrillName) -> u32,
+    common: &CommonDrillArgs,
+) -> Result<ExitCode> {
+    if let Some(name) = names.iter().find(|name| !name.runs_in(mode)) {
+        bail!("the drill {} needs replicas that publish: leave out --mode", name.cli_name());
+    }
     enter_namespaces().await?;
     let seed = common.seed.unwrap_or_else(rand::random);
     println!("seed {seed}");
-    let requests: Vec<DrillRequest> = names.iter().map(|name| DrillRequest { name: *name, times: times(*name), seed }).collect();
-    let reports = run_drills(&requests, &common.run_directory()?).await;
+    let requests: Vec<DrillRequest> =
+        names.iter().map(|name| DrillRequest { name: *name, mode, times: times(*name), seed }).collect();
+    let reports = tokio::task::LocalSet::new().run_until(run_drills(&requests, &common.run_directory()?)).await;
     Ok(verdict(&reports))
 }
 

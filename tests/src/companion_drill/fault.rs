@@ -8,11 +8,12 @@ use anyhow::{Context, Result};
 use nix::sys::signal::Signal::{SIGCONT, SIGSTOP};
 use tokio::time::{Instant, sleep};
 
-use crate::drop_in::{CompanionProcess, DropInCluster, STEP_TIMEOUT};
+use crate::cluster::TestCluster;
+use crate::drop_in::CompanionProcess;
 use crate::idle_clients::IdleClients;
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::log_collector::LogCollector;
-use crate::network::VirtualNetwork;
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 /// The time for which the drill keeps a replica paused with SIGSTOP. It is longer than every timeout of a companion.
@@ -45,8 +46,7 @@ pub(super) enum CompanionDrillFault {
 /// The handles that the companion drill needs to inject a fault into a replica or the network, and to see when the signing nodes
 /// have recovered from it.
 pub(super) struct FaultInjector<'a> {
-    pub(super) cluster: DropInCluster,
-    pub(super) network: VirtualNetwork,
+    pub(super) cluster: TestCluster,
     pub(super) endpoints: [L1Proxy; 3],
     /// The readers of the logs of the replicas and the companions.
     pub(super) collectors: Vec<LogCollector>,
@@ -105,15 +105,15 @@ impl FaultInjector<'_> {
                 self.cluster.signal(victim, SIGCONT)?;
             }
             CompanionDrillFault::VanishedHost => {
-                self.network.unplug(victim)?;
+                self.cluster.network()?.unplug(victim)?;
                 self.cluster.power_off(victim)?;
                 sleep(VANISH_DURATION).await;
-                self.network.plug_in(victim)?;
+                self.cluster.network()?.plug_in(victim)?;
             }
-            CompanionDrillFault::RollingRestart => self.restart(&DropInCluster::ids_starting_with(victim)).await?,
+            CompanionDrillFault::RollingRestart => self.restart(&TestCluster::ids_starting_with(victim)).await?,
             CompanionDrillFault::L1Outage => {
                 self.endpoints.iter().for_each(|endpoint| endpoint.set(L1ProxyMode::Down));
-                self.restart(&DropInCluster::ids_starting_with(victim)).await?;
+                self.restart(&TestCluster::ids_starting_with(victim)).await?;
                 self.cluster.wait_for_warning("l1_missing").await?;
                 self.endpoints.iter().for_each(|endpoint| endpoint.set(L1ProxyMode::Honest));
                 self.cluster.wait_for_end_of_warning("l1_missing").await?;
@@ -143,7 +143,7 @@ impl FaultInjector<'_> {
     /// Restarts the replicas gracefully, one at a time, and lets the nodes attempt some duties afterwards.
     async fn restart(&mut self, replicas: &[u64]) -> Result<()> {
         for id in replicas {
-            self.cluster.restart(*id).await?;
+            self.cluster.restart_gracefully(*id).await?;
         }
         self.await_steps().await
     }

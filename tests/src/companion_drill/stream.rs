@@ -13,7 +13,8 @@ use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::drop_in::{OfficialSignerScript, SigningSetup, TestChain, TestDuty, TestDutyKind, signer_of};
+use crate::drop_in::{OfficialSignerScript, SigningSetup, TestDuty, TestDutyKind, signer_of};
+use crate::test_chain::TestChain;
 
 /// The pause between two duties that the test signers request. It only limits the rate of the load.
 const STEP_INTERVAL: Duration = Duration::from_millis(30);
@@ -39,8 +40,6 @@ struct SignerNode {
 #[derive(Debug, Default)]
 pub(super) struct DutyTally {
     duties: Vec<DutyAttempt>,
-    /// The number of duties for which two different signing roots were signed.
-    pub(super) equivocations: usize,
     /// The number of times that a node's process exited and had to be restarted.
     pub(super) node_exits: usize,
     /// The first few error messages from duties that neither node could sign.
@@ -114,7 +113,6 @@ impl<'a> SignerPair<'a> {
         if roots.is_empty() && tally.errors.len() < MAX_ERRORS_KEPT {
             tally.errors.extend(errors);
         }
-        tally.equivocations += usize::from(roots.len() > 1);
         tally.duties.push(DutyAttempt { began, took, is_signed: !roots.is_empty() });
         Ok(())
     }

@@ -16,8 +16,12 @@ use crate::world::World;
 /// that failpoint if its slot ends first.
 const MAX_RETRIES: u32 = 3;
 
-/// Picks a random failpoint: one that the leader passes during a slot, or the one in the log's disk sync.
+/// Picks a random failpoint: one that the leader passes during a slot, or the one in the log's disk sync. Replicas that only
+/// sign pass just the latter.
 pub(super) fn pick_failpoint(stage: &mut DrillContext<'_>) -> Result<Failpoint> {
+    if stage.nodes.is_some() {
+        return Ok(Failpoint::LogSync);
+    }
     stage.pick(&[Failpoint::SLOT_POINTS.as_slice(), &[Failpoint::LogSync]].concat())
 }
 
@@ -33,7 +37,7 @@ pub(super) async fn hold_leader_at(stage: &mut DrillContext<'_>, point: Failpoin
             loop {
                 let (victim, _) = wait_for_first_at(world, Failpoint::AttemptRecorded).await?;
                 world.l1().pause_mining().await?;
-                let points = world.replica(victim)?.failpoints();
+                let points = world.replica(victim).failpoints();
                 points.arm(point)?;
                 points.release(Failpoint::AttemptRecorded)?;
                 // The leader does not send the transaction if its slot has ended in the meantime, so a timeout is retried.
@@ -49,7 +53,7 @@ pub(super) async fn hold_leader_at(stage: &mut DrillContext<'_>, point: Failpoin
         Failpoint::LogSync => {
             // Every replica syncs its log, so this failpoint is armed only on the leader.
             let (leader, _) = world.wait_for_leader(None, RECOVERY_TIMEOUT).await?;
-            let points = world.replica(leader)?.failpoints();
+            let points = world.replica(leader).failpoints();
             points.clear()?;
             points.arm(point)?;
             // A log sync belongs to no particular slot, so the current slot is returned.
@@ -121,7 +125,7 @@ pub(super) async fn pause_leader(stage: &mut DrillContext<'_>) -> Result<()> {
     let (victim, slot) = hold_leader_at(stage, point).await?;
     stage.world.signal(victim, Signal::SIGSTOP)?;
     // Release the failpoint now, so that on SIGCONT the replica continues at once with its stale state.
-    stage.world.replica(victim)?.failpoints().release(point)?;
+    stage.world.replica(victim).failpoints().release(point)?;
     let stopped_ms = stage.record_fault(victim, format!("stop at {point}, {}", if long { "for a slot" } else { "for a moment" }));
     resume_l1_mining(stage, point).await?;
     let next = stage.wait_for_failover(victim, stopped_ms).await?;
@@ -134,14 +138,14 @@ pub(super) async fn pause_leader(stage: &mut DrillContext<'_>) -> Result<()> {
     let woke_at_ms = now_ms();
     stage.world.signal(victim, Signal::SIGCONT)?;
     stage.wait_until_caught_up(victim).await?;
-    stage.wait_for_checkpoint().await?;
+    stage.wait_for_completed_slot().await?;
     let until_ms = Some(now_ms());
     let leader = stage.wait_until_healthy().await?;
     // If the slot landed during the pause and the term has not changed since the takeover, the resumed replica must have emitted
     // nothing new. Record the resume so that the oracles check this.
-    let is_finished = stage.landed().await?.contains_key(&slot);
+    let is_finished = stage.landed_slots().await?.contains(&slot);
     if long && is_finished && stage.status(leader).await?.term == term {
         stage.world.record_wake(Wake { replica: ReplicaId::new(victim), woke_at_ms, until_ms });
     }
-    stage.world.replica(victim)?.failpoints().clear()
+    stage.world.replica(victim).failpoints().clear()
 }

@@ -7,9 +7,10 @@ use rand::Rng;
 
 use super::context::{DrillContext, RECOVERY_TIMEOUT};
 use crate::clock::now_ms;
+use crate::cluster::TestReplicaKind;
 use crate::failpoint::Failpoint;
 use crate::wait::until;
-use crate::world::{TestReplicaKind, World};
+use crate::world::World;
 
 /// The maximum delay, in milliseconds, from starting a membership command to killing or pausing a replica at a random moment.
 const MAX_INTERRUPT_DELAY_MS: u64 = 400;
@@ -55,7 +56,7 @@ pub(super) async fn members(stage: &mut DrillContext<'_>) -> Result<()> {
         let points = (number == fatal).then_some(FAILPOINTS_BY_STEP[number]);
         run_until_done(stage, words, done, points, id).await?;
         if number == 0 {
-            stage.world.replica_mut(id)?.start()?;
+            stage.world.replica_mut(id).start()?;
             stage.wait_until_caught_up(id).await?;
         }
     }
@@ -180,7 +181,7 @@ async fn interrupt(world: &World, victim: u64, point: Option<Failpoint>, blow: I
     world.signal(victim, Signal::SIGSTOP)?;
     // Release the failpoint now, so that the replica continues at once on SIGCONT.
     if let Some(point) = point {
-        world.replica(victim)?.failpoints().release(point)?;
+        world.replica(victim).failpoints().release(point)?;
     }
     let end = now_ms() + ms;
     let over = || std::future::ready((now_ms() >= end).then_some(()));
@@ -233,10 +234,10 @@ pub(super) async fn rolling_restart(stage: &mut DrillContext<'_>) -> Result<()> 
         let signal = stage.pick(&[Signal::SIGTERM, Signal::SIGKILL])?;
         stage.world.signal(id, signal)?;
         stage.record_fault(id, format!("restart by {signal}"));
-        let replica = stage.world.replica_mut(id)?;
+        let replica = stage.world.replica_mut(id);
         let ended = || std::future::ready((!replica.alive()).then_some(()));
         until(format!("the end of replica {id}"), RECOVERY_TIMEOUT, ended).await?;
         stage.restart(id).await?;
     }
-    stage.wait_for_checkpoint().await.map(|_| ())
+    stage.wait_for_completed_slot().await
 }

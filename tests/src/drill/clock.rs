@@ -16,7 +16,7 @@ pub(super) async fn jump(stage: &mut DrillContext<'_>, monotonic: MonotonicClock
     let leading = stage.random.random_bool(0.5);
     let others = stage.others(leader);
     let victim = if leading { leader } else { stage.pick(&others)? };
-    let dial = FakeClock::install(stage.world.replica_mut(victim)?, monotonic)?;
+    let dial = FakeClock::install(stage.world.replica_mut(victim), monotonic)?;
     stage.restart(victim).await.context("under libfaketime")?;
     if leading {
         stage.make_leader(victim).await?;
@@ -24,12 +24,12 @@ pub(super) async fn jump(stage: &mut DrillContext<'_>, monotonic: MonotonicClock
     let jump = stage.pick(&JUMPS_S)?;
     stage.record_lasting_fault(victim, format!("clock {jump:+} s, {}", if leading { "leading" } else { "following" })).await?;
     dial.set_offset(jump)?;
-    stage.wait_for_checkpoint().await.with_context(|| format!("while the clock of replica {victim} was {jump:+} s off"))?;
+    stage.wait_for_completed_slot().await.with_context(|| format!("while the clock of replica {victim} was {jump:+} s off"))?;
     dial.set_offset(0)?;
     // A real monotonic clock never goes backwards, and the Raft engine stops if it does. So recovery without a restart is
     // expected only if the monotonic clock was left alone.
     let back = if monotonic == MonotonicClock::Real { stage.wait_until_healthy().await.map(|_| ()) } else { Ok(()) };
-    FakeClock::uninstall(stage.world.replica_mut(victim)?);
+    FakeClock::uninstall(stage.world.replica_mut(victim));
     back.with_context(|| format!("after the clock of replica {victim} was {jump:+} s off"))?;
     stage.restart(victim).await
 }

@@ -1,7 +1,7 @@
 //! The helpers from which drill rounds are built: waiting for the cluster, making random choices, recording faults and running
 //! admin commands.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -12,6 +12,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
 use super::history::InjectedFault;
+use super::nodes::DrillNodes;
 use crate::chain::LandedCheckpoint;
 use crate::classify::{Disruption, LeaderlessPeriod};
 use crate::clock::now_ms;
@@ -46,6 +47,8 @@ pub(super) const SLOTS_TO_LAND: u32 = 8;
 #[derive(Debug)]
 pub(super) struct DrillContext<'a> {
     pub world: &'a mut World,
+    /// The nodes that request the duties in drop-in mode.
+    pub nodes: Option<&'a DrillNodes>,
     pub random: StdRng,
     pub faults: Vec<InjectedFault>,
     /// The periods without an active leader, each from a leader's fault until the harness saw the next leader.
@@ -61,8 +64,7 @@ pub(super) struct DrillContext<'a> {
 impl DrillContext<'_> {
     /// Waits until every replica is running and has caught up. Returns the leader's id.
     pub(super) async fn wait_until_healthy(&mut self) -> Result<u64> {
-        let ids: Vec<u64> = self.world.replicas().iter().map(ReplicaProcess::id).collect();
-        for id in ids {
+        for id in self.world.ids() {
             self.wait_until_caught_up(id).await?;
         }
         self.world.wait_until_settled(RECOVERY_TIMEOUT).await
@@ -144,6 +146,15 @@ impl DrillContext<'_> {
         Ok(next)
     }
 
+    /// Waits until a further slot is completed. In native mode its checkpoint is then on L1.
+    pub(super) async fn wait_for_completed_slot(&self) -> Result<()> {
+        let Some(nodes) = self.nodes else { return self.wait_for_checkpoint().await.map(drop) };
+        let before = nodes.completed_slots().len();
+        let has_grown = || std::future::ready((nodes.completed_slots().len() > before).then_some(()));
+        let max_wait = self.world.clock().slots(SLOTS_TO_LAND) + Duration::from_secs(20);
+        until("a further signed bundle", max_wait, has_grown).await.map_err(|fault| self.world.with_log_tails(fault))
+    }
+
     /// Waits until a checkpoint lands in an L1 block after the current head, and returns that checkpoint.
     pub(super) async fn wait_for_checkpoint(&self) -> Result<LandedCheckpoint> {
         let head = || async { self.world.chain().head_number().await.ok() };
@@ -154,21 +165,21 @@ impl DrillContext<'_> {
         landed.map_err(|fault| anyhow::Error::new(fault).context(self.world.log_tails(8)))
     }
 
-    /// Returns all checkpoints on L1, by slot.
-    pub(super) async fn landed(&self) -> Result<BTreeMap<u64, LandedCheckpoint>> {
-        landed(self.world).await
+    /// Returns the slots that have a checkpoint on L1. There are none in drop-in mode, because the test nodes do not publish.
+    pub(super) async fn landed_slots(&self) -> Result<BTreeSet<u64>> {
+        Ok(self.world.site.landed().await?.into_keys().collect())
     }
 
     /// Returns the cluster status as replica `id` reports it, retrying until the replica responds.
     pub(super) async fn status(&self, id: u64) -> Result<ClusterStatus> {
-        let look = || async { self.world.replica(id).ok()?.status().await };
+        let look = || async { self.world.find_replica(id)?.status().await };
         until(format!("the status of replica {id}"), RECOVERY_TIMEOUT, look).await.map_err(Into::into)
     }
 
     /// Waits until replica `id` reports that it is not the active leader.
     pub(super) async fn wait_until_inactive(&self, id: u64) -> Result<()> {
         let look = || async {
-            let status = self.world.replica(id).ok()?.status().await?;
+            let status = self.world.find_replica(id)?.status().await?;
             (status.replica.duty_state != DutyState::Active).then_some(())
         };
         Ok(until(format!("replica {id} to stand by"), RECOVERY_TIMEOUT, look).await?)
@@ -179,7 +190,7 @@ impl DrillContext<'_> {
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         loop {
             self.world.supervise(id)?;
-            let look = || async { self.world.replica(id).ok()?.status().await?.halted.filter(|reason| reason.contains(words)) };
+            let look = || async { self.world.find_replica(id)?.status().await?.halted.filter(|reason| reason.contains(words)) };
             match until(format!("replica {id} to take no part and to name '{words}'"), EXIT_CHECK_INTERVAL, look).await {
                 Ok(said) => return Ok(said),
                 Err(fault) if Instant::now() >= deadline => {
@@ -236,8 +247,8 @@ impl DrillContext<'_> {
 
     /// Kills a replica's process in whatever state it is, starts it again, and waits until it has caught up.
     pub(super) async fn restart(&mut self, id: u64) -> Result<()> {
-        self.world.replica_mut(id)?.kill()?;
-        self.world.replica_mut(id)?.start()?;
+        self.world.replica_mut(id).kill()?;
+        self.world.replica_mut(id).start()?;
         self.wait_until_caught_up(id).await
     }
 
@@ -255,17 +266,5 @@ impl DrillContext<'_> {
             }
         }
         self.world.recover().await
-    }
-}
-
-/// Returns all checkpoints on L1, by slot. Reading them takes hundreds of requests, and the whole read is retried if any request
-/// fails.
-pub(super) async fn landed(world: &World) -> Result<BTreeMap<u64, LandedCheckpoint>> {
-    let deadline = Instant::now() + L1_TIMEOUT;
-    loop {
-        match world.chain().landed().await {
-            Err(_) if Instant::now() < deadline => tokio::time::sleep(RETRY_DELAY).await,
-            landed => return landed,
-        }
     }
 }

@@ -24,7 +24,7 @@ pub(super) async fn wiped(stage: &mut DrillContext<'_>) -> Result<()> {
     let victim = choose_victim(stage).await?;
     stage.kill(victim, "log wiped")?;
     std::fs::remove_dir_all(log_directory(stage, victim)?)?;
-    stage.world.replica_mut(victim)?.start()?;
+    stage.world.replica_mut(victim).start()?;
     heal(stage, victim).await
 }
 
@@ -38,7 +38,7 @@ pub(super) async fn restored(stage: &mut DrillContext<'_>) -> Result<()> {
     let _ = std::fs::remove_dir_all(&copy);
     backup::copy(&log, &copy)?;
     stage.restart(victim).await?;
-    stage.wait_for_checkpoint().await?;
+    stage.wait_for_completed_slot().await?;
     stage.wait_until_caught_up(victim).await?;
     let without_anchor = stage.random.random_bool(0.5);
     stage.kill(victim, if without_anchor { "log restored, anchor lost" } else { "log restored" })?;
@@ -46,11 +46,11 @@ pub(super) async fn restored(stage: &mut DrillContext<'_>) -> Result<()> {
     if without_anchor {
         backup::empty(&anchor_directory(stage, victim)?)?;
     }
-    stage.world.replica_mut(victim)?.start()?;
+    stage.world.replica_mut(victim).start()?;
     stage.world.wait_for_halt(victim, "ollin cluster discard", RECOVERY_TIMEOUT).await.context("a store that was restored")?;
     stage.world.kill(victim)?;
     stage.world.discard(victim).await?;
-    stage.world.replica_mut(victim)?.start()?;
+    stage.world.replica_mut(victim).start()?;
     heal(stage, victim).await?;
     Ok(std::fs::remove_dir_all(&copy)?)
 }
@@ -62,7 +62,7 @@ pub(super) async fn restored(stage: &mut DrillContext<'_>) -> Result<()> {
 /// machine, which the marker cannot detect.
 pub(super) async fn cloned(stage: &mut DrillContext<'_>) -> Result<()> {
     let victim = choose_victim(stage).await?;
-    let replica = stage.world.replica(victim)?;
+    let replica = stage.world.replica(victim);
     let (data, place) = (replica.directory().join("data"), replica.directory().join("copy"));
     stage.world.kill(victim)?;
     let _ = std::fs::remove_dir_all(&place);
@@ -81,7 +81,7 @@ pub(super) async fn cloned(stage: &mut DrillContext<'_>) -> Result<()> {
         stage.wait_for_failover(victim, at).await?;
     }
     ensure_clone_inactive(&mut copy, &admin).await?;
-    stage.wait_for_checkpoint().await.context("with a copy in place of a replica")?;
+    stage.wait_for_completed_slot().await.context("with a copy in place of a replica")?;
     copy.kill()?;
     let said = std::fs::metadata(place.join("outlets.jsonl")).map_or(0, |record| record.len());
     ensure!(said == 0, "the copy of replica {victim} let something out: {}", place.join("outlets.jsonl").display());
@@ -130,9 +130,9 @@ async fn ensure_clone_inactive(copy: &mut Child, admin: &Rpc) -> Result<()> {
 /// Starts a second process for replica `victim` from the copied directory in `place`. It runs on the same host, with its own
 /// ports, outlet record and anchor directory.
 fn start_copy(stage: &DrillContext<'_>, victim: u64, place: &Path) -> Result<(Child, Rpc)> {
-    let replica = stage.world.replica(victim)?;
+    let replica = stage.world.replica(victim);
     let mut recipe: ProcessSpec = replica.process_spec("copy.log");
-    let ports = port::free(4)?;
+    let ports = port::free(6)?;
     let anchors = anchor_directory(stage, victim)?.with_extension("copy");
     std::fs::create_dir_all(&anchors)?;
     let text = |path: &Path| path.display().to_string();
@@ -145,15 +145,18 @@ fn start_copy(stage: &DrillContext<'_>, victim: u64, place: &Path) -> Result<(Ch
         ("P2P_PORT".to_owned(), ports[2].to_string()),
         ("OLLIN_CLUSTER_LISTEN".to_owned(), format!("0.0.0.0:{}", ports[3])),
     ]);
+    for (name, port) in ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT"].into_iter().zip(&ports[4..]) {
+        recipe.environment.entry(name.to_owned()).and_modify(|value| *value = port.to_string());
+    }
     let admin = replica.admin().at(format!("http://{}:{}", replica.ports().host, ports[1]));
     Ok((Child::start(recipe)?, admin))
 }
 
 pub(super) fn log_directory(stage: &DrillContext<'_>, id: u64) -> Result<std::path::PathBuf> {
-    Ok(stage.world.replica(id)?.directory().join("data").join("consensus"))
+    Ok(stage.world.replica(id).directory().join("data").join("consensus"))
 }
 
 fn anchor_directory(stage: &DrillContext<'_>, id: u64) -> Result<std::path::PathBuf> {
-    let set = stage.world.replica(id)?.variable("OLLIN_ANCHOR_DIRECTORY").context("no directory of anchors is set")?;
+    let set = stage.world.replica(id).variable("OLLIN_ANCHOR_DIRECTORY").context("no directory of anchors is set")?;
     Ok(set.into())
 }

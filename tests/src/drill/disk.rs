@@ -27,7 +27,7 @@ const SMALL_DISK: &str = "size=224m";
 pub(super) async fn frozen(stage: &mut DrillContext<'_>) -> Result<()> {
     let victim = choose_victim(stage).await?;
     let for_ms = stage.pick(&HANG_DURATIONS_MS)?;
-    let points = stage.world.replica(victim)?.failpoints().clone();
+    let points = stage.world.replica(victim).failpoints().clone();
     stage.record_lasting_fault(victim, format!("disk frozen for {for_ms} ms")).await?;
     points.arm(Failpoint::LogSync)?;
     points.wait_for_hit(Failpoint::LogSync, RECOVERY_TIMEOUT).await?;
@@ -35,7 +35,7 @@ pub(super) async fn frozen(stage: &mut DrillContext<'_>) -> Result<()> {
     let over = || std::future::ready((now_ms() >= at + for_ms).then_some(()));
     until("the end of a frozen disk", Duration::from_millis(for_ms) * 2, over).await?;
     points.release(Failpoint::LogSync)?;
-    stage.wait_for_checkpoint().await?;
+    stage.wait_for_completed_slot().await?;
     restart_if_exited(stage, victim).await
 }
 
@@ -43,10 +43,10 @@ pub(super) async fn frozen(stage: &mut DrillContext<'_>) -> Result<()> {
 pub(super) async fn slow(stage: &mut DrillContext<'_>) -> Result<()> {
     let victim = choose_victim(stage).await?;
     let each_ms = stage.pick(&SYNC_DELAYS_MS)?;
-    let points = stage.world.replica(victim)?.failpoints().clone();
+    let points = stage.world.replica(victim).failpoints().clone();
     stage.record_lasting_fault(victim, format!("every sync takes {each_ms} ms")).await?;
     points.delay(Failpoint::LogSync, each_ms)?;
-    let landed = stage.wait_for_checkpoint().await;
+    let landed = stage.wait_for_completed_slot().await;
     points.clear()?;
     landed?;
     restart_if_exited(stage, victim).await
@@ -63,7 +63,7 @@ pub(super) async fn full(stage: &mut DrillContext<'_>) -> Result<()> {
     let ballast = data.join("ballast");
     stage.record_lasting_fault(victim, if leading { "disk full, leading" } else { "disk full, following" }).await?;
     fill(&ballast)?;
-    let landed = stage.wait_for_checkpoint().await;
+    let landed = stage.wait_for_completed_slot().await;
     std::fs::remove_file(&ballast)?;
     landed.with_context(|| format!("while the disk of replica {victim} was full"))?;
     stage.restart(victim).await.context("with space on its disk again")
@@ -71,11 +71,11 @@ pub(super) async fn full(stage: &mut DrillContext<'_>) -> Result<()> {
 
 /// Restarts replica `victim` if it has exited, waits until it has caught up, and clears its failpoints.
 async fn restart_if_exited(stage: &mut DrillContext<'_>, victim: u64) -> Result<()> {
-    if !stage.world.replica_mut(victim)?.alive() {
-        stage.world.replica_mut(victim)?.start()?;
+    if !stage.world.replica_mut(victim).alive() {
+        stage.world.replica_mut(victim).start()?;
     }
     stage.wait_until_caught_up(victim).await?;
-    stage.world.replica(victim)?.failpoints().clear()
+    stage.world.replica(victim).failpoints().clear()
 }
 
 /// Mounts a small empty tmpfs over a replica's data directory, and heals the replica on it. Returns the directory's path.
@@ -86,7 +86,7 @@ async fn move_to_small_disk(stage: &mut DrillContext<'_>, victim: u64) -> Result
     let mounted =
         std::process::Command::new(which("mount")?).args(["-t", "tmpfs", "-o", SMALL_DISK, "none"]).arg(&data).status()?;
     ensure!(mounted.success(), "mount {}: {mounted}", data.display());
-    stage.world.replica_mut(victim)?.start()?;
+    stage.world.replica_mut(victim).start()?;
     super::directory::heal(stage, victim).await?;
     Ok(data)
 }

@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use ollin_chaos::ChainFact;
 use serde::Serialize;
 
+use crate::test_chain::outlet_paths;
 use crate::world::World;
 
 #[derive(Clone, Debug, Serialize)]
@@ -24,10 +25,8 @@ pub(super) struct InjectedFault {
 pub(super) fn write(world: &World, facts: &[ChainFact], faults: &[InjectedFault], directory: &Path) -> Result<()> {
     let outlets = directory.join("outlets");
     std::fs::create_dir_all(&outlets).with_context(|| format!("making {}", outlets.display()))?;
-    for (number, path) in world.outlet_paths().iter().enumerate() {
-        if path.is_file() {
-            std::fs::copy(path, outlets.join(format!("{number}.jsonl"))).context("copying an outlet record")?;
-        }
+    for (number, path) in outlet_paths(world.directory())?.iter().enumerate() {
+        std::fs::copy(path, outlets.join(format!("{number}.jsonl"))).context("copying an outlet record")?;
     }
     std::fs::write(directory.join("chain.json"), serde_json::to_vec_pretty(facts)?)?;
     std::fs::write(directory.join("wakes.json"), serde_json::to_vec_pretty(world.wakes())?)?;

@@ -6,12 +6,12 @@ use rand::Rng;
 
 use super::context::{DrillContext, RECOVERY_TIMEOUT};
 use crate::clock::now_ms;
-use crate::l1_proxy::{L1Proxy, L1ProxyMode};
-use crate::network::L1;
+use crate::l1_proxy::L1ProxyMode;
 
 /// The number of slots after an L1 fault that may still be lost. The replicas must read L1 again, and the publisher may have to
 /// cancel a transaction first.
 const RECOVERY_SLOTS: u64 = 2;
+const MAX_REORG_DEPTH: u64 = 8;
 
 /// A category of L1 endpoint fault, such as lagging or returning false data. Each drill round picks one `L1ProxyMode` from the
 /// category.
@@ -31,7 +31,10 @@ pub(super) async fn endpoint(stage: &mut DrillContext<'_>, harm: EndpointFault) 
     let leader = stage.wait_until_healthy().await?;
     let mode = match harm {
         EndpointFault::Down => L1ProxyMode::Down,
-        EndpointFault::Lag => L1ProxyMode::Lag(stage.random.random_range(2..=12)),
+        EndpointFault::Lag => {
+            let blocks = stage.random.random_range(2..=12);
+            stage.pick(&[L1ProxyMode::Lag, L1ProxyMode::Lag, L1ProxyMode::MemberLags, L1ProxyMode::MemberLogsLag])?(blocks)
+        }
         EndpointFault::Lie => stage.pick(&L1ProxyMode::LIES)?,
         EndpointFault::Drop => stage.pick(&[L1ProxyMode::DropSends, L1ProxyMode::AlreadyKnown])?,
         EndpointFault::Underprice => L1ProxyMode::Underpriced,
@@ -51,8 +54,11 @@ pub(super) async fn endpoint(stage: &mut DrillContext<'_>, harm: EndpointFault) 
     let now = stage.world.clock().slot_now();
     stage.world.wait_for_slot_end(now + slots).await?;
     set_all_proxies(stage, L1ProxyMode::Honest);
-    stage.record_disruption(at, RECOVERY_SLOTS);
-    stage.wait_for_checkpoint().await.with_context(|| format!("after an L1 endpoint that was {mode:?}"))?;
+    // Replicas that only sign need L1 for nothing but the time, so only an endpoint in the future may cost them a slot.
+    if stage.nodes.is_none() || mode == L1ProxyMode::FutureTimestamps {
+        stage.record_disruption(at, RECOVERY_SLOTS);
+    }
+    stage.wait_for_completed_slot().await.with_context(|| format!("after an L1 endpoint that was {mode:?}"))?;
     stage.wait_until_healthy().await.map(|_| ())
 }
 
@@ -60,6 +66,9 @@ pub(super) async fn endpoint(stage: &mut DrillContext<'_>, harm: EndpointFault) 
 /// probability of one half: the leader is killed at the same time, and the replicas' L1 endpoints falsely report the checkpoint
 /// as final before the reorg.
 pub(super) async fn reorg(stage: &mut DrillContext<'_>) -> Result<()> {
+    if stage.nodes.is_some() {
+        return reorg_without_checkpoint(stage).await;
+    }
     let is_final = stage.random.random_bool(0.5);
     if is_final {
         start_proxies(stage).await?;
@@ -69,7 +78,7 @@ pub(super) async fn reorg(stage: &mut DrillContext<'_>) -> Result<()> {
     let landed = stage.wait_for_checkpoint().await?;
     if is_final {
         // Wait for a second checkpoint. By then the signing log treats the first checkpoint's transaction as settled.
-        stage.wait_for_checkpoint().await?;
+        stage.wait_for_completed_slot().await?;
     }
     let dies = stage.random.random_bool(0.5);
     if dies {
@@ -87,7 +96,15 @@ pub(super) async fn reorg(stage: &mut DrillContext<'_>) -> Result<()> {
         stage.wait_for_failover(leader, at).await?;
         stage.restart(leader).await?;
     }
-    stage.wait_for_checkpoint().await.map(|_| ())
+    stage.wait_for_completed_slot().await
+}
+
+/// Runs one round in drop-in mode, in which a reorg replaces L1's newest blocks. That must cost no slot.
+async fn reorg_without_checkpoint(stage: &mut DrillContext<'_>) -> Result<()> {
+    let (leader, depth) = (stage.wait_until_healthy().await?, stage.random.random_range(1..=MAX_REORG_DEPTH));
+    stage.world.l1().reorg(depth).await?;
+    stage.record_fault(leader, format!("reorg of {depth} blocks"));
+    stage.wait_for_completed_slot().await
 }
 
 /// Sets the mode of every replica's L1 proxy. Does nothing if the proxies have not been started.
@@ -99,14 +116,12 @@ fn set_all_proxies(stage: &DrillContext<'_>, mode: L1ProxyMode) {
 
 /// Gives each replica its own L1 proxy, and restarts the replica to use it. Replicas that already have a proxy are skipped.
 async fn start_proxies(stage: &mut DrillContext<'_>) -> Result<()> {
-    let ids: Vec<u64> = stage.world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
-    for id in ids {
+    for id in stage.world.ids() {
         if stage.proxies.contains_key(&id) {
             continue;
         }
-        let proxy = L1Proxy::start(stage.world.l1_info().rpc_url.as_str()).await?;
-        let url = format!("http://{L1}:{}", proxy.port());
-        stage.world.replica_mut(id)?.set_env("ETHEREUM_HOSTS", url);
+        let proxy = stage.world.start_l1_proxy().await?;
+        stage.world.replica_mut(id).set_env("ETHEREUM_HOSTS", proxy.url());
         stage.proxies.insert(id, proxy);
         let killed_ms = now_ms();
         stage.world.kill(id)?;

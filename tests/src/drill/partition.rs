@@ -21,7 +21,7 @@ pub(super) async fn whole(stage: &mut DrillContext<'_>) -> Result<()> {
     let at = stage.record_fault(leader, if without_l1 { "cut off from replicas and L1" } else { "cut off from replicas" });
     stage.wait_for_failover(leader, at).await?;
     stage.wait_until_inactive(leader).await?;
-    stage.wait_for_checkpoint().await.context("while the old leader was cut off")?;
+    stage.wait_for_completed_slot().await.context("while the old leader was cut off")?;
     repair_network(stage).await
 }
 
@@ -44,7 +44,7 @@ pub(super) async fn one_way(stage: &mut DrillContext<'_>) -> Result<()> {
     if others.len() > 1 {
         stage.wait_for_failover(leader, at).await?;
     }
-    stage.wait_for_checkpoint().await.context("while the leader was half cut off")?;
+    stage.wait_for_completed_slot().await.context("while the leader was half cut off")?;
     repair_network(stage).await
 }
 
@@ -60,7 +60,7 @@ pub(super) async fn bridge(stage: &mut DrillContext<'_>) -> Result<()> {
         }
     }
     stage.record_fault(bridge, format!("bridge between {ends:?}, replica {leader} leading"));
-    stage.wait_for_checkpoint().await.context("while two replicas did not see each other")?;
+    stage.wait_for_completed_slot().await.context("while two replicas did not see each other")?;
     repair_network(stage).await
 }
 

@@ -5,17 +5,21 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use ollin_chaos::{ChainFact, SignerKind, judge};
+use ollin_chaos::ChainFact;
 use ollin_dev_l1::RollupProfile;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use super::context::{DrillContext, landed};
+use super::context::DrillContext;
 use super::history;
+use super::nodes::DrillNodes;
 use super::report::SlotCounts;
 use super::{DrillName, DrillReport};
 use crate::classify::{Outages, SlotVerdict, verdicts};
+use crate::cluster::ClusterMode;
+use crate::judge::Verdict;
 use crate::l1_proxy::L1Proxy;
+use crate::network::SNAPSHOT_EVERY;
 use crate::world::World;
 
 /// The profile of the development L1 that drills use. Its slots last 6 s.
@@ -29,24 +33,36 @@ const SLOW_TAKEOVER_MS: u64 = 1_500;
 #[derive(Clone, Copy, Debug)]
 pub struct DrillRequest {
     pub name: DrillName,
+    pub mode: ClusterMode,
     pub times: u32,
     /// The seed for all random choices in the drill.
     pub seed: u64,
 }
 
+impl DrillRequest {
+    /// Returns the name under which the results are reported. Those of the two modes are counted apart.
+    fn report_name(self) -> String {
+        match self.mode {
+            ClusterMode::Native => self.name.cli_name(),
+            ClusterMode::DropIn => format!("drop-in-{}", self.name.cli_name()),
+        }
+    }
+}
+
 /// Runs the requested drills in order, saves their histories under `directory`, and returns their reports.
 ///
-/// Drills share a test cluster where possible. After a failed drill, the next drill gets a fresh cluster.
+/// Drills share a test cluster where possible. After a failed drill, the next drill gets a fresh cluster. The caller must
+/// provide a `LocalSet`, on which the nodes run in drop-in mode.
 pub async fn run_drills(requests: &[DrillRequest], directory: &Path) -> Vec<DrillReport> {
     let mut reports = Vec::new();
     let mut scene: Option<DrillCluster> = None;
     for (number, request) in requests.iter().flat_map(split_request).enumerate() {
-        let place = directory.join(format!("{number}-{}", request.name.cli_name()));
+        let place = directory.join(format!("{number}-{}", request.report_name()));
         // Save a failing report first and overwrite it at the end, so that `chaos tally` shows an interrupted drill as failed.
         if let Err(fault) = failed_report(request, "broken off").save(&place) {
             println!("{fault:#}");
         }
-        let report = match reuse_or_start_cluster(scene.take(), &place).await {
+        let report = match reuse_or_start_cluster(scene.take(), request.mode, &place).await {
             Ok(mut ready) => {
                 let report = ready.drill(request, &place).await;
                 ready.rounds += request.times;
@@ -86,20 +102,20 @@ fn split_request(request: &DrillRequest) -> impl Iterator<Item = DrillRequest> +
 }
 
 /// Returns the previous test cluster if it has run fewer than `MAX_ROUNDS_PER_CLUSTER` rounds. Otherwise starts a fresh cluster.
-async fn reuse_or_start_cluster(former: Option<DrillCluster>, place: &Path) -> Result<DrillCluster> {
+async fn reuse_or_start_cluster(former: Option<DrillCluster>, mode: ClusterMode, place: &Path) -> Result<DrillCluster> {
     match former {
-        Some(scene) if scene.rounds < MAX_ROUNDS_PER_CLUSTER => return Ok(scene),
+        Some(scene) if scene.rounds < MAX_ROUNDS_PER_CLUSTER && scene.world.mode == mode => return Ok(scene),
         Some(scene) => scene.end(KeepFiles::No).await,
         None => {}
     }
-    DrillCluster::start(place.join("world")).await
+    DrillCluster::start(mode, place.join("world")).await
 }
 
 /// A test cluster that consecutive drills share. It remembers the violations found so far, so that each is reported only once.
 struct DrillCluster {
+    nodes: Option<DrillNodes>,
     world: World,
     place: PathBuf,
-    anchors: PathBuf,
     rounds: u32,
     known_violations: BTreeSet<String>,
     next_replica: u64,
@@ -114,29 +130,28 @@ enum KeepFiles {
 }
 
 impl DrillCluster {
-    async fn start(place: PathBuf) -> Result<Self> {
-        let anchors = PathBuf::from(format!("/dev/shm/ollin-drill-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&anchors);
-        let world = World::start_in_namespaces(PROFILE, &place, &anchors).await?;
-        world.wait_for_first_checkpoint().await?;
-        Ok(Self {
-            world,
-            place,
-            anchors,
-            rounds: 0,
-            known_violations: BTreeSet::new(),
-            next_replica: 4,
-            proxies: BTreeMap::new(),
-        })
+    async fn start(mode: ClusterMode, place: PathBuf) -> Result<Self> {
+        let mut world = World::unstarted_in_namespaces(PROFILE, mode, &place).await?;
+        world.set_env("OLLIN_SNAPSHOT_EVERY", &SNAPSHOT_EVERY.to_string());
+        let nodes = match mode {
+            ClusterMode::Native => {
+                world.create_cluster().await?;
+                world.wait_for_first_checkpoint().await?;
+                None
+            }
+            ClusterMode::DropIn => Some(DrillNodes::start(&mut world).await?),
+        };
+        Ok(Self { nodes, world, place, rounds: 0, known_violations: BTreeSet::new(), next_replica: 4, proxies: BTreeMap::new() })
     }
 
     async fn drill(&mut self, request: DrillRequest, place: &Path) -> DrillReport {
-        println!("\n{} x {}, seed {}", request.name.cli_name(), request.times, request.seed);
+        println!("\n{} x {}, seed {}", request.report_name(), request.times, request.seed);
         let start = Instant::now();
         let first_slot = self.world.clock().slot_now() + 1;
         let random = StdRng::seed_from_u64(request.seed);
         let mut stage = DrillContext {
             world: &mut self.world,
+            nodes: self.nodes.as_ref(),
             random,
             faults: Vec::new(),
             gaps: Vec::new(),
@@ -164,7 +179,7 @@ impl DrillCluster {
         }
         let DrillContext { faults, gaps, disruptions, .. } = stage;
         let mut report = DrillReport {
-            name: request.name.cli_name(),
+            name: request.report_name(),
             faults: faults.len(),
             violations: Vec::new(),
             stuck,
@@ -172,7 +187,9 @@ impl DrillCluster {
             slots: SlotCounts::default(),
             seconds: 0,
         };
-        let last_slot = self.world.clock().slot_now().saturating_sub(1);
+        // Nodes work a slot ahead, so the slot that the last recovery has completed may not have begun yet.
+        let last_completed = self.nodes.as_ref().and_then(|nodes| nodes.completed_slots().pop_last());
+        let last_slot = last_completed.unwrap_or(self.world.clock().slot_now().saturating_sub(1));
         let outages = Outages { leaderless: &gaps, disruptions: &disruptions };
         match self.judge_history(&faults, place, (first_slot, last_slot), outages).await {
             Ok((violations, slots)) => (report.violations, report.slots) = (violations, slots),
@@ -191,24 +208,28 @@ impl DrillCluster {
         slots: (u64, u64),
         outages: Outages<'_>,
     ) -> Result<(Vec<String>, SlotCounts)> {
-        let landed = landed(&self.world).await?;
+        let landed = self.world.site.landed().await?;
         let facts: Vec<ChainFact> = landed.values().map(|one| one.fact).collect();
         history::write(&self.world, &facts, faults, &place.join("history"))?;
-        let outlets = self.world.outlets()?;
-        let judgement = judge(&outlets, &facts, self.world.wakes(), SignerKind::Deterministic);
-        println!("  history: {}; {}", place.join("history").display(), judgement.counts);
-        let evidence = judgement.counts.signatures > 0 && judgement.counts.checkpoints > 0;
-        anyhow::ensure!(evidence, "nothing left the replicas: a verdict over nothing is worth nothing");
-        let found = judgement.violations.iter().map(ToString::to_string);
-        let fresh: Vec<String> = found.filter(|one| self.known_violations.insert(one.clone())).collect();
+        let Verdict { violations, evidence, has_evidence } = Verdict::of_world(&self.world).await?;
+        println!("  history: {}; {evidence}", place.join("history").display());
+        anyhow::ensure!(has_evidence, "nothing left the replicas: a verdict over nothing is worth nothing");
+        let fresh: Vec<String> = violations.into_iter().filter(|one| self.known_violations.insert(one.clone())).collect();
         for violation in &fresh {
             println!("  VIOLATION {violation}");
         }
         let mut counts = SlotCounts::default();
-        for (slot, verdict) in verdicts(slots, &outlets, &landed, outages, self.world.clock()) {
+        let (clock, (first, last)) = (self.world.clock(), slots);
+        let verdicts = match self.nodes.as_ref().map(DrillNodes::completed_slots) {
+            None => verdicts(slots, &self.world.outlets()?, &landed, outages, clock),
+            Some(completed) => {
+                (first..=last).map(|slot| (slot, SlotVerdict::of_signed_slot(slot, &completed, outages, clock))).collect()
+            }
+        };
+        for (slot, verdict) in verdicts {
             counts.over += 1;
             match verdict {
-                SlotVerdict::Landed(_) => counts.landed += 1,
+                SlotVerdict::Landed(_) | SlotVerdict::Signed => counts.landed += 1,
                 SlotVerdict::Excused => {}
                 SlotVerdict::Disrupted | SlotVerdict::Lost => {
                     counts.lost += 1;
@@ -227,11 +248,10 @@ impl DrillCluster {
     }
 
     async fn end(self, keep: KeepFiles) {
+        drop(self.nodes);
         if let Err(fault) = self.world.stop().await {
             println!("ending the world: {fault:#}");
         }
-        // Always delete the anchors, because a later test cluster cannot use them.
-        let _ = std::fs::remove_dir_all(&self.anchors);
         match keep {
             KeepFiles::Yes => println!("logs and data directories are kept in {}", self.place.display()),
             KeepFiles::No => {
@@ -245,15 +265,15 @@ impl DrillCluster {
     }
 }
 
-/// Checks the cluster after the last round. All replicas must catch up, and a new checkpoint must land on L1.
+/// Checks the cluster after the last round. All replicas must catch up, and a further slot must be completed.
 async fn check_final_recovery(stage: &mut DrillContext<'_>) -> Result<()> {
     stage.wait_until_healthy().await.context("a replica does not come back")?;
-    stage.wait_for_checkpoint().await.map(|_| ())
+    stage.wait_for_completed_slot().await
 }
 
 fn failed_report(request: DrillRequest, reason: &str) -> DrillReport {
     DrillReport {
-        name: request.name.cli_name(),
+        name: request.report_name(),
         faults: 0,
         violations: Vec::new(),
         stuck: vec![reason.to_owned()],
@@ -269,7 +289,7 @@ mod tests {
 
     #[test]
     fn a_drill_of_950_rounds_is_split_into_ten_runs_with_distinct_seeds() {
-        let request = DrillRequest { name: DrillName::LeaderKill, times: 950, seed: 7 };
+        let request = DrillRequest { name: DrillName::LeaderKill, mode: ClusterMode::Native, times: 950, seed: 7 };
         let parts: Vec<(u32, u64)> = split_request(&request).map(|part| (part.times, part.seed)).collect();
         assert_eq!(parts.len(), 10);
         assert_eq!(parts.iter().map(|(times, _)| times).sum::<u32>(), 950);

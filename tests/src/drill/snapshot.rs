@@ -33,9 +33,9 @@ pub(super) async fn failover(stage: &mut DrillContext<'_>) -> Result<()> {
     let victim = stage.pick(&others)?;
     stage.world.kill(victim)?;
     std::fs::remove_dir_all(log_directory(stage, victim)?)?;
-    stage.world.replica_mut(victim)?.start()?;
+    stage.world.replica_mut(victim).start()?;
     stage.wait_until_halted(victim, &format!("ollin cluster heal {victim}")).await?;
-    let points = stage.world.replica(victim)?.failpoints().clone();
+    let points = stage.world.replica(victim).failpoints().clone();
     let (struck, blow) = stage.pick(&[(leader, Signal::SIGKILL), (leader, Signal::SIGSTOP), (victim, Signal::SIGKILL)])?;
     let pause_ms = stage.random.random_range(500..=5_000);
     points.arm(Failpoint::SnapshotReceived)?;
@@ -77,8 +77,8 @@ pub(super) async fn failover(stage: &mut DrillContext<'_>) -> Result<()> {
     });
     if blow == Signal::SIGKILL {
         // Restart the killed replica at once. The quorum may need the old leader until the healed follower has caught up.
-        stage.world.replica_mut(struck)?.kill()?;
-        stage.world.replica_mut(struck)?.start()?;
+        stage.world.replica_mut(struck).kill()?;
+        stage.world.replica_mut(struck).start()?;
         stage.wait_until_caught_up(struck).await?;
     }
     stage.wait_until_caught_up(leader).await?;

@@ -30,6 +30,8 @@ pub struct NodeAccess {
     pub authority: Option<PathBuf>,
     /// The name that the harness's own client sends as PostgreSQL's `application_name` and as HTTP's `User-Agent`.
     pub client_name: &'static str,
+    /// The file in which the node records its signatures for the oracles, or `None` if they are not judged.
+    pub signatures_file: Option<PathBuf>,
 }
 
 impl NodeAccess {

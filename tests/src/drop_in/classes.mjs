@@ -1,5 +1,5 @@
 // The classes by which an official node signs, wired as its validator client wires them: classes.mjs PORT. Takes orders by JSON-RPC.
-import { readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -42,7 +42,7 @@ function laterPool({ databaseUrl }, { version, insert }) {
   return { query, end: () => pool.end() };
 }
 
-async function startNode({ environment, keystore }, rollup, laterRelease) {
+async function startNode({ environment, keystore, signatures_file: signaturesFile }, rollup, laterRelease) {
   for (const name of Object.keys(process.env)) if (name.startsWith('VALIDATOR_HA_')) delete process.env[name];
   Object.assign(process.env, environment);
   const config = { ...getConfigEnvVars(), l1Contracts: { rollupAddress: EthAddress.fromString(rollup) } };
@@ -54,17 +54,26 @@ async function startNode({ environment, keystore }, rollup, laterRelease) {
   const keys = NodeKeystoreAdapter.fromKeyStoreManager(manager);
   const store = signer ? new HAKeyStore(keys, signer) : keys;
   await store.start();
-  return { config, signer, db, manager, keys, store };
+  // Appends a line in the format of signature_record.rs.
+  function record(attester, { slot, dutyType, blockIndexWithinCheckpoint }, signature) {
+    if (!signaturesFile || !signer) return;
+    const name = `${new URL(config.databaseUrl).username}/${config.nodeId}`;
+    const duty = { rollup, attester, slot, duty_type: dutyType, block_index: blockIndexWithinCheckpoint };
+    appendFileSync(signaturesFile, `${JSON.stringify({ node: name, is_later_version: Boolean(laterRelease), ...duty, signature })}\n`);
+  }
+  return { config, signer, db, manager, keys, store, record };
 }
 
 // Resolves to {signature} or {error, message}. A node with several attesters signs for all, and the first one's signature is told.
 // With `forOneAttester`, it signs only for the duty's attester, as a proposer does.
-async function sign({ store }, { attester, hash, typed, context }, forOneAttester = false) {
+async function sign({ store, record }, { attester, hash, typed, context }, forOneAttester = false) {
   const [address, message] = [EthAddress.fromString(attester), Buffer32.fromString(hash)];
   try {
     if (store.getAddresses().length > 1 && !forOneAttester) return { signature: String((await store.signMessage(message, context))[0]) };
     const signing = typed ? store.signTypedDataWithAddress(address, typed, context) : store.signMessageWithAddress(address, message, context);
-    return { signature: String(await signing) };
+    const signature = String(await signing);
+    record(attester, context, signature);
+    return { signature };
   } catch (error) {
     return { error: error.name, message: error.message, signedByNode: error.signedByNode };
   }

@@ -12,9 +12,10 @@ use serde_json::{Value, json};
 
 use super::access::{HOST_NAME, NodeAccess};
 use super::duty::{TestDuty, TestDutyKind, TypedDataContracts, signer_of};
-use super::site::STEP_TIMEOUT;
+use super::signature_record::RecordedSignature;
 use super::statement::{self, Schema};
 use super::wire::{PgResult, PgRow, PgTestClient};
+use crate::test_chain::STEP_TIMEOUT;
 
 /// The delays, in milliseconds, before the first, second and third retry of a duty's failed `INSERT`. They equal those of the
 /// official signer.
@@ -136,8 +137,27 @@ impl SignerClient {
         if signature.is_err() {
             self.delete(duty, token).await?;
         }
-        let recorded = self.update(duty, &signature?, token).await? == "UPDATE 1";
-        Ok(if recorded || self.family == Family::V4 { SigningOutcome::Signed } else { SigningOutcome::Discarded })
+        let signature = signature?;
+        if self.update(duty, &signature, token).await? != "UPDATE 1" && self.family == Family::V5 {
+            return Ok(SigningOutcome::Discarded);
+        }
+        self.record_for_oracles(duty, &signature)?;
+        Ok(SigningOutcome::Signed)
+    }
+
+    fn record_for_oracles(&self, duty: &TestDuty, signature: &str) -> Result<()> {
+        let Some(path) = &self.access.signatures_file else { return Ok(()) };
+        let recorded = RecordedSignature {
+            node: format!("{}/{}", self.access.user, self.node_id),
+            is_later_version: self.family == Family::V5,
+            rollup: self.rollup.address,
+            attester: duty.attester.address,
+            slot: duty.slot,
+            duty_type: duty.kind.name().to_owned(),
+            block_index: duty.kind.index(),
+            signature: signature.parse()?,
+        };
+        recorded.append_to(path)
     }
 
     /// Inserts the duty's row, retrying up to three times on an error.

@@ -10,13 +10,13 @@ use serde_json::Value;
 
 use super::access::NodeAccess;
 use super::manual::ManualSection;
-use super::site::STEP_TIMEOUT;
 use crate::child::{Child, ProcessSpec};
 use crate::log_collector::LogCollector;
 use crate::network::which;
 use crate::port;
+use crate::program::program;
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
-use crate::world::program;
 
 /// A running companion process, which is killed on drop.
 #[derive(Debug)]

@@ -62,15 +62,7 @@ impl TestDuty {
 
     /// Converts the duty to the type by which the signing log and the oracles identify it.
     pub fn key(&self) -> ollin_guard::Duty {
-        let kind = match self.kind {
-            TestDutyKind::Block(index) => DutyKind::BlockProposal { index: BlockIndex::new(index.into()) },
-            TestDutyKind::Checkpoint => DutyKind::CheckpointProposal,
-            TestDutyKind::Attestation => DutyKind::Attestation,
-            TestDutyKind::Bundle => DutyKind::AttestationsAndSigners,
-            TestDutyKind::SlashingVote => DutyKind::SlashingVote,
-            TestDutyKind::GovernanceVote => DutyKind::GovernanceVote,
-        };
-        ollin_guard::Duty { slot: Slot::new(self.slot), kind, attester: self.attester.address }
+        ollin_guard::Duty { slot: Slot::new(self.slot), kind: self.kind.guarded(), attester: self.attester.address }
     }
 
     /// Returns the typed data to pass to `eth_signTypedData`, or `None` if `family` signs this duty with `eth_sign`.
@@ -117,6 +109,18 @@ impl TestDutyKind {
         Self::Attestation,
         Self::Bundle,
     ];
+
+    /// Converts the kind to the type by which the signing log and the oracles identify it.
+    pub fn guarded(self) -> DutyKind {
+        match self {
+            Self::Block(index) => DutyKind::BlockProposal { index: BlockIndex::new(index.into()) },
+            Self::Checkpoint => DutyKind::CheckpointProposal,
+            Self::Attestation => DutyKind::Attestation,
+            Self::Bundle => DutyKind::AttestationsAndSigners,
+            Self::SlashingVote => DutyKind::SlashingVote,
+            Self::GovernanceVote => DutyKind::GovernanceVote,
+        }
+    }
 
     /// Returns the value of the `duty_type` column for this kind of duty.
     pub const fn name(self) -> &'static str {

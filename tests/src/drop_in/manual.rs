@@ -90,7 +90,8 @@ pub fn node_setup(heading: &str, access: &NodeAccess, attesters: &[DevAccount], 
     ];
     let section = ManualSection::read(heading)?;
     let [keystore] = section.blocks("json")?;
-    Ok(SigningSetup { environment: section.settings(&own)?, keystore: serde_json::from_str(&replace_examples(&keystore, &own))? })
+    let keystore = serde_json::from_str(&replace_examples(&keystore, &own))?;
+    Ok(SigningSetup { environment: section.settings(&own)?, keystore, signatures_file: access.signatures_file.clone() })
 }
 
 /// Replaces each example value in `text` with the test's value. Inserted values are not scanned again, because they may contain

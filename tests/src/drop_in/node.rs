@@ -12,8 +12,8 @@ use tokio::sync::Semaphore;
 
 use super::access::NodeAccess;
 use super::client::{SignerClient, SigningOutcome};
-use super::cluster::attester;
 use super::duty::TestDuty;
+use super::keys::attester;
 use super::later_signer::LaterSigner;
 use super::rollup::TestRollup;
 use super::setup::SigningSetup;

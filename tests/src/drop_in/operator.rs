@@ -9,23 +9,23 @@ use anyhow::{Context, Result};
 use ollin_schema::view::DutyList;
 use serde_json::Value;
 
-use super::cluster::{CommandOutput, DropInCluster};
-use super::site::STEP_TIMEOUT;
+use crate::cluster::{CommandOutput, TestCluster};
+use crate::program::program;
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until_every;
-use crate::world::program;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 
 /// An operator who sends each command to the leader, and repeats it if it fails.
 #[derive(Debug)]
 pub struct Operator<'a> {
-    cluster: &'a DropInCluster,
+    cluster: &'a TestCluster,
     /// The `ollin` program that the operator runs. It is the current build unless a test changes it.
     pub program: PathBuf,
 }
 
 impl<'a> Operator<'a> {
-    pub fn new(cluster: &'a DropInCluster) -> Result<Self> {
+    pub fn new(cluster: &'a TestCluster) -> Result<Self> {
         Ok(Self { cluster, program: program("ollin")? })
     }
 

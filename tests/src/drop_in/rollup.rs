@@ -4,8 +4,8 @@ use alloy::primitives::Address;
 use anyhow::Result;
 
 use super::duty::TypedDataContracts;
-use super::site::STEP_TIMEOUT;
 use crate::clock::{SlotClock, now_ms};
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 /// The contracts and the slot times of one rollup.

@@ -1,17 +1,17 @@
 //! The environment variables and keystore that configure how an official node signs.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use ollin_dev_l1::DevAccount;
 use serde_json::{Value, json};
 
 use super::access::NodeAccess;
-use super::cluster::keystore;
+use super::keys::keystore;
 use super::manual;
-use super::site::TestChain;
 use crate::official::{OfficialNodeProcess, PeerDiscovery};
+use crate::test_chain::TestChain;
 
 /// The signing configuration of one official node.
 #[derive(Clone, Debug, Default, serde::Serialize)]
@@ -19,6 +19,8 @@ pub struct SigningSetup {
     pub environment: BTreeMap<String, String>,
     /// The node's keystore, in the official JSON format.
     pub keystore: Value,
+    /// The file in which `classes.mjs` records the signatures for the oracles.
+    pub signatures_file: Option<PathBuf>,
 }
 
 impl SigningSetup {
@@ -26,13 +28,14 @@ impl SigningSetup {
     pub fn standalone(attesters: &[DevAccount], publisher: &DevAccount) -> Self {
         let mut keystore = keystore(attesters);
         keystore["validators"][0]["publisher"] = json!([publisher.private_key]);
-        Self { environment: BTreeMap::new(), keystore }
+        Self { keystore, ..Self::default() }
     }
 
     /// Returns the configuration of one node in a high-availability pair that shares a PostgreSQL database, as Aztec's guide
     /// describes it.
     pub fn on_postgres(id: &str, database: &NodeAccess, attesters: &[DevAccount], publisher: &DevAccount) -> Self {
-        let setup = Self::standalone(attesters, publisher).with("VALIDATOR_HA_SIGNING_ENABLED", "true");
+        let setup = Self { signatures_file: database.signatures_file.clone(), ..Self::standalone(attesters, publisher) };
+        let setup = setup.with("VALIDATOR_HA_SIGNING_ENABLED", "true");
         setup.with("VALIDATOR_HA_NODE_ID", id).with("VALIDATOR_HA_DATABASE_URL", &database.url())
     }
 

@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 
 use super::duty::{TestDuty, TypedDataContracts};
 use super::setup::SigningSetup;
-use super::site::STEP_TIMEOUT;
 use crate::child::{Child, ProcessSpec};
 use crate::official::launcher_path;
 use crate::port;
 use crate::rpc::Rpc;
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 /// A process that runs the signer code of one official node.

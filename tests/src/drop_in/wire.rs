@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::access::{HOST_NAME, NodeAccess};
-use super::site::STEP_TIMEOUT;
+use crate::test_chain::STEP_TIMEOUT;
 
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 const PROTOCOL_3: [u8; 4] = [0, 3, 0, 0];

@@ -18,7 +18,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("address-change", &[]);
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let [mover, follower] = others(world, leader)?;
-    let ports = world.replica(mover)?.ports();
+    let ports = world.replica(mover).ports();
     let [old, new] = [ports.cluster, port::free(1)?[0]].map(|port| format!("{}:{port}", ports.host));
     let (exit, answer) =
         world.cluster_command(follower, &["move", &mover.to_string(), &new, "--timeout", "0"], COMMAND_TIMEOUT).await?;
@@ -54,8 +54,8 @@ async fn restart_at(world: &mut World, id: u64, old: &str, new: &str) -> Result<
         let file = Path::new(replica.variable("OLLIN_CLUSTER_DIRECTORY").context("no cluster directory")?).join("cluster.json");
         std::fs::write(&file, std::fs::read_to_string(&file)?.replace(&format!("\"{old}\""), &format!("\"{new}\"")))?;
     }
-    world.replica_mut(id)?.start()?;
-    let replica = world.replica(id)?;
+    world.replica_mut(id).start()?;
+    let replica = world.replica(id);
     until("the status of the moved replica", SETTLE_TIMEOUT, || replica.status()).await?;
     Ok(())
 }
@@ -68,7 +68,7 @@ async fn request_move(world: &World, via: u64, id: u64, address: &str) -> Result
 /// that does not happen before a timeout.
 async fn shows_warnings(world: &World, id: u64, expected: &[&str]) -> bool {
     let look = || async {
-        let warnings = world.replica(id).ok()?.status().await?.warnings;
+        let warnings = world.find_replica(id)?.status().await?.warnings;
         let codes = warnings.iter().map(|warning| warning.code.as_str());
         codes
             .filter(|code| ["address_changed", "unreachable", "behind"].contains(code))

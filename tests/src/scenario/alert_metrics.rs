@@ -8,13 +8,15 @@ use anyhow::{Context, Result, ensure};
 
 use super::metrics::series;
 use crate::child::run;
-use crate::drop_in::{CompanionProcess, STEP_TIMEOUT, TestChain, attester, keystore};
+use crate::cluster::{prepare_member, shared_environment};
+use crate::drop_in::{CompanionProcess, attester, keystore};
 use crate::port;
+use crate::program::command;
 use crate::prometheus::MONITORING_DIRECTORY;
 use crate::replica::{ReplicaPorts, ReplicaProcess};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
-use crate::world::{command, prepare_member, shared_environment};
 
 /// The metrics with a series for each warning, follower or publisher. There may be none, and no alert relies on there being one.
 const WITHOUT_FIXED_SERIES: [&str; 3] = ["ollin_warning", "ollin_member_lag_entries", "ollin_publisher_balance_ether"];
@@ -54,7 +56,7 @@ pub(super) async fn start_alone(site: &TestChain, mode: ReplicaMode) -> Result<R
         [("OLLIN_WITNESS".to_owned(), "true".to_owned())].into()
     } else {
         std::fs::write(&keys, keystore(&[attester(0)]).to_string())?;
-        let mut settings = shared_environment(site.l1_info(), &keys, None);
+        let mut settings = shared_environment(site.l1_info(), &keys, Ipv4Addr::LOCALHOST);
         settings.insert("ETHEREUM_HOSTS".to_owned(), format!("http://127.0.0.1:{}", free[6]));
         settings
     };

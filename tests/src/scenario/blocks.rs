@@ -133,7 +133,7 @@ fn give_coinbases(world: &mut World) -> Result<()> {
         // Copy the original first, so that the new keystore gets the same file permissions.
         std::fs::copy(world.directory().join("keystore.json"), &path)?;
         std::fs::write(&path, keystore.to_string())?;
-        world.replica_mut(id)?.set_env("KEY_STORE_DIRECTORY", path.display().to_string());
+        world.replica_mut(id).set_env("KEY_STORE_DIRECTORY", path.display().to_string());
     }
     Ok(())
 }
@@ -142,7 +142,7 @@ async fn restart_with(world: &mut World, settings: &[(&str, &str)]) -> Result<()
     for id in 1..=3 {
         world.kill(id)?;
         for (name, value) in settings {
-            world.replica_mut(id)?.set_env(name, *value);
+            world.replica_mut(id).set_env(name, *value);
         }
         world.restart(id).await?;
     }

@@ -11,9 +11,10 @@ use super::failover::check_no_slot_lost;
 use super::members::{self, COMMAND_TIMEOUT, STATUS_TIMEOUT, status};
 use crate::child::run;
 use crate::clock::now_ms;
+use crate::program::command;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{World, command};
+use crate::world::World;
 
 const REPLICAS: [u64; 3] = [1, 2, 3];
 
@@ -77,20 +78,20 @@ async fn renew(world: &mut World, outcome: &mut ScenarioOutcome, id: u64) -> Res
     stop(world, id).await?;
     world.discard(id).await?;
     members::run(world, outcome, via, &["add", &name, "--cluster-file", &file]).await?;
-    world.replica_mut(id)?.start()?;
+    world.replica_mut(id).start()?;
     members::run(world, outcome, via, &["promote", &name]).await?;
     wait_until_fit(world, id).await
 }
 
 async fn stop(world: &mut World, id: u64) -> Result<()> {
     world.signal(id, Signal::SIGTERM)?;
-    let replica = world.replica_mut(id)?;
+    let replica = world.replica_mut(id);
     Ok(until(format!("the end of replica {id}"), STATUS_TIMEOUT, || std::future::ready((!replica.alive()).then_some(()))).await?)
 }
 
 async fn wait_until_fit(world: &World, id: u64) -> Result<()> {
     let is_fit = || async {
-        let replicas = world.replica(id).ok()?.status().await?.leadership.replicas;
+        let replicas = world.find_replica(id)?.status().await?.leadership.replicas;
         replicas.iter().any(|replica| replica.id.get() == id && replica.class == Some(FitnessName::Fit)).then_some(())
     };
     Ok(until(format!("replica {id} to be fit"), SETTLE_TIMEOUT, is_fit).await?)

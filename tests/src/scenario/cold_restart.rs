@@ -19,7 +19,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     }
     let height = world.chain().head_number().await?;
     for id in &ids {
-        world.replica_mut(*id)?.start()?;
+        world.replica_mut(*id).start()?;
     }
     world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let look = || async { world.chain().landed_since(height + 1).await.ok()?.into_values().next() };

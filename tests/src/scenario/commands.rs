@@ -11,8 +11,9 @@ use serde_json::Value;
 use crate::child::run;
 use crate::clock::now_ms;
 use crate::port;
+use crate::program::command;
 use crate::report::ScenarioOutcome;
-use crate::world::{World, command};
+use crate::world::World;
 
 /// The timeout for one command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -113,10 +114,10 @@ fn table(world: &World, leader: u64) -> Result<Vec<CommandCase>> {
     let garbage = garbage.display().to_string();
     let exported = world.directory().join("all-duties.json").display().to_string();
     let saved = world.directory().join("saved-archive").display().to_string();
-    let data = world.replica(leader.parse()?)?.directory().join("data").display().to_string();
+    let data = world.replica(leader.parse()?).directory().join("data").display().to_string();
     let attester = world.l1_info().validators.first().context("no attesters")?.address.to_string();
     let certificates_of_leader =
-        world.replica(leader.parse()?)?.variable("OLLIN_CLUSTER_DIRECTORY").context("none is set")?.to_owned();
+        world.replica(leader.parse()?).variable("OLLIN_CLUSTER_DIRECTORY").context("none is set")?.to_owned();
     let words = |text: &str| -> Vec<String> { text.split_whitespace().map(str::to_owned).collect() };
     let list = |arguments: &[&str]| -> Vec<String> { arguments.iter().map(|word| (*word).to_owned()).collect() };
     let case = |name: &str, at, help, done: Option<(&[&str], &'static str)>, refused: (&[&str], &'static str)| CommandCase {
@@ -241,7 +242,7 @@ async fn run_json(world: &World, at: u64, case: &CommandCase, arguments: &[Strin
     let mut words = [case.words.as_slice(), arguments, &["--json".to_owned()]].concat();
     if case.at == CommandTarget::Replica && !arguments.iter().any(|word| word == "--data-directory") {
         let key = world.directory().join("admin-key").display().to_string();
-        words.extend(["--admin-url".to_owned(), world.replica(at)?.admin().url().to_owned(), "--api-key-file".to_owned(), key]);
+        words.extend(["--admin-url".to_owned(), world.replica(at).admin().url().to_owned(), "--api-key-file".to_owned(), key]);
     }
     let name = case.words.join(" ");
     // Each run gets a new log file, because output is appended to an existing file.
@@ -260,7 +261,7 @@ async fn offline(world: &mut World, leader: u64, outcome: &mut ScenarioOutcome) 
     let follower =
         world.replicas().iter().map(crate::replica::ReplicaProcess::id).find(|id| *id != leader).context("no follower")?;
     world.kill(follower)?;
-    let data = world.replica(follower)?.directory().join("data");
+    let data = world.replica(follower).directory().join("data");
     let before = contents(&data)?;
     let at = data.display().to_string();
     let from = ["--data-directory".to_owned(), at];

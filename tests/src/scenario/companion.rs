@@ -12,11 +12,11 @@ use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 
 use super::metrics::series;
+use crate::cluster::TestCluster;
 use crate::drop_in::manual::ManualSection;
-use crate::drop_in::{
-    CompanionProcess, DropInCluster, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, attester,
-};
+use crate::drop_in::{CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 
 /// The number of test attesters. Each duty uses a different attester, so that many duties can be tested in one slot.
 const ATTESTERS: usize = 48;
@@ -24,7 +24,7 @@ const ATTESTERS: usize = 48;
 /// The state that the parts of the `companion` scenario share: the test cluster and the results of the checks so far.
 struct CompanionScenario<'a> {
     site: &'a TestChain,
-    cluster: DropInCluster,
+    cluster: TestCluster,
     attesters: Vec<DevAccount>,
     /// The number of companions started so far, which is used to give each its own directory.
     companions: usize,
@@ -33,7 +33,7 @@ struct CompanionScenario<'a> {
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let attesters: Vec<_> = (0..ATTESTERS).map(attester).collect();
-    let mut cluster = DropInCluster::prepare(site, "cluster", &attesters).await?;
+    let mut cluster = TestCluster::prepare(site, "cluster", &attesters).await?;
     cluster.start().await?;
     site.wait_for_slot(cluster.create(Family::V5, &attesters).await?).await?;
     let mut setup =
@@ -89,7 +89,7 @@ impl CompanionScenario<'_> {
         self.cluster.start().await?;
         self.cluster.wait_until_serving().await?;
         let companion = CompanionProcess::start(
-            &self.cluster.access("node-1", &DropInCluster::ids_starting_with(first)),
+            &self.cluster.access("node-1", &TestCluster::ids_starting_with(first)),
             &self.next_directory(),
         )
         .await?;

@@ -49,12 +49,12 @@ async fn votes_without_l1(world: &mut World, outcome: &mut ScenarioOutcome, dead
     let [blind, gone] = others.try_into().ok().context("three replicas")?;
     world.kill(blind)?;
     wait_for_reachability(world, leader, blind, false).await?;
-    let replica = world.replica_mut(blind)?;
+    let replica = world.replica_mut(blind);
     replica.set_env("ETHEREUM_HOSTS", dead);
     replica.start()?;
     wait_for_reachability(world, leader, blind, true).await?;
     let says = || async {
-        world.replica(blind).ok()?.status().await?.warnings.into_iter().find(|one| one.code.as_str() == "l1_missing")
+        world.find_replica(blind)?.status().await?.warnings.into_iter().find(|one| one.code.as_str() == "l1_missing")
     };
     outcome.check("it says what it lacks", until("its warning", super::SETTLE_TIMEOUT, says).await.is_ok());
     world.kill(gone)?;
@@ -67,7 +67,7 @@ async fn votes_without_l1(world: &mut World, outcome: &mut ScenarioOutcome, dead
     let rpc = &world.l1_info().rpc_url;
     let target = format!("{}:{}", rpc.host_str().context("a host")?, rpc.port().context("a port")?);
     let _l1 = TcpProxy::start_at(port, target).await?;
-    let reads = || async { world.replica(blind).ok()?.status().await?.l1.head.map(|_| ()) };
+    let reads = || async { world.find_replica(blind)?.status().await?.l1.head.map(|_| ()) };
     let read = until("L1 in its status", super::SETTLE_TIMEOUT, reads).await;
     outcome.check(format!("replica {blind} reads L1 when that answers, without a restart by hand"), read.is_ok());
     Ok(())
@@ -76,7 +76,7 @@ async fn votes_without_l1(world: &mut World, outcome: &mut ScenarioOutcome, dead
 /// Waits until the leader's status shows replica `id` as reachable, or as unreachable if `is_heard` is false.
 async fn wait_for_reachability(world: &World, leader: u64, id: u64, is_heard: bool) -> Result<()> {
     let look = || async {
-        let members = world.replica(leader).ok()?.status().await?.members;
+        let members = world.find_replica(leader)?.status().await?.members;
         members.iter().any(|member| member.id.get() == id && member.reachable == Some(is_heard)).then_some(())
     };
     Ok(until(format!("replica {id} heard by replica {leader}: {is_heard}"), super::SETTLE_TIMEOUT, look).await?)
@@ -87,7 +87,7 @@ pub(super) async fn set_hosts(world: &mut World, hosts: &str) -> Result<()> {
     let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
     for id in ids {
         world.kill(id)?;
-        world.replica_mut(id)?.set_env("ETHEREUM_HOSTS", hosts);
+        world.replica_mut(id).set_env("ETHEREUM_HOSTS", hosts);
         world.wait_for_leader(Some(id), super::SETTLE_TIMEOUT).await?;
         world.restart(id).await.with_context(|| format!("replica {id} with ETHEREUM_HOSTS={hosts}"))?;
     }

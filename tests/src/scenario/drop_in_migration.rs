@@ -13,8 +13,8 @@ mod next_rollup;
 
 use anyhow::Result;
 
-use crate::drop_in::TestChain;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 use fixture::AdoptionFixture;
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {

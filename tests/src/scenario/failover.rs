@@ -84,7 +84,7 @@ pub(super) async fn check_no_slot_lost(
     let mut counts = [0_u64; 3];
     for (slot, verdict) in verdicts((first, last), &history, &landed, Outages::only_leaderless(gaps), world.clock()) {
         match verdict {
-            SlotVerdict::Landed(_) => counts[0] += 1,
+            SlotVerdict::Landed(_) | SlotVerdict::Signed => counts[0] += 1,
             SlotVerdict::Excused => {
                 counts[1] += 1;
                 println!("  slot {slot} {verdict}");

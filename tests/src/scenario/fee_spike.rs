@@ -27,7 +27,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let raised = before.saturating_mul(4).max(cap.saturating_add(cap / 2));
     world.l1().set_next_base_fee(raised.into()).await?;
     world.l1().resume_mining().await?;
-    world.replica(leader)?.failpoints().release(Failpoint::AttemptSent)?;
+    world.replica(leader).failpoints().release(Failpoint::AttemptSent)?;
     let end = world.clock().slot_end(slot);
     let look = || async {
         // Set the base fee again on every poll, because each empty L1 block lowers it by an eighth.
@@ -39,7 +39,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let max_wait = world.clock().slots(1) + Duration::from_secs(10);
     let landed = until(format!("slot {slot} landed or over"), max_wait, look).await?;
     world.l1().set_next_base_fee(before.into()).await?;
-    world.replica(leader)?.failpoints().clear()?;
+    world.replica(leader).failpoints().clear()?;
     let attempts = attempts(&world.outlets()?, slot);
     let by = landed
         .as_ref()

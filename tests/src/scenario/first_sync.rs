@@ -1,12 +1,13 @@
 //! Measures how fast a new replica reads a long chain from a distant L1, and checks that it shows its progress.
 
 use std::cell::Cell;
+use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
 use super::metrics::series;
-use crate::history_proxy::HistoryProxy;
+use crate::l1_proxy::{L1Proxy, ProviderTerms};
 use crate::long_chain::LongChain;
 use crate::replica::ReplicaProcess;
 use crate::report::ScenarioOutcome;
@@ -29,7 +30,10 @@ pub(super) async fn run_scenario(world: &mut World, length: u64) -> Result<Scena
     let (mut outcome, began) = (ScenarioOutcome::new("first-sync", &["request", "count"]), Instant::now());
     let LongChain { blobs, archive } = LongChain::publish(world, length).await?;
     outcome.figure("making the chain", format!("{} s", began.elapsed().as_secs()));
-    let proxy = HistoryProxy::start(world.l1_info(), DELAY, blobs).await?;
+    let proxy =
+        L1Proxy::start_at(Ipv4Addr::LOCALHOST, world.l1_info(), ProviderTerms { delay: DELAY, ..ProviderTerms::default() })
+            .await?;
+    proxy.add_blobs(blobs);
     let replica = start_replica(world, 1, &proxy)?;
 
     // The clock starts when the log is last seen without the line that follows the start of the archiver.
@@ -85,12 +89,7 @@ pub(super) async fn run_scenario(world: &mut World, length: u64) -> Result<Scena
 }
 
 /// Starts a second replica, which must copy the first replica's archive although all blobs are available.
-async fn check_copy_is_preferred(
-    world: &mut World,
-    proxy: &HistoryProxy,
-    length: u64,
-    outcome: &mut ScenarioOutcome,
-) -> Result<()> {
+async fn check_copy_is_preferred(world: &mut World, proxy: &L1Proxy, length: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
     let replica = start_replica(world, 2, proxy)?;
     let synced = || async { (replica.status().await?.l2_tips.checkpointed.checkpoint.number.get() == length).then_some(()) };
     until_every(STATUS_INTERVAL, "the second replica's sync", TIMEOUT, synced).await.with_context(|| replica.log_tail(10))?;
@@ -103,9 +102,9 @@ async fn check_copy_is_preferred(
     Ok(())
 }
 
-fn start_replica<'a>(world: &'a mut World, id: u64, proxy: &HistoryProxy) -> Result<&'a ReplicaProcess> {
+fn start_replica<'a>(world: &'a mut World, id: u64, proxy: &L1Proxy) -> Result<&'a ReplicaProcess> {
     let slot_duration = world.l1_info().slot_duration;
-    let replica = world.replica_mut(id)?;
+    let replica = world.replica_mut(id);
     proxy.connect(replica);
     // This chain has one L1 block in each slot. A replica that knows this reads the logs of 100 checkpoints at once, as on
     // Ethereum.

@@ -11,15 +11,13 @@ use ollin_schema::view::{DutyName, FrozenAttester, MissReason};
 use super::missed::wait_for_missed_duty;
 use crate::chain::LandedCheckpoint;
 use crate::clock::now_ms;
+use crate::cluster::{CommandOutput, TestCluster};
 use crate::failpoint::Failpoint;
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// The timeout for the admin ports to start responding at the second cluster, which the scenario starts to sign with the same
-/// attester key.
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for a restarted replica to find the foreign signature on L1 and report the attester as frozen.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of slots to wait for a checkpoint to land on L1.
@@ -33,14 +31,14 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     // Kill the replicas while an L1 attempt is in flight. After the restart they must find out its outcome without signing it
     // again, because the attester will be frozen for that slot.
     let (leader, _) = world.wait_for_leader(None, super::SETTLE_TIMEOUT).await?;
-    let points = world.replica(leader)?.failpoints();
+    let points = world.replica(leader).failpoints();
     points.clear()?;
     points.arm(Failpoint::AttemptSent)?;
     points.wait_for_hit(Failpoint::AttemptSent, world.clock().slots(SLOTS_TO_LAND)).await?;
     for id in &ids {
         world.kill(*id)?;
     }
-    world.replica(leader)?.failpoints().clear()?;
+    world.replica(leader).failpoints().clear()?;
     // Let every slot that was claimed before the kill end before the second cluster starts.
     let slot = world.clock().slot_at(now_ms() / 1000).context("before genesis")?;
     world.wait_for_slot_end(slot + 1).await?;
@@ -49,17 +47,17 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 
     // Give the replicas a first L1 endpoint that returns no logs, like a node that has pruned them.
     let good = world.l1_info().rpc_url.to_string();
-    let pruned = L1Proxy::start(&good).await?;
+    let pruned = L1Proxy::start(world.l1_info()).await?;
     pruned.set(L1ProxyMode::NoLogs);
     for id in &ids {
-        let replica = world.replica_mut(*id)?;
-        replica.set_env("ETHEREUM_HOSTS", format!("http://127.0.0.1:{},{good}", pruned.port()));
+        let replica = world.replica_mut(*id);
+        replica.set_env("ETHEREUM_HOSTS", format!("{},{good}", pruned.url()));
         replica.start()?;
     }
     world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let mut shown = None;
     for id in &ids {
-        let look = || async { world.replica(*id).ok()?.status().await?.frozen.into_iter().find(|one| one.attester == attester) };
+        let look = || async { world.find_replica(*id)?.status().await?.frozen.into_iter().find(|one| one.attester == attester) };
         shown = Some(until(format!("replica {id} to show the frozen attester"), DETECTION_TIMEOUT, look).await?);
     }
     let shown: FrozenAttester = shown.context("no replicas")?;
@@ -99,7 +97,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let look = || async { world.chain().landed_since(height + 1).await.ok()?.into_values().next() };
     let next = until("a checkpoint after the answer", world.clock().slots(SLOTS_TO_LAND), look).await;
     outcome.check(format!("the attester signs again: {:?}", next.as_ref().map(LandedCheckpoint::slot)), next.is_ok());
-    let look = || async { world.replica(leader).ok()?.status().await?.frozen.is_empty().then_some(()) };
+    let look = || async { world.find_replica(leader)?.status().await?.frozen.is_empty().then_some(()) };
     outcome.check("the status is clear", until("a clear status", DETECTION_TIMEOUT, look).await.is_ok());
     super::dead_endpoint::set_hosts(world, &good).await?;
     Ok(outcome)
@@ -108,40 +106,26 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 /// Starts a second cluster with the same attester key and a different publisher, lets it land a checkpoint, and kills it. Returns
 /// its last checkpoint on L1.
 async fn run_second_cluster(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<LandedCheckpoint> {
-    let mut rogue = world.prepare_another_cluster("rogue").await?;
-    let keystore = std::fs::read_to_string(world.directory().join("keystore.json"))?;
+    let mut rogue = TestCluster::prepare_native(&world.site, "rogue").await?;
+    let keystore = std::fs::read_to_string(rogue.keystore_path())?;
     let [ours, other] = [0, 1].map(|at: usize| world.l1_info().publisher_keys[at].private_key.to_string());
     ensure!(keystore.contains(&ours), "the keystore does not hold the first publisher's key");
-    let path = world.directory().join("rogue-keystore.json");
-    std::fs::write(&path, keystore.replace(&ours, &other))?;
-    std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
-    for replica in &mut rogue {
-        replica.set_env("KEY_STORE_DIRECTORY", path.display().to_string());
-        replica.start()?;
-    }
-    let answer = || async {
-        for replica in &rogue {
-            replica.admin().text("/status").await.ok()?;
-        }
-        Some(())
-    };
-    until("the rogue's admin ports", STARTUP_TIMEOUT, answer).await?;
-    let first = rogue.first().context("no rogue")?;
+    rogue.write_file("keystore.json", &keystore.replace(&ours, &other))?;
+    rogue.start().await?;
     // With `--listen`, `cluster create` finds our cluster's recent signatures on L1 and refuses. It succeeds only with `--accept
     // at_work`.
     let listening = ["cluster", "create", "--listen", "32", "--json"];
-    let (exit, said) = world.ollin(first, "rogue-listens", &listening).await?;
+    let CommandOutput { code: exit, text: said, .. } = rogue.ollin(1, &listening).await?;
     outcome.check(
         format!("a creation that listens hears the key: exit {exit:?}, {}", brief(&said)),
         exit == Some(3) && said.contains("at_work"),
     );
     let accepting = [listening.as_slice(), &["--accept", "at_work"]].concat();
-    let (exit, said) = world.ollin(first, "rogue-create", &accepting).await?;
-    ensure!(exit == Some(0), "the rogue cluster was not created: {said}");
+    rogue.ollin(1, &accepting).await?.ensure_success().context("the rogue cluster was not created")?;
     let height = world.chain().head_number().await?;
     let look = || async { world.chain().landed_since(height + 1).await.ok()?.into_values().next() };
     until("a checkpoint of the rogue", world.clock().slots(SLOTS_TO_LAND), look).await?;
-    world.retire_replicas(rogue)?;
+    drop(rogue);
     // Wait for the slot to end, so that any transaction that the second cluster sent has been mined.
     let slot = world.clock().slot_at(now_ms() / 1000).context("before genesis")?;
     world.wait_for_slot_end(slot).await?;
@@ -149,9 +133,9 @@ async fn run_second_cluster(world: &mut World, outcome: &mut ScenarioOutcome) ->
 }
 
 async fn run_status(world: &World, id: u64) -> Result<(Option<i32>, String)> {
-    let url = world.replica(id)?.public().url().to_owned();
+    let url = world.replica(id).public().url().to_owned();
     let log = world.directory().join("status-frozen.log");
-    let recipe = crate::world::command("status", &["status".into(), "--url".into(), url], log)?;
+    let recipe = crate::program::command("status", &["status".into(), "--url".into(), url], log)?;
     let (status, text) = crate::child::run(recipe, DETECTION_TIMEOUT).await?;
     Ok((status.code(), text))
 }
@@ -170,7 +154,7 @@ async fn check_unfreeze(
 ) -> Result<()> {
     let last_seen = last_seen.to_string();
     let arguments = ["attester", "unfreeze", attester, "--last-seen", &last_seen, "--reason", reason, "--json"];
-    let (found, said) = world.ollin(world.replica(at)?, &case.replace([' ', '\''], "-"), &arguments).await?;
+    let CommandOutput { code: found, text: said, .. } = world.ollin(at, &arguments).await?;
     outcome.table.row([case.to_owned(), found.map_or_else(|| "signal".to_owned(), |code| code.to_string()), brief(&said)]);
     outcome.check(format!("{case}: exit {exit} and says {words:?}"), found == Some(exit) && said.contains(words));
     Ok(())

@@ -12,10 +12,10 @@ use serde_json::Value;
 
 use super::metrics::series;
 use crate::child::{ProcessSpec, run};
+use crate::program::{command, last_json};
 use crate::replica::ReplicaProcess;
 use crate::report::ScenarioOutcome;
 use crate::wait::until_every;
-use crate::world::{command, last_json};
 pub(super) use native::run_scenario as run_native;
 pub(super) use official::run_scenario as run_official;
 

@@ -26,7 +26,7 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
     let mut outcome = ScenarioOutcome::new("hostile-checkpoints", &["proposal", "its slot", "our next slot"]);
     let keystore = world.keystore_of(OUR_KEYS)?;
     for id in 1..=3 {
-        let replica = world.replica_mut(id)?;
+        let replica = world.replica_mut(id);
         replica.set_env("KEY_STORE_DIRECTORY", &keystore);
         replica.start()?;
     }
@@ -68,7 +68,7 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
 
     let height = agreement::height(world).await?;
     world.kill(1)?;
-    std::fs::remove_dir_all(world.replica(1)?.directory().join("data/archiver"))?;
+    std::fs::remove_dir_all(world.replica(1).directory().join("data/archiver"))?;
     world.restart(1).await?;
     let caught_up =
         until("the same height", SETTLE_TIMEOUT, || async { agreement::height(world).await.ok().filter(|now| *now >= height) })

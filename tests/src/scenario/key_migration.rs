@@ -13,9 +13,11 @@ use ollin_schema::view::{DutyName, MissReason, MissedDuty};
 use super::missed::{self, wait_for_missed_duty};
 use crate::child::run;
 use crate::classify::slot_of;
+use crate::cluster::{CommandOutput, TestCluster};
+use crate::program::command;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{World, command};
+use crate::world::World;
 
 /// The timeout for the replicas of the new cluster to start responding.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,28 +33,28 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let file = world.directory().join("duties.json").display().to_string();
     let early = world.directory().join("unreleased.json").display().to_string();
 
-    let at = world.replica(leader)?;
+    let at = (&world.cluster, leader);
     // Three attesters are imported before the new cluster is created. The fourth is added later, while that cluster is running.
     let (moving, late) = attesters.split_at(attesters.len() - 1);
     let late = late.first().context("no attesters")?;
     let late_file = world.directory().join("late.json").display().to_string();
     let only: Vec<&str> = moving.iter().flat_map(|attester| ["--attester", attester.as_str()]).collect();
     let export = [&["duties", "export", "--out", early.as_str()], only.as_slice()].concat();
-    step(world, at, "an export without release warns", &export, 0, "not released", &mut outcome).await?;
+    step(at, "an export without release warns", &export, 0, "not released", &mut outcome).await?;
     for attester in &attesters {
-        step(world, at, "release", &["attester", "release", attester], 0, "released", &mut outcome).await?;
+        step(at, "release", &["attester", "release", attester], 0, "released", &mut outcome).await?;
     }
     let other = attesters.first().context("no attesters")?;
     let moved = ["attester", "release", other, "--last-slot", "1"];
-    step(world, at, "a release is not moved", &moved, 3, "irrevocably", &mut outcome).await?;
-    step(world, at, "a released attester never comes back", &["attester", "add", other], 3, "irrevocably", &mut outcome).await?;
-    let follower = world.replicas().iter().find(|one| one.id() != leader).context("no follower")?;
-    step(world, follower, "a follower says who leads", &["attester", "release", other], 3, "leads", &mut outcome).await?;
-    step(world, at, "list", &["duties", "list", "--json"], 0, "\"released\"", &mut outcome).await?;
+    step(at, "a release is not moved", &moved, 3, "irrevocably", &mut outcome).await?;
+    step(at, "a released attester never comes back", &["attester", "add", other], 3, "irrevocably", &mut outcome).await?;
+    let follower = (&world.cluster, TestCluster::ids_starting_with(leader)[1]);
+    step(follower, "a follower says who leads", &["attester", "release", other], 3, "leads", &mut outcome).await?;
+    step(at, "list", &["duties", "list", "--json"], 0, "\"released\"", &mut outcome).await?;
     let export = [&["duties", "export", "--out", file.as_str()], only.as_slice()].concat();
-    step(world, at, "export", &export, 0, "stop line", &mut outcome).await?;
+    step(at, "export", &export, 0, "stop line", &mut outcome).await?;
     let export = ["duties", "export", "--out", late_file.as_str(), "--attester", late.as_str()];
-    step(world, at, "export of one", &export, 0, "stop line", &mut outcome).await?;
+    step(at, "export of one", &export, 0, "stop line", &mut outcome).await?;
     let stop_line = Interchange::parse(&std::fs::read(&file)?)?.stop_line().get();
     let late_line = Interchange::parse(&std::fs::read(&late_file)?)?.stop_line().get();
     outcome.figure("stop line", stop_line.to_string());
@@ -64,45 +66,28 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         last <= Some(stop_line),
     );
 
-    let mut replicas = world.prepare_another_cluster("next").await?;
-    let keystore = world.keystore_of(moving.len())?;
-    for replica in &mut replicas {
-        replica.set_env("KEY_STORE_DIRECTORY", &keystore);
-        replica.start()?;
-    }
-    let answer = || async {
-        for replica in &replicas {
-            replica.admin().text("/status").await.ok()?;
-        }
-        Some(())
-    };
-    until("the new replicas' admin ports", STARTUP_TIMEOUT, answer).await?;
-    let at = replicas.first().context("no replicas")?;
-    step(world, at, "an unreleased file is refused", &["duties", "import", &early], 3, "was not released", &mut outcome).await?;
+    let mut next = TestCluster::prepare_native(&world.site, "next").await?;
+    next.set_env("KEY_STORE_DIRECTORY", &world.keystore_of(moving.len())?);
+    next.start().await?;
+    let at = (&next, 1);
+    step(at, "an unreleased file is refused", &["duties", "import", &early], 3, "was not released", &mut outcome).await?;
     let changed = world.directory().join("changed.json");
     let text = std::fs::read_to_string(&file)?;
     std::fs::write(&changed, text.replacen("\"stop_line\": ", "\"stop_line\": 1", 1))?;
     let changed = changed.display().to_string();
-    step(
-        world,
-        at,
-        "a changed file is refused",
-        &["duties", "import", &changed],
-        3,
-        "changed after it was written",
-        &mut outcome,
-    )
-    .await?;
-    step(world, at, "import", &["duties", "import", &file], 0, "taken over", &mut outcome).await?;
-    step(world, at, "an import is taken once", &["duties", "import", &file], 3, "out of order", &mut outcome).await?;
-    let (exit, said) = world.ollin(at, "create", &["cluster", "create"]).await?;
+    step(at, "a changed file is refused", &["duties", "import", &changed], 3, "changed after it was written", &mut outcome)
+        .await?;
+    step(at, "import", &["duties", "import", &file], 0, "taken over", &mut outcome).await?;
+    step(at, "an import is taken once", &["duties", "import", &file], 3, "out of order", &mut outcome).await?;
+    let CommandOutput { code: exit, text: said, .. } = next.ollin(1, &["cluster", "create"]).await?;
     outcome.check(format!("the cluster is created after the import: {}", brief(&said)), exit == Some(0));
 
-    let look = || async { at.status().await?.floor.map(|slot| slot.get()) };
+    let look = || async { next.replica(1).status().await?.floor.map(|slot| slot.get()) };
     let floor = until("the new cluster's floor", STARTUP_TIMEOUT, look).await?;
     outcome.check(format!("its floor {floor} is not below the stop line {stop_line}"), floor >= stop_line);
     let height = world.chain().head_number().await?;
-    world.replace_cluster(replicas)?;
+    let mut former = world.replace_cluster(next);
+    former.ids().into_iter().try_for_each(|id| former.kill(id).map(drop))?;
     let look = || async { world.chain().landed_since(height).await.ok()?.into_values().next() };
     let landed = until("a checkpoint of the new cluster", world.clock().slots(SLOTS_TO_LAND), look).await;
     outcome.check("the new cluster's checkpoint is on L1", landed.is_ok());
@@ -111,11 +96,11 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         format!("the new cluster signed nothing at or below the stop line (first slot {first:?})"),
         first > Some(stop_line),
     );
-    let at = world.replicas().first().context("no replicas")?;
-    step(world, at, "an import into an open cluster", &["duties", "import", &file], 3, "exists already", &mut outcome).await?;
+    let at = (&world.cluster, 1);
+    step(at, "an import into an open cluster", &["duties", "import", &file], 3, "exists already", &mut outcome).await?;
     late_key(world, late, &file, &late_file, &mut outcome).await?;
     missed::without_quorum(world, &mut outcome).await?;
-    audits(world, &mut outcome).await?;
+    audits(world, &former, &mut outcome).await?;
     Ok(outcome)
 }
 
@@ -124,25 +109,25 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &str, outcome: &mut ScenarioOutcome) -> Result<()> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let add = ["attester", "add", attester, "--after", file];
-    let at = world.replica(leader)?;
-    step(world, at, "an attester without a key", &add, 3, "holds no key", outcome).await?;
+    let at = (&world.cluster, leader);
+    step(at, "an attester without a key", &add, 3, "holds no key", outcome).await?;
     let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
     let keystore = world.keystore_of(world.l1_info().validators.len())?;
     for id in ids {
         world.kill(id)?;
-        world.replica_mut(id)?.set_env("KEY_STORE_DIRECTORY", &keystore);
+        world.replica_mut(id).set_env("KEY_STORE_DIRECTORY", &keystore);
         world.restart(id).await?;
     }
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let at = world.replica(leader)?;
+    let at = (&world.cluster, leader);
     let other = ["attester", "add", attester, "--after", other_file];
-    step(world, at, "a file without the attester", &other, 3, "does not list", outcome).await?;
+    step(at, "a file without the attester", &other, 3, "does not list", outcome).await?;
     let address: alloy::primitives::Address = attester.parse()?;
     for (case, reason) in [("before it is added", MissReason::Unbound), ("up to its floor", MissReason::Floor)] {
         // Look up the leader again, because it may have changed while slots passed.
         let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
         if reason == MissReason::Floor {
-            step(world, world.replica(leader)?, "add", &add, 0, "added", outcome).await?;
+            step((&world.cluster, leader), "add", &add, 0, "added", outcome).await?;
         }
         let not_signed = |missed: &MissedDuty| {
             // Before the attester is added, expect a missed attestation, because other proposers' slots land without its
@@ -171,9 +156,9 @@ async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &st
 
 /// Checks that `ollin duties verify` accepts the audit files of replicas from the same cluster, and rejects a mix from the old
 /// and the new cluster.
-async fn audits(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
+async fn audits(world: &World, former: &TestCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
     let data = |replica: &crate::replica::ReplicaProcess| replica.directory().join("data").display().to_string();
-    let former: Vec<String> = world.former().iter().map(data).collect();
+    let former: Vec<String> = former.replicas.iter().map(data).collect();
     let present: Vec<String> = world.replicas().iter().map(data).collect();
     for (case, paths, exit) in [
         ("audits of the old cluster agree", former.clone(), 0),
@@ -189,22 +174,21 @@ async fn audits(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
 }
 
 async fn step(
-    world: &World,
-    at: &crate::replica::ReplicaProcess,
+    (cluster, at): (&TestCluster, u64),
     case: &str,
     arguments: &[&str],
     exit: i32,
     words: &str,
     outcome: &mut ScenarioOutcome,
 ) -> Result<()> {
-    let name = case.replace([' ', '\''], "-");
-    let (mut found, mut output) = world.ollin(at, &name, arguments).await?;
-    if exit == 0 && output.contains("(unknown)") {
+    let mut answer = cluster.ollin(at, arguments).await?;
+    if exit == 0 && answer.text.contains("(unknown)") {
         // On a busy machine an election can interrupt the command and leave its result unknown. Repeating the command is safe and
         // has the same effect.
-        world.wait_for_leader(None, super::SETTLE_TIMEOUT).await?;
-        (found, output) = world.ollin(at, &name, arguments).await?;
+        cluster.leader().await?;
+        answer = cluster.ollin(at, arguments).await?;
     }
+    let CommandOutput { code: found, text: output, .. } = answer;
     outcome.table.row([case.to_owned(), found.map_or("signal".to_owned(), |code| code.to_string()), brief(&output)]);
     outcome.check(format!("{case}: exit {exit} and says {words:?}"), found == Some(exit) && output.contains(words));
     Ok(())

@@ -17,12 +17,12 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     // For this failpoint, `hold_leader_at` pauses L1 mining before the transaction is sent.
     let slot = hold_leader_at(world, leader, Failpoint::AttemptSent).await?;
-    world.replica(leader)?.failpoints().release(Failpoint::AttemptSent)?;
+    world.replica(leader).failpoints().release(Failpoint::AttemptSent)?;
     let end_ms = world.clock().slot_end(slot).saturating_mul(1000);
     let over = || std::future::ready((now_ms() >= end_ms).then_some(()));
     until(format!("the end of slot {slot} on the clock"), world.clock().slots(2), over).await?;
     world.l1().resume_mining().await?;
-    world.replica(leader)?.failpoints().clear()?;
+    world.replica(leader).failpoints().clear()?;
     world.wait_for_slot_end(slot).await?;
     let missed = world.chain().landed().await?.remove(&slot);
     outcome

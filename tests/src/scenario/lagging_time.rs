@@ -5,12 +5,12 @@ use ollin_protocol::official::Family;
 use serde_json::Value;
 
 use crate::backup;
-use crate::drop_in::{
-    DropInCluster, Operator, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, attester, keystore, retry,
-};
+use crate::cluster::TestCluster;
+use crate::drop_in::{Operator, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, keystore, retry};
 use crate::fake_clock::{FakeClock, MonotonicClock};
-use crate::l1_proxy::{L1Proxy, L1ProxyMode};
+use crate::l1_proxy::L1ProxyMode;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 
 /// The number of slots by which the time is set back.
 const LAG_SLOTS: u64 = 6;
@@ -19,22 +19,19 @@ const LOG: &str = "data/consensus";
 
 struct LaggingTimeScenario<'a> {
     site: &'a TestChain,
-    cluster: DropInCluster,
+    cluster: TestCluster,
     clocks: Vec<FakeClock>,
-    endpoint: L1Proxy,
     outcome: ScenarioOutcome,
 }
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
-    let mut cluster = DropInCluster::prepare(site, "cluster", &[attester(0)]).await?;
-    let endpoint = L1Proxy::start(site.l1_info().rpc_url.as_str()).await?;
-    cluster.set_env("ETHEREUM_HOSTS", &format!("http://127.0.0.1:{}", endpoint.port()));
+    let mut cluster = TestCluster::prepare(site, "cluster", &[attester(0)]).await?;
     cluster.set_env("OLLIN_AUTO_ADMIT", "true");
     let clocks =
         cluster.replicas.iter_mut().map(|replica| FakeClock::install(replica, MonotonicClock::Real)).collect::<Result<_>>()?;
     cluster.start().await?;
     cluster.create(Family::V5, &[attester(0)]).await?;
-    let mut stage = LaggingTimeScenario { site, cluster, clocks, endpoint, outcome: ScenarioOutcome::new("lagging-time", &[]) };
+    let mut stage = LaggingTimeScenario { site, cluster, clocks, outcome: ScenarioOutcome::new("lagging-time", &[]) };
     stage.hosts_are_restored().await.context("a restore with the clocks")?;
     stage.clocks_are_set_back().await.context("clocks that are set back")?;
     stage.key_arrives_while_l1_lags().await.context("a new key while L1 lags")?;
@@ -143,6 +140,6 @@ impl LaggingTimeScenario<'_> {
 
     fn set_l1_back(&self, slots: u64) {
         let blocks = slots * self.site.clock.slot_duration / self.site.clock.ethereum_slot_duration;
-        self.endpoint.set(if slots == 0 { L1ProxyMode::Honest } else { L1ProxyMode::Lag(blocks) });
+        self.cluster.endpoint().set(if slots == 0 { L1ProxyMode::Honest } else { L1ProxyMode::Lag(blocks) });
     }
 }

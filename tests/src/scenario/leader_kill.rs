@@ -52,7 +52,7 @@ pub(super) enum L1ChangeBeforeKill {
 /// unmined. Call [`resume_l1_mining`] to resume mining.
 pub(super) async fn hold_leader_at(world: &World, leader: u64, point: Failpoint) -> Result<u64> {
     let max_wait = world.clock().slots(4);
-    let points = world.replica(leader)?.failpoints();
+    let points = world.replica(leader).failpoints();
     points.clear()?;
     if point == Failpoint::AttemptSent {
         points.arm(Failpoint::AttemptRecorded)?;

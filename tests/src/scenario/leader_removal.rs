@@ -4,9 +4,10 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::members::{STATUS_TIMEOUT, others, raft_id, run, status, voters};
+use crate::cluster::TestReplicaKind;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{TestReplicaKind, World};
+use crate::world::World;
 
 /// Demotes, replaces and removes the leader in turn. Returns the Raft ids that were assigned to the two new replicas.
 pub(super) async fn leaders_leave(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<u64>> {
@@ -17,7 +18,7 @@ pub(super) async fn leaders_leave(world: &mut World, outcome: &mut ScenarioOutco
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let via = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
     world.prepare_replica(7, TestReplicaKind::Full).await?;
-    world.replica_mut(7)?.start()?;
+    world.replica_mut(7).start()?;
     let name = leader.to_string();
     let words = ["replace", &name, "7", "--cluster-file", &file];
     let replaced = run(world, outcome, via, &words).await?;
@@ -29,7 +30,7 @@ pub(super) async fn leaders_leave(world: &mut World, outcome: &mut ScenarioOutco
 
     // Remove the leader through its own admin port. Replica 8 is first added as a fourth voter, so that three voters remain.
     world.prepare_replica(8, TestReplicaKind::Full).await?;
-    world.replica_mut(8)?.start()?;
+    world.replica_mut(8).start()?;
     let added = run(world, outcome, 7, &["add", "8", "--cluster-file", &file]).await?;
     run(world, outcome, 7, &["promote", "8"]).await?;
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;

@@ -16,7 +16,6 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use ollin_schema::view::{ClusterStatus, DutyState};
 
-use crate::clock::now_ms;
 use crate::wait::until;
 use crate::world::World;
 
@@ -41,17 +40,15 @@ pub(super) fn others(world: &World, leader: u64) -> Result<[u64; 2]> {
 /// Runs `ollin cluster` with the arguments `words` against the admin port of replica `at`. Returns the exit code and the output,
 /// which also goes to a new log file.
 async fn cluster(world: &World, at: u64, words: &[&str]) -> Result<(Option<i32>, String)> {
-    let name = format!("{}-{}", words.join("-"), now_ms());
-    let arguments: Vec<&str> = ["cluster"].iter().chain(words).copied().collect();
-    let (exit, said) = world.ollin(world.replica(at)?, &name, &arguments).await?;
-    Ok((exit, said.trim().to_owned()))
+    let output = world.ollin(at, &[&["cluster"], words].concat()).await?;
+    Ok((output.code, output.text.trim().to_owned()))
 }
 
 /// Checks whether replica `id` becomes the active leader before a timeout. Polling is needed because a status can be up to 250 ms
 /// old.
 async fn becomes_leader(world: &World, id: u64) -> bool {
     let acts = || async {
-        let status = world.replica(id).ok()?.status().await?;
+        let status = world.find_replica(id)?.status().await?;
         (status.replica.duty_state == DutyState::Active).then_some(())
     };
     until(format!("replica {id} acts"), ROLE_CHANGE_TIMEOUT, acts).await.is_ok()
@@ -60,12 +57,12 @@ async fn becomes_leader(world: &World, id: u64) -> bool {
 /// Checks whether the status of replica `id` shows it on standby before a timeout.
 async fn becomes_standby(world: &World, id: u64) -> bool {
     let stands = || async {
-        let status = world.replica(id).ok()?.status().await?;
+        let status = world.find_replica(id)?.status().await?;
         (status.replica.duty_state == DutyState::Standby).then_some(())
     };
     until(format!("replica {id} stands by"), ROLE_CHANGE_TIMEOUT, stands).await.is_ok()
 }
 
 async fn status(world: &World, id: u64) -> Result<ClusterStatus> {
-    world.replica(id)?.status().await.with_context(|| format!("replica {id} shows no status"))
+    world.replica(id).status().await.with_context(|| format!("replica {id} shows no status"))
 }

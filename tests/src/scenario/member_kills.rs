@@ -14,10 +14,11 @@ use super::leader_kill::FAILOVER_TIMEOUT;
 use super::members::{COMMAND_TIMEOUT, STATUS_TIMEOUT, others, run, status};
 use crate::classify::LeaderlessPeriod;
 use crate::clock::now_ms;
+use crate::cluster::TestReplicaKind;
 use crate::failpoint::Failpoint;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{TestReplicaKind, World};
+use crate::world::World;
 
 /// The exit codes that a command may return when the leader to which it was forwarded dies: 0 for success, and 1 for an unknown
 /// result.
@@ -45,7 +46,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
             run(world, &mut outcome, via, &["remove", NEW_REPLICA_NAME]).await?;
         }
     }
-    world.replica_mut(NEW_REPLICA)?.start()?;
+    world.replica_mut(NEW_REPLICA).start()?;
     world.wait_until_caught_up(NEW_REPLICA, STATUS_TIMEOUT).await?;
     for (word, point, count) in [
         ("promote", Failpoint::OrderTaken, 4),
@@ -105,11 +106,11 @@ async fn kill_leader_during(
     let candidates = others(&status(world, leader).await?, leader);
     let via = candidates.into_iter().find(|id| !words.contains(&id.to_string().as_str())).context("no replica to ask")?;
     world.wait_until_caught_up(via, super::SETTLE_TIMEOUT).await?;
-    let points = world.replica(leader)?.failpoints();
+    let points = world.replica(leader).failpoints();
     points.clear()?;
     points.arm(point)?;
     let (ended, killed_ms) = tokio::join!(world.cluster_command(via, words, COMMAND_TIMEOUT), async {
-        let reached = world.replica(leader)?.failpoints().wait_for_hit(point, COMMAND_TIMEOUT).await;
+        let reached = world.replica(leader).failpoints().wait_for_hit(point, COMMAND_TIMEOUT).await;
         let now = now_ms();
         world.signal(leader, Signal::SIGKILL)?;
         reached.map(|_| now)
@@ -127,7 +128,7 @@ async fn kill_leader_during(
         .check(format!("{} at {point}: done or not known (exit {exit}, {code})", words[0]), ALLOWED_EXIT_CODES.contains(&exit));
     let (_, until_ms) = world.wait_for_leader(Some(leader), FAILOVER_TIMEOUT).await?;
     world.kill(leader)?;
-    world.replica(leader)?.failpoints().clear()?;
+    world.replica(leader).failpoints().clear()?;
     world.restart(leader).await?;
     Ok((via, LeaderlessPeriod { from_ms, until_ms }))
 }

@@ -9,9 +9,10 @@ use serde_json::Value;
 
 use super::failover::check_no_slot_lost;
 use super::leader_removal;
+use crate::cluster::TestReplicaKind;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{TestReplicaKind, World};
+use crate::world::World;
 
 /// The timeout for a membership command, including the time that a new replica needs to catch up.
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
@@ -64,7 +65,7 @@ async fn added_promoted_demoted_removed(world: &mut World, outcome: &mut Scenari
         format!("a learner that does not run is waited for no longer than asked: exit {exit}, {code}"),
         exit == EXIT_TIMED_OUT,
     );
-    world.replica_mut(4)?.start()?;
+    world.replica_mut(4).start()?;
     let promoted = run(world, outcome, via, &["promote", "4"]).await?;
     outcome.check("4 voters after the promotion", voters(&promoted) == 4);
     // Wait for replica 4 to respond, because it joins the signing log before it opens its ports.
@@ -79,8 +80,8 @@ async fn added_promoted_demoted_removed(world: &mut World, outcome: &mut Scenari
         let says = until("the removed replica to say so", STATUS_TIMEOUT, look).await;
         outcome.check(format!("the removed replica stays up and says so {round}: {says:?}"), says.is_ok());
         if round == "at once" {
-            world.replica_mut(4)?.kill()?;
-            world.replica_mut(4)?.start()?;
+            world.replica_mut(4).kill()?;
+            world.replica_mut(4).start()?;
         }
     }
     world.remove_replica(4)?;
@@ -110,7 +111,7 @@ async fn refusals(world: &World, outcome: &mut ScenarioOutcome, leader: u64, via
 /// Returns its Raft id.
 async fn replaced(world: &mut World, outcome: &mut ScenarioOutcome, old: u64) -> Result<Vec<u64>> {
     world.prepare_replica(5, TestReplicaKind::Full).await?;
-    world.replica_mut(5)?.start()?;
+    world.replica_mut(5).start()?;
     let waits = || async { status(world, 5).await.ok()?.halted.filter(|reason| reason.contains("is no member")) };
     let says = until("the stranger to say that it waits", STATUS_TIMEOUT, waits).await;
     outcome.check(format!("a replica that is no member says so: {says:?}"), says.is_ok());
@@ -137,12 +138,12 @@ pub(super) async fn healed(world: &mut World, outcome: &mut ScenarioOutcome) -> 
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let victim = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
     let old_id = status(world, victim).await?.replica.raft_id;
-    world.replica_mut(victim)?.kill()?;
-    std::fs::remove_dir_all(world.replica(victim)?.directory().join("data").join("consensus"))?;
+    world.replica_mut(victim).kill()?;
+    std::fs::remove_dir_all(world.replica(victim).directory().join("data").join("consensus"))?;
     // Update the replica's `cluster.json` first. All members in its old file may have been replaced by now, and without its store
     // it would know no other replica to contact.
     world.refresh_cluster_file(victim)?;
-    world.replica_mut(victim)?.start()?;
+    world.replica_mut(victim).start()?;
     let remedy = format!("ollin cluster heal {victim}");
     let refused = || async { status(world, victim).await.ok()?.halted.filter(|reason| reason.contains(&remedy)) };
     let says = until("the emptied replica to say what heals it", STATUS_TIMEOUT, refused).await;
@@ -165,7 +166,7 @@ async fn replace_with_witness(world: &mut World, outcome: &mut ScenarioOutcome) 
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let old = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
     world.prepare_replica(6, TestReplicaKind::Witness).await?;
-    world.replica_mut(6)?.start()?;
+    world.replica_mut(6).start()?;
     let (file, name) = (world.cluster_file().display().to_string(), old.to_string());
     let replaced = run(world, outcome, leader, &["replace", &name, "6", "--cluster-file", &file]).await?;
     world.remove_replica(old)?;
@@ -178,7 +179,7 @@ async fn replace_with_witness(world: &mut World, outcome: &mut ScenarioOutcome) 
     outcome.check(format!("the witness votes, and is shown as what it is: {:?}", shown.as_ref().err()), shown.is_ok());
     let (exit, answer) = world.cluster_command(leader, &["transfer", "--to", "6"], COMMAND_TIMEOUT).await?;
     outcome.check(format!("leadership is not transferred to a witness: exit {exit}, {answer}"), exit == EXIT_REFUSED);
-    let signed = std::fs::metadata(world.replica(6)?.outlet_path()).map_or(0, |file| file.len());
+    let signed = std::fs::metadata(world.replica(6).outlet_path()).map_or(0, |file| file.len());
     outcome.check("nothing has left the witness", signed == 0);
     Ok(vec![raft_id(&replaced)?])
 }
@@ -198,7 +199,7 @@ pub(super) async fn run(world: &World, outcome: &mut ScenarioOutcome, via: u64, 
 
 /// Returns the status of replica `id`. Retries until a timeout, because a single request can fail on a busy machine.
 pub(super) async fn status(world: &World, id: u64) -> Result<ClusterStatus> {
-    let replica = world.replica(id)?;
+    let replica = world.replica(id);
     Ok(until(format!("the status of replica {id}"), STATUS_TIMEOUT, || replica.status()).await?)
 }
 

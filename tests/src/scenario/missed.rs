@@ -6,9 +6,10 @@ use anyhow::{Context, Result};
 use ollin_schema::view::{MissReason, MissedDuties, MissedDuty};
 
 use crate::clock::now_ms;
+use crate::program::last_json;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{World, last_json};
+use crate::world::World;
 
 /// The timeout for a replica to record a missed duty after its slot has ended.
 const MISS_RECORD_TIMEOUT: Duration = Duration::from_secs(60);
@@ -24,7 +25,7 @@ pub(super) async fn without_quorum(world: &mut World, outcome: &mut ScenarioOutc
     let slot = world.clock().slot_at(now_ms() / 1000).context("before genesis")? + 2;
     world.wait_for_slot_end(slot).await?;
     for id in &others {
-        world.replica_mut(*id)?.start()?;
+        world.replica_mut(*id).start()?;
     }
     world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     check_miss_reason(world, outcome, leader, slot, MissReason::NoQuorum).await?;
@@ -43,7 +44,7 @@ async fn check_miss_reason(world: &World, outcome: &mut ScenarioOutcome, id: u64
 /// Waits until `ollin duties missed` at replica `id` lists a duty that satisfies `wanted`, and returns the newest such duty.
 pub(super) async fn wait_for_missed_duty(world: &World, id: u64, wanted: impl Fn(&MissedDuty) -> bool) -> Result<MissedDuty> {
     let look = || async {
-        let (_, output) = world.ollin(world.replica(id).ok()?, "missed", &["duties", "missed", "--json"]).await.ok()?;
+        let output = world.ollin(id, &["duties", "missed", "--json"]).await.ok()?.text;
         let shown: MissedDuties = serde_json::from_value(last_json(&output)?).ok()?;
         shown.missed.into_iter().find(|missed| wanted(missed))
     };

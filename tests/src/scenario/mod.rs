@@ -82,11 +82,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::future::LocalBoxFuture;
-use ollin_dev_l1::{Prover, RollupProfile};
+use ollin_dev_l1::{FundedAccounts, Options, Prover, RollupProfile};
 
-use crate::drop_in::TestChain;
-use crate::judge;
+use crate::judge::Verdict;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 use crate::world::World;
 
 /// The timeout for a test cluster to have an active leader, with all other replicas caught up.
@@ -132,10 +132,10 @@ pub struct Scenario {
 
 type Running<'a> = LocalBoxFuture<'a, Result<ScenarioOutcome>>;
 
-/// The function that plays a scenario.
+/// The function that plays a scenario. Afterwards the oracles check all that was signed.
 #[derive(Clone, Copy, Debug)]
 enum Body {
-    /// The function gets three native replicas, and the oracles check their outlet records afterwards.
+    /// The function gets three native replicas.
     InWorld(Replicas, fn(&mut World, ScenarioOptions) -> Running<'_>),
     /// The function gets only an L1, and starts its own clusters of replicas that only sign.
     OnChain(fn(&TestChain, ScenarioOptions) -> Running<'_>),
@@ -167,12 +167,17 @@ impl Scenario {
     /// When the setup fails, or the scenario cannot continue.
     pub async fn run(&self, options: ScenarioOptions, directory: &Path) -> Result<ScenarioOutcome> {
         let mut outcome = match self.body {
-            Body::OnChain(play) => play(&TestChain::start(self.rollup, directory).await?, options).await?,
+            Body::OnChain(play) => {
+                let site = TestChain::start(self.rollup, directory).await?;
+                let mut outcome = play(&site, options).await?;
+                Verdict::of_drop_in_clusters(&site)?.record(&mut outcome);
+                outcome
+            }
             Body::InWorld(replicas, play) => {
                 let mut world = replicas.start(self.rollup, directory).await.context("the test cluster did not start")?;
                 let mut outcome = play(&mut world, options).await?;
                 if replicas != Replicas::NeverSigning {
-                    judge::judge(&world, &mut outcome).await?;
+                    Verdict::of_world(&world).await?.record(&mut outcome);
                 }
                 if let Err(fault) = world.stop().await {
                     println!("stopping the test cluster: {fault:#}");
@@ -192,10 +197,23 @@ impl Replicas {
         let mut world = match self {
             Self::Signing => World::start(rollup, Prover::Off, directory).await?,
             Self::SigningWithProver => World::start(rollup, Prover::On, directory).await?,
-            Self::FirstRelease => World::start_with(&rolling::first_release()?, rollup, directory).await?,
-            Self::Following => return World::start_following(rollup, Prover::Off, directory).await,
+            Self::FirstRelease => {
+                // The first release cannot sync a chain with funded accounts.
+                let mut world = World::unstarted_with(Options::new(rollup), directory).await?;
+                rolling::create_cluster(&mut world, &rolling::first_release()?).await?;
+                world
+            }
+            Self::Following => {
+                let mut world = World::unstarted(rollup, directory).await?;
+                world.start().await?;
+                return Ok(world);
+            }
             Self::Unstarted | Self::NeverSigning => return World::unstarted(rollup, directory).await,
-            Self::UnstartedOnSepolia => return World::unstarted_on_chain(rollup, networks::SEPOLIA, directory).await,
+            Self::UnstartedOnSepolia => {
+                let options =
+                    Options { funded: FundedAccounts::TestAccounts, chain_id: networks::SEPOLIA, ..Options::new(rollup) };
+                return World::unstarted_with(options, directory).await;
+            }
         };
         world.wait_until_settled(SETTLE_TIMEOUT).await?;
         world.wait_for_first_checkpoint().await?;

@@ -39,7 +39,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     world.kill(follower)?;
     let fired = wait_for(&prometheus, r#"ALERTS{alertname="OllinNoQuorum", alertstate="firing"}"#).await;
     outcome.check("the quorum alert fires when two replicas are dead", fired.is_ok());
-    world.replica_mut(leader)?.start()?;
+    world.replica_mut(leader).start()?;
     world.restart(follower).await?;
     let ended = wait_for(&prometheus, &format!("count(ollin_health == 0) == 3 unless on () {PAGES}")).await;
     outcome.check("all pages end when the replicas are back", ended.is_ok());

@@ -71,7 +71,7 @@ async fn serve_file(world: &World) -> Result<(JoinHandle<std::io::Result<()>>, S
 fn configure(world: &mut World, url: &str) -> Result<()> {
     let (keystore, bb) = (world.keystore_of(3)?, BbWrapper::install(world.directory().join("bb"))?);
     for id in 1..=3 {
-        let replica = world.replica_mut(id)?;
+        let replica = world.replica_mut(id);
         replica.set_arguments(&GUIDE_COMMAND);
         FROM_THE_NETWORK.iter().for_each(|name| replica.unset_env(name));
         replica.set_env("NETWORK_CONFIG_LOCATION", format!("{url}/good"));
@@ -89,7 +89,7 @@ fn configure(world: &mut World, url: &str) -> Result<()> {
 /// the file `name`.log.
 async fn ollin(world: &World, name: &str, arguments: &[&str], changes: &[(&str, String)]) -> Result<(Option<i32>, String)> {
     let arguments = arguments.iter().map(Into::into).collect();
-    let mut recipe = ProcessSpec { arguments, ..world.replica(1)?.process_spec(&format!("{name}.log")) };
+    let mut recipe = ProcessSpec { arguments, ..world.replica(1).process_spec(&format!("{name}.log")) };
     recipe.environment.extend(changes.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
     let (status, output) = child::run(recipe, SETTLE_TIMEOUT).await?;
     Ok((status.code(), output))
@@ -117,7 +117,7 @@ async fn refuse_another_release(world: &World, outcome: &mut ScenarioOutcome) ->
         [&rollup.to_string(), "an unknown release", "sign for official nodes"].iter().all(|words| sentence.contains(words));
     outcome
         .check(format!("another release gets one sentence: {sentence}"), code == Some(1) && is_clear && !sentence.contains(". "));
-    let data = world.replica(1)?.directory().join("data");
+    let data = world.replica(1).directory().join("data");
     let is_clean = ["consensus", "archiver", "network-testnet.json"].iter().all(|name| !data.join(name).exists());
     outcome.check("that start leaves no store and no copy of the file", is_clean);
     let (code, report) = ollin(world, "doctor-other-release", &["doctor", "--json", "--network", "testnet"], &[]).await?;
@@ -126,7 +126,7 @@ async fn refuse_another_release(world: &World, outcome: &mut ScenarioOutcome) ->
 }
 
 async fn run_sequencer(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
-    (1..=3).try_for_each(|id| world.replica_mut(id)?.start())?;
+    (1..=3).try_for_each(|id| world.replica_mut(id).start())?;
     world.create_cluster().await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let first = world.wait_for_first_checkpoint().await?;
@@ -135,7 +135,7 @@ async fn run_sequencer(world: &mut World, outcome: &mut ScenarioOutcome) -> Resu
     let tip_gwei = parse_quantity(&transaction["maxPriorityFeePerGas"])? / 1_000_000_000;
     outcome.check(format!("its priority fee of {tip_gwei} gwei respects the minimum"), tip_gwei >= MIN_PRIORITY_FEE_GWEI);
 
-    let replica = world.replica(1)?;
+    let replica = world.replica(1);
     let has_p2p = replica.status().await.is_some_and(|status| status.p2p.peer_id.is_some());
     let node: Value = replica.public().with_long_timeout().call("node_getNodeInfo", json!([])).await?;
     outcome.check("the profile turns on p2p and proofs", has_p2p && node["realProofs"] == true);
@@ -179,14 +179,14 @@ async fn move_to_release_6(world: &mut World, outcome: &mut ScenarioOutcome) -> 
 /// Restarts all replicas while the network's file is unreachable. Replica 3 restarts without p2p.
 async fn restart_without_the_file(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     (1..=3).try_for_each(|id| world.kill(id).map(drop))?;
-    world.replica_mut(3)?.set_env("P2P_ENABLED", "false");
-    (1..=3).try_for_each(|id| world.replica_mut(id)?.start())?;
+    world.replica_mut(3).set_env("P2P_ENABLED", "false");
+    (1..=3).try_for_each(|id| world.replica_mut(id).start())?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let restarted = world.clock().slot_now();
     let look = || async { world.chain().landed().await.ok()?.into_keys().find(|slot| *slot > restarted) };
     let slot = until("a checkpoint after the restart", world.clock().slots(8) + Duration::from_secs(20), look).await;
     let slot = slot.with_context(|| world.log_tails(8))?;
-    let says_so = std::fs::read_to_string(world.replica(2)?.log_path())?.contains("using the copy of the network's file");
+    let says_so = std::fs::read_to_string(world.replica(2).log_path())?.contains("using the copy of the network's file");
     outcome.check(format!("without the file, the replicas start from their copies and land slot {slot}"), says_so);
     let message = until("the warning p2p_off", SETTLE_TIMEOUT, || warning(world, 3, "p2p_off")).await?;
     outcome.check(format!("only the replica without p2p warns: {message}"), warning(world, 2, "p2p_off").await.is_none());
@@ -195,7 +195,7 @@ async fn restart_without_the_file(world: &mut World, outcome: &mut ScenarioOutco
 
 /// Returns the message of a replica's warning with this code.
 async fn warning(world: &World, id: u64, code: &str) -> Option<String> {
-    let warnings = world.replica(id).ok()?.status().await?.warnings;
+    let warnings = world.find_replica(id)?.status().await?.warnings;
     warnings.into_iter().find(|warning| warning.code.as_str() == code).map(|warning| warning.message)
 }
 

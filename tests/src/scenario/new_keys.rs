@@ -7,8 +7,8 @@ mod validators;
 
 use anyhow::Result;
 
-use crate::drop_in::TestChain;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 use fixture::KeysFixture;
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {

@@ -8,8 +8,8 @@ mod operation;
 
 use anyhow::Result;
 
-use crate::drop_in::TestChain;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 use fixture::RollupFixture;
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {

@@ -29,7 +29,7 @@ pub(super) async fn run_scenario(world: &mut World, blocks: usize, kills: usize)
     for kill in 1..=kills {
         outcome.table.row([kill.to_string(), kill_while_syncing(world).await?.to_string()]);
     }
-    world.replica_mut(1)?.start()?;
+    world.replica_mut(1).start()?;
     let compared = agreement::compare_chain(world, &sequencer, sequencer.height().await?, &mut outcome).await?;
     outcome.check(
         format!("{} blocks hold transactions, and some publish contracts", compared.non_empty_blocks),
@@ -39,7 +39,7 @@ pub(super) async fn run_scenario(world: &mut World, blocks: usize, kills: usize)
         format!("{} blocks are not the first of their checkpoints", compared.later_blocks),
         compared.later_blocks > 0,
     );
-    let log = std::fs::read_to_string(world.replica(1)?.log_path())?;
+    let log = std::fs::read_to_string(world.replica(1).log_path())?;
     outcome.check("no kill left a store that had to be begun anew", !log.contains("begun anew"));
     drop(sequencer);
 
@@ -85,7 +85,7 @@ async fn fill(world: &World, sequencer: &OfficialNodeProcess, blocks: usize) -> 
 
 /// Starts replica 1, and kills it as soon as its block height has increased. Returns the height that it reached.
 async fn kill_while_syncing(world: &mut World) -> Result<u64> {
-    world.replica_mut(1)?.start()?;
+    world.replica_mut(1).start()?;
     let first = until("replica 1", WAIT_TIMEOUT, || async { agreement::height(world).await.ok() })
         .await
         .with_context(|| world.log_tails(6))?;

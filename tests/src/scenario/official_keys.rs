@@ -10,9 +10,10 @@ use serde_json::Value;
 use crate::child::{ProcessSpec, run};
 use crate::clock::now_ms;
 use crate::official::{self, OfficialNodeProcess};
+use crate::program::{command, last_json};
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{World, command, last_json};
+use crate::world::World;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(240);
 const RECIPIENT: &str = "--fee-recipient=0x0000000000000000000000000000000000000000000000000000000000000111";

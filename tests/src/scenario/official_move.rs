@@ -9,19 +9,20 @@ use ollin_protocol::official::Family;
 
 use crate::child::{ProcessSpec, run};
 use crate::clock::now_ms;
+use crate::cluster::TestCluster;
 use crate::drop_in::manual::{ManualSection, variables};
 use crate::drop_in::wire::{PgServerError, PgTestClient};
 use crate::drop_in::{
-    CompanionProcess, DropInCluster, NodeAccess, STEP_TIMEOUT, SignerClient, SignerRpcError, SigningSetup, TestChain, TestDuty,
-    TestDutyKind, new_lock_token, statement,
+    CompanionProcess, NodeAccess, SignerClient, SignerRpcError, SigningSetup, TestDuty, TestDutyKind, new_lock_token, statement,
 };
 use crate::network::which;
 use crate::official::{OfficialNodeProcess, PeerDiscovery, launcher_path};
 use crate::port;
 use crate::postgres::PostgresServer;
+use crate::program::program;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
-use crate::world::program;
 
 const PAIR: [&str; 2] = ["node-1", "node-2"];
 
@@ -34,14 +35,14 @@ aztec() { "$AZTEC" "$@"; }
 
 struct ManualRunner<'a> {
     site: &'a TestChain,
-    cluster: DropInCluster,
+    cluster: TestCluster,
     /// The shell variables that the manual page tells the reader to set.
     variables: BTreeMap<String, String>,
     outcome: ScenarioOutcome,
 }
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
-    let cluster = DropInCluster::prepare(site, "cluster", &site.l1_info().validators).await?;
+    let cluster = TestCluster::prepare(site, "cluster", &site.l1_info().validators).await?;
     let mut operator =
         ManualRunner { site, cluster, variables: BTreeMap::new(), outcome: ScenarioOutcome::new("official-move", &[]) };
     let postgres = PostgresServer::start().await?;

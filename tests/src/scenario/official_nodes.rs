@@ -13,12 +13,14 @@ use ollin_protocol::tx::TxHash;
 use serde_json::{Value, json};
 
 use super::RunLength;
+use crate::cluster::TestCluster;
 use crate::drop_in::manual::ManualSection;
 use crate::drop_in::wire::PgTestClient;
-use crate::drop_in::{CompanionProcess, DropInCluster, NodeAccess, STEP_TIMEOUT, SigningSetup, TestChain, keystore, statement};
+use crate::drop_in::{CompanionProcess, NodeAccess, SigningSetup, keystore, statement};
 use crate::official::{OfficialNodeProcess, PeerDiscovery};
 use crate::postgres::PostgresServer;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::traffic;
 use crate::wait::until;
 use crate::wallet::OfficialWallet;
@@ -41,7 +43,7 @@ struct OfficialCommittee<'a> {
 pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<ScenarioOutcome> {
     let (facts, slots) = (site.l1_info(), form.pick(3, 20));
     let (own, shared) = facts.validators.split_at(2);
-    let mut cluster = DropInCluster::prepare(site, "cluster", shared).await?;
+    let mut cluster = TestCluster::prepare(site, "cluster", shared).await?;
     let mut keys = keystore(shared);
     keys["validators"][0]["publisher"] = json!([0, 1].map(|index| facts.publisher_keys[index].private_key));
     cluster.write_keystore(&keys)?;
@@ -54,8 +56,8 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
     let mut committee = OfficialCommittee { site, nodes: vec![first], sent: Vec::new(), outcome };
     let on_postgres = if form == RunLength::Full { Some(committee.on_postgres(&mut cluster, slots).await?) } else { None };
 
-    let order = DropInCluster::ids_starting_with(cluster.wait_until_serving().await?);
-    let access = [0, 1].map(|index| cluster.access(PAIR[index], &DropInCluster::ids_starting_with(order[index])));
+    let order = TestCluster::ids_starting_with(cluster.wait_until_serving().await?);
+    let access = [0, 1].map(|index| cluster.access(PAIR[index], &TestCluster::ids_starting_with(order[index])));
     let directories = [1, 2].map(|number| site.directory.join(format!("companion-{number}")));
     let companions =
         try_join_all(access.iter().zip(&directories).map(|(access, at)| CompanionProcess::start(access, at))).await?;
@@ -84,9 +86,9 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
         committee.no_offences().await;
         committee.nodes.pop();
         committee.watch("one node of the pair is killed", 4).await?;
-        for id in DropInCluster::ids_starting_with(cluster.wait_until_serving().await?) {
+        for id in TestCluster::ids_starting_with(cluster.wait_until_serving().await?) {
             let what = format!("replica {id} is exchanged");
-            tokio::try_join!(cluster.restart(id), committee.watch(&what, 2))?;
+            tokio::try_join!(cluster.restart_gracefully(id), committee.watch(&what, 2))?;
         }
     }
     committee.pair_publishes(first_slot_on_ollin).await?;
@@ -100,7 +102,7 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
 impl OfficialCommittee<'_> {
     /// Runs the high-availability pair of official nodes for `slots` slots, with PostgreSQL and their own keys, and then imports
     /// their duty table into `cluster`. Returns the number of slots that landed on L1.
-    async fn on_postgres(&mut self, cluster: &mut DropInCluster, slots: u64) -> Result<usize> {
+    async fn on_postgres(&mut self, cluster: &mut TestCluster, slots: u64) -> Result<usize> {
         let (facts, postgres) = (self.site.l1_info(), PostgresServer::start().await?);
         let database = postgres.create_database("duties").await?;
         PgTestClient::open(&database).await?.query(&statement::schema(Family::V4), &[]).await?;

@@ -20,9 +20,11 @@ use self::case::{AT_STAKE, DIFFERENT_BLOCKS, SIDE_BY_SIDE, SignerStep};
 use self::case_run::{SignerCaseResult, SignerFixture};
 use self::server::{BackendUnderTest, Servers};
 use super::RunLength;
+use crate::cluster::TestCluster;
 use crate::drop_in::manual::ManualSection;
-use crate::drop_in::{DropInCluster, TestChain, attester, statement};
+use crate::drop_in::{attester, statement};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 
 /// The maximum number of tries for one test case. A stalled machine can change a case's result by triggering one of two timeouts,
 /// the 2 s after which a duty's silent holder is replaced or the 3 s allowed for an SQL statement.
@@ -33,7 +35,7 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
     let mut outcome =
         ScenarioOutcome::new("official-signer", &["case", "PostgreSQL", "Ollin, direct", "Ollin, companion"][..=sides.len()]);
     let keys: Vec<_> = (0..96).map(attester).collect();
-    let mut cluster = DropInCluster::prepare(site, "4", &keys).await?;
+    let mut cluster = TestCluster::prepare(site, "4", &keys).await?;
     cluster.start().await?;
     let floor = cluster.create(Family::V4, &keys).await?;
     let ring = async { SignerFixture::start(site, Servers::beside(cluster).await?, keys).await };

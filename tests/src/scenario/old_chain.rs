@@ -1,7 +1,6 @@
 //! Tests how a replica gets an archive when L1 has dropped the chain's old blobs: by a copy from another replica, or from a
 //! backup. It also covers the disk's reserve, and the transactions of a checkpoint that L1 removes.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,12 +12,13 @@ use serde_json::{Value, json};
 
 use crate::child::{ProcessSpec, run};
 use crate::clock::now_ms;
-use crate::history_proxy::HistoryProxy;
+use crate::l1_proxy::L1Proxy;
+use crate::program::{command, last_json};
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::traffic;
 use crate::wait::until_every;
-use crate::world::{World, command, last_json};
+use crate::world::World;
 
 const TIMEOUT: Duration = Duration::from_secs(240);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -29,9 +29,9 @@ const ON_L1: [&str; 3] = ["checkpointed", "proven", "finalized"];
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("old-chain", &[]);
-    let proxy = HistoryProxy::start(world.l1_info(), Duration::ZERO, BTreeMap::new()).await?;
+    let proxy = L1Proxy::start(world.l1_info()).await?;
     for id in 1..=3 {
-        let replica = world.replica_mut(id)?;
+        let replica = world.replica_mut(id);
         proxy.connect(replica);
         replica.set_env("P2P_TX_POOL_DELETE_TXS_AFTER_REORG", "true");
         replica.start()?;
@@ -45,9 +45,9 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     world.kill(id)?;
     std::fs::remove_dir_all(archive_of(world, id)?)?;
     check_doctor(world, id, &mut outcome).await?;
-    world.replica_mut(id)?.set_env(RATE_SETTING, (bytes / 1024 / COPY_SECONDS).max(1).to_string());
+    world.replica_mut(id).set_env(RATE_SETTING, (bytes / 1024 / COPY_SECONDS).max(1).to_string());
     check_interrupted_copy(world, id, old, &mut outcome).await?;
-    world.replica_mut(id)?.unset_env(RATE_SETTING);
+    world.replica_mut(id).unset_env(RATE_SETTING);
     let newer = check_leads(world, id, &mut outcome).await?;
     expire_blobs(world, &proxy).await?;
 
@@ -75,13 +75,13 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 async fn check_interrupted_copy(world: &mut World, id: u64, old: TxHash, outcome: &mut ScenarioOutcome) -> Result<()> {
     world.restart(id).await?;
     let first = copy_progress(world, id, |copy| copy.done * 5 >= copy.total && copy.seconds_left.is_some()).await?;
-    let url = world.replica(id)?.public().url().to_owned();
+    let url = world.replica(id).public().url().to_owned();
     let spec = command("status", &["status".into(), "--url".into(), url], world.directory().join("status.log"))?;
     let (_, text) = run(spec, TIMEOUT).await?;
     let line = text.lines().find(|line| line.contains("copying the archive of replica")).unwrap_or(&text).trim();
     outcome.check(format!("ollin status shows the copy: {line}"), line.contains(" left"));
     world.wait_until_caught_up(id, TIMEOUT).await?;
-    let is_copying = world.replica(id)?.status().await.is_some_and(|status| status.catch_up.is_some());
+    let is_copying = world.replica(id).status().await.is_some_and(|status| status.catch_up.is_some());
     outcome.check("the replica keeps up with the signing log during the copy", is_copying);
 
     world.kill(id)?;
@@ -125,7 +125,7 @@ async fn check_leads(world: &World, id: u64, outcome: &mut ScenarioOutcome) -> R
 
 async fn check_doctor(world: &World, id: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
     let arguments = ["doctor", "--json", "--network", "local"].map(Into::into).into();
-    let (_, output) = run(ProcessSpec { arguments, ..world.replica(id)?.process_spec("doctor.log") }, TIMEOUT).await?;
+    let (_, output) = run(ProcessSpec { arguments, ..world.replica(id).process_spec("doctor.log") }, TIMEOUT).await?;
     let line = output.lines().find(|line| line.contains("the oldest that the archive needs")).unwrap_or(&output).trim();
     outcome.check(format!("the doctor misses the old blobs: {line}"), line.contains("the oldest that the archive needs"));
     Ok(())
@@ -133,7 +133,7 @@ async fn check_doctor(world: &World, id: u64, outcome: &mut ScenarioOutcome) -> 
 
 async fn check_disk_reserve(world: &mut World, id: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
     world.kill(id)?;
-    world.replica_mut(id)?.set_env("OLLIN_ARCHIVE_MIN_FREE_MIB", (1_u64 << 30).to_string());
+    world.replica_mut(id).set_env("OLLIN_ARCHIVE_MIN_FREE_MIB", (1_u64 << 30).to_string());
     world.restart(id).await?;
     let said = wait_for_status(world, id, "the warning about the disk", |status| {
         warning(&status, "archiver").filter(|message| message.contains("archiving has stopped"))
@@ -142,7 +142,7 @@ async fn check_disk_reserve(world: &mut World, id: u64, outcome: &mut ScenarioOu
     let votes = world.wait_until_caught_up(id, TIMEOUT).await.is_ok();
     outcome.check(format!("the signing log works on while {said}"), votes);
     world.kill(id)?;
-    world.replica_mut(id)?.unset_env("OLLIN_ARCHIVE_MIN_FREE_MIB");
+    world.replica_mut(id).unset_env("OLLIN_ARCHIVE_MIN_FREE_MIB");
     world.restart(id).await?;
     wait_for_status(world, id, "a complete sync", |status| (status.l2_tips.checkpointed.block.number.get() > 0).then_some(()))
         .await
@@ -175,7 +175,7 @@ async fn land_transactions(world: &World) -> Result<TxHash> {
 }
 
 /// Makes the proxy hide the blobs of all checkpoints so far.
-async fn expire_blobs(world: &World, proxy: &HistoryProxy) -> Result<()> {
+async fn expire_blobs(world: &World, proxy: &L1Proxy) -> Result<()> {
     let l1 = Rpc::new(world.l1_info().rpc_url.as_str())?.with_long_timeout();
     for landed in world.chain().landed().await?.values() {
         let mut transaction: Value = l1.call("eth_getTransactionByHash", json!([landed.fact.transaction])).await?;
@@ -186,7 +186,7 @@ async fn expire_blobs(world: &World, proxy: &HistoryProxy) -> Result<()> {
 
 /// Runs `ollin archive save` for replica `id`, and returns the backup's directory and its size in bytes.
 async fn save(world: &World, id: u64, name: &str) -> Result<(PathBuf, u64)> {
-    let (backup, data) = (world.directory().join(format!("backup-{name}")), world.replica(id)?.directory().join("data"));
+    let (backup, data) = (world.directory().join(format!("backup-{name}")), world.replica(id).directory().join("data"));
     let words = ["archive", "save", &backup.display().to_string(), "--data-directory", &data.display().to_string(), "--json"]
         .map(String::from);
     let (status, output) =
@@ -217,7 +217,7 @@ async fn copy_progress(world: &World, id: u64, condition: fn(&CatchUpSection) ->
 }
 
 async fn wait_for_status<T>(world: &World, id: u64, what: &str, look: impl Fn(ClusterStatus) -> Option<T>) -> Result<T> {
-    let replica = world.replica(id)?;
+    let replica = world.replica(id);
     let found = until_every(POLL_INTERVAL, what, TIMEOUT, || async { look(replica.status().await?) }).await;
     found.with_context(|| replica.log_tail(15))
 }
@@ -227,16 +227,16 @@ fn warning(status: &ClusterStatus, code: &str) -> Option<String> {
 }
 
 fn count_in_log(world: &World, id: u64, words: &str) -> Result<usize> {
-    Ok(std::fs::read_to_string(world.replica(id)?.log_path())?.matches(words).count())
+    Ok(std::fs::read_to_string(world.replica(id).log_path())?.matches(words).count())
 }
 
 fn archive_of(world: &World, id: u64) -> Result<PathBuf> {
-    Ok(world.replica(id)?.directory().join("data/archiver"))
+    Ok(world.replica(id).directory().join("data/archiver"))
 }
 
 /// Returns the names of the unfinished copies and the old archives in the data directory of replica `id`.
 fn folders_beside_archive(world: &World, id: u64) -> Result<Vec<String>> {
-    let entries = std::fs::read_dir(world.replica(id)?.directory().join("data"))?.flatten();
+    let entries = std::fs::read_dir(world.replica(id).directory().join("data"))?.flatten();
     Ok(entries
         .map(|entry| entry.file_name().to_string_lossy().into_owned())
         .filter(|name| name.starts_with("archiver."))

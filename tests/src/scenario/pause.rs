@@ -28,7 +28,7 @@ async fn pause_at(world: &mut World, point: Failpoint, outcome: &mut ScenarioOut
     let slot = hold_leader_at(world, stopped, point).await?;
     world.signal(stopped, Signal::SIGSTOP)?;
     // Release the failpoint now, so that on SIGCONT the replica continues at once with its stale state.
-    world.replica(stopped)?.failpoints().release(point)?;
+    world.replica(stopped).failpoints().release(point)?;
     let stopped_ms = now_ms();
     let (new_leader, active_ms) = world.wait_for_leader(Some(stopped), FAILOVER_TIMEOUT).await?;
     // A paused process keeps its connections open, so this figure measures a failover that relies on the election timeout.
@@ -41,7 +41,7 @@ async fn pause_at(world: &mut World, point: Failpoint, outcome: &mut ScenarioOut
     // Wait for one more undisturbed slot, which gives the resumed replica time to emit anything stale.
     let next = world.clock().slot_now() + 1;
     let quiet = world.wait_for_slot_result(next).await?;
-    world.replica(stopped)?.failpoints().clear()?;
+    world.replica(stopped).failpoints().clear()?;
     let wake = Wake { replica: ReplicaId::new(stopped), woke_at_ms, until_ms: Some(now_ms()) };
     let fresh = no_news_after_wake(&world.outlets()?, wake);
     // Record the resume, so that the oracles also check it at the end of the scenario.

@@ -82,7 +82,7 @@ async fn check_follower_catch_up(world: &mut World, outcome: &mut ScenarioOutcom
     world.restart(absent).await?;
     wait_for_receipts(world, later, &["pending", "checkpointed"]).await.context("at a replica that was away")?;
     let executed =
-        async |id| world.replica(id).ok()?.status().await?.transactions?.last_executed.filter(|block| block.slot.get() == slot);
+        async |id| world.find_replica(id)?.status().await?.transactions?.last_executed.filter(|block| block.slot.get() == slot);
     outcome.optional_check(
         "a follower had executed the block before its claim",
         executed(leader).await.is_some_and(|block| block.rehearsed_by.is_some()),
@@ -92,7 +92,7 @@ async fn check_follower_catch_up(world: &mut World, outcome: &mut ScenarioOutcom
         "a replica that starts after the claim fetches the bodies and executes the block in its slot",
         caught_up.is_ok(),
     );
-    world.replica(leader)?.failpoints().release(Failpoint::BundleClaimed)?;
+    world.replica(leader).failpoints().release(Failpoint::BundleClaimed)?;
     wait_for_receipts(world, later, &["checkpointed"]).await?;
     sent.push(later);
     Ok(sent)
@@ -105,7 +105,7 @@ async fn check_unrehearsed_block(world: &mut World, outcome: &mut ScenarioOutcom
     restart_followers(world, leader, &format!("http://127.0.0.1:{}", port::free(1)?[0])).await?;
     wait_between_slots(world).await?;
     let next = world.clock().slot_now() + 1;
-    let hash = traffic::send(world.replica(leader)?.public(), &traffic::build_tx(world, |_| ())).await?;
+    let hash = traffic::send(world.replica(leader).public(), &traffic::build_tx(world, |_| ())).await?;
     let look = || async {
         traffic::transactions_on_l1(world, next).await.ok().filter(|slots| slots.values().any(|block| block.contains(&hash)))
     };
@@ -118,7 +118,7 @@ async fn check_unrehearsed_block(world: &mut World, outcome: &mut ScenarioOutcom
 async fn restart_followers(world: &mut World, leader: u64, l1: &str) -> Result<()> {
     for id in (1..=3).filter(|id| *id != leader) {
         world.kill(id)?;
-        world.replica_mut(id)?.set_env("ETHEREUM_HOSTS", l1);
+        world.replica_mut(id).set_env("ETHEREUM_HOSTS", l1);
         world.restart(id).await?;
     }
     Ok(())
@@ -136,7 +136,7 @@ async fn reorg(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
         world.chain().drop_newest_checkpoint().await?;
     }
     wait_for_receipts(world, sent[0], &["pending"]).await.context("after its block was dropped")?;
-    world.replica(leader)?.failpoints().release(Failpoint::BeforeFirstClaim)?;
+    world.replica(leader).failpoints().release(Failpoint::BeforeFirstClaim)?;
     let after = wait_for_receipts(world, sent[0], &["checkpointed"]).await?;
     outcome.check(
         "a transaction whose block L1 drops waits again, and lands in another one",

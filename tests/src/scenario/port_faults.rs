@@ -10,14 +10,14 @@ use tokio::net::TcpStream;
 
 use super::metrics::series;
 use crate::clock::now_ms;
+use crate::cluster::TestCluster;
 use crate::drop_in::wire::{PgRow, PgServerError};
-use crate::drop_in::{
-    DropInCluster, STEP_TIMEOUT, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, attester, new_lock_token,
-};
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, new_lock_token};
 use crate::fake_clock::{FakeClock, MonotonicClock};
-use crate::l1_proxy::{L1Proxy, L1ProxyMode};
+use crate::l1_proxy::L1ProxyMode;
 use crate::proxy::TcpProxy;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 use crate::{backup, port};
 
@@ -33,7 +33,7 @@ const ATTESTERS: usize = 32;
 
 struct PortFaultScenario<'a> {
     site: &'a TestChain,
-    cluster: DropInCluster,
+    cluster: TestCluster,
     /// The proxy through which the other replicas reach the `VICTIM` replica. Cutting it blocks their messages.
     link: TcpProxy,
     blocks: usize,
@@ -42,7 +42,7 @@ struct PortFaultScenario<'a> {
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let attesters: Vec<_> = (0..ATTESTERS).map(attester).collect();
-    let mut cluster = DropInCluster::prepare(site, "cluster", &attesters).await?;
+    let mut cluster = TestCluster::prepare(site, "cluster", &attesters).await?;
     let (victim, behind) = (cluster.replica_mut(VICTIM), format!("127.0.0.1:{}", port::free(1)?[0]));
     victim.set_env("OLLIN_CLUSTER_LISTEN", &behind);
     let (link, dial) =
@@ -132,7 +132,7 @@ impl PortFaultScenario<'_> {
         let file = self.cluster.directory.join(format!("cluster/replica-{VICTIM}/cluster.json"));
         let members = std::fs::read_to_string(&file)?;
         let (mut astray, mut dead_links) = (members.clone(), Vec::new());
-        for other in &DropInCluster::ids_starting_with(VICTIM)[1..] {
+        for other in &TestCluster::ids_starting_with(VICTIM)[1..] {
             let address = format!("127.0.0.1:{}", self.cluster.replica(*other).ports().cluster);
             let link = TcpProxy::start(address.clone()).await?;
             link.cut();
@@ -203,7 +203,7 @@ impl PortFaultScenario<'_> {
 
     /// Returns a client with open connections to both ports of the `VICTIM` replica. It opens them by signing one block.
     async fn connect_to_victim(&mut self) -> Result<SignerClient> {
-        let mut node = self.node(&DropInCluster::ids_starting_with(VICTIM))?;
+        let mut node = self.node(&TestCluster::ids_starting_with(VICTIM))?;
         let verdict = node.sign(&self.next_block()).await?;
         ensure!(verdict == SigningOutcome::Signed, "a calm cluster: {verdict:?}");
         Ok(node)
@@ -267,12 +267,10 @@ impl PortFaultScenario<'_> {
 /// The test also delays the cluster's view of L1 by that many seconds, as can happen between two mainnet blocks. Otherwise the
 /// cluster would correct its time from the timestamp of a newer L1 block.
 async fn late_clocks(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let (mut cluster, l1) =
-        (DropInCluster::prepare(site, "late", &[]).await?, L1Proxy::start(site.l1_info().rpc_url.as_str()).await?);
-    l1.set(L1ProxyMode::Lag(CLOCK_LAG_S));
+    let mut cluster = TestCluster::prepare(site, "late", &[]).await?;
+    cluster.endpoint().set(L1ProxyMode::Lag(CLOCK_LAG_S));
     for replica in &mut cluster.replicas {
         FakeClock::install(replica, MonotonicClock::Real)?.set_offset(-CLOCK_LAG_S.cast_signed())?;
-        replica.set_env("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", l1.port()));
     }
     // Wait for a whole slot of new L1 blocks, so that the lagging endpoint serves a recent block. The blocks from before the
     // chain's start have timestamps that are an hour old.

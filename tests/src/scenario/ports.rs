@@ -18,10 +18,12 @@ use self::probe::PortProbe;
 use super::metrics::series;
 use crate::child::run;
 use crate::clock::now_ms;
+use crate::cluster::TestCluster;
 use crate::drop_in::manual::ManualSection;
 use crate::drop_in::wire::PgTestClient;
-use crate::drop_in::{DropInCluster, NodeAccess, STEP_TIMEOUT, TestChain, TestDuty, TestDutyKind, attester, new_lock_token};
+use crate::drop_in::{NodeAccess, TestDuty, TestDutyKind, attester, new_lock_token};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 
 const PROTECTION_SETTINGS: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICATE", "OLLIN_PORTS_KEY"];
 
@@ -29,8 +31,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("ports", &[]);
     rules::check_late_replica(site, &mut outcome).await?;
     let keys = [0, 1, 2, 4].map(attester);
-    let (mut earlier, mut later) =
-        (DropInCluster::prepare(site, "4", &keys).await?, DropInCluster::prepare(site, "5", &keys).await?);
+    let (mut earlier, mut later) = (TestCluster::prepare(site, "4", &keys).await?, TestCluster::prepare(site, "5", &keys).await?);
     unprotected_start(&earlier, &mut outcome).await?;
     // Only one member supports the test-only rules version, so the cluster must begin at the version before it.
     earlier.replica_mut(1).set_env("OLLIN_NEXT_RULES", "true");
@@ -108,7 +109,7 @@ async fn check_metrics(probe: &mut PortProbe<'_>, begun: Duration) -> Result<()>
     Ok(())
 }
 
-async fn unprotected_start(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
+async fn unprotected_start(cluster: &TestCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
     let mut recipe = cluster.replica(1).process_spec("unprotected.log");
     recipe.environment.retain(|name, _| !PROTECTION_SETTINGS.contains(&name.as_str()));
     recipe.environment.insert("OLLIN_PORTS_LISTEN_ADDRESS".into(), "0.0.0.0".into());
@@ -119,7 +120,7 @@ async fn unprotected_start(cluster: &DropInCluster, outcome: &mut ScenarioOutcom
     Ok(())
 }
 
-async fn before_creation(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
+async fn before_creation(cluster: &TestCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
     let fault =
         PgTestClient::open(&cluster.access("node-1", &[1, 2, 3])).await.err().map(|fault| fault.to_string()).unwrap_or_default();
     outcome.check(format!("a node that starts before `create`: {fault}"), fault.contains("Connection refused"));
@@ -131,7 +132,7 @@ async fn before_creation(cluster: &DropInCluster, outcome: &mut ScenarioOutcome)
 /// ignore that result, so they get an error.
 async fn closed_while_signing(
     site: &TestChain,
-    cluster: &mut DropInCluster,
+    cluster: &mut TestCluster,
     family: Family,
     outcome: &mut ScenarioOutcome,
 ) -> Result<()> {

@@ -30,8 +30,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut wrappers = Vec::new();
     for id in [OBSERVED, 2, LATE] {
         let wrapper = BbWrapper::install(world.directory().join(format!("bb-{id}")))?;
-        world.replica_mut(id)?.set_env("BB_BINARY_PATH", wrapper.path());
-        world.replica_mut(id)?.set_env("PROVER_REAL_PROOFS", (id != LATE).to_string());
+        world.replica_mut(id).set_env("BB_BINARY_PATH", wrapper.path());
+        world.replica_mut(id).set_env("PROVER_REAL_PROOFS", (id != LATE).to_string());
         wrappers.push(wrapper);
     }
     let committee = MixedCommittee::start(world, 1, &SUB_SLOTS, &[]).await?;
@@ -60,28 +60,28 @@ async fn wait_for_our_checkpoint(world: &World) -> Result<()> {
 /// Checks that a replica without verification passes no forged transaction to the others, and then restarts it with verification.
 async fn turn_verification_on(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let (valid, forged) = (with_accepted_proof(&private_tx(world))?, with_forged_proof(&private_tx(world))?);
-    traffic::send(world.replica(LATE)?.public(), &valid).await?;
+    traffic::send(world.replica(LATE).public(), &valid).await?;
     // A follower reports that nobody took the transaction, and a leader does not. Either keeps it.
-    drop(traffic::send(world.replica(LATE)?.public(), &forged).await);
-    let observed = world.replica(OBSERVED)?;
+    drop(traffic::send(world.replica(LATE).public(), &forged).await);
+    let observed = world.replica(OBSERVED);
     until("a refusal", CONNECT_TIMEOUT, || async { (counts(observed).await?.refused > 0).then_some(()) }).await?;
     let stored = [is_stored(observed, valid.hash).await?, is_stored(observed, forged.hash).await?];
     outcome.check("transactions from a replica that verifies no proofs are verified", stored == [true, false]);
 
     world.kill(LATE)?;
-    world.replica_mut(LATE)?.set_env("PROVER_REAL_PROOFS", "true");
-    let bb = world.replica(LATE)?.variable("BB_BINARY_PATH").context("the path of bb")?.to_owned();
-    world.replica_mut(LATE)?.set_env("BB_BINARY_PATH", "/nowhere/bb");
-    let (status, said) = child::run(world.replica(LATE)?.process_spec("without-bb.log"), SETTLE_TIMEOUT).await?;
+    world.replica_mut(LATE).set_env("PROVER_REAL_PROOFS", "true");
+    let bb = world.replica(LATE).variable("BB_BINARY_PATH").context("the path of bb")?.to_owned();
+    world.replica_mut(LATE).set_env("BB_BINARY_PATH", "/nowhere/bb");
+    let (status, said) = child::run(world.replica(LATE).process_spec("without-bb.log"), SETTLE_TIMEOUT).await?;
     let names_remedy = said.contains("cannot start /nowhere/bb") && said.contains("set BB_BINARY_PATH");
     outcome.check("a replica without bb refuses to start, with the remedy", !status.success() && names_remedy);
-    world.replica_mut(LATE)?.set_env("BB_BINARY_PATH", bb);
+    world.replica_mut(LATE).set_env("BB_BINARY_PATH", bb);
     world.restart(LATE).await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    outcome.check("turning verification on empties the pool", !is_stored(world.replica(LATE)?, forged.hash).await?);
-    let node: Value = world.replica(LATE)?.public().call("node_getNodeInfo", json!([])).await?;
+    outcome.check("turning verification on empties the pool", !is_stored(world.replica(LATE), forged.hash).await?);
+    let node: Value = world.replica(LATE).public().call("node_getNodeInfo", json!([])).await?;
     outcome.check("wallets are told to make proofs", node["realProofs"] == true);
-    let doctor = ProcessSpec { arguments: vec!["doctor".into()], ..world.replica(LATE)?.process_spec("doctor.log") };
+    let doctor = ProcessSpec { arguments: vec!["doctor".into()], ..world.replica(LATE).process_spec("doctor.log") };
     let (_, report) = child::run(doctor, SETTLE_TIMEOUT).await?;
     outcome.check("the doctor runs the self-test", report.contains("accepts a valid proof and refuses an invalid one"));
     Ok(())
@@ -89,9 +89,9 @@ async fn turn_verification_on(world: &mut World, outcome: &mut ScenarioOutcome) 
 
 /// Has an official node and a replica validate the same forged transactions, and compares their calls of `bb` and their answers.
 async fn compare_with_official_node(world: &World, ours: &BbWrapper, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let (directory, replica) = (world.directory().join("verifying-official"), world.replica(OBSERVED)?.public());
+    let (directory, replica) = (world.directory().join("verifying-official"), world.replica(OBSERVED).public());
     let theirs = BbWrapper::install(directory.join("bb"))?;
-    let points = world.replica(OBSERVED)?.directory().join("data/bb/crs");
+    let points = world.replica(OBSERVED).directory().join("data/bb/crs");
     let official = OfficialNodeProcess::verifying_follower(world.l1_info(), &directory, &theirs.path(), &points).await?;
     for (kind, tx) in
         [("private", private_tx(world)), ("public", traffic::build_public_tx(world, &[], &[traffic::authorization()]))]
@@ -113,7 +113,7 @@ async fn compare_with_official_node(world: &World, ours: &BbWrapper, outcome: &m
 
 /// Breaks `bb` in five ways, and checks that none gives a verdict or fills the pool, and that the replica recovers from each.
 async fn break_the_verifier(world: &World, wrapper: &BbWrapper, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let replica = world.replica(OBSERVED)?;
+    let replica = world.replica(OBSERVED);
     let has_warning = async |expected: bool| {
         (replica.status().await?.warnings.iter().any(|warning| warning.code.as_str() == "verifier") == expected).then_some(())
     };
@@ -132,7 +132,7 @@ async fn break_the_verifier(world: &World, wrapper: &BbWrapper, outcome: &mut Sc
 
 /// Sends forged copies of a transaction before and after the real one, which must land with its own proof on every replica.
 async fn send_as_wallet(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let (tx, node) = (private_tx(world), world.replica(OBSERVED)?.public());
+    let (tx, node) = (private_tx(world), world.replica(OBSERVED).public());
     let (valid, forged) = (with_accepted_proof(&tx)?, with_forged_proof(&tx)?);
     let answer = refusal(node, &forged).await;
     outcome.check(format!("a forged transaction is refused: {answer}"), answer.contains("Invalid tx: Invalid proof"));

@@ -27,8 +27,10 @@ use self::provider::{Provider, YearFixture};
 use self::stream::DutyStream;
 use self::supervisor::Supervisor;
 use super::ScenarioOptions;
-use crate::drop_in::{DropInCluster, OfficialSignerScript, SigningSetup, TestChain, TestRollup, attesters};
+use crate::cluster::TestCluster;
+use crate::drop_in::{OfficialSignerScript, SigningSetup, TestRollup, attesters};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 
 /// The numbers of the keys with which the year begins.
 const FIRST_KEYS: Range<usize> = 0..1000;
@@ -57,7 +59,7 @@ pub(super) async fn run_scenario(site: &TestChain, creator: OllinRelease, option
         rollups.push(site.deploy_rollup(NextRollup { slot_duration_s: Some(seconds), ..NextRollup::default() }).await?);
     }
     site.make_canonical(&rollups[0]).await?;
-    let cluster = DropInCluster::prepare(site, "cluster", &attesters(FIRST_KEYS)).await?;
+    let cluster = TestCluster::prepare(site, "cluster", &attesters(FIRST_KEYS)).await?;
     let script = OfficialSignerScript::start(SigningSetup::default(), &site.directory.join("official")).await?;
     let supervisor = Supervisor::new(&cluster, creator);
     let stream = DutyStream::new(options.form.pick(12, 48));
@@ -97,7 +99,7 @@ async fn play_year(provider: &mut Provider<'_, '_>, creator: OllinRelease, rollu
 }
 
 /// Checks the signatures that left the replicas, which include those that no node received.
-fn check_outlet_records(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
+fn check_outlet_records(cluster: &TestCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
     let mut history = OutletHistory::default();
     for replica in &cluster.replicas {
         history.add_record(&replica.id().to_string(), &std::fs::read(replica.outlet_path()).context("an outlet record")?)?;

@@ -107,7 +107,7 @@ pub(super) async fn run_scenario(world: &mut World, slots: u64) -> Result<Scenar
 async fn start(world: &mut World) -> Result<OfficialNodeProcess> {
     let (facts, directory, identity) = (world.l1_info().clone(), world.directory().join("follower"), P2pIdentity::new()?);
     for id in 1..=3 {
-        let replica = world.replica_mut(id)?;
+        let replica = world.replica_mut(id);
         for (name, value) in LOOPBACK_P2P_SETTINGS.iter().chain(&TESTNET_TIMING).chain(&RAFT_TIMERS) {
             replica.set_env(name, *value);
         }

@@ -1,8 +1,6 @@
 //! Tests that the signer port signs the L1 transactions of a node without keys, and only those that safety rule R35 permits. The
 //! official remote signer and transaction monitor of 4.1.2 send them through a companion to the development L1.
 
-use std::net::Ipv4Addr;
-
 use alloy::primitives::{Address, U256};
 use anyhow::{Context, Result, ensure};
 use ollin_dev_l1::DevAccount;
@@ -11,20 +9,19 @@ use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
 use crate::child::{ProcessSpec, run};
-use crate::drop_in::{
-    CompanionProcess, DropInCluster, STEP_TIMEOUT, SignerClient, SigningOutcome, SigningSetup, TestChain, TestDuty, TestDutyKind,
-    attester, keystore,
-};
+use crate::cluster::TestCluster;
+use crate::drop_in::{CompanionProcess, SignerClient, SigningOutcome, SigningSetup, TestDuty, TestDutyKind, attester, keystore};
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::official::launcher_path;
+use crate::program::last_json;
 use crate::report::ScenarioOutcome;
-use crate::world::last_json;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 
 const STRANGER: Address = Address::repeat_byte(0x77);
 
 struct PublisherScenario<'a> {
     site: &'a TestChain,
-    cluster: DropInCluster,
+    cluster: TestCluster,
     endpoints: [L1Proxy; 3],
     attesters: [DevAccount; 1],
     /// The publisher that the official classes use, and the one whose caps the test client uses up.
@@ -35,13 +32,13 @@ struct PublisherScenario<'a> {
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let (attesters, publishers, funder) = ([attester(0)], [attester(1), attester(2)], &site.l1_info().publisher_keys[0]);
-    let mut cluster = DropInCluster::prepare(site, "cluster", &attesters).await?;
+    let mut cluster = TestCluster::prepare(site, "cluster", &attesters).await?;
     let mut keys = keystore(&attesters);
     keys["validators"][0]["publisher"] = json!(publishers.each_ref().map(|account| account.private_key));
     keys["fundingAccount"] = json!(funder.private_key);
     cluster.write_keystore(&keys)?;
     cluster.set_env("OLLIN_MAX_DAILY_FEES_ETH", "3");
-    let endpoints = cluster.use_l1_proxies(site, Ipv4Addr::LOCALHOST).await?;
+    let endpoints = cluster.use_l1_proxies().await?;
     cluster.start().await?;
     site.wait_for_slot(cluster.create(Family::V4, &attesters).await? + 1).await?;
     let outcome = ScenarioOutcome::new("remote-publisher", &[]);
@@ -107,12 +104,12 @@ impl PublisherScenario<'_> {
         self.endpoints.iter().for_each(|endpoint| endpoint.set(L1ProxyMode::Down));
         let elsewhere = self.node("node-1", 3)?.call("eth_signTransaction", self.transaction(12, 1)).await?;
         self.endpoints.iter().for_each(|endpoint| endpoint.set(L1ProxyMode::Honest));
-        self.cluster.restart(1).await?;
+        self.cluster.restart_gracefully(1).await?;
         let restarted = self.node("node-1", 1)?.call("eth_signTransaction", self.transaction(12, 1)).await?;
         self.outcome.check("a replica without L1 and the restarted one sign it, with the same bytes", elsewhere == restarted);
 
         self.cluster.replica_mut(3).set_env("OLLIN_MAX_DAILY_FEES_ETH", "0");
-        self.cluster.restart(3).await?;
+        self.cluster.restart_gracefully(3).await?;
         self.check_refused("a cap of zero", &self.node("node-1", 3)?, self.transaction(0, 1), "OLLIN_MAX_DAILY_FEES_ETH is 0:")
             .await
     }

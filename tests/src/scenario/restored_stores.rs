@@ -34,7 +34,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     }
     let closed = check_proceed_without(world, &mut outcome, [leader, other], gone).await?;
 
-    world.replica_mut(gone)?.start()?;
+    world.replica_mut(gone).start()?;
     world.wait_for_halt(gone, &format!("`ollin cluster heal {gone}`"), SETTLE_TIMEOUT).await?;
     let (leader, _) = world.wait_for_leader(None, SETTLE_TIMEOUT).await?;
     let healed = run(world, &mut outcome, leader, &["heal", &gone.to_string()]).await?;
@@ -60,7 +60,7 @@ async fn check_rolled_back_store(world: &mut World, outcome: &mut ScenarioOutcom
     // Wait until the replica has acknowledged entries that the backup lacks. Acknowledged entries are on its disk and recorded in
     // its anchor, so the rollback will be detected.
     let grown = || async {
-        let shown = world.replica(world.active_except(None).await?).ok()?.status().await?;
+        let shown = world.find_replica(world.active_except(None).await?)?.status().await?;
         let lag = shown.members.iter().find(|member| member.id.get() == victim)?.lag?;
         (shown.log.last?.checked_sub(lag) > copied).then_some(())
     };
@@ -68,7 +68,7 @@ async fn check_rolled_back_store(world: &mut World, outcome: &mut ScenarioOutcom
     world.kill(victim)?;
     backup::restore(&copy, &log)?;
     std::fs::remove_dir_all(&copy)?;
-    world.replica_mut(victim)?.start()?;
+    world.replica_mut(victim).start()?;
     let says = world.wait_for_halt(victim, "was rolled back", SETTLE_TIMEOUT).await?;
     let remedies = [format!("--confirm {victim}`"), format!("`ollin cluster heal {victim}`")];
     outcome.check(
@@ -105,7 +105,7 @@ async fn check_swapped_stores(world: &mut World, outcome: &mut ScenarioOutcome, 
 
 async fn refuse_each_other(world: &mut World, two: [u64; 2]) -> Result<[String; 2]> {
     for id in two {
-        world.replica_mut(id)?.start()?;
+        world.replica_mut(id).start()?;
     }
     let [one, other] = two;
     let words = "the store belongs to replica";
@@ -121,12 +121,12 @@ async fn check_proceed_without(
     gone: u64,
 ) -> Result<Option<u64>> {
     for id in two {
-        world.replica_mut(id)?.start()?;
+        world.replica_mut(id).start()?;
     }
     let only_for = format!("until replicas {gone} have answered");
     for id in two {
         let waits = || async {
-            let warnings = world.replica(id).ok()?.status().await?.warnings;
+            let warnings = world.find_replica(id)?.status().await?.warnings;
             warnings.into_iter().map(|warning| warning.message).find(|message| message.contains(&only_for))
         };
         let says = until(format!("replica {id} to wait for replica {gone} alone"), SETTLE_TIMEOUT, waits).await;
@@ -167,5 +167,5 @@ pub(super) fn delete_anchor(cluster: &str, id: u64) -> Result<()> {
 }
 
 fn data(world: &World, id: u64) -> Result<PathBuf> {
-    Ok(world.replica(id)?.directory().join("data"))
+    Ok(world.replica(id).directory().join("data"))
 }

@@ -13,9 +13,10 @@ use self::leader_change::LeaderChange;
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
 use super::members::{COMMAND_TIMEOUT, status};
+use crate::program::program;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{World, program};
+use crate::world::World;
 
 /// The number of slots for which leadership must stay with a new replica whose followers are of the second release.
 const STEADY_SLOTS: u64 = 2;
@@ -149,9 +150,9 @@ pub(super) async fn run_third(world: &mut World) -> Result<ScenarioOutcome> {
 }
 
 /// Starts all replicas with `program` and its default timers, and creates the cluster.
-async fn create_cluster(world: &mut World, program: &Path) -> Result<()> {
+pub(super) async fn create_cluster(world: &mut World, program: &Path) -> Result<()> {
     for id in 1..=3 {
-        let replica = world.replica_mut(id)?;
+        let replica = world.replica_mut(id);
         replica.set_program(program.to_owned());
         replica.use_default_timers();
         replica.start()?;
@@ -182,8 +183,8 @@ async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
     world.kill(id)?;
     // Enable sub-slots to check that they stay unused in a mixed cluster. The first release can neither rehearse nor finish a
     // slot with several blocks, so no such slot may start while a replica still runs it.
-    world.replica_mut(id)?.set_env("SEQ_BLOCK_DURATION_MS", "2000");
-    world.replica_mut(id)?.set_program(program("ollin")?);
+    world.replica_mut(id).set_env("SEQ_BLOCK_DURATION_MS", "2000");
+    world.replica_mut(id).set_program(program("ollin")?);
     world.restart(id).await
 }
 

@@ -5,22 +5,23 @@ use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 use serde_json::json;
 
+use crate::cluster::TestCluster;
 use crate::drop_in::{
-    CompanionProcess, DropInCluster, NodeAccess, STEP_TIMEOUT, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind,
-    attester, new_lock_token,
+    CompanionProcess, NodeAccess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, new_lock_token,
 };
 use crate::report::ScenarioOutcome;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
 struct SecondSignerScenario<'a> {
     site: &'a TestChain,
-    cluster: DropInCluster,
+    cluster: TestCluster,
     outcome: ScenarioOutcome,
 }
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let attesters = [0, 1, 2, 3].map(attester);
-    let mut cluster = DropInCluster::prepare(site, "cluster", &attesters).await?;
+    let mut cluster = TestCluster::prepare(site, "cluster", &attesters).await?;
     cluster.start().await?;
     site.wait_for_slot(cluster.create(Family::V5, &attesters).await?).await?;
     let mut stage = SecondSignerScenario { site, cluster, outcome: ScenarioOutcome::new("second-signer", &[]) };
@@ -116,7 +117,7 @@ impl SecondSignerScenario<'_> {
         self.cluster.wait_for_warning("secrets_revoked").await?;
         let is_refused = connected.start().await.is_err() && connected.call("eth_accounts", json!([])).await.is_err();
         self.outcome.check("with every line commented out, open connections and the signer port refuse the secret", is_refused);
-        self.cluster.restart(1).await?;
+        self.cluster.restart_gracefully(1).await?;
         self.outcome.check("a replica restarts with that file, and refuses a new login", connected.start().await.is_err());
         std::fs::write(&path, listed)?;
         let signs = || async {

@@ -5,17 +5,17 @@ mod clients;
 mod host;
 mod l1;
 
-use std::net::Ipv4Addr;
-
 use anyhow::{Context, Result};
 use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 
 use super::alert_metrics::{ReplicaMode, check_alert_metrics, start_alone};
 use super::metrics::series;
-use crate::drop_in::{DropInCluster, STEP_TIMEOUT, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, attester};
+use crate::cluster::TestCluster;
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester};
 use crate::network::which;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
 /// The soft and the hard limit on open files with which the replicas start. Idle clients open more connections than that.
@@ -23,16 +23,15 @@ const OPEN_FILES: [u32; 2] = [512, 1024];
 
 struct SharedCauseScenario<'a> {
     site: &'a TestChain,
-    cluster: DropInCluster,
+    cluster: TestCluster,
     attester: DevAccount,
     outcome: ScenarioOutcome,
 }
 
 /// Runs the causes that come from L1, from the replicas' clients and from the reader of their log.
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
-    let mut stage =
-        SharedCauseScenario::of(site, DropInCluster::prepare(site, "cluster", &[attester(0)]).await?, "shared-causes");
-    let endpoints = stage.cluster.use_l1_proxies(site, Ipv4Addr::LOCALHOST).await?;
+    let mut stage = SharedCauseScenario::of(site, TestCluster::prepare(site, "cluster", &[attester(0)]).await?, "shared-causes");
+    let endpoints = stage.cluster.use_l1_proxies().await?;
     let collectors = stage.cluster.use_log_collectors()?;
     for replica in &mut stage.cluster.replicas {
         replica.extend_prefix([which("prlimit")?.into(), format!("--nofile={}:{}", OPEN_FILES[0], OPEN_FILES[1]).into()]);
@@ -55,7 +54,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
 pub(super) use host::run_scenario as run_on_shared_services;
 
 impl<'a> SharedCauseScenario<'a> {
-    fn of(site: &'a TestChain, cluster: DropInCluster, name: &str) -> Self {
+    fn of(site: &'a TestChain, cluster: TestCluster, name: &str) -> Self {
         Self { site, cluster, attester: attester(0), outcome: ScenarioOutcome::new(name, &[]) }
     }
 

@@ -32,7 +32,7 @@ pub(super) async fn run_scenario(world: &mut World, outcome: &mut ScenarioOutcom
     let (id, keystore) = (replica.id(), replica.variable("KEY_STORE_DIRECTORY").context("a replica without keys")?.to_owned());
     let changed = replica.directory().join("keystore.json");
     with_remote(Path::new(&keystore), &changed, silent, &signer)?;
-    let replica = world.replica_mut(id)?;
+    let replica = world.replica_mut(id);
     replica.set_env("KEY_STORE_DIRECTORY", changed.display().to_string());
     replica.kill()?;
     replica.start()?;

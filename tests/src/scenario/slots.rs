@@ -37,12 +37,12 @@ pub(super) async fn run_scenario(world: &mut World, count: u64) -> Result<Scenar
 /// it. One is enough, because on a busy machine a rehearsal may come too late.
 async fn check_rehearsals(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let status = world.replica(leader)?.status().await.context("the leader's status")?;
+    let status = world.replica(leader).status().await.context("the leader's status")?;
     let begun: Vec<ProtectionName> = status.released.iter().filter_map(|slot| slot.protection).collect();
     let ready = begun.iter().filter(|protection| **protection == ProtectionName::Ready).count();
     outcome.figure("slots begun with another replica ready", format!("{ready}/{}", begun.len()));
     outcome.check("another replica is ready before a checkpoint is claimed", ready > 0);
-    let metrics = world.replica(leader)?.public().text("/metrics").await?;
+    let metrics = world.replica(leader).public().text("/metrics").await?;
     outcome.check("the leader measures its claims", series(&metrics, "ollin_claim_seconds_count").any(|(_, count)| count > 0.0));
     Ok(())
 }

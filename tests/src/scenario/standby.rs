@@ -14,8 +14,10 @@ use serde_json::{Value, json};
 
 use self::race::{FastNode, Race};
 use crate::clock::now_ms;
-use crate::drop_in::{CommandOutput, DropInCluster, STEP_TIMEOUT, TestChain, TestRollup, attesters};
+use crate::cluster::{CommandOutput, TestCluster};
+use crate::drop_in::{TestRollup, attesters};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
 /// The number of rounds. Each has one slot of another proposer, followed by [`OWN_SLOTS_PER_ROUND`] of our own.
@@ -25,7 +27,7 @@ const OWN_SLOTS_PER_ROUND: u64 = 4;
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("standby", &["the faster node", "slots on time", "built by it"]);
     let keys = attesters(0..FastNode::ALL.len() + 1);
-    let mut cluster = DropInCluster::prepare(site, "cluster", &keys).await?;
+    let mut cluster = TestCluster::prepare(site, "cluster", &keys).await?;
     let logins = FastNode::ALL.map(FastNode::name).into_iter().chain(["node-1", "node-2"]);
     let secrets: String = logins.map(|login| format!("{login} {}\n", cluster.access(login, &[]).secret)).collect();
     cluster.write_file("secrets", &secrets)?;
@@ -65,7 +67,7 @@ async fn play_rounds(races: &mut [Race], rollup: TestRollup) -> Result<()> {
 }
 
 /// Checks that every replica reports exactly the unhealthy nodes, whichever replica has received their requests.
-async fn check_reports(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
+async fn check_reports(cluster: &TestCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
     let expected = json!({"alone": "drained", "drained": "drained", "never-attests": "not_attesting",
         "cannot-update": "not_attesting", "never-finishes": "unfinished_slot"});
     let reasons = |status: &Value| -> Value {
@@ -94,7 +96,7 @@ async fn wait_for_build_start(rollup: TestRollup, slot: u64) -> Result<u64> {
 }
 
 /// Runs an `ollin` command with `--json` at the leader, which may change on a busy machine.
-async fn at_leader(cluster: &DropInCluster, words: &[&str]) -> Result<CommandOutput> {
+async fn at_leader(cluster: &TestCluster, words: &[&str]) -> Result<CommandOutput> {
     let words = [words, &["--json"]].concat();
     let run = || async {
         let said = cluster.ollin(cluster.leader().await.ok()?, &words).await.ok()?;

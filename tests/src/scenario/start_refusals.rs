@@ -7,8 +7,9 @@ use anyhow::{Context, Result};
 
 use crate::child::{ProcessSpec, run};
 use crate::port;
+use crate::program::command;
 use crate::report::ScenarioOutcome;
-use crate::world::{World, command};
+use crate::world::World;
 
 /// The time within which a process must exit when it refuses to start.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(60);

@@ -6,9 +6,10 @@ use anyhow::{Context, Result};
 
 use super::leader_kill::FAILOVER_TIMEOUT;
 use crate::child::run;
+use crate::program::command;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{World, command};
+use crate::world::World;
 
 /// The timeout for `ollin status` to show a change. It covers the 3 s until a member counts as unreachable, and the time that a
 /// leader needs to step down after losing its quorum.
@@ -25,8 +26,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     expect(world, leader, "one is dead", 1, &format!("replica {first} does not answer"), &mut outcome).await?;
     world.kill(second)?;
     expect(world, leader, "two are dead", 2, "no quorum", &mut outcome).await?;
-    world.replica_mut(first)?.start()?;
-    world.replica_mut(second)?.start()?;
+    world.replica_mut(first).start()?;
+    world.replica_mut(second).start()?;
     let (acting, _) = world.wait_for_leader(None, FAILOVER_TIMEOUT).await?;
     world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     expect(world, acting, "they are back", 0, "healthy", &mut outcome).await?;
@@ -40,7 +41,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 
 /// Polls `ollin status` against replica `id` until it exits with `code` and prints `words`. Records a failed check on timeout.
 async fn expect(world: &World, id: u64, state: &str, code: i32, words: &str, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let url = world.replica(id)?.public().url().to_owned();
+    let url = world.replica(id).public().url().to_owned();
     let log = world.directory().join("status.log");
     let last = std::cell::RefCell::new((None, String::new()));
     let ask = || async {

@@ -53,7 +53,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     check_self_contained(&browser, &url, &mut outcome).await?;
 
     // Switch to the new leader's page, because the leader knows which replicas are unreachable and how far each lags.
-    let leader_url = world.replica(successor)?.public().url().to_owned();
+    let leader_url = world.replica(successor).public().url().to_owned();
     browser.open(&format!("{leader_url}/cluster")).await?;
     let silent = format!("degraded: replica {leader} does not answer");
     let told = || async { page(&browser).await.filter(|page| page["health"] == silent) };

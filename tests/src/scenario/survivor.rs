@@ -12,9 +12,10 @@ use serde_json::Value;
 use super::members::{STATUS_TIMEOUT, others, run, status, voters};
 use crate::child;
 use crate::clock::now_ms;
+use crate::program::command;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{World, command};
+use crate::world::World;
 
 const EXIT_REFUSED: i32 = 3;
 /// The maximum number of slots to wait for the survivor's first checkpoint.
@@ -54,7 +55,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     ensure!(exit == 0, "ollin cluster recover: exit {exit}, {answer}");
 
     let height = world.chain().head_number().await?;
-    world.replica_mut(survivor)?.start()?;
+    world.replica_mut(survivor).start()?;
     world.wait_for_leader(None, super::SETTLE_TIMEOUT).await?;
     let shown = status(world, survivor).await?;
     let killed_in = world.clock().slot_at(killed_ms / 1000).unwrap_or(0);
@@ -97,7 +98,7 @@ async fn check_old_replica_halts(
 ) -> Result<()> {
     std::fs::rename(kept, data(world, id)?)?;
     for start in ["", " after a restart too"] {
-        world.replica_mut(id)?.start()?;
+        world.replica_mut(id).start()?;
         let halted = || async { status(world, id).await.ok()?.halted.filter(|reason| reason.contains(new_cluster)) };
         let says = until("the old copy to say that its cluster was retired", STATUS_TIMEOUT, halted).await;
         let named = says.as_ref().is_ok_and(|reason| reason.contains("was retired") && reason.contains("ollin cluster discard"));
@@ -114,7 +115,7 @@ async fn rejoin(world: &mut World, outcome: &mut ScenarioOutcome, via: u64, id: 
     std::fs::copy(&file, cluster_file(world, id)?)?;
     std::fs::copy(&file, world.cluster_file())?;
     std::fs::create_dir_all(data(world, id)?)?;
-    world.replica_mut(id)?.start()?;
+    world.replica_mut(id).start()?;
     let (file, name) = (file.display().to_string(), id.to_string());
     run(world, outcome, via, &["add", &name, "--cluster-file", &file]).await?;
     let promoted = run(world, outcome, via, &["promote", &name]).await?;
@@ -148,7 +149,7 @@ async fn recover(world: &World, survivor: u64, lost: &[u64]) -> Result<(i32, Val
 }
 
 async fn ask_to_recover(world: &World, survivor: u64, lost: &[u64], more: &[&str]) -> Result<(i32, Value)> {
-    let replica = world.replica(survivor)?;
+    let replica = world.replica(survivor);
     let cluster = replica.variable("OLLIN_CLUSTER_DIRECTORY").context("no cluster directory")?;
     let lost = lost.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let (data, name) = (data(world, survivor)?.display().to_string(), survivor.to_string());
@@ -166,10 +167,10 @@ async fn ask_to_recover(world: &World, survivor: u64, lost: &[u64], more: &[&str
 }
 
 fn data(world: &World, id: u64) -> Result<PathBuf> {
-    Ok(world.replica(id)?.directory().join("data"))
+    Ok(world.replica(id).directory().join("data"))
 }
 
 fn cluster_file(world: &World, id: u64) -> Result<PathBuf> {
-    let directory = world.replica(id)?.variable("OLLIN_CLUSTER_DIRECTORY").context("no cluster directory")?;
+    let directory = world.replica(id).variable("OLLIN_CLUSTER_DIRECTORY").context("no cluster directory")?;
     Ok(PathBuf::from(directory).join("cluster.json"))
 }

@@ -8,9 +8,10 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::members::{COMMAND_TIMEOUT, STATUS_TIMEOUT, status};
+use crate::cluster::CommandOutput;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{World, last_json};
+use crate::world::World;
 
 const EXIT_REFUSED: i32 = 3;
 /// The environment variable that makes a test build support the next rules version.
@@ -56,7 +57,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 /// Restarts a replica with support for the next rules version, which simulates installing a newer release.
 async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
     world.kill(id)?;
-    world.replica_mut(id)?.set_env(NEXT_RULES, "true");
+    world.replica_mut(id).set_env(NEXT_RULES, "true");
     world.restart(id).await
 }
 
@@ -106,8 +107,8 @@ async fn check_replicas_agree(world: &World, outcome: &mut ScenarioOutcome, vers
     let look = || async {
         let mut heads = BTreeSet::new();
         for replica in world.replicas() {
-            let (exit, said) = world.ollin(replica, "duties-list", &["duties", "list", "--json"]).await.ok()?;
-            let list = last_json(&said)?;
+            let CommandOutput { code: exit, json: list, .. } =
+                world.ollin(replica.id(), &["duties", "list", "--json"]).await.ok()?;
             if list.pointer("/error/code").and_then(Value::as_str) == Some("witness") {
                 // A witness has no list of duties. Its rules version was already checked above.
                 continue;
@@ -128,13 +129,13 @@ async fn check_old_release_exits(world: &mut World, outcome: &mut ScenarioOutcom
     let mut ids = world.replicas().iter().map(crate::replica::ReplicaProcess::id);
     let id = ids.find(|id| *id != leader).context("no follower")?;
     world.kill(id)?;
-    world.replica_mut(id)?.unset_env(NEXT_RULES);
-    world.replica_mut(id)?.start()?;
+    world.replica_mut(id).unset_env(NEXT_RULES);
+    world.replica_mut(id).start()?;
     let deadline = std::time::Instant::now() + STATUS_TIMEOUT;
-    while world.replica_mut(id)?.alive() && std::time::Instant::now() < deadline {
+    while world.replica_mut(id).alive() && std::time::Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    let (exit, said) = (world.replica_mut(id)?.exit_code(), world.replica(id)?.log_tail(3));
+    let (exit, said) = (world.replica_mut(id).exit_code(), world.replica(id).log_tail(3));
     let named = exit == Some(1) && said.contains("start one that supports it");
     outcome.check(format!("the old program stops in front of the new rules: {exit:?}, {said}"), named);
     upgrade_replica(world, id).await?;

@@ -39,7 +39,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let official = OfficialNodeProcess::validator(world.l1_info(), &directory, signing, PeerDiscovery::None).await?;
     let keystore = world.keystore_of(OUR_KEYS)?;
     for id in 1..=3 {
-        let replica = world.replica_mut(id)?;
+        let replica = world.replica_mut(id);
         replica.set_env("KEY_STORE_DIRECTORY", &keystore);
         replica.set_env("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "false");
         replica.set_env("SEQ_MIN_TX_PER_BLOCK", "1");
@@ -56,7 +56,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 }
 
 async fn set_config(world: &World, replica: u64, config: Value) -> Result<()> {
-    world.replica(replica)?.admin().with_long_timeout().call("nodeAdmin_setConfig", json!([config])).await
+    world.replica(replica).admin().with_long_timeout().call("nodeAdmin_setConfig", json!([config])).await
 }
 
 fn l1_rpc(world: &World) -> Result<Rpc> {

@@ -55,6 +55,7 @@ impl Trace {
             database: String::new(),
             authority: None,
             client_name: "",
+            signatures_file: None,
         };
         SignerClient::new(access, Family::V5, contracts).unwrap()
     }

@@ -78,7 +78,7 @@ impl PausePoint {
                 wait_for_receipts(world, *hash, &["checkpointed"]).await?;
             }
             wait_between_slots(world).await?;
-            let (slot, points) = (world.clock().slot_now() + 1, world.replica(leader)?.failpoints());
+            let (slot, points) = (world.clock().slot_now() + 1, world.replica(leader).failpoints());
             points.clear()?;
             points.arm_for_block(self.point, self.index)?;
             sent.extend(traffic::send_round_robin(world, self.blocks * MAX_TXS_PER_BLOCK).await?);
@@ -155,7 +155,7 @@ pub(super) async fn kill_in_idle_slot(world: &mut World, outcome: &mut ScenarioO
 pub(super) async fn transfer_between_blocks(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<TxHash>> {
     let stop = PausePoint { point: Failpoint::BlockSigned, index: 0, blocks: SUB_SLOTS };
     let PausedLeader { leader, slot, sent, .. } = stop.reach(world).await?;
-    world.replica(leader)?.failpoints().release(stop.point)?;
+    world.replica(leader).failpoints().release(stop.point)?;
     let successor = leader % 3 + 1;
     let (code, said) = world.cluster_command(leader, &["transfer", "--to", &successor.to_string()], FAILOVER_TIMEOUT).await?;
     let has_landed = world.wait_for_slot_result(slot).await?.is_some();
@@ -170,7 +170,7 @@ pub(super) async fn transfer_between_blocks(world: &mut World, outcome: &mut Sce
 pub(super) async fn without_bodies(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<TxHash>> {
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     wait_between_slots(world).await?;
-    let (points, max_wait) = (world.replica(leader)?.failpoints().clone(), world.clock().slots(2));
+    let (points, max_wait) = (world.replica(leader).failpoints().clone(), world.clock().slots(2));
     points.arm_for_block(Failpoint::BlockSigned, 0)?;
     let slot = points.wait_for_hit(Failpoint::BlockSigned, max_wait).await?.slot;
     let sent = traffic::send_round_robin(world, 1).await?;
@@ -180,9 +180,9 @@ pub(super) async fn without_bodies(world: &mut World, outcome: &mut ScenarioOutc
     (1..=3).try_for_each(|id| world.kill(id).map(drop))?;
     for id in (1..=3).filter(|id| *id != leader) {
         for store in ["pool", "archiver"] {
-            std::fs::remove_dir_all(world.replica(id)?.directory().join("data").join(store))?;
+            std::fs::remove_dir_all(world.replica(id).directory().join("data").join(store))?;
         }
-        world.replica_mut(id)?.start()?;
+        world.replica_mut(id).start()?;
     }
     world.wait_for_slot_result(slot).await?;
     let is_shortened = traffic::transactions_on_l1(world, slot).await?.get(&slot).is_some_and(Vec::is_empty);
@@ -195,7 +195,7 @@ pub(super) async fn without_bodies(world: &mut World, outcome: &mut ScenarioOutc
 /// Returns the hashes of the blocks that a follower's receipts report as `proposed`. Waits until there are `count` of them, or
 /// until a short timeout.
 async fn proposed(world: &World, leader: u64, sent: &[TxHash], count: usize) -> Result<BTreeSet<String>> {
-    let follower = world.replica(leader % 3 + 1)?.public().with_long_timeout();
+    let follower = world.replica(leader % 3 + 1).public().with_long_timeout();
     let look = || async {
         let mut hashes = BTreeSet::new();
         for hash in sent {

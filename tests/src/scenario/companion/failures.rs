@@ -8,10 +8,10 @@ use nix::sys::signal::Signal::{SIGCONT, SIGSTOP, SIGTERM};
 use serde_json::json;
 
 use super::CompanionScenario;
+use crate::cluster::TestCluster;
 use crate::drop_in::wire::{ParameterFormat, PgTestClient, request};
-use crate::drop_in::{
-    CompanionProcess, DropInCluster, STEP_TIMEOUT, SignerClient, SigningOutcome, TestDutyKind, new_lock_token, statement,
-};
+use crate::drop_in::{CompanionProcess, SignerClient, SigningOutcome, TestDutyKind, new_lock_token, statement};
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 /// The time within which a replica should exit after SIGTERM while a companion is connected. A stopping replica waits 11 s for an
@@ -29,7 +29,7 @@ enum PreferredReplicaFault {
 pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()> {
     for fault in [PreferredReplicaFault::Kill, PreferredReplicaFault::Freeze, PreferredReplicaFault::Stop] {
         for (place, role) in ["leader", "follower"].into_iter().enumerate() {
-            let victim = DropInCluster::ids_starting_with(setup.cluster.wait_until_serving().await?)[place];
+            let victim = TestCluster::ids_starting_with(setup.cluster.wait_until_serving().await?)[place];
             fails_after_the_insert(setup, victim, fault, role).await?;
         }
     }
@@ -75,9 +75,9 @@ async fn fails_after_the_insert(
 }
 
 async fn drained(setup: &mut CompanionScenario<'_>) -> Result<()> {
-    let [_, follower, _] = DropInCluster::ids_starting_with(setup.cluster.wait_until_serving().await?);
+    let [_, follower, _] = TestCluster::ids_starting_with(setup.cluster.wait_until_serving().await?);
     // Restart the follower to reset its refusal counters, which are checked below.
-    setup.cluster.restart(follower).await?;
+    setup.cluster.restart_gracefully(follower).await?;
     let (companion, mut node) = setup.node_at(follower).await?;
     setup.cluster.ollin(follower, &["cluster", "drain"]).await?.ensure_success()?;
     setup.cluster.wait_for_status(follower, "closed ports", |status| status["official_nodes"]["ports_open"] == false).await?;
@@ -90,7 +90,7 @@ async fn drained(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let of_drain = refusals.as_array().into_iter().flatten().filter(|refusal| refusal["last"].to_string().contains("draining"));
     let inserts_only = of_drain.map(|refusal| refusal["count"].as_u64()).all(|count| count <= Some(1));
     setup.outcome.check(format!("the replica counts no probe as a refusal: {refusals}"), inserts_only);
-    setup.cluster.restart(follower).await
+    setup.cluster.restart_gracefully(follower).await
 }
 
 async fn companion_stops(setup: &mut CompanionScenario<'_>) -> Result<()> {

@@ -6,13 +6,14 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::CompanionScenario;
-use crate::drop_in::{CompanionProcess, DropInCluster};
+use crate::cluster::TestCluster;
+use crate::drop_in::CompanionProcess;
 use crate::proxy::TcpProxy;
 
 const DELAY: Duration = Duration::from_millis(25);
 
 pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()> {
-    let [leader, follower, _] = DropInCluster::ids_starting_with(setup.cluster.wait_until_serving().await?);
+    let [leader, follower, _] = TestCluster::ids_starting_with(setup.cluster.wait_until_serving().await?);
     // The leader is listed first, but behind proxies that make it distant.
     let mut access = setup.cluster.access("node-1", &[leader, follower]);
     let mut proxies = Vec::new();

@@ -6,7 +6,8 @@ use ollin_protocol::official::Family;
 use super::CompanionScenario;
 use crate::drop_in::statement::{self, Schema};
 use crate::drop_in::wire::PgTestClient;
-use crate::drop_in::{STEP_TIMEOUT, SignerClient, SigningOutcome, TestDutyKind, new_lock_token};
+use crate::drop_in::{SignerClient, SigningOutcome, TestDutyKind, new_lock_token};
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()> {

@@ -7,8 +7,10 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::CompanionScenario;
+use crate::cluster::TestCluster;
 use crate::drop_in::wire::PgTestClient;
-use crate::drop_in::{CompanionProcess, DropInCluster, NodeAccess, STEP_TIMEOUT, SignerClient, statement};
+use crate::drop_in::{CompanionProcess, NodeAccess, SignerClient, statement};
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 /// The time within which a misconfigured companion should return an error to its node. The limit is above the one second that a
@@ -51,7 +53,7 @@ async fn refused_starts(setup: &mut CompanionScenario<'_>) -> Result<()> {
 
 async fn no_replica_accepts(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let right = setup.cluster.access("node-1", &[1, 2, 3]);
-    let other_authority = DropInCluster::prepare(setup.site, "other", &[]).await?.access("node-1", &[1]).authority;
+    let other_authority = TestCluster::prepare(setup.site, "other", &[]).await?.access("node-1", &[1]).authority;
     let own_port = crate::port::free(1)?[0].to_string();
     let itself = [
         ("OLLIN_REPLICA_HOSTS", "127.0.0.1"),
@@ -92,7 +94,7 @@ async fn one_replica_does_not_fit(setup: &mut CompanionScenario<'_>) -> Result<(
     ];
     for (id, name, wrong, _) in changes {
         setup.cluster.replica_mut(id).set_env(name, directory.join(wrong).display().to_string());
-        setup.cluster.restart(id).await?;
+        setup.cluster.restart_gracefully(id).await?;
     }
     let companion = launch(setup, &setup.cluster.access("node-1", &[1, 2, 3]), &[])?;
     let tells_both = |status: &Value| {
@@ -105,7 +107,7 @@ async fn one_replica_does_not_fit(setup: &mut CompanionScenario<'_>) -> Result<(
     setup.signs(&mut setup.node(&companion)?, "one replica lacks the secret, and one the key").await;
     for (id, name, _, right) in changes {
         setup.cluster.replica_mut(id).set_env(name, directory.join(right).display().to_string());
-        setup.cluster.restart(id).await?;
+        setup.cluster.restart_gracefully(id).await?;
     }
     Ok(())
 }

@@ -8,25 +8,23 @@ use serde_json::json;
 
 use super::fixture::{AdoptionFixture, contains_object, ollin_ok, sign_with_retry};
 use crate::clock::now_ms;
-use crate::drop_in::{DropInCluster, TestDuty, TestDutyKind, attester};
-use crate::l1_proxy::{L1Proxy, L1ProxyMode};
+use crate::cluster::TestCluster;
+use crate::drop_in::{TestDuty, TestDutyKind, attester};
+use crate::l1_proxy::L1ProxyMode;
 
 /// The number of seconds by which the test assumes that the clock of the key's previous signer, an official node, is ahead.
 const AHEAD_S: u64 = 5;
 const SILENT_SLOTS: u64 = 10;
 
 pub(super) async fn run_scenario(stage: &mut AdoptionFixture<'_>) -> Result<()> {
-    let (keys, endpoint) = ([3, 4].map(attester), L1Proxy::start(stage.l1.url()).await?);
+    let keys = [3, 4].map(attester);
     let mut cluster = stage.lay_out("clock", &keys).await?;
-    for replica in &mut cluster.replicas {
-        replica.set_env("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", endpoint.port()));
-    }
     cluster.start().await?;
     ollin_ok(&cluster, "cluster upgrade").await?;
     after_a_fast_node(stage, &cluster, &keys[0], "cluster create").await?;
     after_a_fast_node(stage, &cluster, &keys[1], "attester add").await?;
     cluster.wait_until_serving().await?;
-    silence(stage, &cluster, &endpoint, &keys[0]).await
+    silence(stage, &cluster, &keys[0]).await
 }
 
 /// Moves the attester `key` into the cluster with the `ollin` command `command`, and checks that the cluster refuses the last
@@ -36,7 +34,7 @@ pub(super) async fn run_scenario(stage: &mut AdoptionFixture<'_>) -> Result<()> 
 /// clock is fast. It signs one slot ahead, as versions 5 and 6 do.
 async fn after_a_fast_node(
     stage: &mut AdoptionFixture<'_>,
-    cluster: &DropInCluster,
+    cluster: &TestCluster,
     key: &DevAccount,
     command: &str,
 ) -> Result<()> {
@@ -55,15 +53,15 @@ async fn after_a_fast_node(
     Ok(())
 }
 
-async fn silence(stage: &mut AdoptionFixture<'_>, cluster: &DropInCluster, endpoint: &L1Proxy, key: &DevAccount) -> Result<()> {
+async fn silence(stage: &mut AdoptionFixture<'_>, cluster: &TestCluster, key: &DevAccount) -> Result<()> {
     let mut node = stage.node(cluster, Family::V5)?;
     let first = stage.sign_next_duty(&mut node, key, TestDutyKind::Block(0)).await?.slot;
-    endpoint.set(L1ProxyMode::Down);
+    cluster.endpoint().set(L1ProxyMode::Down);
     let mut last = first;
     for _ in 0..SILENT_SLOTS {
         last = stage.sign_next_duty(&mut node, key, TestDutyKind::Block(0)).await?.slot;
     }
-    let [_, successor, _] = DropInCluster::ids_starting_with(cluster.leader().await?);
+    let [_, successor, _] = TestCluster::ids_starting_with(cluster.leader().await?);
     ollin_ok(cluster, &format!("cluster transfer --to {successor}")).await?;
     stage.sign_next_duty(&mut node, key, TestDutyKind::Bundle).await?;
     let status = cluster
@@ -73,7 +71,7 @@ async fn silence(stage: &mut AdoptionFixture<'_>, cluster: &DropInCluster, endpo
     stage.outcome.check(format!("with L1 silent the node signs in {SILENT_SLOTS} slots, and under another leader"), was_silent);
     stage.outcome.optional_check("it leaves out no slot", last == first + SILENT_SLOTS);
 
-    endpoint.set(L1ProxyMode::FutureTimestamps);
+    cluster.endpoint().set(L1ProxyMode::FutureTimestamps);
     for id in 1..=3 {
         cluster
             .wait_for_status(id, "closed ports", |status| contains_object(&status["warnings"], &json!({"code": "ports_closed"})))
@@ -81,7 +79,7 @@ async fn silence(stage: &mut AdoptionFixture<'_>, cluster: &DropInCluster, endpo
     }
     let is_stopped = node.sign(&TestDuty::new(key, stage.site.clock.slot_now(), TestDutyKind::Attestation)).await.is_err();
     stage.outcome.check("a head more than a slot ahead closes the ports, and stops claims on an open connection", is_stopped);
-    endpoint.set(L1ProxyMode::Honest);
+    cluster.endpoint().set(L1ProxyMode::Honest);
     stage.sign_next_duty(&mut node, key, TestDutyKind::Attestation).await?;
     stage.outcome.check("once clock and L1 agree again, the node signs", true);
     Ok(())

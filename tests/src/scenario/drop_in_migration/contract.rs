@@ -6,8 +6,8 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::fixture::AdoptionFixture;
-use crate::drop_in::STEP_TIMEOUT;
 use crate::rpc::Rpc;
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 /// The size in bytes of the EVM code for one getter.

@@ -9,14 +9,13 @@ use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
 use crate::child::run;
-use crate::drop_in::{
-    CommandOutput, DropInCluster, STEP_TIMEOUT, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind,
-    TypedDataContracts, statement,
-};
+use crate::cluster::{CommandOutput, TestCluster};
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, TypedDataContracts, statement};
 use crate::postgres::PostgresServer;
 use crate::replica::ReplicaProcess;
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
 pub(super) const SEPOLIA: u64 = 11_155_111;
@@ -54,21 +53,21 @@ impl<'a> AdoptionFixture<'a> {
     }
 
     /// Prepares three replicas that are configured for testnet, without starting them.
-    pub(super) async fn lay_out(&self, name: &str, keys: &[DevAccount]) -> Result<DropInCluster> {
-        let mut cluster = DropInCluster::prepare(self.site, name, keys).await?;
+    pub(super) async fn lay_out(&self, name: &str, keys: &[DevAccount]) -> Result<TestCluster> {
+        let mut cluster = TestCluster::prepare(self.site, name, keys).await?;
         cluster.replicas.iter_mut().for_each(configure_for_testnet);
         Ok(cluster)
     }
 
     /// Prepares three testnet replicas without keys, and points them at `rollup`. The registry need not list that rollup.
-    pub(super) async fn lay_out_for(&self, name: &str, rollup: Address) -> Result<DropInCluster> {
+    pub(super) async fn lay_out_for(&self, name: &str, rollup: Address) -> Result<TestCluster> {
         let mut cluster = self.lay_out(name, &[]).await?;
         cluster.replicas.iter_mut().for_each(|replica| replica.set_env("ROLLUP_CONTRACT_ADDRESS", rollup.to_string()));
         Ok(cluster)
     }
 
     /// Returns a test client that acts as an official node and uses `cluster` as its database.
-    pub(super) fn node(&self, cluster: &DropInCluster, family: Family) -> Result<SignerClient> {
+    pub(super) fn node(&self, cluster: &TestCluster, family: Family) -> Result<SignerClient> {
         SignerClient::new(cluster.access("node-1", &[1, 2, 3]), family, self.rollup)
     }
 
@@ -103,7 +102,7 @@ impl<'a> AdoptionFixture<'a> {
     }
 
     /// Checks that the `ollin` command `line` is refused with the error `code`.
-    pub(super) async fn check_refused(&mut self, cluster: &DropInCluster, line: &str, code: &str, what: &str) -> Result<()> {
+    pub(super) async fn check_refused(&mut self, cluster: &TestCluster, line: &str, code: &str, what: &str) -> Result<()> {
         let said = ollin(cluster, line).await?;
         ensure!(said.code == Some(3) && said.json["error"]["code"] == code, "{what} is not refused with {code}: {}", said.text);
         self.outcome.check(format!("{what} is refused with `{code}`"), true);
@@ -125,7 +124,7 @@ pub(super) fn configure_for_testnet(replica: &mut ReplicaProcess) {
 
 /// Runs an `ollin` command, against the leader if the command needs it. Retries errors that an election or a stalled L1 can
 /// cause. `line` is split at spaces, so it cannot contain quoted arguments.
-pub(super) async fn ollin(cluster: &DropInCluster, line: &str) -> Result<CommandOutput> {
+pub(super) async fn ollin(cluster: &TestCluster, line: &str) -> Result<CommandOutput> {
     let (words, deadline) = (Vec::from_iter(line.split(' ').chain(["--json"])), Instant::now() + STEP_TIMEOUT);
     loop {
         let via = if line.starts_with("attester") || line.starts_with("duties export") { cluster.leader().await? } else { 1 };
@@ -141,7 +140,7 @@ pub(super) async fn ollin(cluster: &DropInCluster, line: &str) -> Result<Command
 }
 
 /// Runs an `ollin` command that must succeed, and returns its JSON output.
-pub(super) async fn ollin_ok(cluster: &DropInCluster, line: &str) -> Result<Value> {
+pub(super) async fn ollin_ok(cluster: &TestCluster, line: &str) -> Result<Value> {
     Ok(ollin(cluster, line).await?.ensure_success()?.json)
 }
 

@@ -10,12 +10,14 @@ use serde_json::{Value, json};
 use super::contract::deploy_rollup;
 use super::fixture::{AdoptionFixture, SEPOLIA, contains_object, ollin, ollin_ok, sign_with_retry};
 use crate::child::run;
-use crate::drop_in::{DropInCluster, HOST_NAME, STEP_TIMEOUT, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester};
-use crate::world::command;
+use crate::cluster::TestCluster;
+use crate::drop_in::{HOST_NAME, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester};
+use crate::program::command;
+use crate::test_chain::STEP_TIMEOUT;
 
 /// Migrates an official node of version 4.x from PostgreSQL (schema version 1) to a new cluster, on the rollup of Aztec 4.1.2.
 /// Returns that cluster, which then signs for the test key `attester(1)`.
-pub(super) async fn migrate_family_4(stage: &mut AdoptionFixture<'_>) -> Result<DropInCluster> {
+pub(super) async fn migrate_family_4(stage: &mut AdoptionFixture<'_>) -> Result<TestCluster> {
     let mut cluster = stage.lay_out("four", &[]).await?;
     cluster.start().await?;
     stage.postgres.require_tls(&cluster.directory.join("cluster/replica-1")).await?;
@@ -107,7 +109,7 @@ pub(super) async fn migrate_stale_table(stage: &mut AdoptionFixture<'_>) -> Resu
 /// so the command line `import` must already refuse it.
 async fn stays_unlocked(
     stage: &mut AdoptionFixture<'_>,
-    cluster: &DropInCluster,
+    cluster: &TestCluster,
     (mut old, key): (SignerClient, &DevAccount),
     (import, code): (&str, &str),
 ) -> Result<()> {
@@ -120,7 +122,7 @@ async fn stays_unlocked(
 
 /// Deletes the certificates of the database and signer ports, and issues new ones with `ollin cluster certificates --ports`. This
 /// imitates a cluster that was set up without those certificates.
-async fn renew_certificates(cluster: &DropInCluster) -> Result<()> {
+async fn renew_certificates(cluster: &TestCluster) -> Result<()> {
     let out = cluster.directory.join("cluster").display().to_string();
     for id in 1..=3 {
         ["cert", "key"].iter().try_for_each(|file| std::fs::remove_file(format!("{out}/replica-{id}/ports-{file}.pem")))?;
@@ -136,7 +138,7 @@ async fn renew_certificates(cluster: &DropInCluster) -> Result<()> {
 /// cluster as its database can sign, and that `old` no longer can. Returns the `official_nodes` section of the cluster's status.
 async fn migrate_node(
     stage: &mut AdoptionFixture<'_>,
-    cluster: &mut DropInCluster,
+    cluster: &mut TestCluster,
     mut old: SignerClient,
     import: &str,
 ) -> Result<Value> {
@@ -174,7 +176,7 @@ async fn migrate_node(
 }
 
 /// Adds a second attester to the running cluster. Until then, that attester signs through a separate PostgreSQL database.
-pub(super) async fn add_second_attester(stage: &mut AdoptionFixture<'_>, cluster: &DropInCluster) -> Result<()> {
+pub(super) async fn add_second_attester(stage: &mut AdoptionFixture<'_>, cluster: &TestCluster) -> Result<()> {
     let (key, clock) = (attester(2), stage.site.clock);
     let mut new = SignerClient::new(cluster.access("node-1", &[1]), Family::V4, stage.rollup)?;
     sign_with_retry(&mut new, &TestDuty::new(&key, clock.slot_now(), TestDutyKind::Attestation)).await?;

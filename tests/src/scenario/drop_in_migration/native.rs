@@ -8,24 +8,23 @@ use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
 use super::fixture::{AdoptionFixture, configure_for_testnet, contains_object, ollin_ok, sign_with_retry};
-use crate::drop_in::{
-    DropInCluster, NodeAccess, STEP_TIMEOUT, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, attester,
-    new_lock_token,
-};
+use crate::cluster::TestCluster;
+use crate::drop_in::{NodeAccess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, new_lock_token};
 use crate::replica::ReplicaProcess;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
 /// Moves the validator from a drop-in cluster to a native cluster, and checks that the native cluster lands a checkpoint. Returns
 /// the native cluster, stopped.
-pub(super) async fn take_over(stage: &mut AdoptionFixture<'_>) -> Result<DropInCluster> {
+pub(super) async fn take_over(stage: &mut AdoptionFixture<'_>) -> Result<TestCluster> {
     let (site, validator) = (stage.site, &stage.site.l1_info().validators[0]);
     let file = site.directory.join("released.json").display().to_string();
-    let mut unaware = DropInCluster::prepare(site, "unaware", &[]).await?;
+    let mut unaware = TestCluster::prepare(site, "unaware", &[]).await?;
     // Choose a drop-in attester whose address sorts before the native validator's. A publisher that wrongly did not skip drop-in
     // attesters would then find this attester's bundle first.
     let guest =
         (0..).map(attester).find(|guest| guest.address < validator.address).context("an address below the validator's")?;
-    let mut own = DropInCluster::prepare(site, "own", std::slice::from_ref(validator)).await?;
+    let mut own = TestCluster::prepare(site, "own", std::slice::from_ref(validator)).await?;
     own.replicas.iter_mut().for_each(|replica| with_sequencer(replica, site));
     let (last_slot, ()) = tokio::try_join!(release_drop_in_attester(stage, &file), own.start())?;
     ollin_ok(&own, &format!("duties import {file}")).await?;
@@ -66,7 +65,7 @@ pub(super) async fn take_over(stage: &mut AdoptionFixture<'_>) -> Result<DropInC
 /// `file`. Returns the last slot that the release covers.
 async fn release_drop_in_attester(stage: &mut AdoptionFixture<'_>, file: &str) -> Result<u64> {
     let (site, validator) = (stage.site, &stage.site.l1_info().validators[0]);
-    let mut cluster = DropInCluster::prepare(site, "released", std::slice::from_ref(validator)).await?;
+    let mut cluster = TestCluster::prepare(site, "released", std::slice::from_ref(validator)).await?;
     with_sequencer(cluster.replica_mut(3), site);
     cluster.start().await?;
     cluster.create(Family::V4, std::slice::from_ref(validator)).await?;
@@ -104,7 +103,7 @@ async fn release_drop_in_attester(stage: &mut AdoptionFixture<'_>, file: &str) -
     Ok(last_slot)
 }
 
-pub(super) async fn stay_off_public_networks(stage: &mut AdoptionFixture<'_>, mut native: DropInCluster) -> Result<()> {
+pub(super) async fn stay_off_public_networks(stage: &mut AdoptionFixture<'_>, mut native: TestCluster) -> Result<()> {
     configure_for_testnet(native.replica_mut(1));
     stage.check_start_fails(native.replica(1), "as native", "on a public chain, a log with a native attester").await
 }
@@ -115,7 +114,7 @@ fn with_sequencer(replica: &mut ReplicaProcess, site: &TestChain) {
 }
 
 /// Waits until `ollin duties missed` lists a duty with these `fields`, and returns the whole list.
-async fn wait_for_missed_duty(cluster: &DropInCluster, fields: Value) -> Result<Value> {
+async fn wait_for_missed_duty(cluster: &TestCluster, fields: Value) -> Result<Value> {
     let look = || async {
         Some(ollin_ok(cluster, "duties missed").await.ok()?["missed"].take()).filter(|missed| contains_object(missed, &fields))
     };

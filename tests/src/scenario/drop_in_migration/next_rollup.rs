@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 use super::contract::{deploy, deploy_rollup, make_canonical};
 use super::fixture::{AdoptionFixture, contains_object};
 use crate::child::run;
-use crate::drop_in::{DropInCluster, STEP_TIMEOUT, SignerClient, TestDutyKind, TypedDataContracts, attester};
+use crate::cluster::TestCluster;
+use crate::drop_in::{SignerClient, TestDutyKind, TypedDataContracts, attester};
+use crate::test_chain::STEP_TIMEOUT;
 
 const NEXT_ROLLUP: Address = Address::repeat_byte(0x66);
 /// The address of a stub registry contract, which lists only the rollup that this test introduces as the network's next.
@@ -22,7 +24,7 @@ pub(super) async fn is_not_admitted_beside_another_signer(stage: &mut AdoptionFi
     deploy_rollup(stage, earlier, stage.site.l1_info().genesis_time).await?;
     let getters = [("getCanonicalRollup()", stage.rollup.address), ("getRollup(uint256)", earlier)];
     deploy(&stage.l1, registry, &getters.map(|(getter, rollup)| (getter, rollup.into_word().into()))).await?;
-    let mut cluster = DropInCluster::prepare(stage.site, "earlier", &[]).await?;
+    let mut cluster = TestCluster::prepare(stage.site, "earlier", &[]).await?;
     cluster.set_env("OLLIN_AUTO_ADMIT", "true");
     cluster.set_env("REGISTRY_CONTRACT_ADDRESS", &registry.to_string());
     cluster.set_env("ROLLUP_CONTRACT_ADDRESS", &earlier.to_string());
@@ -49,7 +51,7 @@ pub(super) async fn is_not_admitted_beside_another_signer(stage: &mut AdoptionFi
 
 /// Adds a new rollup to the registry, and checks that `cluster` still signs for the test key `attester(1)` on the previous
 /// rollup. Afterwards `stage.rollup` refers to the new rollup.
-pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: &mut DropInCluster) -> Result<()> {
+pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: &mut TestCluster) -> Result<()> {
     let second = create_next_cluster(stage).await?;
     let add = |rollup: Address| format!("rollup add {rollup} --accept unheard");
     stage.check_refused(cluster, &add(NEXT_ROLLUP), "family", "a second rollup in a cluster of 4.x").await?;
@@ -65,7 +67,7 @@ pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: 
     stage.outcome.check("a cluster that was created, and restarted, before its rollup became canonical signs for it", true);
     drop(second);
 
-    cluster.restart(2).await?;
+    cluster.restart_gracefully(2).await?;
     cluster.wait_for_status(2, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
     let mut node = SignerClient::new(cluster.access("node-2", &[2]), Family::V4, stage.rollup)?;
     stage.sign_next_duty(&mut node, &attester(1), TestDutyKind::Attestation).await?;
@@ -97,13 +99,13 @@ pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: 
 
 /// Deploys a stub of the network's next rollup, and returns a running cluster that is bound to it. No registry lists that rollup
 /// yet.
-async fn create_next_cluster(stage: &mut AdoptionFixture<'_>) -> Result<DropInCluster> {
+async fn create_next_cluster(stage: &mut AdoptionFixture<'_>) -> Result<TestCluster> {
     let mut cluster = stage.lay_out_for("next", NEXT_ROLLUP).await?;
     let what = "a replica whose ROLLUP_CONTRACT_ADDRESS has no contract";
     stage.check_start_fails(cluster.replica(1), "ROLLUP_CONTRACT_ADDRESS", what).await?;
     deploy_rollup(stage, NEXT_ROLLUP, stage.site.l1_info().genesis_time).await?;
     cluster.start().await?;
     cluster.create(Family::V5, &[attester(1)]).await?;
-    cluster.restart(1).await?;
+    cluster.restart_gracefully(1).await?;
     Ok(cluster)
 }

@@ -8,14 +8,16 @@ use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
 use super::{POLL_INTERVAL, WARNING_TIMEOUT};
-use crate::drop_in::{DropInCluster, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind};
+use crate::cluster::TestCluster;
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind};
 use crate::prometheus::Prometheus;
+use crate::test_chain::TestChain;
 use crate::wait::until_every;
 
 /// Loses four slots in different ways. Returns a description of each check, and whether it has passed.
 pub(super) async fn find(site: &TestChain) -> Result<Vec<(String, bool)>> {
     let validator = &site.l1_info().validators[0];
-    let mut cluster = DropInCluster::prepare(site, "causes", slice::from_ref(validator)).await?;
+    let mut cluster = TestCluster::prepare(site, "causes", slice::from_ref(validator)).await?;
     cluster.start().await?;
     let floor = cluster.create(Family::V5, slice::from_ref(validator)).await?;
     let prometheus = Prometheus::start(&cluster.directory, &cluster.replicas).await?;
@@ -57,7 +59,7 @@ pub(super) async fn find(site: &TestChain) -> Result<Vec<(String, bool)>> {
     Ok(checks)
 }
 
-async fn wait_for_missed_proposal(cluster: &DropInCluster, id: u64, slot: u64) -> Result<Value> {
+async fn wait_for_missed_proposal(cluster: &TestCluster, id: u64, slot: u64) -> Result<Value> {
     let look = || async {
         let listed = cluster.ollin(id, &["duties", "missed", "--json"]).await.ok()?.json;
         listed["missed"]

@@ -57,11 +57,11 @@ async fn start_cluster(world: &mut World) -> Result<Surroundings> {
     std::fs::write(&path, keystore.to_string())?;
     let (mut endpoints, mut entrances) = (Vec::new(), Vec::new());
     for id in 1..=3 {
-        let endpoint = L1Proxy::start(world.l1_info().rpc_url.as_str()).await?;
-        let (replica, listen) = (world.replica_mut(id)?, format!("127.0.0.1:{}", port::free(1)?[0]));
+        let endpoint = L1Proxy::start(world.l1_info()).await?;
+        let (replica, listen) = (world.replica_mut(id), format!("127.0.0.1:{}", port::free(1)?[0]));
         entrances.push(TcpProxy::start_at(replica.ports().cluster, listen.clone()).await?);
         replica.set_env("OLLIN_CLUSTER_LISTEN", listen);
-        replica.set_env("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", endpoint.port()));
+        replica.set_env("ETHEREUM_HOSTS", endpoint.url());
         replica.set_env("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "false");
         replica.set_env("SEQ_MIN_TX_PER_BLOCK", "1");
         replica.start()?;
@@ -86,8 +86,8 @@ async fn leave_slots_empty(world: &mut World, outcome: &mut ScenarioOutcome) -> 
     }
     for id in 1..=3 {
         world.kill(id)?;
-        world.replica_mut(id)?.set_env("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true");
-        world.replica_mut(id)?.set_env("SEQ_MIN_TX_PER_BLOCK", "0");
+        world.replica_mut(id).set_env("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true");
+        world.replica_mut(id).set_env("SEQ_MIN_TX_PER_BLOCK", "0");
         world.restart(id).await?;
     }
     world.wait_for_first_checkpoint().await.map(drop)
@@ -100,7 +100,7 @@ async fn refuse_to_sign(world: &mut World, signer: &TestRemoteSigner, outcome: &
     check_missed(world.replicas(), "signer_failed", outcome).await?;
     signer.refuse(&world.l1_info().validators);
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    let follower = world.replica(leader % 3 + 1)?;
+    let follower = world.replica(leader % 3 + 1);
     wait_for_warning(follower, "missed_duties", "a proposal").await?;
     check_doctor(follower, "--sequencer", ("fail", "signer_failed"), outcome).await?;
     check_page(world, follower.public().url(), outcome).await?;
@@ -112,9 +112,9 @@ async fn refuse_to_sign(world: &mut World, signer: &TestRemoteSigner, outcome: &
 
     world.kill(leader)?;
     let (successor, _) = world.wait_for_leader(Some(leader), SETTLE_TIMEOUT).await?;
-    outcome.check("the new leader still warns", missed_in_a_row(world.replica(successor)?).await? >= 3.0);
+    outcome.check("the new leader still warns", missed_in_a_row(world.replica(successor)).await? >= 3.0);
     world.restart(leader).await?;
-    let restarted = slice::from_ref(world.replica(leader)?);
+    let restarted = slice::from_ref(world.replica(leader));
     check_healthy(restarted, "a restart ends the warning while the fault lasts", outcome).await?;
     check_missed(restarted, "signer_failed", outcome).await?;
     signer.refuse(&[]);
@@ -137,9 +137,9 @@ async fn check_page(world: &World, url: &str, outcome: &mut ScenarioOutcome) -> 
 async fn disable_followers(world: &mut World, endpoints: &[L1Proxy], outcome: &mut ScenarioOutcome) -> Result<()> {
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     (1..).zip(endpoints).filter(|(id, _)| *id != leader).for_each(|(_, endpoint)| endpoint.set(L1ProxyMode::Down));
-    let message = wait_for_warning(world.replica(leader)?, "no_successor", "L1").await?;
-    outcome.check(format!("the leader is degraded: {message}"), ollin_status(world.replica(leader)?).await?.0 == Some(1));
-    check_doctor(world.replica(leader)?, "--sequencer", ("warn", "no_successor"), outcome).await?;
+    let message = wait_for_warning(world.replica(leader), "no_successor", "L1").await?;
+    outcome.check(format!("the leader is degraded: {message}"), ollin_status(world.replica(leader)).await?.0 == Some(1));
+    check_doctor(world.replica(leader), "--sequencer", ("warn", "no_successor"), outcome).await?;
     endpoints.iter().for_each(|endpoint| endpoint.set(L1ProxyMode::Honest));
     check_healthy(world.replicas(), "the followers have L1 again", outcome).await
 }
@@ -150,8 +150,8 @@ async fn block_connections(world: &mut World, entrances: &[TcpProxy], outcome: &
     for id in [leader % 3 + 1, leader] {
         let entrance = entrances.get(usize::try_from(id - 1)?).context("no such replica")?;
         entrance.cut();
-        let message = wait_for_warning(world.replica(id)?, "not_reached", "").await?;
-        outcome.check(format!("replica {id} is not healthy: {message}"), ollin_status(world.replica(id)?).await?.0 != Some(0));
+        let message = wait_for_warning(world.replica(id), "not_reached", "").await?;
+        outcome.check(format!("replica {id} is not healthy: {message}"), ollin_status(world.replica(id)).await?.0 != Some(0));
         entrance.restore();
         check_healthy(world.replicas(), "connections pass again", outcome).await?;
     }

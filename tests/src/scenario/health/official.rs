@@ -7,10 +7,12 @@ use anyhow::Result;
 use ollin_protocol::official::Family;
 
 use super::{check_creation_is_quiet, check_doctor, check_healthy, check_missed, miss_causes, missed_in_a_row};
-use crate::drop_in::{DropInCluster, SignerClient, TestChain, TestDuty, TestDutyKind, new_lock_token};
+use crate::cluster::TestCluster;
+use crate::drop_in::{SignerClient, TestDuty, TestDutyKind, new_lock_token};
 use crate::prometheus::Prometheus;
 use crate::report::ScenarioOutcome;
 use crate::scenario::dashboard::{self, ScrapedReplicas};
+use crate::test_chain::TestChain;
 
 pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let (mut outcome, causes) = tokio::try_join!(check_warnings(site), miss_causes::find(site))?;
@@ -22,7 +24,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
 async fn check_warnings(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("official-health", &[]);
     let validator = &site.l1_info().validators[0];
-    let mut cluster = DropInCluster::prepare(site, "cluster", slice::from_ref(validator)).await?;
+    let mut cluster = TestCluster::prepare(site, "cluster", slice::from_ref(validator)).await?;
     cluster.set_env("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "false");
     cluster.start().await?;
     let floor = cluster.create(Family::V4, slice::from_ref(validator)).await?;
@@ -60,7 +62,7 @@ async fn check_warnings(site: &TestChain) -> Result<ScenarioOutcome> {
     check_missed(&cluster.replicas, "not_signed", &mut outcome).await?;
     dashboard::check_queries(&prometheus, ScrapedReplicas::OnlySigning, &mut outcome).await?;
 
-    cluster.restart(1).await?;
+    cluster.restart_gracefully(1).await?;
     check_healthy(&cluster.replicas[..1], "a restart ends the warning", &mut outcome).await?;
     outcome.check("the other replicas still warn", missed_in_a_row(cluster.replica(3)).await? >= 3.0);
     Ok(outcome)

@@ -60,7 +60,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
 async fn undo_pending_drain(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let [asked, _] = others(world, leader)?;
-    let points = world.replica(leader)?.failpoints();
+    let points = world.replica(leader).failpoints();
     points.arm(Failpoint::ClaimCommitted)?;
     let slot = points.wait_for_hit(Failpoint::ClaimCommitted, SETTLE_TIMEOUT).await?.slot;
     let named = leader.to_string();
@@ -81,7 +81,7 @@ async fn undo_pending_drain(world: &mut World, outcome: &mut ScenarioOutcome) ->
     let landed = world.wait_for_slot_result(slot + 1).await?.is_some();
     outcome
         .check(format!("slot {} is on L1, and replica {leader} leads", slot + 1), landed && becomes_leader(world, leader).await);
-    world.replica(leader)?.failpoints().clear()
+    world.replica(leader).failpoints().clear()
 }
 
 async fn step(world: &World, outcome: &mut ScenarioOutcome, at: u64, words: &[String]) -> Result<Option<i32>> {

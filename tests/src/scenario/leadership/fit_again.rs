@@ -114,10 +114,10 @@ impl ControlledReplica {
     /// Restarts the follower `id` with an adjustable clock and its own L1 proxy. Its settings are restored straight away, so its
     /// next start is a normal one even if this scenario fails.
     async fn restart(world: &mut World, id: u64) -> Result<Self> {
-        let endpoint = L1Proxy::start(world.l1_info().rpc_url.as_str()).await?;
-        let replica = world.replica_mut(id)?;
+        let endpoint = L1Proxy::start(world.l1_info()).await?;
+        let replica = world.replica_mut(id);
         let hosts = replica.variable("ETHEREUM_HOSTS").context("a replica without L1")?.to_owned();
-        replica.set_env("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", endpoint.port()));
+        replica.set_env("ETHEREUM_HOSTS", endpoint.url());
         let clock = FakeClock::install(replica, MonotonicClock::Real)?;
         replica.kill()?;
         replica.start()?;

@@ -21,7 +21,7 @@ const MAX_EXIT_TIME: Duration = Duration::from_secs(16);
 pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("hung-disk", &["what", "ms"]);
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    let points = world.replica(leader)?.failpoints();
+    let points = world.replica(leader).failpoints();
     points.arm(Failpoint::LogSync)?;
     points.wait_for_hit(Failpoint::LogSync, world.clock().slots(2)).await?;
     let started = Instant::now();
@@ -33,20 +33,20 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
         format!("replica {next} leads within {} s of a hanging sync of replica {leader}", MAX_HAND_OVER_TIME.as_secs()),
         started.elapsed() <= MAX_HAND_OVER_TIME,
     );
-    let replica = world.replica_mut(leader)?;
+    let replica = world.replica_mut(leader);
     let ended =
         until("the end of the replica whose disk hangs", SETTLE_TIMEOUT, || std::future::ready((!replica.alive()).then_some(())))
             .await;
     outcome.table.row(["a sync hangs, to the end of the process".to_owned(), millis(started).to_string()]);
     outcome.check(format!("replica {leader} ends"), ended.is_ok());
     outcome.optional_check(format!("within {} s", MAX_EXIT_TIME.as_secs()), started.elapsed() <= MAX_EXIT_TIME);
-    let said = world.replica(leader)?.log_tail(20);
+    let said = world.replica(leader).log_tail(20);
     outcome.check(
         "it says why, and where to look",
         said.contains("a write or sync of the log has not ended") && said.contains("look at the disk"),
     );
     outcome.check(format!("slot {slot} is on L1"), world.wait_for_slot_result(slot).await?.is_some());
-    world.replica_mut(leader)?.kill()?;
+    world.replica_mut(leader).kill()?;
     world.restart(leader).await?;
     outcome.check(format!("replica {leader} comes back and catches up"), true);
     Ok(outcome)

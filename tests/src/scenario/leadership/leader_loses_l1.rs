@@ -70,7 +70,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
 /// Restarts replica `id` with `hosts` as its L1 endpoints.
 async fn set_hosts(world: &mut World, id: u64, hosts: &str) -> Result<()> {
     world.kill(id)?;
-    world.replica_mut(id)?.set_env("ETHEREUM_HOSTS", hosts);
+    world.replica_mut(id).set_env("ETHEREUM_HOSTS", hosts);
     world.wait_for_leader(Some(id), SETTLE_TIMEOUT).await?;
     world.restart(id).await
 }

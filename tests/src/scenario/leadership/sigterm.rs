@@ -45,7 +45,7 @@ async fn finishes(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     outcome.check(format!("SIGTERM after the claim: replica {leader} leads until slot {slot} is on its way"), leads);
-    world.replica(leader)?.failpoints().release(Failpoint::ClaimCommitted)?;
+    world.replica(leader).failpoints().release(Failpoint::ClaimCommitted)?;
     let ended = exits_cleanly(world, leader).await?;
     let took = started.elapsed();
     let gap_ms = gap(world, leader).await?;
@@ -63,7 +63,7 @@ async fn finishes(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()
         ended && took < MAX_SHUTDOWN_TIME,
     );
     next_slot(world, slot, outcome).await?;
-    world.replica_mut(leader)?.kill()?;
+    world.replica_mut(leader).kill()?;
     world.restart(leader).await
 }
 
@@ -84,7 +84,7 @@ async fn cannot_finish(world: &mut World, outcome: &mut ScenarioOutcome) -> Resu
         ended && took < MAX_SHUTDOWN_TIME,
     );
     next_slot(world, slot + 1, outcome).await?;
-    world.replica_mut(leader)?.kill()?;
+    world.replica_mut(leader).kill()?;
     world.restart(leader).await
 }
 
@@ -107,8 +107,8 @@ async fn all_at_once(world: &mut World, outcome: &mut ScenarioOutcome) -> Result
         in_order && took < MAX_SHUTDOWN_TIME,
     );
     for id in &ids {
-        world.replica_mut(*id)?.kill()?;
-        world.replica_mut(*id)?.start()?;
+        world.replica_mut(*id).kill()?;
+        world.replica_mut(*id).start()?;
     }
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     next_slot(world, world.clock().slot_now(), outcome).await
@@ -116,10 +116,10 @@ async fn all_at_once(world: &mut World, outcome: &mut ScenarioOutcome) -> Result
 
 /// Waits until the replica's process has exited, and returns whether its exit code was 0.
 async fn exits_cleanly(world: &mut World, leader: u64) -> Result<bool> {
-    let replica = world.replica_mut(leader)?;
+    let replica = world.replica_mut(leader);
     let look = || std::future::ready((!replica.alive()).then_some(()));
     until("the end of the signalled replica", MAX_SHUTDOWN_TIME * 2, look).await?;
-    Ok(world.replica_mut(leader)?.exit_code() == Some(0))
+    Ok(world.replica_mut(leader).exit_code() == Some(0))
 }
 
 /// Returns the time without an active leader, in milliseconds, as reported by the successor of replica `old`.

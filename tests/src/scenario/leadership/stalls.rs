@@ -45,8 +45,8 @@ struct Disturbance {
 pub(in crate::scenario) async fn run_scenario(world: &mut World, rounds: usize) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("stalls", &["timers", "what stalls", "times", "elections", "pauses"]);
     for id in 1..=3 {
-        world.replica_mut(id)?.use_default_timers();
-        world.replica_mut(id)?.start()?;
+        world.replica_mut(id).use_default_timers();
+        world.replica_mut(id).start()?;
     }
     world.create_cluster().await?;
     world.wait_for_first_checkpoint().await?;
@@ -71,7 +71,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World, rounds: usize) 
     // The same stalls must disturb the shorter timers, which shows that this scenario can detect a pause.
     for id in 1..=3 {
         world.kill(id)?;
-        world.replica_mut(id)?.set_env("OLLIN_TIMER_PROFILE", "one-region");
+        world.replica_mut(id).set_env("OLLIN_TIMER_PROFILE", "one-region");
         world.restart(id).await?;
     }
     let timers = status(world, 1).await?.leadership.timers;

@@ -29,10 +29,10 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let [far, near] = others(world, leader)?;
     // Move the `far` replica to another port, and put a proxy that can add latency at its advertised address.
-    let (advertised, behind) = (world.replica(far)?.ports().cluster, port::free(1)?[0]);
+    let (advertised, behind) = (world.replica(far).ports().cluster, port::free(1)?[0]);
     world.kill(far)?;
     let proxy = TcpProxy::start_at(advertised, format!("127.0.0.1:{behind}")).await?;
-    world.replica_mut(far)?.set_env("OLLIN_CLUSTER_LISTEN", format!("127.0.0.1:{behind}"));
+    world.replica_mut(far).set_env("OLLIN_CLUSTER_LISTEN", format!("127.0.0.1:{behind}"));
     world.restart(far).await?;
     let fits = status(world, leader).await?.leadership.timers.misfits;
     outcome.optional_check(format!("timers fit replicas on one host (misfits: {fits:?})"), fits.is_empty());
@@ -59,7 +59,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     world.restart(near).await?;
     world.kill(far)?;
     drop(proxy);
-    world.replica_mut(far)?.unset_env("OLLIN_CLUSTER_LISTEN");
+    world.replica_mut(far).unset_env("OLLIN_CLUSTER_LISTEN");
     world.restart(far).await?;
     Ok(outcome)
 }
@@ -67,7 +67,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
 /// Checks that replica `id` refuses to start when its disk syncs are too slow for the election timeout. The network has no added
 /// latency here.
 async fn slow_disk(world: &World, outcome: &mut ScenarioOutcome, id: u64) -> Result<()> {
-    let replica = world.replica(id)?;
+    let replica = world.replica(id);
     replica.failpoints().delay(Failpoint::LogSync, SYNC_MS)?;
     let ran = run(replica.process_spec("slow-disk"), REFUSAL_TIMEOUT).await;
     replica.failpoints().clear()?;

@@ -39,7 +39,7 @@ pub(super) async fn check_refusals(world: &mut World, outcome: &mut ScenarioOutc
 async fn restart_with_endpoint(world: &mut World, ids: [u64; 2], endpoint: &str) -> Result<()> {
     for id in ids {
         world.kill(id)?;
-        world.replica_mut(id)?.set_env("ETHEREUM_HOSTS", endpoint);
+        world.replica_mut(id).set_env("ETHEREUM_HOSTS", endpoint);
         world.restart(id).await?;
     }
     Ok(())

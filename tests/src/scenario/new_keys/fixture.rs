@@ -7,15 +7,15 @@ use ollin_protocol::official::Family;
 use ollin_schema::view::DutyList;
 use serde_json::{Value, json};
 
-use crate::drop_in::{
-    CommandOutput, DropInCluster, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, attesters, retry,
-};
+use crate::cluster::{CommandOutput, TestCluster};
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, attesters, retry};
 use crate::rpc::Rpc;
+use crate::test_chain::TestChain;
 
 pub(super) struct KeysFixture<'a> {
     pub(super) site: &'a TestChain,
     pub(super) l1: Rpc,
-    pub(super) cluster: DropInCluster,
+    pub(super) cluster: TestCluster,
     /// The 1,500 keys for the replicas' keystore. The cluster starts with the first thousand.
     pub(super) keys: Vec<DevAccount>,
 }
@@ -28,7 +28,7 @@ impl<'a> KeysFixture<'a> {
         let position = U256::from_be_bytes(keccak256("aztec.stf.storage").0) + U256::from(3);
         l1.call::<bool>("anvil_setStorageAt", json!([site.rollup.address, position, B256::repeat_byte(7)])).await?;
         let keys = attesters(0..1_500);
-        let mut cluster = DropInCluster::prepare(site, "cluster", &keys[..1_000]).await?;
+        let mut cluster = TestCluster::prepare(site, "cluster", &keys[..1_000]).await?;
         cluster.set_env("ROLLUP_CONTRACT_ADDRESS", &first.address().to_string());
         cluster.set_env("OLLIN_AUTO_ADMIT", "true");
         cluster.start().await?;

@@ -1,20 +1,19 @@
 //! Tests the conditions under which a rollup is added, automatically and by `ollin rollup add`.
 
-use std::net::Ipv4Addr;
-
 use alloy::primitives::Address;
 use anyhow::Result;
 use ollin_protocol::official::Family;
 
 use super::fixture::{RollupFixture, SECOND, StubRollup, THIRD, add_command, ollin, ollin_beside, rollups};
-use crate::drop_in::{DropInCluster, attester};
+use crate::cluster::TestCluster;
+use crate::drop_in::attester;
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::scenario::drop_in_migration::contract::make_canonical;
 
 /// Returns a cluster with automatic admission that is made for the second rollup, and its three L1 endpoints.
-pub(super) async fn create_for_coming_rollup(stage: &mut RollupFixture<'_>) -> Result<(DropInCluster, [L1Proxy; 3])> {
-    let mut cluster = DropInCluster::prepare(stage.site, "coming", &[]).await?;
-    let proxies = cluster.use_l1_proxies(stage.site, Ipv4Addr::LOCALHOST).await?;
+pub(super) async fn create_for_coming_rollup(stage: &mut RollupFixture<'_>) -> Result<(TestCluster, [L1Proxy; 3])> {
+    let mut cluster = TestCluster::prepare(stage.site, "coming", &[]).await?;
+    let proxies = cluster.use_l1_proxies().await?;
     cluster.set_env("OLLIN_AUTO_ADMIT", "true");
     cluster.set_env("ROLLUP_CONTRACT_ADDRESS", &SECOND.address.to_string());
     cluster.start().await?;
@@ -23,8 +22,8 @@ pub(super) async fn create_for_coming_rollup(stage: &mut RollupFixture<'_>) -> R
 }
 
 /// Returns a cluster without automatic admission that serves the first rollup.
-pub(super) async fn refuse_bad_input(stage: &mut RollupFixture<'_>) -> Result<DropInCluster> {
-    let mut cluster = DropInCluster::prepare(stage.site, "manual", &[attester(1)]).await?;
+pub(super) async fn refuse_bad_input(stage: &mut RollupFixture<'_>) -> Result<TestCluster> {
+    let mut cluster = TestCluster::prepare(stage.site, "manual", &[attester(1)]).await?;
     cluster.set_env("L1_CHAIN_ID", "11155111");
     let start = ollin_beside(cluster.replica(1), "start --node").await?;
     let is_refused = start.code == Some(1) && start.text.contains("serves chain 31337");
@@ -53,10 +52,10 @@ pub(super) async fn refuse_bad_input(stage: &mut RollupFixture<'_>) -> Result<Dr
 
 pub(super) async fn move_to_second_rollup(
     stage: &mut RollupFixture<'_>,
-    manual: &DropInCluster,
-    coming: &DropInCluster,
+    manual: &TestCluster,
+    coming: &TestCluster,
 ) -> Result<()> {
-    let mut four = DropInCluster::prepare(stage.site, "four", &[]).await?;
+    let mut four = TestCluster::prepare(stage.site, "four", &[]).await?;
     four.set_env("OLLIN_AUTO_ADMIT", "true");
     four.start().await?;
     four.create(Family::V4, &[attester(3)]).await?;
@@ -81,7 +80,7 @@ pub(super) async fn move_to_second_rollup(
 
 pub(super) async fn move_to_third_rollup(
     stage: &mut RollupFixture<'_>,
-    cluster: DropInCluster,
+    cluster: TestCluster,
     [_, silent, wrong]: &[L1Proxy; 3],
 ) -> Result<()> {
     let started = cluster.status(1).await["replica"]["started_ms"].take();

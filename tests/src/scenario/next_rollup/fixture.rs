@@ -9,16 +9,15 @@ use serde_json::Value;
 
 use crate::child::run;
 use crate::clock::SlotClock;
-use crate::drop_in::{
-    CommandOutput, DropInCluster, STEP_TIMEOUT, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind,
-    TypedDataContracts, attester,
-};
+use crate::cluster::{CommandOutput, TestCluster};
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, TypedDataContracts, attester};
+use crate::program::last_json;
 use crate::replica::ReplicaProcess;
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::scenario::drop_in_migration::contract::deploy;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until_every;
-use crate::world::last_json;
 
 /// The delay before a signing request or an operator's command is repeated.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -80,7 +79,7 @@ impl<'a> RollupFixture<'a> {
     }
 
     /// Returns a test client that acts as an official node of [`SECOND`], and uses only the replica `via`.
-    pub(super) fn node(&self, cluster: &DropInCluster, via: u64) -> Result<SignerClient> {
+    pub(super) fn node(&self, cluster: &TestCluster, via: u64) -> Result<SignerClient> {
         SignerClient::new(cluster.access("node-1", &[via]), Family::V5, self.second)
     }
 
@@ -90,7 +89,7 @@ impl<'a> RollupFixture<'a> {
     }
 
     /// Requests duties of this `kind` on [`SECOND`] until one is signed, and returns that duty.
-    pub(super) async fn sign(&self, cluster: &DropInCluster, via: u64, kind: TestDutyKind) -> Result<TestDuty> {
+    pub(super) async fn sign(&self, cluster: &TestCluster, via: u64, kind: TestDutyKind) -> Result<TestDuty> {
         let sign = || async {
             let duty = self.current_duty(kind);
             (self.node(cluster, via).ok()?.sign(&duty).await.ok()? == SigningOutcome::Signed).then_some(duty)
@@ -99,7 +98,7 @@ impl<'a> RollupFixture<'a> {
     }
 
     /// Checks that the `ollin` command `line` is refused with the error `code`.
-    pub(super) async fn check_refused(&mut self, cluster: &DropInCluster, line: &str, code: &str, what: &str) -> Result<()> {
+    pub(super) async fn check_refused(&mut self, cluster: &TestCluster, line: &str, code: &str, what: &str) -> Result<()> {
         let said = ollin(cluster, line).await?;
         let error = &said.json["error"];
         self.outcome.check(
@@ -110,7 +109,7 @@ impl<'a> RollupFixture<'a> {
     }
 
     /// Waits until every replica's warning `not_canonical` gives this `advice`, and checks that the cluster still has one rollup.
-    pub(super) async fn check_only_warns(&mut self, cluster: &DropInCluster, advice: &str, what: &str) -> Result<()> {
+    pub(super) async fn check_only_warns(&mut self, cluster: &TestCluster, advice: &str, what: &str) -> Result<()> {
         let mut counts = Vec::new();
         for id in 1..=3 {
             let status = cluster.wait_for_status(id, advice, |status| status["warnings"].to_string().contains(advice)).await?;
@@ -132,7 +131,7 @@ pub(super) fn rollups(status: &Value) -> Vec<Address> {
 }
 
 /// Runs an `ollin` command with `--json`, at the leader if there is one. Retries the errors that an election or a stalled L1 causes.
-pub(super) async fn ollin(cluster: &DropInCluster, line: &str) -> Result<CommandOutput> {
+pub(super) async fn ollin(cluster: &TestCluster, line: &str) -> Result<CommandOutput> {
     let words = Vec::from_iter(line.split(' ').chain(["--json"]));
     let ask = || async {
         let said = cluster.ollin(cluster.status(1).await["leader"].as_u64().unwrap_or(1), &words).await.ok()?;

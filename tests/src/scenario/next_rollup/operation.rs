@@ -5,11 +5,13 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use super::fixture::{RETRY_DELAY, RollupFixture, SECOND, StubRollup, THIRD, add_command, ollin, ollin_beside, rollups};
-use crate::drop_in::{DropInCluster, STEP_TIMEOUT, TestDutyKind, attester, new_lock_token};
-use crate::l1_proxy::{L1Proxy, L1ProxyMode};
+use crate::cluster::TestCluster;
+use crate::drop_in::{TestDutyKind, attester, new_lock_token};
+use crate::l1_proxy::L1ProxyMode;
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until_every;
 
-pub(super) async fn sign_and_miss(stage: &mut RollupFixture<'_>, cluster: &DropInCluster) -> Result<()> {
+pub(super) async fn sign_and_miss(stage: &mut RollupFixture<'_>, cluster: &TestCluster) -> Result<()> {
     stage.set_slashing_proposer(Address::repeat_byte(0x53)).await?;
     stage.sign(cluster, 1, TestDutyKind::SlashingVote).await?;
     stage.outcome.check("a vote is signed for a contract that was replaced after the rollup was added", true);
@@ -31,7 +33,7 @@ pub(super) async fn sign_and_miss(stage: &mut RollupFixture<'_>, cluster: &DropI
     Ok(())
 }
 
-pub(super) async fn retire_second_rollup(stage: &mut RollupFixture<'_>, cluster: &DropInCluster) -> Result<()> {
+pub(super) async fn retire_second_rollup(stage: &mut RollupFixture<'_>, cluster: &TestCluster) -> Result<()> {
     ollin(cluster, &add_command(THIRD.address)).await?.ensure_success()?;
     cluster.wait_for_end_of_warning("missed_duties").await?;
     stage.outcome.check("the warning of missed duties ends on a rollup on which the cluster has none left", true);
@@ -49,26 +51,26 @@ pub(super) async fn retire_second_rollup(stage: &mut RollupFixture<'_>, cluster:
     Ok(())
 }
 
-pub(super) async fn restart_without_l1(stage: &mut RollupFixture<'_>, cluster: &mut DropInCluster) -> Result<()> {
-    let (id, l1) = (cluster.leader().await?, stage.site.l1_info().rpc_url.as_str());
-    let proxy = L1Proxy::start(l1).await?;
+pub(super) async fn restart_without_l1(stage: &mut RollupFixture<'_>, cluster: &mut TestCluster) -> Result<()> {
+    let (id, l1) = (cluster.leader().await?, cluster.endpoint().url().to_owned());
+    let proxy = cluster.start_l1_proxy().await?;
     proxy.set(L1ProxyMode::Down);
-    cluster.replica_mut(id).set_env("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", proxy.port()));
-    cluster.restart(id).await?;
+    cluster.replica_mut(id).set_env("ETHEREUM_HOSTS", proxy.url());
+    cluster.restart_gracefully(id).await?;
     stage.sign(cluster, id, TestDutyKind::SlashingVote).await?;
     stage.outcome.check("a replica that starts while L1 is down signs a vote on a later rollup", true);
     cluster.wait_for_status(id, "the second rollup's watermark", |status| status["rollups"][1]["watermark"].is_u64()).await?;
     stage.outcome.check("the watermark of a later rollup rises", true);
 
     cluster.replica_mut(id).set_env("ETHEREUM_HOSTS", l1);
-    cluster.restart(id).await?;
+    cluster.restart_gracefully(id).await?;
     cluster.wait_for_status(id, "a status without warnings", |status| status["warnings"] == json!([])).await?;
     stage.outcome.check("a replica that restarts after two changes of the rollup has no warning", true);
     Ok(())
 }
 
 /// Replaces a replica's disk. Its settings then select the canonical rollup, which is not the cluster's first.
-pub(super) async fn heal(stage: &mut RollupFixture<'_>, cluster: &mut DropInCluster) -> Result<()> {
+pub(super) async fn heal(stage: &mut RollupFixture<'_>, cluster: &mut TestCluster) -> Result<()> {
     cluster.power_off(3)?;
     std::fs::remove_dir_all(cluster.replica(3).directory().join("data"))?;
     cluster.start().await?;
@@ -85,7 +87,7 @@ pub(super) async fn heal(stage: &mut RollupFixture<'_>, cluster: &mut DropInClus
     Ok(())
 }
 
-pub(super) async fn release_and_export(stage: &mut RollupFixture<'_>, cluster: &mut DropInCluster) -> Result<()> {
+pub(super) async fn release_and_export(stage: &mut RollupFixture<'_>, cluster: &mut TestCluster) -> Result<()> {
     let (second, third) = (SECOND.address, THIRD.address);
     let released = ollin(cluster, &format!("attester release {}", attester(1).address)).await?.ensure_success()?.json;
     let list = ollin(cluster, &format!("duties list --rollup {third}")).await?.json;

@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use super::case::{NodeDeviation, SignerPayload, SignerStep};
 use super::server::{BackendUnderTest, Servers};
-use crate::drop_in::{CompanionProcess, OfficialSignerScript, SigningSetup, TestChain, TestDuty, TestDutyKind, signer_of};
+use crate::drop_in::{CompanionProcess, OfficialSignerScript, SigningSetup, TestDuty, TestDutyKind, signer_of};
+use crate::test_chain::TestChain;
 
 const URL: &str = "VALIDATOR_HA_DATABASE_URL";
 /// The text that is recorded in place of a node's response when a step of a test case cannot be completed.
@@ -210,6 +211,8 @@ impl SignerCaseRun<'_, '_> {
         let mut setup = setup.with("VALIDATOR_HA_OLD_DUTIES_MAX_AGE_H", "24");
         if self.side == BackendUnderTest::Postgres {
             setup = setup.with(URL, &format!("{}?query_timeout=4000", servers.postgres(node).url()));
+            // PostgreSQL lets two blocks be signed in many cases, so the oracles judge only Ollin's side.
+            setup.signatures_file = None;
         }
         if self.side == BackendUnderTest::Postgres || variants.contains(&NodeDeviation::KeysOnNode) {
             setup.keystore = SigningSetup::standalone(attesters, publisher).keystore;

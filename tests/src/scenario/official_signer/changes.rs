@@ -9,15 +9,17 @@ use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
 use super::TRIES;
+use crate::cluster::TestCluster;
 use crate::drop_in::manual::ManualSection;
 use crate::drop_in::statement::{self, Schema};
 use crate::drop_in::wire::PgTestClient;
 use crate::drop_in::{
-    CompanionProcess, DropInCluster, LaterRelease, LaterSigner, NodeAccess, OfficialSignerScript, Operator, SigningOutcome,
-    SigningSetup, TestChain, TestDuty, TestDutyKind, TestRollup, attester, attesters, keystore, retry,
+    CompanionProcess, LaterRelease, LaterSigner, NodeAccess, OfficialSignerScript, Operator, SigningOutcome, SigningSetup,
+    TestDuty, TestDutyKind, TestRollup, attester, attesters, keystore, retry,
 };
 use crate::postgres::PostgresServer;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 
 const HEADING: &str = "A provider changes something";
 const NODES: [&str; 2] = ["node-1", "node-2"];
@@ -36,11 +38,11 @@ struct ChangeFixture<'a> {
     /// The database or the companion of each node.
     access: [NodeAccess; 2],
     /// The cluster, or `None` if the database is PostgreSQL.
-    cluster: Option<&'a DropInCluster>,
+    cluster: Option<&'a TestCluster>,
 }
 
 pub(super) async fn run_scenario(site: &TestChain, script: &OfficialSignerScript, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let mut cluster = DropInCluster::prepare(site, "changes", &attesters(0..KEYS)).await?;
+    let mut cluster = TestCluster::prepare(site, "changes", &attesters(0..KEYS)).await?;
     cluster.write_keystore(&replica_keystore(site, KEYS))?;
     cluster.set_env("OLLIN_AUTO_ADMIT", "true");
     cluster.start().await?;

@@ -8,10 +8,10 @@ use futures::future::try_join_all;
 use ollin_protocol::official::Family;
 
 use super::one_builder;
-use crate::drop_in::{
-    DropInCluster, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, attester, new_lock_token, statement,
-};
+use crate::cluster::TestCluster;
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, new_lock_token, statement};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 
 /// The time after which a duty's holder that has stopped responding loses the duty, so that another official node may sign the
 /// same root. This does not apply to block proposals, whose holder is never replaced.
@@ -19,12 +19,12 @@ const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn run_scenario(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {
     let keys: Vec<_> = (0..6 + one_builder::ATTESTERS).map(attester).collect();
-    let mut cluster = DropInCluster::prepare(site, "5", &keys).await?;
+    let mut cluster = TestCluster::prepare(site, "5", &keys).await?;
     cluster.start().await?;
     let floor = cluster.create(Family::V5, &keys).await?;
     let node = |index: u64| {
         SignerClient::new(
-            cluster.access(&format!("node-{}", index % 3 + 1), &DropInCluster::ids_starting_with(index % 3 + 1)),
+            cluster.access(&format!("node-{}", index % 3 + 1), &TestCluster::ids_starting_with(index % 3 + 1)),
             Family::V5,
             site.rollup,
         )

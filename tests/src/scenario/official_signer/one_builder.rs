@@ -6,8 +6,10 @@ use ollin_chaos::invariant::{NodeSignature, one_builder};
 use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 
-use crate::drop_in::{DropInCluster, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, new_lock_token};
+use crate::cluster::TestCluster;
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, new_lock_token};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 
 /// The number of attesters that [`run_scenario`] needs, one for each test case.
 pub(super) const ATTESTERS: usize = 4;
@@ -21,7 +23,7 @@ struct CompetingNodes {
 
 pub(super) async fn run_scenario(
     site: &TestChain,
-    cluster: &mut DropInCluster,
+    cluster: &mut TestCluster,
     attesters: &[DevAccount],
     outcome: &mut ScenarioOutcome,
 ) -> Result<()> {
@@ -42,11 +44,11 @@ pub(super) async fn run_scenario(
 
 impl CompetingNodes {
     /// Starts two test nodes, each connected to a different follower.
-    async fn new(site: &TestChain, cluster: &mut DropInCluster, attester: &DevAccount, second_id: &str) -> Result<Self> {
+    async fn new(site: &TestChain, cluster: &mut TestCluster, attester: &DevAccount, second_id: &str) -> Result<Self> {
         cluster.start().await?;
-        let [_, first, second] = DropInCluster::ids_starting_with(cluster.wait_until_serving().await?);
+        let [_, first, second] = TestCluster::ids_starting_with(cluster.wait_until_serving().await?);
         let node = |id, replicas: &[u64]| SignerClient::new(cluster.access(id, replicas), Family::V5, site.rollup);
-        let mut nodes = [node("node-1", &DropInCluster::ids_starting_with(first))?, node(second_id, &[second])?];
+        let mut nodes = [node("node-1", &TestCluster::ids_starting_with(first))?, node(second_id, &[second])?];
         for node in &mut nodes {
             node.start().await?;
         }
@@ -72,8 +74,8 @@ impl CompetingNodes {
     /// Kills the replica that the first node uses, right after that node has reported its signature of block 0 with an `UPDATE`.
     /// A replica records an `UPDATE` a few milliseconds after acknowledging it, so the report is lost and the node seems to have
     /// gone silent while holding the block.
-    async fn update_is_lost(&mut self, cluster: &mut DropInCluster) -> Result<()> {
-        let [_, asked, _] = DropInCluster::ids_starting_with(cluster.leader().await?);
+    async fn update_is_lost(&mut self, cluster: &mut TestCluster) -> Result<()> {
+        let [_, asked, _] = TestCluster::ids_starting_with(cluster.leader().await?);
         ensure!(self.build(0, &[TestDutyKind::Block(0)]).await? == SigningOutcome::Signed, "the first node has no block 0");
         cluster.replica_mut(asked).kill()?;
         self.build(0, &[TestDutyKind::Block(1)]).await?;

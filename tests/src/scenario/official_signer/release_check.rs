@@ -3,10 +3,10 @@
 use anyhow::Result;
 
 use crate::child::run;
-use crate::drop_in::{STEP_TIMEOUT, TestChain};
 use crate::official::launcher_path;
+use crate::program::command;
 use crate::report::ScenarioOutcome;
-use crate::world::command;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 
 /// The path of the official signer's statements, from the folder of the script that launches official software.
 const SCHEMA_FILE: &str = "npm/node_modules/@aztec/validator-ha-signer/dest/db/schema.js";

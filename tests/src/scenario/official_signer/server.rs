@@ -5,7 +5,8 @@ use nix::sys::signal::Signal::{SIGCONT, SIGINT, SIGSTOP};
 use serde_json::Value;
 
 use crate::backup;
-use crate::drop_in::{DropInCluster, NodeAccess};
+use crate::cluster::TestCluster;
+use crate::drop_in::NodeAccess;
 use crate::postgres::PostgresServer;
 
 const DATABASE: &str = "duties";
@@ -52,7 +53,7 @@ pub(super) enum BackendFault {
 }
 
 pub(super) struct Servers {
-    pub(super) cluster: DropInCluster,
+    pub(super) cluster: TestCluster,
     /// The id of the replica that was the leader when the current case began.
     pub(super) leader: u64,
     primary: PostgresServer,
@@ -61,7 +62,7 @@ pub(super) struct Servers {
 }
 
 impl Servers {
-    pub(super) async fn beside(cluster: DropInCluster) -> Result<Self> {
+    pub(super) async fn beside(cluster: TestCluster) -> Result<Self> {
         let primary = PostgresServer::start().await?;
         primary.create_database(DATABASE).await?;
         Ok(Self { leader: cluster.leader().await?, cluster, primary, standby: None, second_primary: None })
@@ -72,7 +73,7 @@ impl Servers {
     pub(super) fn ollin(&self, node: usize) -> NodeAccess {
         self.cluster.access(
             &format!("node-{}", node + 1),
-            &DropInCluster::ids_starting_with(DropInCluster::ids_starting_with(self.leader)[node]),
+            &TestCluster::ids_starting_with(TestCluster::ids_starting_with(self.leader)[node]),
         )
     }
 
@@ -131,7 +132,7 @@ impl Servers {
     }
 
     async fn harm_ollin(&mut self, harm: BackendFault) -> Result<()> {
-        let (cluster, [leader, followers @ ..]) = (&mut self.cluster, DropInCluster::ids_starting_with(self.leader));
+        let (cluster, [leader, followers @ ..]) = (&mut self.cluster, TestCluster::ids_starting_with(self.leader));
         match harm {
             BackendFault::Backup => {
                 for replica in &cluster.replicas {
@@ -157,7 +158,7 @@ impl Servers {
             }
             BackendFault::FailOver | BackendFault::Crash => cluster.replica_mut(leader).kill()?,
             BackendFault::Revive => cluster.start().await?,
-            BackendFault::Restart => cluster.restart(leader).await?,
+            BackendFault::Restart => cluster.restart_gracefully(leader).await?,
             BackendFault::Freeze | BackendFault::Split => cluster.signal(leader, SIGSTOP)?,
             BackendFault::WakeAlone => {
                 followers.into_iter().try_for_each(|id| cluster.signal(id, SIGSTOP))?;

@@ -180,7 +180,7 @@ impl<'a> PeerScenario<'a> {
     /// Waits until replica `leader` reaches the already armed failpoint `point`, and kills it. Then checks that slot and restarts
     /// the replica.
     pub(super) async fn kill_when_reached(&mut self, leader: u64, point: Failpoint) -> Result<()> {
-        let failpoints = self.world.replica(leader)?.failpoints().clone();
+        let failpoints = self.world.replica(leader).failpoints().clone();
         let hit = failpoints.wait_for_hit(point, self.world.clock().slots(8)).await.with_context(|| self.world.log_tails(8))?;
         let killed_ms = self.world.kill(leader)?;
         // Exempt the first killed replica from the peer score check, and any replica killed right after sending a block. The long

@@ -40,7 +40,7 @@ async fn check_block_sent_only_by_leader(stage: &mut PeerScenario<'_>) -> Result
     let held: Vec<_> = followers.iter().map(|follower| follower.failpoints().clone()).collect();
     held[0].arm(Failpoint::BeforeAnnouncing)?;
     held.iter().try_for_each(|failpoints| failpoints.arm(Failpoint::BeforeGossip))?;
-    stage.world.replica(leader)?.failpoints().arm(Failpoint::BlockSent)?;
+    stage.world.replica(leader).failpoints().arm(Failpoint::BlockSent)?;
     let (slot, hash) = (stage.slot, traffic::send(followers[0].public(), &traffic::build_tx(stage.world, |_| ())).await?);
     stage.kill_when_reached(leader, Failpoint::BlockSent).await?;
     let has_landed =
@@ -66,7 +66,7 @@ async fn leader_without_peers(stage: &mut PeerScenario<'_>) -> Result<()> {
         let leader = stage.world.wait_until_settled(SETTLE_TIMEOUT).await?;
         stage.peering.cut(leader);
         stage.check_next_slot(&format!("replica {leader} leads and has no peer")).await?;
-        let replica = stage.world.replica(leader)?;
+        let replica = stage.world.replica(leader);
         let look = || async {
             let status = replica.status().await?;
             let own = status.leadership.replicas.iter().find(|own| own.id.get() == leader)?;

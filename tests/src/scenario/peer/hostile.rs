@@ -23,9 +23,9 @@ use crate::world::World;
 /// new peer during one slot. The leader must reject the messages and keep leading.
 pub(super) async fn exceed_limits(stage: &mut PeerScenario<'_>) -> Result<()> {
     let leader = stage.world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    let public = stage.world.replica(leader)?.public().clone();
+    let public = stage.world.replica(leader).public().clone();
     let record: NodeRecord = public.call::<String>("node_getEncodedEnr", json!([])).await?.parse()?;
-    let term = stage.world.replica(leader)?.status().await.context("the leader's status")?.term;
+    let term = stage.world.replica(leader).status().await.context("the leader's status")?.term;
     let stranger = B256::repeat_byte(9);
     for (what, reason) in [
         ("oversized attestations", "undecodable"),
@@ -68,7 +68,7 @@ pub(super) async fn exceed_limits(stage: &mut PeerScenario<'_>) -> Result<()> {
             refused > 0.0 && is_dropped == must_be_dropped,
         );
     }
-    let status = stage.world.replica(leader)?.status().await.context("the leader's status")?;
+    let status = stage.world.replica(leader).status().await.context("the leader's status")?;
     stage.outcome.check("none of that has caused an election", status.term == term);
     Ok(())
 }

@@ -28,12 +28,12 @@ pub(super) async fn run_scenario(stage: &mut PeerScenario<'_>, validators_only: 
 async fn check_discovery(stage: &mut PeerScenario<'_>) -> Result<()> {
     let leader = stage.world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let followers: Vec<u64> = stage.world.replicas().iter().map(ReplicaProcess::id).filter(|id| *id != leader).collect();
-    let bootnode: String = stage.world.replica(followers[0])?.public().call("node_getEncodedEnr", json!([])).await?;
+    let bootnode: String = stage.world.replica(followers[0]).public().call("node_getEncodedEnr", json!([])).await?;
     let settings = [("BOOTSTRAP_NODES".to_owned(), bootnode)].into();
     let onlooker = OfficialNodeProcess::peer(stage.world.l1_info(), &stage.world.directory().join("onlooker"), settings).await?;
     let record: String = onlooker.rpc().call("node_getEncodedEnr", json!([])).await?;
     stage.world.kill(followers[1])?;
-    stage.world.replica_mut(followers[1])?.set_env("BOOTSTRAP_NODES", record);
+    stage.world.replica_mut(followers[1]).set_env("BOOTSTRAP_NODES", record);
     stage.restart(followers[1]).await?;
     // Count connections, not the mesh. The validator may prune a replica from its mesh after proposing several slots in a row,
     // because no peer can forward its own proposals to it.
@@ -58,7 +58,7 @@ async fn check_discovery(stage: &mut PeerScenario<'_>) -> Result<()> {
     // so a prune by the onlooker from the 25th slot on would still be visible.
     for id in followers {
         stage.peering.cut(id);
-        let replica = stage.world.replica(id)?;
+        let replica = stage.world.replica(id);
         let look = || async { replica.status().await.map(|status| status.p2p).filter(|p2p| p2p.peers == Some(1)) };
         let mesh = until("the onlooker as the only peer", CONNECT_TIMEOUT, look).await?.mesh;
         let is_meshed = !mesh.is_empty() && mesh.values().all(|peers| *peers == 1);
@@ -83,7 +83,7 @@ async fn check_validators_only_node(stage: &mut PeerScenario<'_>, identity: &P2p
     for id in [1, 3] {
         twins.push((
             id,
-            stage.world.replica(id)?.status().await.and_then(|status| status.p2p.peer_id).context("a replica's peer id")?,
+            stage.world.replica(id).status().await.and_then(|status| status.p2p.peer_id).context("a replica's peer id")?,
         ));
     }
     let with_voice = || {
@@ -118,7 +118,7 @@ async fn check_validators_only_node(stage: &mut PeerScenario<'_>, identity: &P2p
 }
 
 async fn has_two_peers(stage: &PeerScenario<'_>, replica: u64) -> Option<()> {
-    let peers = stage.world.replica(replica).ok()?.status().await?.p2p.peers?;
+    let peers = stage.world.find_replica(replica)?.status().await?.p2p.peers?;
     (peers >= 2).then_some(())
 }
 

@@ -8,8 +8,10 @@ use serde_json::json;
 use tokio::sync::Mutex;
 
 use super::probe::{PROBED_REPLICA, PortProbe};
+use crate::cluster::TestCluster;
 use crate::drop_in::wire::{PgServerError, PgTestClient, frame};
-use crate::drop_in::{DropInCluster, NodeAccess, STEP_TIMEOUT, SignerClient, statement};
+use crate::drop_in::{NodeAccess, SignerClient, statement};
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 /// The id of the replica that runs without secrets and without a TLS certificate.
@@ -33,7 +35,7 @@ pub(super) async fn run_scenario(probe: &mut PortProbe<'_>) -> Result<()> {
 }
 
 /// Sends SIGTERM to a replica, and returns how long it keeps serving a connection that continues to send statements.
-pub(super) async fn served_after_sigterm(cluster: &DropInCluster) -> Result<Duration> {
+pub(super) async fn served_after_sigterm(cluster: &TestCluster) -> Result<Duration> {
     let connection = Mutex::new(PgTestClient::open(&cluster.access("node-1", &[PROBED_REPLICA])).await?);
     let stopped = Instant::now();
     cluster.signal(PROBED_REPLICA, Signal::SIGTERM)?;

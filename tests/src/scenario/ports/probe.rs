@@ -3,15 +3,17 @@
 use anyhow::Result;
 use ollin_protocol::official::Family;
 
-use crate::drop_in::{DropInCluster, NodeAccess, SignerClient, TestChain, TestDuty, TestDutyKind, attester};
+use crate::cluster::TestCluster;
+use crate::drop_in::{NodeAccess, SignerClient, TestDuty, TestDutyKind, attester};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 
 /// The id of the replica to which a `PortProbe` sends its requests.
 pub(super) const PROBED_REPLICA: u64 = 2;
 
 pub(super) struct PortProbe<'a> {
     pub(super) site: &'a TestChain,
-    pub(super) cluster: &'a DropInCluster,
+    pub(super) cluster: &'a TestCluster,
     pub(super) access: NodeAccess,
     pub(super) node: SignerClient,
     outcome: &'a mut ScenarioOutcome,
@@ -20,7 +22,7 @@ pub(super) struct PortProbe<'a> {
 impl<'a> PortProbe<'a> {
     pub(super) fn new(
         site: &'a TestChain,
-        cluster: &'a DropInCluster,
+        cluster: &'a TestCluster,
         family: Family,
         outcome: &'a mut ScenarioOutcome,
     ) -> Result<Self> {

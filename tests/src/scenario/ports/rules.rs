@@ -9,14 +9,16 @@ use ollin_protocol::units::Slot;
 use serde_json::{Value, json};
 
 use super::probe::PortProbe;
-use crate::drop_in::{DropInCluster, STEP_TIMEOUT, TestChain, attester, statement};
+use crate::cluster::TestCluster;
+use crate::drop_in::{attester, statement};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
 const UPGRADE_ALL: [&str; 4] = ["cluster", "upgrade", "--all", "--json"];
 
 /// Checks that the cluster has the newest version that replica 2 supports.
-pub(super) async fn check_newest_version(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) {
+pub(super) async fn check_newest_version(cluster: &TestCluster, outcome: &mut ScenarioOutcome) {
     let newest = cluster.wait_for_status(2, "the newest rules", |status| {
         status["rules"]["version"].is_u64() && status["rules"]["version"] == status["rules"]["supported"][1]
     });
@@ -27,7 +29,7 @@ pub(super) async fn check_newest_version(cluster: &DropInCluster, outcome: &mut 
 
 /// Checks that the creation of a drop-in cluster, which raises the rules first, waits for a replica that starts late.
 pub(super) async fn check_late_replica(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let mut cluster = DropInCluster::prepare(site, "late", &[attester(5)]).await?;
+    let mut cluster = TestCluster::prepare(site, "late", &[attester(5)]).await?;
     cluster.start().await?;
     let mut late = cluster.replicas.pop().context("the cluster has no replica")?;
     late.kill()?;
@@ -76,9 +78,9 @@ pub(super) async fn check_first_version(site: &TestChain, outcome: &mut Scenario
 }
 
 /// Creates a native cluster that stays on version 1, because replica 3 stops between the import and the creation.
-async fn create_with_a_member_down(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<DropInCluster> {
+async fn create_with_a_member_down(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<TestCluster> {
     let l1 = site.l1_info();
-    let mut cluster = DropInCluster::prepare(site, "native", &l1.validators).await?;
+    let mut cluster = TestCluster::prepare(site, "native", &l1.validators).await?;
     for replica in &mut cluster.replicas {
         replica.set_arguments(&["start", "--node", "--archiver", "--sequencer", "--network", "local"]);
         replica.set_env("BLOB_FILE_STORE_URLS", l1.blob_url.as_str());

@@ -6,11 +6,13 @@ use serde_json::Value;
 
 use super::probe::{PROBED_REPLICA, PortProbe};
 use crate::child::{Child, ProcessSpec, run};
+use crate::cluster::TestCluster;
 use crate::drop_in::manual::ManualSection;
 use crate::drop_in::wire::PgTestClient;
-use crate::drop_in::{DropInCluster, HOST_NAME, NodeAccess, STEP_TIMEOUT};
+use crate::drop_in::{HOST_NAME, NodeAccess};
 use crate::network::which;
 use crate::rpc::Rpc;
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 use crate::{port, postgres};
 
@@ -19,7 +21,7 @@ use crate::{port, postgres};
 const UNUSED_REPLICA: u64 = 1;
 
 /// Runs one command of `psql`, and returns whether it succeeded and what it printed. `options` are added to the URL.
-pub(super) async fn psql(cluster: &DropInCluster, access: &NodeAccess, options: &str, command: &str) -> Result<(bool, String)> {
+pub(super) async fn psql(cluster: &TestCluster, access: &NodeAccess, options: &str, command: &str) -> Result<(bool, String)> {
     let address = access.hosts[0].to_string();
     let url = format!("{}&hostaddr={address}{options}", access.url().replace(&address, HOST_NAME));
     let arguments = ["-XAtc", command, &url].map(Into::into).into();

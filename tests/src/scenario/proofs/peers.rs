@@ -16,7 +16,7 @@ use crate::world::World;
 
 /// Gossips one transaction with an accepted proof and one with a forged proof.
 pub(super) async fn gossip(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let replica = world.replica(OBSERVED)?;
+    let replica = world.replica(OBSERVED);
     let record: NodeRecord = replica.public().call::<String>("node_getEncodedEnr", json!([])).await?.parse()?;
     let peer = HarnessPeer::join(world.l1_info(), vec![record]).await?;
     let (valid, forged) = (with_accepted_proof(&private_tx(world))?, with_forged_proof(&private_tx(world))?);

@@ -13,12 +13,11 @@ use super::stream::DutyStream;
 use super::supervisor::Supervisor;
 use super::{FIRST_KEYS, SLOT_DURATIONS_S};
 use crate::clock::now_ms;
+use crate::cluster::TestCluster;
 use crate::drop_in::statement::Schema;
-use crate::drop_in::{
-    CompanionProcess, DropInCluster, NodeSettings, OfficialSignerScript, Operator, STEP_TIMEOUT, TestChain, TestNode, TestRollup,
-    attesters, retry,
-};
+use crate::drop_in::{CompanionProcess, NodeSettings, OfficialSignerScript, Operator, TestNode, TestRollup, attesters, retry};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
 /// The ids and logins of the nodes. The first signs with the test client, and the second with the official code.
@@ -46,7 +45,7 @@ pub(super) struct Provider<'a, 'script> {
 #[derive(Clone, Copy)]
 pub(super) struct YearFixture<'a, 'script> {
     pub(super) site: &'a TestChain,
-    pub(super) cluster: &'a DropInCluster,
+    pub(super) cluster: &'a TestCluster,
     pub(super) script: &'script OfficialSignerScript,
     pub(super) supervisor: &'a Supervisor<'a>,
     pub(super) stream: &'a DutyStream<'script>,
@@ -57,7 +56,7 @@ impl<'a, 'script> Provider<'a, 'script> {
     pub(super) fn new(fixture: YearFixture<'a, 'script>, rollup: TestRollup, outcome: &'a mut ScenarioOutcome) -> Result<Self> {
         let mut companions = BTreeMap::new();
         for (id, first) in NODES.into_iter().zip(1..) {
-            let access = fixture.cluster.access(id, &DropInCluster::ids_starting_with(first));
+            let access = fixture.cluster.access(id, &TestCluster::ids_starting_with(first));
             let directory = fixture.site.directory.join(format!("companion-{first}"));
             companions
                 .insert(id, CompanionProcess::launch(&access, &directory, CompanionProcess::prepare(&access, &directory)?)?);

@@ -8,8 +8,9 @@ use super::{FIRST_KEYS, KEYS_WITH_ROWS};
 use crate::child::run;
 use crate::clock::now_ms;
 use crate::drop_in::statement::Schema;
-use crate::drop_in::{LaterRelease, STEP_TIMEOUT, TestRollup, retry};
-use crate::world::{command, program};
+use crate::drop_in::{LaterRelease, TestRollup, retry};
+use crate::program::{command, program};
+use crate::test_chain::STEP_TIMEOUT;
 
 impl Provider<'_, '_> {
     /// Upgrades one node after the other to a release with another schema. Each is drained until it has signed with that release.

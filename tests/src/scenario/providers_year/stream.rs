@@ -14,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::ledger::Ledger;
 use crate::clock::{now_ms, sleep_until_ms};
-use crate::drop_in::{Pace, STEP_TIMEOUT, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TestRollup};
+use crate::drop_in::{Pace, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TestRollup};
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 /// The duties of the provider's keys. They fall due whether or not a node runs, and the provider proposes every second slot.

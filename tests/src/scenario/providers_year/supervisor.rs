@@ -12,11 +12,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::OllinRelease;
 use crate::child::Child;
-use crate::drop_in::{DropInCluster, Operator, STEP_TIMEOUT, retry};
+use crate::cluster::TestCluster;
+use crate::drop_in::{Operator, retry};
+use crate::program::program;
 use crate::report::ScenarioOutcome;
 use crate::scenario::rolling::third_release;
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::{until, until_every};
-use crate::world::program;
 
 /// The time between a replica's return and the next kill, in milliseconds.
 const PAUSE_MS: std::ops::Range<u64> = 1_000..6_000;
@@ -26,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The only part of the scenario that starts or ends a replica. It fails if a replica ends by itself.
 pub(super) struct Supervisor<'a> {
-    cluster: &'a DropInCluster,
+    cluster: &'a TestCluster,
     /// The release that the replicas are to run.
     release: Cell<OllinRelease>,
     pub(super) kills: Cell<u32>,
@@ -38,7 +40,7 @@ pub(super) struct Supervisor<'a> {
 pub(super) type Replicas = BTreeMap<u64, (Child, OllinRelease)>;
 
 impl<'a> Supervisor<'a> {
-    pub(super) fn new(cluster: &'a DropInCluster, release: OllinRelease) -> Self {
+    pub(super) fn new(cluster: &'a TestCluster, release: OllinRelease) -> Self {
         Self { cluster, release: release.into(), kills: 0.into(), leader_kills: 0.into(), upgrades: 0.into() }
     }
 
@@ -61,7 +63,7 @@ impl<'a> Supervisor<'a> {
         while end.run_until_cancelled(pause(random.random_range(PAUSE_MS))).await.is_some() {
             self.wait_until_whole(&mut replicas).await?;
             let leader = Operator::new(self.cluster)?.status().await?["leader"].as_u64().context("no leader")?;
-            let follower = DropInCluster::ids_starting_with(leader)[random.random_range(1..3)];
+            let follower = TestCluster::ids_starting_with(leader)[random.random_range(1..3)];
             let victim = if self.kills.get().is_multiple_of(2) { leader } else { follower };
             let (mut process, release) = replicas.remove(&victim).context("an unknown replica leads")?;
             process.kill()?;

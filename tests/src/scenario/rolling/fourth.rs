@@ -4,12 +4,13 @@ use anyhow::{Context, Result};
 
 use super::leader_change::LeaderChange;
 use super::{create_cluster, earlier_program, protected_slot, transfer, upgrade_to_newest_rules};
+use crate::program::program;
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
 use crate::scenario::failover::check_no_slot_lost;
 use crate::scenario::members::{healed, run, status, voters};
 use crate::scenario::restored_stores::delete_anchor;
-use crate::world::{World, program};
+use crate::world::World;
 
 /// The changes of leader between replica 3, which keeps the old release, and replica 1, which is upgraded first.
 const CHANGES: [(&str, LeaderChange); 2] =
@@ -24,7 +25,7 @@ pub(in crate::scenario) async fn run_fourth(world: &mut World) -> Result<Scenari
     let first_slot = world.wait_for_first_checkpoint().await?.slot();
     for (upgraded, majority) in [(1, "old"), (2, "new")] {
         world.kill(upgraded)?;
-        world.replica_mut(upgraded)?.set_program(program("ollin")?);
+        world.replica_mut(upgraded).set_program(program("ollin")?);
         world.restart(upgraded).await?;
         for (direction, change) in CHANGES {
             let attempts = [change.by_transfer(world).await?, change.by_election(world).await?];

@@ -8,14 +8,13 @@ use anyhow::{Context, Result, ensure};
 use ollin_protocol::official::Family;
 
 use super::{OPEN_FILES, SharedCauseScenario};
-use crate::drop_in::{
-    CompanionProcess, STEP_TIMEOUT, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, new_lock_token,
-};
+use crate::drop_in::{CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, new_lock_token};
 use crate::idle_clients::IdleClients;
 use crate::log_collector::LogCollector;
 use crate::rpc::Rpc;
 use crate::scenario::alert_metrics::check_companion_metrics;
 use crate::scenario::metrics::series;
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 const IDLE_CLIENTS_PER_PORT: usize = 220;
@@ -36,7 +35,7 @@ impl SharedCauseScenario<'_> {
             let has_room = limit == Some(OPEN_FILES[1].into()) && open.is_some_and(|open| open < 0.75 * f64::from(OPEN_FILES[1]));
             self.outcome.check(format!("replica {id} answers a probe, with {open:?} of {limit:?} files open"), has_room);
         }
-        self.cluster.restart(3).await?;
+        self.cluster.restart_gracefully(3).await?;
         self.check_all_sign("while idle clients fill all their ports, and after one of them has restarted").await
     }
 
@@ -46,7 +45,7 @@ impl SharedCauseScenario<'_> {
         check_companion_metrics(&companion, &mut self.outcome).await?;
         collectors.iter().chain([&its_collector]).try_for_each(LogCollector::hang)?;
         // A restart makes every replica and the companion log, and must not wait for the reader either.
-        self.cluster.restart(self.cluster.leader().await?).await?;
+        self.cluster.restart_gracefully(self.cluster.leader().await?).await?;
         self.check_all_sign("while nobody reads their log").await?;
         companion.wait_for_replicas().await?;
         let mut node = SignerClient::new(companion.access.clone(), Family::V5, self.site.rollup)?;
@@ -85,8 +84,8 @@ impl SharedCauseScenario<'_> {
             let text = self.cluster.replica(leader % 3 + 1).public().text("/metrics").await?;
             let is_counted = text.contains(r#"ollin_official_refusals_total{reason="unbound"} 1"#);
             self.outcome.check(format!("leader {leader} grants none of four extreme claims"), granted == 0 && is_counted);
-            self.cluster.restart(leader % 3 + 1).await?;
-            self.cluster.restart(leader).await?;
+            self.cluster.restart_gracefully(leader % 3 + 1).await?;
+            self.cluster.restart_gracefully(leader).await?;
         }
         self.check_all_sign("after two leaders have handled those claims").await
     }

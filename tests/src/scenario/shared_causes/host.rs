@@ -9,11 +9,13 @@ use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::json;
 
 use super::SharedCauseScenario;
-use crate::drop_in::{DropInCluster, HOST_NAME, TestChain, attester};
+use crate::cluster::{ClusterMode, Placement, TestCluster};
+use crate::drop_in::{HOST_NAME, attester};
 use crate::fake_clock::{FakeClock, MonotonicClock};
 use crate::network::which;
 use crate::port;
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 
 /// The script that gives a replica a mount namespace of its own. In it, names are looked up only in the file `$0/hosts`, and the
 /// data directory is a file system of 400 MiB if `$0/small-disk` exists.
@@ -39,8 +41,10 @@ pub(crate) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
 }
 
 /// Prepares a cluster whose replicas find each other by name, each in a mount namespace of its own.
-async fn prepare(site: &TestChain, name: &str) -> Result<DropInCluster> {
-    let mut cluster = DropInCluster::prepare_with_host_name(site, name, &[attester(0)]).await?;
+async fn prepare(site: &TestChain, name: &str) -> Result<TestCluster> {
+    let mut cluster =
+        TestCluster::prepare_in(site, site.directory.join(name), ClusterMode::DropIn, Placement::LoopbackByName, &[attester(0)])
+            .await?;
     std::fs::write(cluster.directory.join("nsswitch.conf"), "hosts: files\n")?;
     publish_name(&cluster.directory)?;
     let words = ["--map-root-user", "--mount", "sh", "-c", OWN_MOUNTS].map(OsString::from);
@@ -71,7 +75,7 @@ impl SharedCauseScenario<'_> {
         let mut clocks = Vec::new();
         for id in 1..=3 {
             clocks.push(FakeClock::install(self.cluster.replica_mut(id), MonotonicClock::Real)?);
-            self.cluster.restart(id).await?;
+            self.cluster.restart_gracefully(id).await?;
         }
         let set_all = |seconds| clocks.iter().try_for_each(|clock| clock.set_offset(seconds));
         set_all(-3)?;
@@ -94,7 +98,7 @@ impl SharedCauseScenario<'_> {
         for id in 1..=3 {
             std::fs::write(directory.join(format!("cluster/replica-{id}/ports-cert.pem")), &certificate)?;
             std::fs::write(directory.join(format!("cluster/replica-{id}/ports-key.pem")), key.serialize_pem())?;
-            self.cluster.restart(id).await?;
+            self.cluster.restart_gracefully(id).await?;
         }
         let warning = self.cluster.wait_for_warning("certificate").await?;
         self.outcome

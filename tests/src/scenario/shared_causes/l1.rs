@@ -3,9 +3,10 @@
 use anyhow::Result;
 
 use super::SharedCauseScenario;
-use crate::drop_in::{STEP_TIMEOUT, TestDutyKind, attester};
+use crate::drop_in::{TestDutyKind, attester};
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::scenario::alert_metrics::{ReplicaMode, check_alert_metrics};
+use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
 impl SharedCauseScenario<'_> {
@@ -28,7 +29,7 @@ impl SharedCauseScenario<'_> {
     pub(super) async fn rolling_restart_without_l1(&mut self, endpoints: &[L1Proxy; 3]) -> Result<()> {
         set_all(endpoints, L1ProxyMode::Down);
         for id in 1..=3 {
-            self.cluster.restart(id).await?;
+            self.cluster.restart_gracefully(id).await?;
         }
         self.cluster.wait_for_warning("l1_missing").await?;
         self.check_all_sign("after a rolling restart without L1").await?;
@@ -71,8 +72,8 @@ impl SharedCauseScenario<'_> {
     /// It must hand over once slots have to be closed.
     pub(super) async fn leader_cannot_close_slots(&mut self, endpoints: &[L1Proxy; 3]) -> Result<()> {
         endpoints[0].set(L1ProxyMode::Down);
-        self.cluster.replica_mut(1).set_env("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", endpoints[0].port()));
-        self.cluster.restart(1).await?;
+        self.cluster.replica_mut(1).set_env("ETHEREUM_HOSTS", endpoints[0].url());
+        self.cluster.restart_gracefully(1).await?;
         self.cluster.wait_for_warning("l1_endpoint").await?;
         let leads = || async {
             let leader = self.cluster.leader().await.ok()?;

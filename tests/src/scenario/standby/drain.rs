@@ -10,14 +10,15 @@ use tokio::time::timeout;
 
 use super::{at_leader, wait_for_build_start};
 use crate::clock::now_ms;
-use crate::drop_in::{DropInCluster, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, new_lock_token};
+use crate::cluster::TestCluster;
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, new_lock_token};
 use crate::report::ScenarioOutcome;
 
 /// The time after which a node goes away while its claim waits on standby.
 const LEAVE_AFTER: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(
-    cluster: &mut DropInCluster,
+    cluster: &mut TestCluster,
     rollup: TestRollup,
     attester: &DevAccount,
     outcome: &mut ScenarioOutcome,

@@ -6,8 +6,10 @@ use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 
 use crate::clock::{SlotClock, now_ms, sleep_until_ms};
-use crate::drop_in::{DropInCluster, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, new_lock_token};
+use crate::cluster::TestCluster;
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, new_lock_token};
 use crate::report::ScenarioOutcome;
+use crate::test_chain::TestChain;
 
 /// The replicas' `SEQ_BLOCK_DURATION_MS`. With mainnet's proportion, a late claim could wait for only 0.4 s in these short slots.
 pub(super) const SUB_SLOT_MS: u64 = 200;
@@ -33,7 +35,7 @@ struct Proposer<'a> {
 }
 
 /// Plays five slots. The node with the login `drained` must have been drained.
-pub(super) async fn play(site: &TestChain, cluster: &DropInCluster, attester: &DevAccount) -> Result<RaceResults> {
+pub(super) async fn play(site: &TestChain, cluster: &TestCluster, attester: &DevAccount) -> Result<RaceResults> {
     // Each node uses another replica, so a replica must learn from the others what their nodes have done.
     let client = |login, replica| SignerClient::new(cluster.access(login, &[replica]), Family::V5, site.rollup);
     let (mut restarting, mut healthy, mut drained) = (client("node-1", 1)?, client("node-2", 2)?, client("drained", 3)?);

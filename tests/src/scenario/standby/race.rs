@@ -8,9 +8,8 @@ use ollin_protocol::official::Family;
 
 use super::{OWN_SLOTS_PER_ROUND, ROUNDS, at_leader};
 use crate::clock::{SlotClock, now_ms};
-use crate::drop_in::{
-    CompanionProcess, DropInCluster, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, new_lock_token,
-};
+use crate::cluster::TestCluster;
+use crate::drop_in::{CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, new_lock_token};
 use crate::report::ScenarioOutcome;
 
 /// The time by which the slower node is behind. It lets a companion send its copies to all replicas first.
@@ -64,7 +63,7 @@ impl FastNode {
 
 impl Race {
     pub(super) async fn start(
-        cluster: &DropInCluster,
+        cluster: &TestCluster,
         rollup: TestRollup,
         condition: FastNode,
         attester: &DevAccount,
@@ -93,7 +92,7 @@ impl Race {
     }
 
     /// Drains the faster node, or lets it leave `slot` unfinished, if its condition says so.
-    pub(super) async fn prepare(&mut self, cluster: &DropInCluster, slot: u64) -> Result<()> {
+    pub(super) async fn prepare(&mut self, cluster: &TestCluster, slot: u64) -> Result<()> {
         if matches!(self.condition, FastNode::Drained | FastNode::Alone) {
             at_leader(cluster, &["node", "drain", self.condition.name()]).await?.ensure_success()?;
         } else if self.condition == FastNode::NeverFinishes {

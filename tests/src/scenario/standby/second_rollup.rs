@@ -6,18 +6,17 @@ use ollin_protocol::official::Family;
 use serde_json::json;
 
 use super::at_leader;
-use crate::drop_in::{
-    DropInCluster, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, digest, new_lock_token, signer_of,
-};
+use crate::cluster::TestCluster;
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, digest, new_lock_token, signer_of};
 use crate::report::ScenarioOutcome;
 
 pub(super) async fn add(
-    cluster: &DropInCluster,
+    cluster: &TestCluster,
     rollup: TestRollup,
     attester: &DevAccount,
     outcome: &mut ScenarioOutcome,
 ) -> Result<()> {
-    let [_, follower, _] = DropInCluster::ids_starting_with(cluster.leader().await?);
+    let [_, follower, _] = TestCluster::ids_starting_with(cluster.leader().await?);
     let mut node = SignerClient::new(cluster.access("node-1", &[follower]), Family::V5, rollup.contracts)?;
     let (duty, token) = (TestDuty::new(attester, rollup.clock.slot_now(), TestDutyKind::Attestation), new_lock_token());
     let (address, signature) = (rollup.address().to_string(), node.own_signature(&duty)?);

@@ -26,8 +26,7 @@ pub(super) async fn run(world: &mut World, outcome: &mut ScenarioOutcome) -> Res
     set_config(world, follower, json!({"governanceProposerPayload": Address::repeat_byte(7)})).await?;
     let look = || async {
         world
-            .replica(follower)
-            .ok()?
+            .find_replica(follower)?
             .status()
             .await?
             .warnings
@@ -45,10 +44,10 @@ pub(super) async fn run(world: &mut World, outcome: &mut ScenarioOutcome) -> Res
 
     for id in 1..=3 {
         world.kill(id)?;
-        world.replica_mut(id)?.set_env("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true");
-        world.replica_mut(id)?.set_env("SEQ_MIN_TX_PER_BLOCK", "0");
+        world.replica_mut(id).set_env("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true");
+        world.replica_mut(id).set_env("SEQ_MIN_TX_PER_BLOCK", "0");
     }
-    (1..=3).try_for_each(|id| world.replica_mut(id)?.start())?;
+    (1..=3).try_for_each(|id| world.replica_mut(id).start())?;
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     outcome
         .check("one call has reached all replicas, and outlives their restart", shown_payloads(world).await? == [Some(first); 3]);
@@ -82,7 +81,7 @@ pub(super) async fn run(world: &mut World, outcome: &mut ScenarioOutcome) -> Res
 
 /// Waits until `leader` has claimed a vote and is held there, and returns the slot. The failpoints in `also` are armed too.
 async fn hold_at_vote(world: &World, leader: u64, also: &[Failpoint]) -> Result<u64> {
-    let points = world.replica(leader)?.failpoints();
+    let points = world.replica(leader).failpoints();
     points.clear()?;
     also.iter().chain(&[Failpoint::VoteClaimed]).try_for_each(|point| points.arm(*point))?;
     Ok(points.wait_for_hit(Failpoint::VoteClaimed, world.clock().slots(SLOTS_TO_WAIT)).await?.slot)

@@ -17,13 +17,14 @@ use crate::chain::HOSTILE_PUBLISHER;
 use crate::child::{ProcessSpec, run as run_process};
 use crate::official::{OfficialNodeProcess, launcher_path};
 use crate::peering;
+use crate::program::last_json;
 use crate::report::ScenarioOutcome;
 use crate::rpc::quantity;
 use crate::scenario::SETTLE_TIMEOUT;
 use crate::scenario::hostile_checkpoints::proposal::{CorruptedField, HostileProposal, ProposalRoute, read, signature};
 use crate::scenario::hostile_checkpoints::{OUR_KEYS, hostile_member_key, next_slot};
 use crate::wait::until;
-use crate::world::{World, last_json};
+use crate::world::World;
 
 /// The number of slots in a slashing round of the development L1's profile `votes`.
 const ROUND_SLOTS: u64 = 8;

@@ -1,4 +1,4 @@
-//! A development L1 without a cluster.
+//! A development L1, which knows every cluster that a test prepares on it.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -6,25 +6,29 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use ollin_chaos::OutletHistory;
 use ollin_dev_l1::{DevL1, DevL1Info, FundedAccounts, NextRollup, Options, RollupProfile};
+use parking_lot::Mutex;
 
-use super::duty::TypedDataContracts;
-use super::rollup::TestRollup;
 use crate::chain::{L1RollupReader, LandedCheckpoint};
 use crate::clock::SlotClock;
+use crate::drop_in::{TestRollup, TypedDataContracts};
 use crate::wait::until;
 
-/// The timeout for any step of a drop-in test. An idle machine needs only seconds for each.
+/// The timeout for any step of a test. An idle machine needs only seconds for each.
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// A development L1 and a working directory, for a scenario that creates its own clusters.
+/// A development L1 and a working directory.
 #[derive(Debug)]
 pub struct TestChain {
     pub l1: DevL1,
     pub clock: SlotClock,
+    pub chain: L1RollupReader,
     pub rollup: TypedDataContracts,
     /// The directory that holds all of the scenario's files.
     pub directory: PathBuf,
+    /// The directory of each cluster. The oracles read their records, even after the clusters are gone.
+    clusters: Mutex<Vec<PathBuf>>,
 }
 
 impl TestChain {
@@ -44,7 +48,25 @@ impl TestChain {
         std::fs::create_dir_all(directory)?;
         let l1 = ollin_dev_l1::start(options).await.context("the development L1")?;
         let (clock, rollup) = (SlotClock::of(l1.info()), TypedDataContracts::read(l1.info()).await?);
-        Ok(Self { l1, clock, rollup, directory: directory.to_owned() })
+        let chain = L1RollupReader::new(l1.info(), clock)?;
+        Ok(Self { l1, clock, chain, rollup, directory: directory.to_owned(), clusters: Mutex::default() })
+    }
+
+    pub(crate) fn register_cluster(&self, directory: &Path) {
+        self.clusters.lock().push(directory.to_owned());
+    }
+
+    /// Returns the directory of every cluster that was prepared on this L1.
+    pub fn clusters(&self) -> Vec<PathBuf> {
+        self.clusters.lock().clone()
+    }
+
+    /// Reads the outlet records of all clusters into one history.
+    ///
+    /// # Errors
+    /// When a file cannot be read or contains a malformed line.
+    pub fn outlets(&self) -> Result<OutletHistory> {
+        read_outlets(&self.clusters())
     }
 
     /// Returns the development L1's contract addresses, account keys and timing parameters.
@@ -80,8 +102,7 @@ impl TestChain {
     /// # Errors
     /// When L1 does not answer.
     pub async fn landed(&self) -> Result<BTreeMap<u64, LandedCheckpoint>> {
-        let chain = L1RollupReader::new(self.l1_info(), self.clock)?;
-        Ok(until("L1's checkpoints", STEP_TIMEOUT, || async { chain.landed().await.ok() }).await?)
+        Ok(until("L1's checkpoints", STEP_TIMEOUT, || async { self.chain.landed().await.ok() }).await?)
     }
 
     /// Waits until L1 has a checkpoint for `slot` or a later slot, and returns the first. Later slots count because official
@@ -91,12 +112,11 @@ impl TestChain {
     /// When no such checkpoint is published within [`STEP_TIMEOUT`].
     pub async fn wait_for_checkpoint(&self, slot: u64) -> Result<LandedCheckpoint> {
         self.wait_for_slot(slot).await?;
-        let chain = L1RollupReader::new(self.l1_info(), self.clock)?;
         // Read the checkpoints only once for each L1 block, to leave the CPU to the nodes under test.
         let seen = Cell::new(0);
         let look = || async {
-            chain.head_number().await.ok().filter(|head| seen.replace(*head) != *head)?;
-            chain.landed().await.ok()?.split_off(&slot).into_values().next()
+            self.chain.head_number().await.ok().filter(|head| seen.replace(*head) != *head)?;
+            self.chain.landed().await.ok()?.split_off(&slot).into_values().next()
         };
         Ok(until(format!("a checkpoint from slot {slot} on"), STEP_TIMEOUT, look).await?)
     }
@@ -108,4 +128,23 @@ impl TestChain {
     pub async fn wait_for_slot(&self, slot: u64) -> Result<()> {
         self.first_rollup().wait_for_slot(slot).await
     }
+}
+
+/// Returns the outlet records of the cluster in `directory`. Its replicas share one, or each has one in its own directory.
+pub(crate) fn outlet_paths(directory: &Path) -> Result<Vec<PathBuf>> {
+    let mut directories: Vec<PathBuf> = directory.read_dir()?.map(|entry| Ok(entry?.path())).collect::<Result<_>>()?;
+    directories.push(directory.to_owned());
+    directories.sort();
+    Ok(directories.iter().map(|directory| directory.join("outlets.jsonl")).filter(|path| path.is_file()).collect())
+}
+
+/// Reads the outlet records of the clusters in these directories into one history.
+pub(crate) fn read_outlets<'a>(clusters: impl IntoIterator<Item = &'a PathBuf>) -> Result<OutletHistory> {
+    let mut history = OutletHistory::default();
+    for directory in clusters {
+        for path in outlet_paths(directory)? {
+            history.add_record(&path.display().to_string(), &std::fs::read(&path)?)?;
+        }
+    }
+    Ok(history)
 }

@@ -1,0 +1,112 @@
+//! Runs an operator's commands on a test cluster.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use ollin_dev_l1::DevAccount;
+use ollin_protocol::official::Family;
+use serde_json::Value;
+
+use super::TestCluster;
+use crate::child::{ProcessSpec, run};
+use crate::program::{command, last_json, program};
+use crate::test_chain::STEP_TIMEOUT;
+use crate::wait::until;
+
+#[derive(Debug)]
+pub struct CommandOutput {
+    /// The exit code, or `None` if a signal ended the command.
+    pub code: Option<i32>,
+    /// The command's standard output and standard error.
+    pub text: String,
+    /// The last JSON object in the output, or null if there is none.
+    pub json: Value,
+}
+
+impl TestCluster {
+    /// Runs `ollin` with the arguments `words` against the admin port of replica `via`.
+    pub async fn ollin(&self, via: u64, words: &[&str]) -> Result<CommandOutput> {
+        self.run_program(&program("ollin")?, via, words).await
+    }
+
+    /// Runs a command like [`Self::ollin`], with the `ollin` program of any release.
+    pub async fn run_program(&self, program: &Path, via: u64, words: &[&str]) -> Result<CommandOutput> {
+        self.run_at_admin_port(program, via, words, STEP_TIMEOUT).await
+    }
+
+    /// Runs `ollin cluster WORDS... --json` against the admin port of replica `via`, and returns the exit code and the JSON.
+    pub async fn cluster_command(&self, via: u64, words: &[&str], max_wait: Duration) -> Result<(i32, Value)> {
+        let output =
+            self.run_at_admin_port(&program("ollin")?, via, &[&["cluster"], words, &["--json"]].concat(), max_wait).await?;
+        ensure!(!output.json.is_null(), "no JSON in {:?}", output.text);
+        Ok((output.code.unwrap_or(-1), output.json))
+    }
+
+    /// Starts the replicas that do not run yet, and creates the cluster with the keystore's attesters in native mode.
+    pub async fn create_cluster(&mut self) -> Result<()> {
+        // Creating the cluster contacts every member, and fails if any is still starting.
+        self.start().await?;
+        let created = self.ollin(self.replicas[0].id(), &["cluster", "create", "--json"]).await?;
+        self.created = created.ensure_success().with_context(|| self.log_tails(10))?.json;
+        Ok(())
+    }
+
+    /// Creates the cluster with `attesters` as drop-in attesters, and waits for the ports to open.
+    /// Returns the cluster's floor.
+    pub async fn create(&mut self, family: Family, attesters: &[DevAccount]) -> Result<u64> {
+        let addresses = attesters.iter().map(|account| account.address.to_string()).collect::<Vec<_>>().join(",");
+        let words =
+            ["cluster", "create", "--json", "--drop-in", &addresses, "--family", &family.to_string(), "--accept", "unheard"];
+        // Retry on the error code `witness`, which a newly started replica returns until it has had a response from L1.
+        let create = || async { self.ollin(1, &words).await.ok().filter(|said| said.json["error"]["code"] != "witness") };
+        self.created = until("an answer to `cluster create`", STEP_TIMEOUT, create).await?.ensure_success()?.json;
+        self.wait_until_serving().await?;
+        self.created["floor"].as_u64().context("`cluster create` names no floor")
+    }
+
+    /// Returns the JSON that `ollin cluster create --json` printed.
+    pub const fn created(&self) -> &Value {
+        &self.created
+    }
+
+    /// Moves a stopped replica's store aside with `ollin cluster discard`, as the manual describes.
+    pub async fn discard(&self, id: u64) -> Result<()> {
+        let data = self.replica(id).directory().join("data").display().to_string();
+        let done =
+            self.run_locally(&["cluster", "discard", "--json", "--data-directory", &data, "--confirm", &id.to_string()]).await?;
+        ensure!(done.json.get("aside").is_some(), "ollin cluster discard: {}", done.text);
+        Ok(())
+    }
+
+    /// Runs a command that needs no replica, and fails unless it succeeds.
+    pub(super) async fn run_locally(&self, words: &[&str]) -> Result<CommandOutput> {
+        self.run(&program("ollin")?, words, STEP_TIMEOUT).await?.ensure_success()
+    }
+
+    async fn run_at_admin_port(&self, program: &Path, via: u64, words: &[&str], max_wait: Duration) -> Result<CommandOutput> {
+        let key_file = self.directory.join("admin-key").display().to_string();
+        self.run(
+            program,
+            &[words, &["--admin-url", self.replica(via).admin().url(), "--api-key-file", &key_file]].concat(),
+            max_wait,
+        )
+        .await
+    }
+
+    async fn run(&self, program: &Path, words: &[&str], max_wait: Duration) -> Result<CommandOutput> {
+        let arguments: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+        let log = self.directory.join(format!("command-{:08x}.log", rand::random::<u32>()));
+        let spec = ProcessSpec { program: program.to_owned(), ..command(&words.join(" "), &arguments, log)? };
+        let (status, text) = run(spec, max_wait).await?;
+        Ok(CommandOutput { code: status.code(), json: last_json(&text).unwrap_or_default(), text })
+    }
+}
+
+impl CommandOutput {
+    /// Returns `self` if the command succeeded, and otherwise an error with its output.
+    pub fn ensure_success(self) -> Result<Self> {
+        ensure!(self.code == Some(0), "a command ended with {:?}: {}", self.code, self.text);
+        Ok(self)
+    }
+}

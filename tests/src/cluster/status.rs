@@ -1,0 +1,149 @@
+//! Waits for conditions in the replicas' status.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use ollin_schema::view::{ClusterStatus, DutyState};
+use serde_json::Value;
+
+use super::TestCluster;
+use crate::clock::now_ms;
+use crate::test_chain::STEP_TIMEOUT;
+use crate::wait::{WaitTimeout, until};
+
+impl TestCluster {
+    /// Returns the id of a replica that reports itself as the active leader, ignoring the replica `except`.
+    pub async fn active_except(&self, except: Option<u64>) -> Option<u64> {
+        for replica in self.replicas.iter().filter(|replica| Some(replica.id()) != except && replica.child().is_some()) {
+            if replica.status().await.is_some_and(|status| status.replica.duty_state == DutyState::Active) {
+                return Some(replica.id());
+            }
+        }
+        None
+    }
+
+    /// Waits until a replica other than `except` is the active leader. Returns its id and the time at which this was seen, in
+    /// milliseconds since the Unix epoch.
+    pub async fn wait_for_leader(&self, except: Option<u64>, max_wait: Duration) -> Result<(u64, u64)> {
+        let id = until("an active leader", max_wait, || self.active_except(except))
+            .await
+            .map_err(|fault| self.with_log_tails(fault))?;
+        Ok((id, now_ms()))
+    }
+
+    /// Waits until all replicas are running, there is an active leader, and the followers have caught up with it. Returns the
+    /// leader's id.
+    pub async fn wait_until_settled(&mut self, max_wait: Duration) -> Result<u64> {
+        for index in 0..self.replicas.len() {
+            self.supervise(self.replicas[index].id())?;
+        }
+        let (leader, _) = self.wait_for_leader(None, max_wait).await?;
+        for replica in &self.replicas {
+            self.wait_until_caught_up(replica.id(), max_wait).await?;
+        }
+        Ok(leader)
+    }
+
+    /// Waits until replica `id` knows an active leader and has applied everything that the leader has committed.
+    pub async fn wait_until_caught_up(&self, id: u64, max_wait: Duration) -> Result<()> {
+        let look = || async {
+            let own = self.find_replica(id)?.status().await?;
+            let leader = self.find_replica(own.leader?.get())?.status().await?;
+            let active = leader.replica.duty_state == DutyState::Active;
+            (active && own.log.applied? >= leader.log.committed?).then_some(())
+        };
+        until(format!("replica {id} caught up"), max_wait, look).await.map_err(|fault| self.with_log_tails(fault))
+    }
+
+    /// Waits until replica `id` has halted or exited with a message that contains `words`, and returns that message.
+    pub async fn wait_for_halt(&mut self, id: u64, words: &str, max_wait: Duration) -> Result<String> {
+        let replica = self.replica_mut(id);
+        let admin = replica.admin().clone();
+        let look = || {
+            let last_words = (!replica.alive()).then(|| replica.log_tail(4));
+            let admin = admin.clone();
+            async move {
+                let halted = || async { admin.get::<ClusterStatus>("/cluster/status").await.ok()?.halted };
+                let said = match last_words {
+                    Some(said) => Some(said),
+                    None => halted().await,
+                };
+                said.filter(|said| said.contains(words))
+            }
+        };
+        let said = until(format!("replica {id} to take no part or to end, and to name '{words}'"), max_wait, look).await;
+        said.map_err(|fault| self.with_log_tails(fault))
+    }
+
+    /// Waits until a replica is the active leader, and returns its id.
+    pub async fn leader(&self) -> Result<u64> {
+        Ok(self.wait_for_leader(None, STEP_TIMEOUT).await?.0)
+    }
+
+    /// Waits until all replicas have opened their ports for official nodes, and returns the leader's id.
+    pub async fn wait_until_serving(&mut self) -> Result<u64> {
+        for id in self.ids() {
+            self.wait_for_status_with_restarts(id, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
+        }
+        self.leader().await
+    }
+
+    /// Returns a replica's `/cluster/status`, or null if the replica does not respond.
+    pub async fn status(&self, id: u64) -> Value {
+        self.replica(id).admin().get("/cluster/status").await.unwrap_or_default()
+    }
+
+    /// Waits until a replica's status satisfies `holds`, and returns that status. `what` describes the condition in the timeout
+    /// error.
+    pub async fn wait_for_status(&self, id: u64, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
+        let shown =
+            until(format!("{what} at replica {id}"), STEP_TIMEOUT, || async { Some(self.status(id).await).filter(&holds) });
+        shown.await.with_context(|| self.replica(id).log_tail(8))
+    }
+
+    /// Waits until every replica shows the warning `code`, and returns the last replica's message.
+    pub async fn wait_for_warning(&self, code: &str) -> Result<String> {
+        let mut message = None;
+        for id in self.ids() {
+            message = warning(&self.wait_for_status(id, code, |status| warning(status, code).is_some()).await?, code);
+        }
+        message.context("the warning has no message")
+    }
+
+    /// Waits until no replica shows the warning `code`.
+    pub async fn wait_for_end_of_warning(&self, code: &str) -> Result<()> {
+        let what = format!("the end of {code}");
+        for id in self.ids() {
+            self.wait_for_status(id, &what, |status| status.is_object() && warning(status, code).is_none()).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits like [`Self::wait_for_status`], but restarts a replica that exited because the machine was too slow for its timers,
+    /// as a supervisor would.
+    pub(super) async fn wait_for_status_with_restarts(
+        &mut self,
+        id: u64,
+        what: &str,
+        holds: impl Fn(&Value) -> bool,
+    ) -> Result<()> {
+        let (replica, holds) = (self.replica_mut(id), &holds);
+        let admin = &replica.admin().clone();
+        let look = || {
+            let runs = replica.alive() || (replica.log_tail(15).contains("timers do not fit") && replica.start().is_ok());
+            async move { if runs { admin.get("/cluster/status").await.ok().filter(holds).map(|_| true) } else { Some(false) } }
+        };
+        let shown = until(what, STEP_TIMEOUT, look).await;
+        ensure!(matches!(shown, Ok(true)), "replica {id} does not show {what}:\n{}", replica.log_tail(10));
+        Ok(())
+    }
+
+    pub(crate) fn with_log_tails(&self, fault: WaitTimeout) -> anyhow::Error {
+        anyhow::Error::new(fault).context(self.log_tails(6))
+    }
+}
+
+/// Returns the message of the warning `code` in a status.
+fn warning(status: &Value, code: &str) -> Option<String> {
+    Some(status["warnings"].as_array()?.iter().find(|warning| warning["code"] == code)?["message"].as_str()?.to_owned())
+}
