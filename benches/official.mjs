@@ -1,6 +1,6 @@
 // Drives the official HA signer: node official.mjs NODE_MODULES DATABASE_URL...
 // Reads orders {database, callers, millis, pause}, one JSON a line; answers {spent_us, elapsed_us}, the time of every signWithProtection.
-// {chain} makes the duties fit a running chain, and {settings} adds a database: both for a cluster of ours.
+// {chain} makes the duties fit a running chain, and must come before the first load. {settings} adds a database.
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { createInterface } from 'node:readline';
@@ -19,13 +19,12 @@ const { Buffer32 } = await official('@aztec/foundation/buffer');
 const { Secp256k1Signer } = await official('@aztec/foundation/crypto/secp256k1-signer');
 const { RemoteSigner } = await official('@aztec/node-keystore');
 
-// As many attesters as the other side has, and its defaults everywhere.
-let attesters = Array.from({ length: 500 }, (_, at) => new Secp256k1Signer(Buffer32.fromBigInt(BigInt(at + 1))));
+let attesters;
 let rollup = `0x${'cc'.repeat(20)}`;
 // The duty of each attester in a round.
-let contextOf = round => ({ slot: 10 + round, blockNumber: 10 + round, dutyType: DutyType.ATTESTATION });
+let contextOf;
 let next = 0;
-// A cluster grants one login 2,048 duties in a slot. Each burst against a chain therefore gets its own slot, and ends at this count.
+// A cluster grants one login 2,048 duties in a slot. Each burst therefore gets its own slot, and ends at this count.
 const DUTIES_PER_BURST = 2000;
 let millisToNextSlot;
 const signers = [];
@@ -76,9 +75,9 @@ async function call({ signer, sign }, until, last, pause, spent) {
 
 async function load({ database, callers, millis, pause }) {
   const spent_us = [];
-  const isBurstOnChain = callers > 1 && millisToNextSlot !== undefined;
-  if (isBurstOnChain) await sleep(millisToNextSlot() + 10);
-  const last = isBurstOnChain ? next + DUTIES_PER_BURST : Infinity;
+  const isBurst = callers > 1;
+  if (isBurst) await sleep(millisToNextSlot() + 10);
+  const last = isBurst ? next + DUTIES_PER_BURST : Infinity;
   const started = performance.now();
   await Promise.all(Array.from({ length: callers }, () => call(signers[database], started + millis, last, pause, spent_us)));
   return { spent_us, elapsed_us: Math.round((performance.now() - started) * 1000) };

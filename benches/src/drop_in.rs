@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use ollin_dev_l1::DevAccount;
+use ollin_protocol::official::Family;
 use ollin_tests::cluster::TestCluster;
+use ollin_tests::drop_in::{NodeAccess, SignerClient, TestDuty, TestDutyKind, new_lock_token};
 use ollin_tests::test_chain::TestChain;
 use serde_json::{Value, json};
 
@@ -32,6 +34,29 @@ pub(crate) fn remove_test_settings(cluster: &mut TestCluster) {
     for replica in &mut cluster.replicas {
         ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset_env(name));
     }
+}
+
+/// Returns a test client that has started as a node of 4.x, and uses only the ports of `replica`. It keeps no record of its
+/// signatures.
+pub(crate) async fn connect(site: &TestChain, cluster: &TestCluster, replica: u64) -> Result<SignerClient> {
+    let access = NodeAccess { signatures_file: None, ..cluster.access("node-1", &[replica]) };
+    let mut client = SignerClient::new(access, Family::V4, site.rollup)?;
+    client.start().await?;
+    Ok(client)
+}
+
+/// Returns a different block proposal of `slot` for each `number`. Block indexes start at 1, because a node that builds block 0
+/// and never finishes its slot is put on standby.
+pub(crate) fn block(keys: &[DevAccount], slot: u64, number: usize) -> Result<TestDuty> {
+    let index = u16::try_from(1 + number / keys.len())?;
+    Ok(TestDuty::new(&keys[number % keys.len()], slot, TestDutyKind::Block(index)))
+}
+
+/// Claims a duty with a node's `INSERT`, and fails unless the claim is granted.
+pub(crate) async fn claim(client: &mut SignerClient, duty: &TestDuty) -> Result<()> {
+    let row = client.insert_with_retries(duty, &new_lock_token()).await?;
+    ensure!(row["is_new"] == "t", "{} was not granted: {}", duty.key(), row["node_id"]);
+    Ok(())
 }
 
 /// Returns what the official signer's script must know to make duties that `cluster` grants.

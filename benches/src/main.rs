@@ -4,34 +4,26 @@
 //! `./benches/run` builds and runs this program. The benchmark of claims is typical:
 //!
 //! 1. `main` empties the working directory that `BenchSettings` names, and runs each selected `Benchmark`.
-//! 2. The benchmark starts a `Fleet`, a cluster of child processes. Each child is this program again, and runs the real signing
-//!    log (RocksDB and mutual TLS) and the real keystore.
-//! 3. The `Fleet` sends a `BenchRequest` to the leader as one line of JSON. Tasks inside the leader's process then claim and sign
-//!    duties, as the sequencer and the validator do, and the leader returns the latency of each call.
-//! 4. The same load runs against the reference systems: the Linux distribution's etcd, and the official signer from npm on the
-//!    distribution's PostgreSQL.
-//! 5. The lower bound on a claim's latency (one disk sync plus one round trip) is measured in the same round as the figures that
-//!    are compared with it.
-//! 6. `Rounds` takes the median of each figure over all rounds. A `ReportSection` formats the result as Markdown, which is
+//! 2. The benchmark starts a development L1 and three `ollin` processes, with the harness of the scenario tests (`TestChain` and
+//!    `TestCluster` in `ollin-tests`).
+//! 3. A `Load` of test clients claims and signs duties at the leader's ports, as official nodes do, and times each call.
+//! 4. The same load runs against the reference system, which here is the Linux distribution's etcd.
+//! 5. `Rounds` takes the median of each figure over all rounds. A `ReportSection` formats the result as Markdown, which is
 //!    printed and can be written to `docs/benchmarks.md`.
 
 #![allow(clippy::print_stdout, reason = "a program that prints figures")]
 
 mod drop_in;
-mod fleet;
-mod lower_bound;
+mod load;
 mod peer;
 mod plot;
 mod process;
 mod proxy;
 mod question;
-mod replica;
 mod report;
-mod request;
 mod rounds;
 mod sample;
 mod setting;
-mod slow_disk;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -43,17 +35,9 @@ use question::Benchmark;
 use setting::{BenchSettings, OfficialPaths, load_average, machine};
 
 #[derive(Parser)]
-#[command(about = "Measures Ollin's signing log, and its peers in the same run")]
-enum BenchCli {
-    /// Run the named benchmarks, or all of them if none is named.
-    Run(BenchRunArgs),
-    /// Run one replica that takes requests on standard input. `run` starts this command itself.
-    #[command(hide = true)]
-    Replica { spec: String },
-}
-
-#[derive(clap::Args)]
-struct BenchRunArgs {
+#[command(about = "Measures Ollin, and etcd and the official software in the same run")]
+struct BenchCli {
+    /// The benchmarks to run. All of them run if none is named.
     questions: Vec<Benchmark>,
     /// Working directory for the stores. It must be on a real disk and accessible to the user `postgres`. Its contents are
     /// deleted.
@@ -74,11 +58,7 @@ struct BenchRunArgs {
 }
 
 fn main() -> ExitCode {
-    let done = match BenchCli::parse() {
-        BenchCli::Run(run) => run_benchmarks(run),
-        BenchCli::Replica { spec } => replica_process(&spec),
-    };
-    match done {
+    match run_benchmarks(BenchCli::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("bench: {error:#}");
@@ -87,14 +67,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn replica_process(spec: &str) -> Result<()> {
-    let filter = tracing_subscriber::EnvFilter::try_from_env("OLLIN_BENCH_LOG").unwrap_or_else(|_| "warn".into());
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    runtime.block_on(replica::run(serde_json::from_str(spec)?))
-}
-
-fn run_benchmarks(run: BenchRunArgs) -> Result<()> {
+fn run_benchmarks(run: BenchCli) -> Result<()> {
     let peers = run.official.map(|modules| OfficialPaths { modules, driver: run.driver });
     let setting = BenchSettings { directory: run.directory, peers, smoke: run.smoke };
     let questions = if run.questions.is_empty() { Benchmark::value_variants().to_vec() } else { run.questions };

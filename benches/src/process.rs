@@ -1,4 +1,4 @@
-//! Reads a process's memory use, CPU time and disk writes from `/proc`.
+//! Reads a process's memory use and CPU time from `/proc`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,21 +9,11 @@ use anyhow::{Context, Result};
 /// The unit of CPU times in `/proc` (`USER_HZ`), which is fixed on Linux.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// The current and the peak resident memory of a process, in KiB.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ProcessMemory {
-    pub(crate) resident_kib: u64,
-    pub(crate) peak_kib: u64,
-}
-
-/// Returns the current and the peak resident memory of a process.
-pub(crate) fn memory(pid: u32) -> Result<ProcessMemory> {
+/// Returns the highest resident memory that a process has had, in KiB.
+pub(crate) fn peak_memory_kib(pid: u32) -> Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let field = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name)).with_context(|| format!("no {name} of {pid}"))?;
-        Ok::<_, anyhow::Error>(line.trim().trim_end_matches(" kB").parse()?)
-    };
-    Ok(ProcessMemory { resident_kib: field("VmRSS:")?, peak_kib: field("VmHWM:")? })
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).with_context(|| format!("no VmHWM of {pid}"))?;
+    Ok(line.trim().trim_end_matches(" kB").parse()?)
 }
 
 /// Returns the CPU time that all threads of a process have used so far.
@@ -59,13 +49,6 @@ impl Statistics {
     }
 }
 
-/// Returns the number of bytes that a process has caused to be written to disk.
-pub(crate) fn bytes_written(pid: u32) -> Result<u64> {
-    let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
-    let line = io.lines().find_map(|line| line.strip_prefix("write_bytes: ")).context("a process's writes")?;
-    Ok(line.trim().parse()?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -73,8 +56,7 @@ mod tests {
     #[test]
     fn memory_use_and_cpu_time_of_the_current_process_are_read_as_nonzero() {
         let own = std::process::id();
-        let memory = memory(own).unwrap();
-        assert!(memory.resident_kib > 100 && memory.peak_kib >= memory.resident_kib);
+        assert!(peak_memory_kib(own).unwrap() > 100);
         let until = std::time::Instant::now() + Duration::from_secs(5);
         while cpu_time(own).unwrap().is_zero() {
             assert!(std::time::Instant::now() < until);

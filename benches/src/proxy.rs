@@ -3,8 +3,6 @@
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,7 +16,6 @@ const MAX_QUEUED_CHUNKS: usize = 4096;
 #[derive(Debug)]
 pub(crate) struct DelayProxy {
     address: SocketAddr,
-    bytes_forwarded: Arc<AtomicU64>,
 }
 
 impl DelayProxy {
@@ -31,45 +28,38 @@ impl DelayProxy {
     pub(crate) fn start_at(address: SocketAddr, target: SocketAddr, delay: Duration) -> Result<Self> {
         let listener = TcpListener::bind(address).context("a port for a proxy")?;
         let address = listener.local_addr()?;
-        let carried = Arc::new(AtomicU64::new(0));
-        let counter = Arc::clone(&carried);
         thread::spawn(move || {
             for near in listener.incoming() {
                 let Ok(near) = near else { continue };
                 // If the target refuses the connection, the client's connection is closed too, as it would be without the
                 // proxy.
                 let Ok(far) = TcpStream::connect(target) else { continue };
-                if forward(&near, &far, delay, &counter).is_err() {
+                if forward(&near, &far, delay).is_err() {
                     drop(near.shutdown(Shutdown::Both));
                 }
             }
         });
-        Ok(Self { address, bytes_forwarded: carried })
+        Ok(Self { address })
     }
 
     pub(crate) const fn address(&self) -> SocketAddr {
         self.address
     }
-
-    /// Returns the number of bytes forwarded so far, in both directions together.
-    pub(crate) fn bytes_forwarded(&self) -> u64 {
-        self.bytes_forwarded.load(Ordering::Relaxed)
-    }
 }
 
-fn forward(near: &TcpStream, far: &TcpStream, delay: Duration, carried: &Arc<AtomicU64>) -> Result<()> {
+fn forward(near: &TcpStream, far: &TcpStream, delay: Duration) -> Result<()> {
     near.set_nodelay(true)?;
     far.set_nodelay(true)?;
     for (from, to) in [(near, far), (far, near)] {
-        let (from, to, carried) = (from.try_clone()?, to.try_clone()?, Arc::clone(carried));
-        thread::spawn(move || pipe(from, to, delay, &carried));
+        let (from, to) = (from.try_clone()?, to.try_clone()?);
+        thread::spawn(move || pipe(from, to, delay));
     }
     Ok(())
 }
 
 /// Copies data from `from` to `to`, delaying each chunk by `delay`. The order of the chunks and the gaps between them are
 /// preserved.
-fn pipe(mut from: TcpStream, mut to: TcpStream, delay: Duration, carried: &AtomicU64) {
+fn pipe(mut from: TcpStream, mut to: TcpStream, delay: Duration) {
     let (send, due) = mpsc::sync_channel::<(Instant, Vec<u8>)>(MAX_QUEUED_CHUNKS);
     let Ok(from_end) = from.try_clone() else { return };
     let writing = thread::spawn(move || {
@@ -84,7 +74,6 @@ fn pipe(mut from: TcpStream, mut to: TcpStream, delay: Duration, carried: &Atomi
     });
     let mut buffer = vec![0; 64 << 10];
     while let Ok(count @ 1..) = from.read(&mut buffer) {
-        carried.fetch_add(count as u64, Ordering::Relaxed);
         if send.send((Instant::now() + delay, buffer[..count].to_vec())).is_err() {
             break;
         }

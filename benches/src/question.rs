@@ -2,20 +2,14 @@
 
 mod attestations;
 mod avm;
-mod bytes;
 mod claims;
 mod failover;
-mod footprint;
-mod fsync;
 mod growth;
 mod history;
 mod idle;
 mod many_keys;
 mod official_nodes;
 mod regions;
-mod round_trips;
-mod slot;
-mod start;
 mod state;
 mod throughput;
 
@@ -27,24 +21,12 @@ use crate::setting::BenchSettings;
 /// A benchmark that can be selected on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Benchmark {
-    /// Latency and throughput of claims with three and five replicas, compared with etcd and the official signer.
+    /// Latency and throughput of claims and of whole duties, compared with etcd.
     Claims,
-    /// Latency and throughput of claims with added network delay.
-    RoundTrips,
-    /// Latency and throughput of claims with slow disk syncs.
-    Fsync,
-    /// The time to claim and sign the attestations of 500 attesters in one slot.
-    Slot,
     /// The time from the leader's failure to the next grant.
     Failover,
-    /// The bytes written to disk and sent over the network for each duty.
-    Bytes,
-    /// Memory and CPU time of a replica.
-    Footprint,
     /// The processor time of an idle replica that only signs, and its requests to L1 in a day.
     Idle,
-    /// The time to restart a replica after a million duties.
-    Start,
     /// The time to build and sync blocks, compared with the official world state.
     State,
     /// The time to sync a chain with transactions from L1, compared with an official node.
@@ -72,14 +54,8 @@ impl Benchmark {
     pub(crate) fn run(self, setting: &BenchSettings) -> Result<ReportSection> {
         match self {
             Self::Claims => claims::answer(setting),
-            Self::RoundTrips => round_trips::answer(setting),
-            Self::Fsync => fsync::answer(setting),
-            Self::Slot => slot::answer(setting),
             Self::Failover => failover::answer(setting),
-            Self::Bytes => bytes::answer(setting),
-            Self::Footprint => footprint::answer(setting),
             Self::Idle => idle::answer(setting),
-            Self::Start => start::answer(setting),
             Self::State => state::answer(setting),
             Self::History => history::answer(setting),
             Self::Avm => avm::answer(setting),

@@ -1,42 +1,36 @@
 //! Computes quantiles and medians of measured latencies.
 
-use crate::request::CallLatencies;
+use crate::load::CallLatencies;
 
 /// The latency quantiles and the throughput of one load test.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Figures {
-    pub(crate) claim: Quantiles,
-    /// The latency of the claim and the signature together, or of the claim alone if nothing is signed.
-    pub(crate) total: Quantiles,
+    pub(crate) latency: Quantiles,
     pub(crate) per_second: u64,
 }
 
-/// The 50th, 99th and 99.9th percentiles of latency, in microseconds.
+/// The 50th and 99th percentiles of latency, in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Quantiles {
     pub(crate) p50_us: u64,
     pub(crate) p99_us: u64,
-    pub(crate) p999_us: u64,
 }
 
 impl Figures {
     /// Computes the quantiles and the throughput of a load test. Returns `None` if no call was measured.
-    pub(crate) fn of(timed: &CallLatencies) -> Option<Self> {
-        let count = u64::try_from(timed.claim_us.len()).ok()?;
+    pub(crate) fn of(timed: CallLatencies) -> Option<Self> {
+        let count = u64::try_from(timed.spent_us.len()).ok()?;
         Some(Self {
-            claim: Quantiles::of(timed.claim_us.clone())?,
-            total: Quantiles::of(timed.total_us.clone())?,
+            latency: Quantiles::of(timed.spent_us)?,
             per_second: count.saturating_mul(1_000_000).checked_div(timed.elapsed_us)?,
         })
     }
 
     /// Returns the median of each figure over `rounds`, or `None` if there are no rounds.
     pub(crate) fn median(rounds: &[Self]) -> Option<Self> {
-        Some(Self {
-            claim: Quantiles::median(rounds, |one| one.claim)?,
-            total: Quantiles::median(rounds, |one| one.total)?,
-            per_second: median(rounds.iter().map(|one| one.per_second).collect())?,
-        })
+        let of = |figure: fn(&Self) -> u64| median(rounds.iter().map(figure).collect());
+        let latency = Quantiles { p50_us: of(|one| one.latency.p50_us)?, p99_us: of(|one| one.latency.p99_us)? };
+        Some(Self { latency, per_second: of(|one| one.per_second)? })
     }
 }
 
@@ -44,12 +38,7 @@ impl Quantiles {
     pub(crate) fn of(mut calls_us: Vec<u32>) -> Option<Self> {
         calls_us.sort_unstable();
         let of = |permille| quantile(&calls_us, permille);
-        Some(Self { p50_us: of(500)?, p99_us: of(990)?, p999_us: of(999)? })
-    }
-
-    fn median(rounds: &[Figures], pick: fn(&Figures) -> Self) -> Option<Self> {
-        let of = |quantile: fn(&Self) -> u64| median(rounds.iter().map(|round| quantile(&pick(round))).collect());
-        Some(Self { p50_us: of(|one| one.p50_us)?, p99_us: of(|one| one.p99_us)?, p999_us: of(|one| one.p999_us)? })
+        Some(Self { p50_us: of(500)?, p99_us: of(990)? })
     }
 }
 
@@ -71,23 +60,17 @@ mod tests {
 
     #[test]
     fn latency_quantiles_and_throughput_are_computed_from_unsorted_samples() {
-        let claim_us: Vec<u32> = (0..1000).rev().collect();
-        let timed = CallLatencies { total_us: claim_us.iter().map(|us| us + 10).collect(), claim_us, elapsed_us: 500_000 };
-        let figures = Figures::of(&timed).unwrap();
-        assert_eq!(figures.claim, Quantiles { p50_us: 500, p99_us: 990, p999_us: 999 });
-        assert_eq!(figures.total, Quantiles { p50_us: 510, p99_us: 1000, p999_us: 1009 });
+        let figures = Figures::of(CallLatencies { spent_us: (0..1000).rev().collect(), elapsed_us: 500_000 }).unwrap();
+        assert_eq!(figures.latency, Quantiles { p50_us: 500, p99_us: 990 });
         assert_eq!(figures.per_second, 2000);
-        assert!(Figures::of(&CallLatencies::default()).is_none());
+        assert!(Figures::of(CallLatencies::default()).is_none());
     }
 
     #[test]
     fn the_median_across_benchmark_rounds_is_computed_separately_for_each_metric() {
-        let round = |p50_us, per_second| {
-            let quantiles = Quantiles { p50_us, p99_us: 1, p999_us: 1 };
-            Figures { claim: quantiles, total: quantiles, per_second }
-        };
+        let round = |p50_us, per_second| Figures { latency: Quantiles { p50_us, p99_us: 1 }, per_second };
         let median = Figures::median(&[round(3, 10), round(1, 30), round(2, 20)]).unwrap();
-        assert_eq!((median.claim.p50_us, median.total.p50_us, median.per_second), (2, 2, 20));
+        assert_eq!((median.latency.p50_us, median.per_second), (2, 20));
         assert!(Figures::median(&[]).is_none());
     }
 }

@@ -7,11 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 
-use crate::peer::{Etcd, OfficialSignerProcess, SignerDatabase};
-use crate::request::Load;
-
-/// The numbers of concurrent callers with which each load test is run.
-pub(crate) const CALLERS: [usize; 3] = [1, 16, 64];
+use crate::load::Load;
+use crate::peer::{OfficialSignerProcess, SignerDatabase};
 
 /// The settings of a benchmark run: its working directory, its reference systems, and its length.
 #[derive(Clone, Debug)]
@@ -57,26 +54,20 @@ impl BenchSettings {
 
     /// Returns the parameters of one load test with `callers` concurrent callers.
     pub(crate) fn load(&self, callers: usize) -> Load {
-        Load { callers, millis: if self.smoke { 100 } else { 1000 }, signs: true }
+        Load { callers, millis: if self.smoke { 100 } else { 1000 } }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }
 
-    /// Starts an etcd cluster to compare Ollin with, or returns `None` if this run measures only Ollin.
-    pub(crate) fn etcd(&self, name: &str, round_trip: Duration) -> Result<Option<Etcd>> {
-        let start = |_| Etcd::start(&self.path(name), round_trip, crate::replica::payload_bytes());
-        self.peers.as_ref().map(start).transpose()
-    }
-
     /// Starts the official signer and two PostgreSQL databases for it, one with a synchronous standby and one without.
-    /// `round_trip` is added to each round trip between signer and database. Returns `None` if this run measures only Ollin.
-    pub(crate) fn official(&self, name: &str, round_trip: Duration) -> Result<Option<SignerWithDatabases>> {
+    /// Returns `None` if this run measures only Ollin.
+    pub(crate) fn official(&self, name: &str) -> Result<Option<SignerWithDatabases>> {
         let Some(peers) = &self.peers else { return Ok(None) };
         let start = |kind, standby| SignerDatabase::start(&self.path(&format!("{name}-{kind}")), standby);
         let databases = [start("alone", None)?, start("with-standby", Some(Duration::ZERO))?];
-        let urls = [databases[0].url(round_trip)?, databases[1].url(round_trip)?];
+        let urls = [databases[0].url(Duration::ZERO)?, databases[1].url(Duration::ZERO)?];
         let signer = OfficialSignerProcess::start(&self.directory, &peers.driver, &peers.modules, &urls)?;
         Ok(Some(SignerWithDatabases { signer, _databases: databases }))
     }

@@ -8,11 +8,10 @@ use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::ServerProcess;
-use crate::request::{CallLatencies, Load};
+use crate::load::{CallLatencies, Load};
 
 /// The instance of the official signer that a load test uses. Each instance has its own database connection.
 #[derive(Clone, Copy, Debug)]
@@ -28,12 +27,6 @@ pub(crate) struct OfficialSignerProcess {
     _process: ServerProcess,
     requests: ChildStdin,
     responses: BufReader<ChildStdout>,
-}
-
-#[derive(Deserialize)]
-struct SignerLatencies {
-    spent_us: Vec<u32>,
-    elapsed_us: u64,
 }
 
 impl OfficialSignerProcess {
@@ -77,12 +70,7 @@ impl OfficialSignerProcess {
 
     /// Runs a load test of the official signer's `signWithProtection` method, which claims a duty in the database and signs it.
     /// All concurrent callers are in one process, as they are in the official node.
-    pub(crate) fn load(&mut self, database: SignerInstance, load: Load) -> Result<CallLatencies> {
-        self.load_with_pauses(database, load, Duration::ZERO)
-    }
-
-    /// Runs a load test in which each caller waits for `pause` after every duty. The pause does not count towards the duty's
-    /// latency.
+    /// Each caller waits for `pause` after every duty, which does not count towards the duty's latency.
     pub(crate) fn load_with_pauses(&mut self, database: SignerInstance, load: Load, pause: Duration) -> Result<CallLatencies> {
         let at = match database {
             SignerInstance::Alone => 0,
@@ -91,8 +79,6 @@ impl OfficialSignerProcess {
         };
         let order = json!({ "database": at, "callers": load.callers, "millis": load.millis, "pause": pause.as_millis() });
         writeln!(self.requests, "{order}")?;
-        let SignerLatencies { spent_us, elapsed_us } =
-            serde_json::from_str(&self.line()?).context("the official signer's answer")?;
-        Ok(CallLatencies { total_us: spent_us.clone(), claim_us: spent_us, elapsed_us })
+        serde_json::from_str(&self.line()?).context("the official signer's answer")
     }
 }

@@ -21,7 +21,7 @@ use ollin_tests::traffic;
 use ollin_tests::world::World;
 use serde_json::json;
 
-use crate::process::memory;
+use crate::process::peak_memory_kib;
 use crate::report::{ReportSection, ms, ratio};
 use crate::sample::median;
 use crate::setting::BenchSettings;
@@ -230,6 +230,6 @@ async fn kill_while_collecting(world: &mut World, peering: &MixedCommittee) -> R
 }
 
 fn largest_peak_mib(pids: impl Iterator<Item = u32>) -> Result<u64> {
-    let peaks = pids.map(|pid| Ok(memory(pid)?.peak_kib / 1024)).collect::<Result<Vec<u64>>>()?;
+    let peaks = pids.map(|pid| Ok(peak_memory_kib(pid)? / 1024)).collect::<Result<Vec<u64>>>()?;
     peaks.into_iter().max().context("no process runs")
 }

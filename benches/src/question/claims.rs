@@ -1,67 +1,90 @@
-//! Measures the latency and throughput of claims. They are compared with etcd, the official signer, and the lower bound of one
-//! disk sync plus one round trip.
+//! Measures the latency and throughput of claims at the leader's database port, and compares them with writes to etcd.
 
-use std::time::Duration;
+use anyhow::{Result, ensure};
+use ollin_dev_l1::RollupProfile;
+use ollin_protocol::official::Family;
+use ollin_tests::drop_in::{SignerClient, SigningOutcome, attesters, statement};
+use ollin_tests::test_chain::TestChain;
 
-use anyhow::Result;
-
-use crate::fleet::{Fleet, FleetConfig};
-use crate::lower_bound::LatencyLowerBound;
-use crate::peer::SignerInstance;
+use crate::drop_in;
+use crate::peer::Etcd;
 use crate::report::{ReportSection, ms};
-use crate::request::Load;
-use crate::rounds::{Rounds, load};
-use crate::setting::{BenchSettings, CALLERS};
+use crate::rounds::Rounds;
+use crate::setting::BenchSettings;
 
-const OURS: &str = "ollin, 3 replicas";
-const UNSIGNED: &str = "ollin, 3 replicas (no signature)";
-const FIVE: &str = "ollin, 5 replicas";
-const ETCD: &str = "etcd, 3 nodes (no signature)";
-const OFFICIAL: &str = "official signer, PostgreSQL alone";
-const STANDBY: &str = "official signer, one synchronous standby";
+const KEYS: usize = 500;
+const MAX_CALLERS: usize = 64;
+/// The numbers of concurrent callers with which each load test runs.
+const CALLERS: [usize; 3] = [1, 16, MAX_CALLERS];
+const CLAIM: &str = "Ollin: a claim";
+const ETCD: &str = "etcd: a write if the key is absent";
+const DUTY: &str = "Ollin: a whole duty";
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
-    let mut rounds = Rounds::default();
-    {
-        let mut fleet = Fleet::start(&setting.path("three"), FleetConfig::default())?;
-        let etcd = setting.etcd("etcd", Duration::ZERO)?;
-        let mut official = setting.official("postgres", Duration::ZERO)?;
-        for _ in 0..setting.rounds() {
-            rounds.floor(LatencyLowerBound::measure(&setting.directory, Duration::ZERO, Duration::ZERO)?);
-            for callers in CALLERS {
-                let asked = setting.load(callers);
-                rounds.add(OURS, callers, &load(&mut fleet, asked)?)?;
-                rounds.add(UNSIGNED, callers, &load(&mut fleet, Load { signs: false, ..asked })?)?;
-                if let Some(etcd) = &etcd {
-                    rounds.add(ETCD, callers, &etcd.load(asked)?)?;
-                }
-                if let Some(official) = &mut official {
-                    rounds.add(OFFICIAL, callers, &official.signer.load(SignerInstance::Alone, asked)?)?;
-                    rounds.add(STANDBY, callers, &official.signer.load(SignerInstance::WithStandby, asked)?)?;
-                }
-            }
-        }
-    }
-    let mut five = Fleet::start(&setting.path("five"), FleetConfig { replicas: 5, ..FleetConfig::default() })?;
-    for _ in 0..setting.rounds() {
+    let rounds = drop_in::block_on(measure(setting))?;
+    let mut section = ReportSection::new("claims");
+    section.head(["call", "log entries", "callers", "p50, ms", "p99", "calls a second"]);
+    for (subject, entries) in [(CLAIM, 1), (ETCD, 1), (DUTY, 2)] {
         for callers in CALLERS {
-            rounds.add(FIVE, callers, &load(&mut five, setting.load(callers))?)?;
+            let Some(figures) = rounds.median(subject, callers) else { continue };
+            section.row([
+                subject.to_owned(),
+                entries.to_string(),
+                callers.to_string(),
+                ms(figures.latency.p50_us),
+                ms(figures.latency.p99_us),
+                figures.per_second.to_string(),
+            ]);
         }
     }
-    drop(five);
-    section(&rounds)
+    Ok(section)
 }
 
-fn section(rounds: &Rounds) -> Result<ReportSection> {
-    let mut section = ReportSection::new("claims");
-    let floor = rounds.median_floor()?;
-    section.line(format!(
-        "Floor: one fdatasync {} ms + one round trip {} ms = {} ms.",
-        ms(floor.sync_us),
-        ms(floor.round_trip_us),
-        ms(floor.total_us())
-    ));
-    Rounds::head(&mut section);
-    rounds.rows("", &mut section);
-    Ok(section)
+async fn measure(setting: &BenchSettings) -> Result<Rounds> {
+    let (site, keys) = (TestChain::start(RollupProfile::Demo, &setting.path("ours")).await?, attesters(0..KEYS));
+    let mut cluster = drop_in::prepare(&site, "cluster", &keys).await?;
+    cluster.start().await?;
+    site.wait_for_slot(cluster.create(Family::V4, &keys).await?).await?;
+    let etcd = if setting.peers.is_some() { Some(Etcd::start(&setting.path("etcd")).await?) } else { None };
+    let (leader, mut rounds, mut clients) = (cluster.leader().await?, Rounds::default(), Vec::new());
+    for _ in 0..MAX_CALLERS {
+        clients.push(drop_in::connect(&site, &cluster, leader).await?);
+    }
+    for load in (0..setting.rounds()).flat_map(|_| CALLERS).map(|callers| setting.load(callers)) {
+        let slot = start_in_next_slot(&site, &mut clients[..load.callers]).await?;
+        let claim = async |client: &mut SignerClient, number| drop_in::claim(client, &drop_in::block(&keys, slot, number)?).await;
+        rounds.add(CLAIM, load.callers, load.run(&mut clients, claim).await?)?;
+
+        let slot = start_in_next_slot(&site, &mut clients[..load.callers]).await?;
+        let sign = async |client: &mut SignerClient, number| {
+            let outcome = client.sign(&drop_in::block(&keys, slot, number)?).await?;
+            ensure!(outcome == SigningOutcome::Signed, "a duty in slot {slot} ended as {outcome:?}");
+            Ok(())
+        };
+        rounds.add(DUTY, load.callers, load.run(&mut clients, sign).await?)?;
+
+        if let Some(etcd) = &etcd {
+            // The replicas use this time to record the last signatures, which would otherwise slow down etcd.
+            site.wait_for_slot(slot + 1).await?;
+            let put = async |(): &mut (), number| {
+                let duty = drop_in::block(&keys, slot, number)?;
+                etcd.put_if_absent(&duty.key().to_string(), duty.payload.as_slice()).await
+            };
+            rounds.add(ETCD, load.callers, load.run(&mut vec![(); load.callers], put).await?)?;
+        }
+    }
+    ensure!(cluster.leader().await? == leader, "the leader has moved while it was measured: use an idle machine");
+    Ok(rounds)
+}
+
+/// Waits for the next slot, in which the login's quota of duties is unused, and returns that slot. Makes sure that the clients
+/// are connected to both ports, so that no measured call includes a handshake.
+async fn start_in_next_slot(site: &TestChain, clients: &mut [SignerClient]) -> Result<u64> {
+    let slot = site.clock.slot_now() + 1;
+    site.wait_for_slot(slot).await?;
+    for client in clients {
+        client.query(statement::VERSION, &[]).await?;
+        client.upcheck("/upcheck").await?;
+    }
+    Ok(slot)
 }

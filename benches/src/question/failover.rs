@@ -1,4 +1,4 @@
-//! Measures the time from the leader's failure to the first grant at the next leader.
+//! Measures the time from the leader's failure to the next grant that a node gets from a follower's database port.
 //!
 //! The leader fails in two ways. After `SIGKILL` its connections are reset, so the followers start an election at once (see
 //! "Leadership" in `docs/ARCHITECTURE.md`). After `SIGSTOP` the connections stay open but silent, as when a host is lost, so the
@@ -6,50 +6,66 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
+use ollin_dev_l1::{DevAccount, RollupProfile};
+use ollin_protocol::official::Family;
+use ollin_tests::cluster::TestCluster;
+use ollin_tests::drop_in::attesters;
+use ollin_tests::test_chain::{STEP_TIMEOUT, TestChain};
 
-use crate::fleet::{Fleet, FleetConfig};
+use crate::drop_in;
 use crate::plot::{ChartLine, Labels, svg};
 use crate::report::{ReportSection, ms};
-use crate::request::{BenchRequest, BenchResponse};
 use crate::sample::median;
 use crate::setting::BenchSettings;
 
 const TIMES: u64 = 100;
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
-    let mut fleet = Fleet::start(&setting.path("failover"), FleetConfig { attesters: 4, ..FleetConfig::default() })?;
+    drop_in::block_on(measure(setting))
+}
+
+async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
+    let times = usize::try_from(setting.repetitions(TIMES))?;
+    // Each failover has an attester of its own, so that no two claim the same duty.
+    let (site, keys) = (TestChain::start(RollupProfile::Demo, &setting.path("ours")).await?, attesters(0..2 * times));
+    let mut cluster = drop_in::prepare(&site, "cluster", &keys).await?;
+    cluster.use_timer_profile("one-region");
+    cluster.start().await?;
+    site.wait_for_slot(cluster.create(Family::V4, &keys).await? + 1).await?;
     let (mut killed, mut silent) = (Vec::new(), Vec::new());
-    for turn in 0..setting.repetitions(TIMES) {
-        killed.push(measure_failover(&mut fleet, Signal::SIGKILL, turn)?);
-        silent.push(measure_failover(&mut fleet, Signal::SIGSTOP, turn)?);
+    for pair in keys.chunks_exact(2) {
+        killed.extend(time_failover(&site, &mut cluster, Signal::SIGKILL, &pair[0]).await?);
+        silent.extend(time_failover(&site, &mut cluster, Signal::SIGSTOP, &pair[1]).await?);
     }
     section(killed, silent)
 }
 
-/// Kills or stops the leader's process with `signal`, and returns the microseconds until a new leader grants a claim. Restarts
-/// the old leader afterwards.
-fn measure_failover(fleet: &mut Fleet, signal: Signal, turn: u64) -> Result<u64> {
-    let old = fleet.wait_until_settled()?;
-    let others: Vec<u64> = fleet.ids().into_iter().filter(|id| *id != old).collect();
-    for id in &others {
-        fleet.send(*id, &BenchRequest::Succeed { old })?;
+/// Kills or stops the leader's process with `signal`, and returns the microseconds until a follower grants a duty of `attester`.
+/// Restarts the old leader afterwards. Returns `None` if the leadership has moved by itself before the signal.
+async fn time_failover(
+    site: &TestChain,
+    cluster: &mut TestCluster,
+    signal: Signal,
+    attester: &DevAccount,
+) -> Result<Option<u64>> {
+    cluster.wait_until_serving().await?;
+    let [leader, follower, _] = TestCluster::ids_starting_with(cluster.wait_until_settled(STEP_TIMEOUT).await?);
+    let mut client = drop_in::connect(site, cluster, follower).await?;
+    // The address serves as a random number, which spreads the failures over two heartbeat intervals.
+    tokio::time::sleep(Duration::from_millis(60) * u32::from(attester.address[0]) / 256).await;
+    if cluster.leader().await? != leader {
+        return Ok(None);
     }
-    // Vary the moment of the failure over two heartbeat intervals, in steps that do not line up with the heartbeats.
-    std::thread::sleep(Duration::from_micros(turn * 7_919 % 60_000));
-    let struck = Instant::now();
-    fleet.signal(old, signal)?;
-    let mut took = None;
-    for (id, answered, answer) in fleet.receive_from_all(&others)? {
-        let BenchResponse::Succeed { leads } = answer else { bail!("replica {id} answered {answer:?}") };
-        if leads {
-            took = Some(answered.duration_since(struck));
-        }
-    }
-    fleet.kill(old)?;
-    fleet.restart(old)?;
-    Ok(u64::try_from(took.context("nobody took over")?.as_micros())?)
+    let duty = drop_in::block(std::slice::from_ref(attester), site.clock.slot_now(), 0)?;
+    let signalled = Instant::now();
+    cluster.signal(leader, signal)?;
+    drop_in::claim(&mut client, &duty).await?;
+    let took = signalled.elapsed();
+    cluster.kill(leader)?;
+    cluster.restart(leader).await?;
+    Ok(Some(took.as_micros().try_into()?))
 }
 
 fn section(mut killed: Vec<u64>, mut silent: Vec<u64>) -> Result<ReportSection> {
@@ -60,7 +76,7 @@ fn section(mut killed: Vec<u64>, mut silent: Vec<u64>) -> Result<ReportSection> 
     let ninetieth = |times: &[u64]| times.get(times.len() * 9 / 10).copied().unwrap_or(0);
     let longest = |times: &[u64]| times.last().copied().unwrap_or(0);
     for (what, times) in [("its process is killed", &killed), ("it falls silent", &silent)] {
-        let middle = median(times.clone()).context("nothing was struck")?;
+        let middle = median(times.clone()).context("no failover was measured")?;
         section.row([what.to_owned(), ms(middle), ms(ninetieth(times)), ms(longest(times)), format!("{} times", times.len())]);
     }
     let labels = Labels { title: "From a leader's death to the next grant", x: "ms", y: "% of the deaths" };

@@ -17,7 +17,7 @@ use ollin_tests::world::World;
 use ollin_tests::{contract, traffic};
 use serde_json::{Value, json};
 
-use crate::process::memory;
+use crate::process::peak_memory_kib;
 use crate::report::{ReportSection, ms, ratio};
 use crate::sample::median;
 use crate::setting::BenchSettings;
@@ -97,7 +97,7 @@ async fn measure(setting: &BenchSettings, (megabytes, pending): (u64, u64)) -> R
         witnesses.push(timed(leader.public().call::<Value>("node_getLowNullifierMembershipWitness", absent)).await?);
     }
     let blocks = next_blocks_us(&world, leader, if setting.smoke { 0 } else { usize::try_from(BLOCKS)? }).await?;
-    let peaks = world.replicas().iter().filter_map(ReplicaProcess::child).map(|child| Ok(memory(child.pid())?.peak_kib / 1024));
+    let peaks = world.replicas().iter().filter_map(ReplicaProcess::child).map(|child| Ok(peak_memory_kib(child.pid())? / 1024));
     let peak_mib = peaks.collect::<Result<Vec<u64>>>()?.into_iter().max().context("no replica runs")?;
     world.stop().await?;
     std::fs::remove_dir_all(place)?;

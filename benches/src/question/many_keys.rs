@@ -144,7 +144,7 @@ impl MeasuredCluster {
     /// Returns the highest resident memory that any replica has had.
     fn peak_kib(&self) -> Result<u64> {
         self.cluster.replicas.iter().try_fold(0, |peak, replica| {
-            Ok(process::memory(replica.child().context("a replica has ended")?.pid())?.peak_kib.max(peak))
+            Ok(process::peak_memory_kib(replica.child().context("a replica has ended")?.pid())?.max(peak))
         })
     }
 }

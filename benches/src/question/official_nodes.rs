@@ -12,9 +12,9 @@ use ollin_tests::test_chain::TestChain;
 use serde_json::json;
 
 use crate::drop_in::{self, PAUSE};
+use crate::load::Load;
 use crate::peer::{OfficialSignerProcess, SignerInstance};
 use crate::report::{ReportSection, ms, ratio};
-use crate::request::Load;
 use crate::rounds::Rounds;
 use crate::setting::BenchSettings;
 
@@ -44,7 +44,7 @@ enum Keys {
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     let mut section = ReportSection::new("official-nodes");
-    let Some(mut official) = setting.official("postgres", Duration::ZERO)? else {
+    let Some(mut official) = setting.official("postgres")? else {
         section.line("Not measured: it needs the official signer.");
         return Ok(section);
     };
@@ -72,7 +72,7 @@ async fn measure(setting: &BenchSettings, official: &mut OfficialSignerProcess, 
         let load = setting.load(callers);
         let load = Load { millis: load.millis * 2, ..load };
         for subject in (0..setting.rounds()).flat_map(|_| &subjects) {
-            rounds.add(&subject.name(), callers, &official.load_with_pauses(subject.database, load, pause)?)?;
+            rounds.add(&subject.name(), callers, official.load_with_pauses(subject.database, load, pause)?)?;
         }
         if callers == 1 {
             let is_at_leader =
@@ -110,10 +110,10 @@ fn tables(subjects: &[Subject], rounds: &Rounds, section: &mut ReportSection) ->
         let name = keys.with(connection);
         rounds.median(&name, callers).with_context(|| format!("{name} was not measured"))
     };
-    let p50_us = |keys, connection| figures(keys, connection, 1).map(|figures| figures.total.p50_us);
+    let p50_us = |keys, connection| figures(keys, connection, 1).map(|figures| figures.latency.p50_us);
     section.head(["keys", "database", "a duty: p50, ms", "p99", "p50 over PostgreSQL's", "48 callers: duties a second"]);
     for Subject { keys, connection, .. } in subjects {
-        let (one, burst) = (figures(*keys, connection, 1)?.total, figures(*keys, connection, BURST)?.per_second);
+        let (one, burst) = (figures(*keys, connection, 1)?.latency, figures(*keys, connection, BURST)?.per_second);
         let over_postgres = ratio(one.p50_us, p50_us(Keys::Node, POSTGRES)?);
         section.row([
             keys.name().to_owned(),

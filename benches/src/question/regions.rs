@@ -15,10 +15,10 @@ use ollin_tests::test_chain::TestChain;
 use serde_json::json;
 
 use crate::drop_in::{self, PAUSE};
+use crate::load::Load;
 use crate::peer::{OfficialSignerProcess, SignerDatabase, SignerInstance};
 use crate::proxy::DelayProxy;
 use crate::report::{ReportSection, ms, ratio};
-use crate::request::Load;
 use crate::rounds::Rounds;
 use crate::setting::BenchSettings;
 
@@ -44,7 +44,7 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     for (_, region) in NODES {
         let figures = |setup| rounds.median(&format!("{region}, {setup}"), 1).context("a setup was not measured");
         for setup in SETUPS {
-            let (own, reference) = (figures(setup)?.total, figures(SETUPS[0])?.total);
+            let (own, reference) = (figures(setup)?.latency, figures(SETUPS[0])?.latency);
             let round_trips = ratio(own.p50_us, ROUND_TRIP.as_micros().try_into()?);
             section.row([
                 region.into(),
@@ -80,7 +80,7 @@ async fn measure(setting: &BenchSettings, mut official: OfficialSignerProcess, p
     }
     let (mut rounds, load) = (Rounds::default(), setting.load(1));
     for (name, signer) in (0..setting.rounds()).flat_map(|_| &subjects) {
-        rounds.add(name, 1, &official.load_with_pauses(*signer, Load { millis: load.millis * 3, ..load }, PAUSE)?)?;
+        rounds.add(name, 1, official.load_with_pauses(*signer, Load { millis: load.millis * 3, ..load }, PAUSE)?)?;
     }
     ensure!(cluster.leader().await? == leader, "the leader has moved while it was measured: use an idle machine");
     Ok(rounds)
