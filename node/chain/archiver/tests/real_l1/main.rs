@@ -160,6 +160,13 @@ async fn the_archiver_syncs_checkpoints_and_inbox_messages_across_a_reorg_and_a_
     let again = proposer.publish(PublishMode::Honest).await;
     let view = archiver.at_checkpoint(2).await;
     assert_eq!(view.tip.chain, again.built.state);
+    // The chain is as long as it was before this proposal, but the slot must not count as missed.
+    let rollup = RollupBasics::connect(l1_config(&dev), None).await.unwrap();
+    let slot_end = rollup.schedule().slot_end(again.slot);
+    let head =
+        until("the slot's end", MAX_WAIT, async || rollup.head().await.ok().filter(|head| head.timestamp >= slot_end)).await;
+    assert!(rollup.has_checkpoint_in(again.slot, &head).await.unwrap());
+    assert!(!rollup.has_checkpoint_in(again.slot.previous().unwrap(), &head).await.unwrap());
     assert_eq!(archiver.handle.checkpoint(second).unwrap().unwrap().header, again.built.header);
 
     // A restarted archiver resumes from its store, and an archiver with an empty store reaches the same state.

@@ -87,8 +87,8 @@ impl MissedDutyRecorder {
 
     /// Checks whether L1 has gained a checkpoint in `slot`. Returns `None` if the endpoints respond but cannot tell.
     async fn has_checkpoint(&self, slot: Slot, head: &L1Block) -> Result<Option<bool>, L1Error> {
-        match self.sources.chain.rollup.has_grown_in(slot, head).await {
-            Ok(has_grown) => Ok(Some(has_grown)),
+        match self.sources.chain.rollup.has_checkpoint_in(slot, head).await {
+            Ok(has_checkpoint) => Ok(Some(has_checkpoint)),
             Err(error @ L1Error::Unreachable(_)) => Err(error),
             Err(error) => {
                 tracing::warn!(%slot, %error, "cannot read from L1 whether the slot had a checkpoint");
