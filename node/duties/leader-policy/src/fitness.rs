@@ -54,8 +54,8 @@ pub struct HealthReport {
     pub l1_endpoints_up: u16,
     /// The number of the latest L1 block that the replica has seen.
     pub l1_head: Option<u64>,
-    /// The delay between the latest L1 block's timestamp and the time the replica first saw it by its own wall clock, in
-    /// milliseconds.
+    /// The delay between an L1 block's timestamp and the time the replica first saw it by its own wall clock, in milliseconds.
+    /// It is the least of the last three blocks' delays.
     pub l1_head_delay_ms: Option<i64>,
     /// The last L1 block that the replica's archiver has synced.
     pub archiver_block: Option<u64>,

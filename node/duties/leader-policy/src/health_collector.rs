@@ -1,5 +1,6 @@
 //! Collects the measurements for this replica's own health report.
 
+use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -12,6 +13,8 @@ use crate::signers::SigningFaults;
 
 /// The interval between reads of the free disk space.
 const DISK_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The number of recent L1 blocks by whose delays the clock is judged.
+const DELAY_SAMPLES: usize = 3;
 
 /// A collector of this replica's health data. It covers the L1 endpoints, the archiver, the clock, the disk and the signers.
 pub(super) struct HealthCollector {
@@ -20,7 +23,7 @@ pub(super) struct HealthCollector {
     log: SigningLog,
     directory: PathBuf,
     head: Option<u64>,
-    head_delay_ms: Option<i64>,
+    head_delays: HeadDelays,
     disk_free: Option<u64>,
     disk_read: Instant,
 }
@@ -29,7 +32,7 @@ impl HealthCollector {
     pub(super) fn new(log: &SigningLog, chain: Option<&ChainHandles>, directory: PathBuf) -> Self {
         let (log, chain) = (log.clone(), chain.cloned());
         let disk_free = measure_free_bytes(&directory);
-        Self { chain, log, directory, head: None, head_delay_ms: None, disk_free, disk_read: Instant::now() }
+        Self { chain, log, directory, head: None, head_delays: HeadDelays::default(), disk_free, disk_read: Instant::now() }
     }
 
     /// Waits for the next update of the L1 head feed.
@@ -54,7 +57,7 @@ impl HealthCollector {
             let number = head.number.get();
             // Skip the first head, which may be old. Each later head was just produced, so its delay measures our clock's offset.
             if self.head.is_some_and(|known| known < number) {
-                self.head_delay_ms = Some(delay_ms(head.timestamp));
+                self.head_delays.add(delay_ms(head.timestamp));
             }
             self.head = self.head.max(Some(number));
         }
@@ -70,13 +73,29 @@ impl HealthCollector {
             l1_endpoints: count(endpoints.len()),
             l1_endpoints_up: count(endpoints.iter().filter(|endpoint| endpoint.healthy).count()),
             l1_head,
-            l1_head_delay_ms: self.head_delay_ms,
+            l1_head_delay_ms: self.head_delays.least_ms(),
             // A replica without an archiver has nothing to sync, so it reports no lag.
             archiver_block: view.as_ref().map_or(l1_head, |view| view.synced_at.map(|head| head.number.get())),
             archiver_fault: view.is_some_and(|view| view.fault.is_some()),
             peers: chain.peers.as_ref().map(|peers| count(*peers.borrow())),
             ..own
         }
+    }
+}
+
+/// The delays, in milliseconds, with which this replica has seen the last L1 blocks.
+#[derive(Debug, Default)]
+struct HeadDelays(VecDeque<i64>);
+
+impl HeadDelays {
+    fn add(&mut self, delay_ms: i64) {
+        self.0.truncate(DELAY_SAMPLES - 1);
+        self.0.push_front(delay_ms);
+    }
+
+    /// Returns the least delay. An endpoint may deliver a single block late, whereas a wrong clock shifts every delay.
+    fn least_ms(&self) -> Option<i64> {
+        self.0.iter().copied().min()
     }
 }
 
@@ -91,4 +110,26 @@ fn measure_free_bytes(directory: &PathBuf) -> Option<u64> {
     let free = stat.blocks_available().saturating_mul(stat.fragment_size());
     metrics::gauge!("ollin_disk_free_bytes").set(free as f64);
     Some(free)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reported_ms(delays_ms: &[i64]) -> Option<i64> {
+        let mut delays = HeadDelays::default();
+        delays_ms.iter().for_each(|delay_ms| delays.add(*delay_ms));
+        delays.least_ms()
+    }
+
+    #[test]
+    fn two_late_l1_blocks_are_not_taken_for_a_wrong_clock_but_three_are() {
+        assert_eq!(reported_ms(&[1000, 3200, 4000]), Some(1000));
+        assert_eq!(reported_ms(&[1000, 3200, 4000, 3500]), Some(3200));
+    }
+
+    #[test]
+    fn a_clock_that_falls_behind_shows_with_the_next_l1_block() {
+        assert_eq!(reported_ms(&[1000, 1100, -5000]), Some(-5000));
+    }
 }
