@@ -260,6 +260,21 @@ tests:
       - {expr: 'count(ALERTS{alertname="OllinProposalSkipped", alertstate="firing"})', eval_time: 6m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="OllinProposalSkipped"})', eval_time: 70m, exp_samples: []}
 
+  - name: a rare proposer's missed proposal raises one alert, and a frequent proposer's raises none
+    interval: 1m
+    input_series:
+      - {series: 'ollin_duties_total{cluster="rare", kind="proposal", result="missed"}', values: 0x4 1x90}
+      - {series: 'ollin_duties_total{cluster="rare", kind="proposal", result="done"}', values: 3x95}
+      - {series: 'ollin_duties_total{cluster="frequent", kind="proposal", result="missed"}', values: 0x4 1x90}
+      - {series: 'ollin_duties_total{cluster="frequent", kind="proposal", result="done"}', values: 0+1x95}
+      - {series: 'ollin_duties_total{cluster="skipping", kind="proposal", result="missed"}', values: 0x4 1x90}
+      - {series: 'ollin_proposals_skipped_total{cluster="skipping"}', values: 0x4 1x90}
+    promql_expr_test:
+      - expr: count by (cluster) (ALERTS{alertname="OllinProposalMissed", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{cluster="rare"}', value: 1}]
+      - {expr: 'count(ALERTS{alertname="OllinProposalMissed"})', eval_time: 70m, exp_samples: []}
+
   - name: the first refusal of a transaction pages, and a wrong password does not
     interval: 1m
     input_series:

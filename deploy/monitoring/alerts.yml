@@ -53,6 +53,17 @@ groups:
           summary: No official node asked for the proposal of a slot. Check the nodes' peers, their sync and their publishers' funds.
           runbook: docs/trouble.md#missed-duties
 
+      # OllinFewDutiesDone needs two misses in six hours, which a cluster that proposes once in days never reaches.
+      - alert: OllinProposalMissed
+        expr: |
+          max by (cluster) (increase(ollin_duties_total{kind="proposal", result="missed"}[1h])) > 0
+          unless max by (cluster) (increase(ollin_duties_total{kind="proposal", result="done"}[1h])) > 0
+          unless max by (cluster) (increase(ollin_proposals_skipped_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Every proposal of the last hour was missed. `ollin duties missed` gives the reason.
+          runbook: docs/trouble.md#missed-duties
+
       - alert: OllinAttesterFrozen
         expr: max by (cluster) (ollin_warning{code="frozen"})
         labels: {severity: critical}
