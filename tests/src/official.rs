@@ -105,8 +105,8 @@ impl OfficialNodeProcess {
         Self::start(recipe).await
     }
 
-    /// Starts an official validator that builds checkpoints even without transactions. The environment variables in `signing`
-    /// configure how it signs.
+    /// Starts an official validator that, as on mainnet, wants a transaction in each block but builds empty checkpoints too. The
+    /// environment variables in `signing` configure how it signs.
     ///
     /// # Errors
     /// As [`Self::follower`].
@@ -119,7 +119,7 @@ impl OfficialNodeProcess {
         let mut recipe = recipe(facts, directory)?;
         recipe.arguments.push("--sequencer".into());
         let mut settings =
-            vec![("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true"), ("SEQ_MIN_TX_PER_BLOCK", "0"), ("P2P_MIN_TX_POOL_AGE_MS", "0")];
+            vec![("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true"), ("SEQ_MIN_TX_PER_BLOCK", "1"), ("P2P_MIN_TX_POOL_AGE_MS", "0")];
         if !matches!(peers, PeerDiscovery::None) {
             settings.extend(LOOPBACK_P2P_SETTINGS);
         }
@@ -189,6 +189,11 @@ impl OfficialNodeProcess {
         self.rpc.with_long_timeout()
     }
 
+    /// Returns a client for the node's admin port.
+    pub fn admin(&self) -> Rpc {
+        self.admin.clone()
+    }
+
     pub fn log(&self) -> &Path {
         self.child.log()
     }
@@ -216,6 +221,17 @@ impl OfficialNodeProcess {
             Err(fault) => Err(anyhow::Error::new(fault).context(child.tail(20))),
         }
     }
+}
+
+/// Returns the settings that divide the rollup's slots as on mainnet, where a block takes a twelfth of a slot and L1 gets half.
+///
+/// A node of 4.1.2 builds no empty checkpoint if a block has less than two seconds. Slots under 24 s therefore get blocks of two
+/// seconds, and leave a quarter of the slot to L1.
+pub fn mainnet_timetable(facts: &DevL1Info) -> [(&'static str, String); 2] {
+    let slot_s = facts.slot_duration;
+    let (block_s, publishing_s) = if slot_s < 24 { (2, slot_s / 4) } else { (slot_s / 12, slot_s / 2) };
+    [("SEQ_BLOCK_DURATION_MS", block_s * 1000), ("SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", publishing_s)]
+        .map(|(name, value)| (name, value.to_string()))
 }
 
 /// Returns the path of the script that launches official software. It comes from `OLLIN_OFFICIAL_NODE`, which `tests/run` sets.

@@ -5,15 +5,23 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use alloy::primitives::{Address, B256, Bytes, U256, keccak256};
+use alloy::sol_types::SolCall;
 use anyhow::{Context, Result};
 use ollin_chaos::OutletHistory;
-use ollin_dev_l1::{DevL1, DevL1Info, FundedAccounts, NextRollup, Options, RollupProfile};
+use ollin_dev_l1::{DevAccount, DevL1, DevL1Info, FundedAccounts, NextRollup, Options, RollupProfile};
 use parking_lot::Mutex;
+use serde_json::json;
 
 use crate::chain::{L1RollupReader, LandedCheckpoint};
 use crate::clock::SlotClock;
 use crate::drop_in::{TestRollup, TypedDataContracts};
+use crate::rpc::Rpc;
 use crate::wait::until;
+
+alloy::sol! {
+    function getProposerAt(uint256 timestamp) external returns (address);
+}
 
 /// The timeout for any step of a test. An idle machine needs only seconds for each.
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(180);
@@ -95,6 +103,32 @@ impl TestChain {
     /// When the registry already lists the rollup.
     pub async fn make_canonical(&self, rollup: &TestRollup) -> Result<()> {
         Ok(self.l1.make_canonical(rollup.address()).await?)
+    }
+
+    /// Makes Ollin treat the first rollup as one of a later release, by changing its verification key tree root.
+    ///
+    /// # Errors
+    /// When L1 does not answer.
+    pub async fn imitate_later_release(&self) -> Result<()> {
+        let position = U256::from_be_bytes(keccak256("aztec.stf.storage").0) + U256::from(3);
+        self.rpc()?
+            .call::<bool>("anvil_setStorageAt", json!([self.rollup.address, position, B256::repeat_byte(7)]))
+            .await
+            .map(drop)
+    }
+
+    /// Returns the validator that proposes `slot` on the first rollup.
+    ///
+    /// # Errors
+    /// When L1 does not answer, or the slot's committee is not known yet.
+    pub async fn proposer(&self, slot: u64) -> Result<&DevAccount> {
+        let call = Bytes::from(getProposerAtCall { timestamp: U256::from(self.clock.slot_start(slot)) }.abi_encode());
+        let word = self.rpc()?.call("eth_call", json!([{"to": self.rollup.address, "data": call}, "latest"])).await?;
+        self.l1_info().validators.iter().find(|key| key.address == Address::from_word(word)).context("the proposer's key")
+    }
+
+    fn rpc(&self) -> Result<Rpc> {
+        Ok(Rpc::new(self.l1_info().rpc_url.as_str())?.with_long_timeout())
     }
 
     /// Returns all checkpoints on L1, keyed by slot.

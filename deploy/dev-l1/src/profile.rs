@@ -26,6 +26,8 @@ pub enum RollupProfile {
     Prune,
     /// The rollup has 6 s slots and a committee of four. A slashing round has eight slots, and votes on the round before it.
     Votes,
+    /// The rollup has a committee of four and 36 s slots, in which official nodes can keep mainnet's timetable on two cores.
+    Timetable,
 }
 
 /// The L2 accounts that own fee juice (Aztec's fee token) at genesis. If there are none, no private-only transaction can be paid
@@ -58,6 +60,7 @@ impl RollupProfile {
             Self::Committee => "committee",
             Self::Prune => "prune",
             Self::Votes => "votes",
+            Self::Timetable => "timetable",
         }
     }
 
@@ -66,7 +69,7 @@ impl RollupProfile {
         match self {
             Self::Real => 48,
             Self::Demo | Self::Failover | Self::Prune => 1,
-            Self::Committee | Self::Votes => 4,
+            Self::Committee | Self::Votes | Self::Timetable => 4,
         }
     }
 
@@ -92,6 +95,7 @@ impl RollupProfile {
             Self::Real => 72,
             Self::Demo | Self::Prune | Self::Votes => 6,
             Self::Failover | Self::Committee => 12,
+            Self::Timetable => 36,
         }
     }
 
@@ -100,7 +104,7 @@ impl RollupProfile {
     pub(crate) fn proof_submission_epochs(self) -> u64 {
         match self {
             Self::Real => 1,
-            Self::Demo | Self::Failover | Self::Committee | Self::Votes => 10_000,
+            Self::Demo | Self::Failover | Self::Committee | Self::Votes | Self::Timetable => 10_000,
             Self::Prune => 1,
         }
     }

@@ -13,7 +13,9 @@ use tokio::task::JoinSet;
 use crate::clock::{now_ms, sleep_until_ms};
 use crate::cluster::TestCluster;
 use crate::drop_in::statement::Schema;
-use crate::drop_in::{CompanionProcess, NodeSettings, Pace, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode};
+use crate::drop_in::{
+    CompanionProcess, NodeSettings, Pace, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TransactionPool,
+};
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 use crate::world::World;
@@ -62,8 +64,13 @@ async fn play_every_slot(node: TestNode<'static>, pace: Pace, completed: Rc<RefC
         is_signed
     };
     let play = async |slot| {
-        let routine =
-            SlotRoutine { clock: rollup.clock, slot, proposer: attesters.first().cloned(), committee: attesters.clone() };
+        let routine = SlotRoutine {
+            clock: rollup.clock,
+            slot,
+            proposer: attesters.first().cloned(),
+            committee: attesters.clone(),
+            pool: TransactionPool::Filled,
+        };
         routine.play(pace, &sign).await;
     };
     // A slot that hangs must not delay the next one.

@@ -109,7 +109,8 @@ impl<'a> TestNode<'a> {
 }
 
 impl NodeSettings {
-    fn client(&self) -> Result<SignerClient> {
+    /// Returns a test client with these settings, which has not connected yet.
+    pub fn client(&self) -> Result<SignerClient> {
         let mut client = SignerClient::new(self.access.clone(), Family::V5, self.rollup.contracts)?;
         (client.node_id, client.schema, client.signer_path) = (self.id.to_owned(), self.schema, self.access.signer_token());
         Ok(client)

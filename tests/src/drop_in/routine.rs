@@ -21,6 +21,15 @@ pub struct SlotRoutine {
     pub proposer: Option<DevAccount>,
     /// The provider's attesters in the slot's committee.
     pub committee: Vec<DevAccount>,
+    pub pool: TransactionPool,
+}
+
+/// The state of the nodes' pools while they build a slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransactionPool {
+    Filled,
+    /// The nodes wait for transactions, and build an empty block in the last sub-slot.
+    Empty,
 }
 
 /// A node's speed compared with the other node of its pair.
@@ -67,12 +76,14 @@ impl SlotRoutine {
 
     /// Returns the Unix time in milliseconds of the request for a duty. The recorded times are scaled to the slot's length.
     fn request_ms(&self, kind: TestDutyKind, pace: Pace) -> u64 {
+        // With an empty pool, a node asks for block 0 about 55 s into mainnet's 72 s, and makes its checkpoint right after it.
+        let (block, checkpoint) = if self.pool == TransactionPool::Filled { (32, 620) } else { (764, 780) };
         let thousandths_of_slot = match kind {
             GovernanceVote | SlashingVote => 15,
-            Block(_) => 32,
-            Checkpoint => 620,
-            Attestation => 634,
-            Bundle => 664,
+            Block(_) => block,
+            Checkpoint => checkpoint,
+            Attestation => checkpoint + 14,
+            Bundle => checkpoint + 44,
         };
         let lag = if pace == Pace::Slower { 30 } else { 0 };
         Self::start_ms(&self.clock, self.slot) + self.clock.slot_duration * (thousandths_of_slot + lag)

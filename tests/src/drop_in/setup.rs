@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::access::NodeAccess;
 use super::keys::keystore;
 use super::manual;
-use crate::official::{OfficialNodeProcess, PeerDiscovery};
+use crate::official::{OfficialNodeProcess, PeerDiscovery, mainnet_timetable};
 use crate::test_chain::TestChain;
 
 /// The signing configuration of one official node.
@@ -82,13 +82,16 @@ impl SigningSetup {
         self
     }
 
-    /// Starts a complete official node with this configuration. It reuses the data of any earlier node with the same `name`.
+    /// Starts a complete official node with this configuration and mainnet's timetable. It reuses the data of any earlier node
+    /// with the same `name`.
     ///
     /// # Errors
     /// When the node fails to start.
     pub async fn start(self, site: &TestChain, name: &str, peers: PeerDiscovery<'_>) -> Result<OfficialNodeProcess> {
         let directory = site.directory.join(name);
-        OfficialNodeProcess::validator(site.l1_info(), &directory, self.install(&directory)?, peers).await
+        let mut settings = self.install(&directory)?;
+        settings.extend(mainnet_timetable(site.l1_info()).map(|(name, value)| (name.to_owned(), value)));
+        OfficialNodeProcess::validator(site.l1_info(), &directory, settings, peers).await
     }
 
     /// Writes the keystore and a host name resolution script into `directory`, and returns the environment variables for the

@@ -27,6 +27,7 @@ mod lagging_time;
 mod leader_kill;
 mod leader_removal;
 mod leadership;
+mod mainnet;
 mod member_kills;
 mod members;
 mod memory;

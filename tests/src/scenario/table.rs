@@ -1,9 +1,10 @@
 //! The list of all scenarios. `.config/nextest.toml` says when each of them runs.
 
-use ollin_dev_l1::RollupProfile::{Committee, Demo, Failover, Prune, Real, Votes};
+use ollin_dev_l1::RollupProfile::{Committee, Demo, Failover, Prune, Real, Timetable, Votes};
 
 use super::Body::{InWorld, OnChain};
 use super::Replicas::{FirstRelease, Following, NeverSigning, Signing, SigningWithProver, Unstarted, UnstartedOnSepolia};
+use super::mainnet::TestVersion;
 use super::providers_year::OllinRelease;
 use super::*;
 use crate::failpoint::Failpoint;
@@ -203,6 +204,15 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "official-nodes", rollup: Committee, needs_official_node: true,
         shows: "A pair of official nodes works in a committee with its keys in the cluster",
         body: OnChain(|chain, options| Box::pin(official_nodes::run_scenario(chain, options.form))) },
+    Scenario { name: "mainnet-4", rollup: Timetable, needs_official_node: true,
+        shows: "Official nodes with the settings of mainnet lose no slot to kills, a drain or a new key, and an empty publisher alerts",
+        body: OnChain(|chain, _| Box::pin(mainnet::run_official(chain))) },
+    Scenario { name: "mainnet-5", rollup: Timetable, needs_official_node: false,
+        shows: "Test nodes of version 5 pass the schedule of mainnet-4",
+        body: OnChain(|chain, _| Box::pin(mainnet::run_test_nodes(chain, TestVersion::Five))) },
+    Scenario { name: "mainnet-6", rollup: Timetable, needs_official_node: false,
+        shows: "Test nodes of version 6 pass the schedule of mainnet-4",
+        body: OnChain(|chain, _| Box::pin(mainnet::run_test_nodes(chain, TestVersion::Six))) },
     Scenario { name: "official-move", rollup: Failover, needs_official_node: true,
         shows: "Official nodes move from PostgreSQL to the cluster and back as the manual says",
         body: OnChain(|chain, _| Box::pin(official_move::run_scenario(chain))) },

@@ -33,6 +33,7 @@ impl Trace {
         SlotRoutine {
             clock: SlotClock { genesis_time: 0, slot_duration, ethereum_slot_duration },
             slot: SLOT,
+            pool: TransactionPool::Filled,
             proposer: Some(duties[0].attester.clone()),
             committee: duties.into_iter().filter(|duty| duty.kind == Attestation).map(|duty| duty.attester).collect(),
         }

@@ -79,13 +79,10 @@ impl HostileProposal {
         blob: BlobCommitment,
     ) -> Result<u64> {
         let (l1, rollup) = (Rpc::new(chain.info().rpc_url.as_str())?.with_long_timeout(), chain.info().rollup);
-        l1.call::<Value>("anvil_setStorageAt", json!([rollup, CHECK_BLOB_SLOT, B256::ZERO])).await?;
         l1.call::<Value>("anvil_setBalance", json!([HOSTILE_PUBLISHER, U256::from(u128::MAX)])).await?;
         l1.call::<Value>("anvil_impersonateAccount", json!([HOSTILE_PUBLISHER])).await?;
         let number = read(&l1, rollup, getPendingCheckpointNumberCall {}).await? + 1;
-        let unsigned = unsigned(chain, &l1, (slot, number), blob).await?;
-        let committee = read(&l1, rollup, getCommitteeAtCall { timestamp: U256::from(unsigned.args.header.timestamp) }).await?;
-        let calldata = self.encode(&self.sign(unsigned, &committee, key)?);
+        let calldata = self.calldata(chain, slot, key, blob).await?;
         let (to, calldata): (Address, Bytes) = match self.route {
             ProposalRoute::Direct => (rollup, calldata.into()),
             ProposalRoute::Assembled => (chain.install_inverter().await?, calldata.into_iter().map(|byte| !byte).collect()),
@@ -96,6 +93,22 @@ impl HostileProposal {
         let receipt = until("the proposal's receipt", Duration::from_secs(20), look).await?;
         ensure!(read(&l1, rollup, getPendingCheckpointNumberCall {}).await? == number, "the rollup did not take it: {receipt}");
         Ok(number)
+    }
+
+    /// Returns the calldata of the `propose` call, and makes the rollup accept it without its blob.
+    pub(in crate::scenario) async fn calldata(
+        self,
+        chain: &DevL1,
+        slot: u64,
+        key: B256,
+        blob: BlobCommitment,
+    ) -> Result<Vec<u8>> {
+        let (l1, rollup) = (Rpc::new(chain.info().rpc_url.as_str())?.with_long_timeout(), chain.info().rollup);
+        l1.call::<Value>("anvil_setStorageAt", json!([rollup, CHECK_BLOB_SLOT, B256::ZERO])).await?;
+        let number = read(&l1, rollup, getPendingCheckpointNumberCall {}).await? + 1;
+        let unsigned = unsigned(chain, &l1, (slot, number), blob).await?;
+        let committee = read(&l1, rollup, getCommitteeAtCall { timestamp: U256::from(unsigned.args.header.timestamp) }).await?;
+        Ok(self.encode(&self.sign(unsigned, &committee, key)?))
     }
 
     fn sign(self, mut call: ProposeCall, committee: &[Address], key: B256) -> Result<ProposeCall> {

@@ -1,20 +1,18 @@
 //! A cluster with automatic admission and two rollups. The second rollup is the one with validators and checkpoints.
 
-use alloy::primitives::{Address, B256, U256, keccak256};
+use alloy::primitives::Address;
 use anyhow::{Context, Result};
 use ollin_dev_l1::{DevAccount, NextRollup};
 use ollin_protocol::official::Family;
 use ollin_schema::view::DutyList;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::cluster::{CommandOutput, TestCluster};
 use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, attesters, retry};
-use crate::rpc::Rpc;
 use crate::test_chain::TestChain;
 
 pub(super) struct KeysFixture<'a> {
     pub(super) site: &'a TestChain,
-    pub(super) l1: Rpc,
     pub(super) cluster: TestCluster,
     /// The 1,500 keys for the replicas' keystore. The cluster starts with the first thousand.
     pub(super) keys: Vec<DevAccount>,
@@ -23,17 +21,14 @@ pub(super) struct KeysFixture<'a> {
 impl<'a> KeysFixture<'a> {
     pub(super) async fn start(site: &'a TestChain) -> Result<Self> {
         let first = site.deploy_rollup(NextRollup::default()).await?;
-        // With another verification key tree root, Ollin treats the development rollup as one of a later release.
-        let l1 = Rpc::new(site.l1_info().rpc_url.as_str())?.with_long_timeout();
-        let position = U256::from_be_bytes(keccak256("aztec.stf.storage").0) + U256::from(3);
-        l1.call::<bool>("anvil_setStorageAt", json!([site.rollup.address, position, B256::repeat_byte(7)])).await?;
+        site.imitate_later_release().await?;
         let keys = attesters(0..1_500);
         let mut cluster = TestCluster::prepare(site, "cluster", &keys[..1_000]).await?;
         cluster.set_env("ROLLUP_CONTRACT_ADDRESS", &first.address().to_string());
         cluster.set_env("OLLIN_AUTO_ADMIT", "true");
         cluster.start().await?;
         cluster.create(Family::V5, &keys[..1_000]).await?;
-        let stage = Self { site, l1, cluster, keys };
+        let stage = Self { site, cluster, keys };
         let add = format!("rollup add {} --accept unheard", site.rollup.address);
         let added = retry("the second rollup", async || stage.ollin(&add).await?.ensure_success()).await?;
         site.wait_for_slot(added.json["floor"].as_u64().context("the rollup has no floor")?).await?;

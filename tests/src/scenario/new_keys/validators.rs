@@ -1,6 +1,6 @@
 //! Tests the admission of validators from inserts, while the test itself is another signer that publishes checkpoints.
 
-use alloy::primitives::{B256, U256};
+use alloy::primitives::B256;
 use anyhow::{Context, Result, ensure};
 use ollin_dev_l1::DevAccount;
 use ollin_protocol::blob::BlobCommitment;
@@ -8,11 +8,7 @@ use ollin_protocol::blob::BlobCommitment;
 use super::fixture::KeysFixture;
 use crate::drop_in::{SigningOutcome, TestDuty, TestDutyKind, attester, keystore, retry};
 use crate::report::ScenarioOutcome;
-use crate::scenario::hostile_checkpoints::proposal::{CorruptedField, HostileProposal, ProposalRoute, read};
-
-alloy::sol! {
-    function getProposerAt(uint256 timestamp) external returns (address);
-}
+use crate::scenario::hostile_checkpoints::proposal::{CorruptedField, HostileProposal, ProposalRoute};
 
 pub(super) async fn admit_and_watch(stage: &KeysFixture<'_>, outcome: &mut ScenarioOutcome) -> Result<()> {
     let (busy, stranger) = (publish(stage, None).await?, attester(3_000));
@@ -56,9 +52,7 @@ async fn publish(stage: &KeysFixture<'_>, further: Option<&DevAccount>) -> Resul
     retry("another signer's checkpoint", async || {
         let slot = site.clock.slot_now() + 1;
         site.wait_for_slot(slot).await?;
-        let call = getProposerAtCall { timestamp: U256::from(site.clock.slot_start(slot)) };
-        let proposer = read(&stage.l1, site.rollup.address, call).await?;
-        let key = site.l1_info().validators.iter().find(|key| key.address == proposer).context("the proposer's key")?;
+        let key = site.proposer(slot).await?;
         proposal.send_with_blob(&site.l1, slot, key.private_key, BlobCommitment::ZERO_BLOB).await?;
         Ok(key.clone())
     })

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ledger::Ledger;
 use crate::clock::{now_ms, sleep_until_ms};
-use crate::drop_in::{Pace, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TestRollup};
+use crate::drop_in::{Pace, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TestRollup, TransactionPool};
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
@@ -148,6 +148,12 @@ impl<'a> DutyStream<'a> {
         let first = usize::try_from(slot * 331).expect("a scenario has few slots") % keys.len();
         let spread = keys.iter().cycle().skip(first).step_by(keys.len() / self.committee_size);
         let proposer = slot.is_multiple_of(2).then(|| keys[first].clone());
-        SlotRoutine { clock: rollup.clock, slot, proposer, committee: spread.take(self.committee_size).cloned().collect() }
+        SlotRoutine {
+            clock: rollup.clock,
+            slot,
+            proposer,
+            committee: spread.take(self.committee_size).cloned().collect(),
+            pool: TransactionPool::Filled,
+        }
     }
 }
