@@ -18,7 +18,6 @@ mod load;
 mod peer;
 mod plot;
 mod process;
-mod proxy;
 mod question;
 mod report;
 mod rounds;

@@ -67,7 +67,7 @@ impl BenchSettings {
         let Some(peers) = &self.peers else { return Ok(None) };
         let start = |kind, standby| SignerDatabase::start(&self.path(&format!("{name}-{kind}")), standby);
         let databases = [start("alone", None)?, start("with-standby", Some(Duration::ZERO))?];
-        let urls = [databases[0].url(Duration::ZERO)?, databases[1].url(Duration::ZERO)?];
+        let urls = databases.each_ref().map(SignerDatabase::url);
         let signer = OfficialSignerProcess::start(&self.directory, &peers.driver, &peers.modules, &urls)?;
         Ok(Some(SignerWithDatabases { signer, _databases: databases }))
     }

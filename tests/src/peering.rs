@@ -21,11 +21,11 @@ use ollin_dev_l1::DevL1Info;
 use ollin_p2p::{NodeRecord, PeerKey};
 use ollin_protocol::gossip::ProtocolVersion;
 use ollin_schema::view::P2pSection;
+use ollin_test_servers::TcpProxy;
 use serde_json::{Value, json};
 
 use crate::official::{LOOPBACK_P2P_SETTINGS, OfficialNodeProcess};
 use crate::port;
-use crate::proxy::TcpProxy;
 use crate::rpc::Rpc;
 use crate::test_chain::outlet_paths;
 use crate::wait::until;
@@ -106,8 +106,8 @@ impl MixedCommittee {
         let identities = (0..processes).map(|_| P2pIdentity::new()).collect::<Result<Vec<_>>>()?;
         let (keystore, mut links) = (world.keystore_of(OUR_KEYS)?, BTreeMap::new());
         for id in world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect::<Vec<_>>() {
-            let proxies =
-                try_join_all(identities.iter().map(|identity| TcpProxy::start(format!("127.0.0.1:{}", identity.port)))).await?;
+            let start = |identity: &P2pIdentity| TcpProxy::start(0, ([127, 0, 0, 1], identity.port).into());
+            let proxies = identities.iter().map(start).collect::<Result<Vec<_>>>()?;
             proxies.iter().for_each(TcpProxy::cut);
             let through_proxies =
                 identities.iter().zip(&proxies).map(|(identity, proxy)| identity.record_at(&facts, proxy.address().port()));

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use ollin_dev_l1::RollupProfile;
 use ollin_protocol::official::Family;
+use ollin_test_servers::TcpProxy;
 use ollin_tests::cluster::TestCluster;
 use ollin_tests::drop_in::{CompanionProcess, NodeAccess, attesters};
 use ollin_tests::port;
@@ -17,7 +18,6 @@ use serde_json::json;
 use crate::drop_in::{self, PAUSE};
 use crate::load::Load;
 use crate::peer::{OfficialSignerProcess, SignerDatabase, SignerInstance};
-use crate::proxy::DelayProxy;
 use crate::report::{ReportSection, ms, ratio};
 use crate::rounds::Rounds;
 use crate::setting::BenchSettings;
@@ -38,7 +38,7 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     };
     let postgres = SignerDatabase::start(&setting.path("postgres"), Some(ROUND_TRIP))?;
     let official = OfficialSignerProcess::start(&setting.directory, &peers.driver, &peers.modules, &[])?;
-    let rounds = drop_in::block_on(measure(setting, official, [postgres.url(Duration::ZERO)?, postgres.url(ROUND_TRIP)?]))?;
+    let rounds = drop_in::block_on(measure(setting, official, [postgres.url(), postgres.far_url()]))?;
 
     section.head(["node", "setup", "a duty: p50, ms", "p99", "p50 in round trips", "p50 over PostgreSQL's"]);
     for (_, region) in NODES {
@@ -63,7 +63,7 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
 async fn measure(setting: &BenchSettings, mut official: OfficialSignerProcess, postgres_urls: [String; 2]) -> Result<Rounds> {
     let (site, keys) = (TestChain::start(RollupProfile::Failover, &setting.path("ours")).await?, attesters(0..48));
     let mut cluster = drop_in::prepare(&site, "cluster", &keys).await?;
-    separate_replicas(&mut cluster)?;
+    let mut proxies = separate_replicas(&mut cluster)?;
     cluster.start().await?;
     site.wait_for_slot(cluster.create(Family::V4, &keys).await? + 1).await?;
     official.use_chain(&drop_in::describe_chain(&site, &cluster, &keys))?;
@@ -72,7 +72,8 @@ async fn measure(setting: &BenchSettings, mut official: OfficialSignerProcess, p
     let (mut companions, mut subjects) = (Vec::new(), Vec::new());
     for (((login, region), nearest), postgres) in NODES.into_iter().zip(TestCluster::ids_starting_with(leader)).zip(postgres_urls)
     {
-        let companion = CompanionProcess::start(&access_beside(&cluster, login, nearest)?, &setting.path(login)).await?;
+        let companion =
+            CompanionProcess::start(&access_beside(&cluster, login, nearest, &mut proxies)?, &setting.path(login)).await?;
         companion.wait_until_preferred(cluster.host(nearest)).await?;
         let signers = add_signers(&mut official, &postgres, &companion.access)?;
         subjects.extend(SETUPS.map(|setup| format!("{region}, {setup}")).into_iter().zip(signers));
@@ -87,25 +88,30 @@ async fn measure(setting: &BenchSettings, mut official: OfficialSignerProcess, p
 }
 
 /// Puts each replica into a region of its own. A proxy takes the replica's registered address, and the replica listens behind it.
-fn separate_replicas(cluster: &mut TestCluster) -> Result<()> {
+fn separate_replicas(cluster: &mut TestCluster) -> Result<Vec<TcpProxy>> {
     cluster.use_timer_profile("multi-region");
+    let mut proxies = Vec::new();
     for (replica, port) in cluster.replicas.iter_mut().zip(port::free(3)?) {
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        DelayProxy::start(replica.ports().cluster, listen, ROUND_TRIP / 2)?;
+        let proxy = TcpProxy::start(replica.ports().cluster, listen)?;
+        proxy.delay(ROUND_TRIP / 2);
+        proxies.push(proxy);
         replica.set_env("OLLIN_CLUSTER_LISTEN", listen.to_string());
     }
-    Ok(())
+    Ok(proxies)
 }
 
 /// Returns the way to the replicas from the region of the replica `nearest`. That replica is listed last, so that the companion
 /// has to find it.
-fn access_beside(cluster: &TestCluster, login: &str, nearest: u64) -> Result<NodeAccess> {
+fn access_beside(cluster: &TestCluster, login: &str, nearest: u64, proxies: &mut Vec<TcpProxy>) -> Result<NodeAccess> {
     let [_, second, third] = TestCluster::ids_starting_with(nearest);
     let (direct, proxied) = (cluster.access(login, &[second, third, nearest]), port::free(2)?);
     for host in direct.hosts.iter().copied() {
         let delay = if host == cluster.host(nearest) { Duration::ZERO } else { ROUND_TRIP / 2 };
         for (from, to) in proxied.iter().zip([direct.database_port, direct.signer_port.context("no signer port")?]) {
-            DelayProxy::start_at((host, *from).into(), (host, to).into(), delay)?;
+            let proxy = TcpProxy::start_at((host, *from).into(), (host, to).into())?;
+            proxy.delay(delay);
+            proxies.push(proxy);
         }
     }
     Ok(NodeAccess { database_port: proxied[0], signer_port: Some(proxied[1]), ..direct })

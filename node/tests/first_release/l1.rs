@@ -1,19 +1,16 @@
 //! A mock L1 endpoint on the loopback interface. It serves the constants of the fixture's rollup, but none of its history.
 
 use std::fs;
-use std::net::Ipv4Addr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use alloy_primitives::{Address, B256, U256, hex};
 use alloy_sol_types::SolCall;
-use axum::routing::post;
-use axum::{Json, Router};
 use ollin_l1::contract::{IRegistry, IRollup};
 use ollin_l1::{L1, L1ClientConfig};
 use ollin_protocol::genesis::Genesis;
+use ollin_test_servers::json_rpc;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
 
 use crate::fixture::UnpackedFixture;
 
@@ -39,14 +36,8 @@ struct FixtureRollup {
 pub(crate) async fn connect(kept: &UnpackedFixture, genesis: &Genesis) -> L1 {
     let rollup: FixtureRollup = serde_json::from_slice(&fs::read(kept.path("l1.json")).unwrap()).unwrap();
     let rollup = FixtureRollup { genesis_archive: genesis.archive().root.to_be_bytes().into(), ..rollup };
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let answer = move |Json(call): Json<Value>| async move {
-        Json(json!({ "jsonrpc": "2.0", "id": call["id"], "result": rollup.answer(&call) }))
-    };
-    tokio::spawn(axum::serve(listener, Router::new().route("/", post(answer))).into_future());
     let config = L1ClientConfig {
-        rpc_urls: vec![url.parse().unwrap()],
+        rpc_urls: vec![json_rpc::serve_results(move |call| rollup.answer(call)).await],
         consensus_urls: Vec::new(),
         blob_file_store_urls: Vec::new(),
         trace_urls: Vec::new(),

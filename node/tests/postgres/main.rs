@@ -71,7 +71,7 @@ fn row(slot: u64, hash: B256, is_signed: bool) -> String {
 /// Starts a server that is set up as operators usually do it: one role owns the duties table, and a second role may write to it.
 fn database() -> PostgresTestServer {
     let server = PostgresTestServer::start();
-    server.execute("postgres", "CREATE ROLE aztec LOGIN; CREATE ROLE signer LOGIN; GRANT CREATE ON SCHEMA public TO aztec");
+    server.execute("postgres", "CREATE ROLE signer LOGIN; GRANT CREATE ON SCHEMA public TO aztec");
     server.execute("aztec", SCHEMA);
     server.execute(
         "aztec",

@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use anyhow::Result;
+use ollin_test_servers::PostgresServer;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
@@ -35,6 +36,27 @@ pub struct NodeAccess {
 }
 
 impl NodeAccess {
+    /// Creates an empty database at `server`, and returns the settings with which a node connects to it.
+    pub fn create_database(server: &PostgresServer, database: &str) -> Result<Self> {
+        server.execute("postgres", &format!("CREATE DATABASE {database} OWNER aztec"))?;
+        Ok(Self::to_postgres(server, database))
+    }
+
+    /// Returns the settings with which a node that holds its own keys connects to `database` at `server`.
+    pub fn to_postgres(server: &PostgresServer, database: &str) -> Self {
+        Self {
+            hosts: vec![Ipv4Addr::LOCALHOST],
+            database_port: server.port(),
+            signer_port: None,
+            user: "aztec".into(),
+            secret: "password".into(),
+            database: database.into(),
+            authority: None,
+            client_name: "",
+            signatures_file: None,
+        }
+    }
+
     /// Returns the PostgreSQL connection URL for the first host.
     pub fn url(&self) -> String {
         let Self { user, secret, database_port, database, .. } = self;

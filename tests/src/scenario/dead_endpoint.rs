@@ -4,9 +4,9 @@
 //! If it is a replica's only endpoint, that replica cannot lead but still votes.
 
 use anyhow::{Context, Result};
+use ollin_test_servers::TcpProxy;
 
 use crate::port;
-use crate::proxy::TcpProxy;
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
@@ -66,7 +66,7 @@ async fn votes_without_l1(world: &mut World, outcome: &mut ScenarioOutcome, dead
     let port = dead.rsplit(':').next().and_then(|port| port.parse().ok()).context("a port")?;
     let rpc = &world.l1_info().rpc_url;
     let target = format!("{}:{}", rpc.host_str().context("a host")?, rpc.port().context("a port")?);
-    let _l1 = TcpProxy::start_at(port, target).await?;
+    let _l1 = TcpProxy::start(port, target.parse()?)?;
     let reads = || async { world.find_replica(blind)?.status().await?.l1.head.map(|_| ()) };
     let read = until("L1 in its status", super::SETTLE_TIMEOUT, reads).await;
     outcome.check(format!("replica {blind} reads L1 when that answers, without a restart by hand"), read.is_ok());

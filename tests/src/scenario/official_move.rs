@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use ollin_protocol::official::Family;
+use ollin_test_servers::PostgresServer;
 
 use crate::child::{ProcessSpec, run};
 use crate::clock::now_ms;
@@ -18,7 +19,6 @@ use crate::drop_in::{
 use crate::network::which;
 use crate::official::{OfficialNodeProcess, PeerDiscovery, launcher_path};
 use crate::port;
-use crate::postgres::PostgresServer;
 use crate::program::program;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
@@ -45,8 +45,9 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let cluster = TestCluster::prepare(site, "cluster", &site.l1_info().validators).await?;
     let mut operator =
         ManualRunner { site, cluster, variables: BTreeMap::new(), outcome: ScenarioOutcome::new("official-move", &[]) };
-    let postgres = PostgresServer::start().await?;
-    let (old, new) = (postgres.create_database("old_duties").await?, postgres.create_database("new_duties").await?);
+    let postgres = PostgresServer::start()?;
+    let (old, new) =
+        (NodeAccess::create_database(&postgres, "old_duties")?, NodeAccess::create_database(&postgres, "new_duties")?);
     PgTestClient::open(&old).await?.query(&statement::schema(Family::V4), &[]).await?;
     operator.set_up_replicas().await.context("setting up the replicas")?;
     let pair = operator.pair_on(&old).await.context("before the move")?;

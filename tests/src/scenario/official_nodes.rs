@@ -10,6 +10,7 @@ use futures::future::try_join_all;
 use ollin_dev_l1::test_transaction;
 use ollin_protocol::official::Family;
 use ollin_protocol::tx::TxHash;
+use ollin_test_servers::PostgresServer;
 use serde_json::{Value, json};
 
 use super::RunLength;
@@ -18,7 +19,6 @@ use crate::drop_in::manual::ManualSection;
 use crate::drop_in::wire::PgTestClient;
 use crate::drop_in::{CompanionProcess, NodeAccess, SigningSetup, keystore, statement};
 use crate::official::{OfficialNodeProcess, PeerDiscovery};
-use crate::postgres::PostgresServer;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::traffic;
@@ -103,8 +103,8 @@ impl OfficialCommittee<'_> {
     /// Runs the high-availability pair of official nodes for `slots` slots, with PostgreSQL and their own keys, and then imports
     /// their duty table into `cluster`. Returns the number of slots that landed on L1.
     async fn on_postgres(&mut self, cluster: &mut TestCluster, slots: u64) -> Result<usize> {
-        let (facts, postgres) = (self.site.l1_info(), PostgresServer::start().await?);
-        let database = postgres.create_database("duties").await?;
+        let (facts, postgres) = (self.site.l1_info(), PostgresServer::start()?);
+        let database = NodeAccess::create_database(&postgres, "duties")?;
         PgTestClient::open(&database).await?.query(&statement::schema(Family::V4), &[]).await?;
         self.start_pair(|index| {
             Ok(SigningSetup::on_postgres(PAIR[index], &database, &facts.validators[2..], &facts.publisher_keys[index]))

@@ -38,7 +38,7 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
     let mut cluster = TestCluster::prepare(site, "4", &keys).await?;
     cluster.start().await?;
     let floor = cluster.create(Family::V4, &keys).await?;
-    let ring = async { SignerFixture::start(site, Servers::beside(cluster).await?, keys).await };
+    let ring = SignerFixture::start(site, Servers::beside(cluster).await?, keys);
     let (mut ring, ()) = tokio::try_join!(ring, family_5_6::run_scenario(site, &mut outcome))?;
     release_check::run_scenario(site, &mut outcome).await?;
     same_statements(&ring, &mut outcome).await?;

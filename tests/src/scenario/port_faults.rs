@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use ollin_protocol::official::Family;
+use ollin_test_servers::TcpProxy;
 use serde_json::Value;
 use tokio::net::TcpStream;
 
@@ -15,7 +16,6 @@ use crate::drop_in::wire::{PgRow, PgServerError};
 use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, new_lock_token};
 use crate::fake_clock::{FakeClock, MonotonicClock};
 use crate::l1_proxy::L1ProxyMode;
-use crate::proxy::TcpProxy;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
@@ -46,7 +46,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let (victim, behind) = (cluster.replica_mut(VICTIM), format!("127.0.0.1:{}", port::free(1)?[0]));
     victim.set_env("OLLIN_CLUSTER_LISTEN", &behind);
     let (link, dial) =
-        (TcpProxy::start_at(victim.ports().cluster, behind).await?, FakeClock::install(victim, MonotonicClock::Real)?);
+        (TcpProxy::start(victim.ports().cluster, behind.parse()?)?, FakeClock::install(victim, MonotonicClock::Real)?);
     cluster.start().await?;
     cluster.create(Family::V5, &attesters).await?;
     let mut stage = PortFaultScenario { site, cluster, link, blocks: 0, outcome: ScenarioOutcome::new("port-faults", &[]) };
@@ -134,7 +134,7 @@ impl PortFaultScenario<'_> {
         let (mut astray, mut dead_links) = (members.clone(), Vec::new());
         for other in &TestCluster::ids_starting_with(VICTIM)[1..] {
             let address = format!("127.0.0.1:{}", self.cluster.replica(*other).ports().cluster);
-            let link = TcpProxy::start(address.clone()).await?;
+            let link = TcpProxy::start(0, address.parse()?)?;
             link.cut();
             astray = astray.replace(&address, &link.address().to_string());
             dead_links.push(link);

@@ -140,7 +140,6 @@ fn time_until_update(now: Duration) -> Duration {
 mod tests {
     use std::time::Instant;
 
-    use axum::{Json, Router};
     use ollin_consensus::certificates::{self, NewReplica};
     use ollin_consensus::{ClaimError, ClaimRejection, ClaimRequest, ConsensusConfig, DutyKind};
     use ollin_l1::{L1ClientConfig, RollupBasics, RollupId};
@@ -148,20 +147,17 @@ mod tests {
     use ollin_protocol::payload::{DutyPayload, OpaquePayload};
     use ollin_protocol::schedule::Schedule;
     use ollin_protocol::units::ReplicaId;
-    use serde_json::json;
+    use ollin_test_servers::json_rpc;
+    use serde_json::{Value, json};
     use tokio::sync::watch;
 
     use super::*;
 
     /// Starts an L1 endpoint that answers only probes, with the timestamp in `head`, and returns a client for it.
     async fn endpoint(head: watch::Receiver<u64>, schedule: Schedule) -> RollupBasics {
-        let answer = move || {
-            let block = json!({"number": "0x1", "timestamp": format!("{:#x}", *head.borrow())});
-            std::future::ready(Json(json!({"jsonrpc": "2.0", "id": 0, "result": block})))
-        };
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let block = move |_: &Value| json!({"number": "0x1", "timestamp": format!("{:#x}", *head.borrow())});
         let config = L1ClientConfig {
-            rpc_urls: vec![format!("http://{}", listener.local_addr().unwrap()).parse().unwrap()],
+            rpc_urls: vec![json_rpc::serve_results(block).await],
             trace_urls: Vec::new(),
             consensus_urls: Vec::new(),
             blob_file_store_urls: Vec::new(),
@@ -171,7 +167,6 @@ mod tests {
             ethereum_slot_duration: 1,
             request_timeout: Duration::from_secs(10),
         };
-        tokio::spawn(axum::serve(listener, Router::new().fallback(answer)).into_future());
         let rollup = RollupId { chain_id: 1, address: Default::default() };
         RollupBasics::of_known_rollup(config, rollup, schedule, Default::default()).unwrap()
     }

@@ -4,9 +4,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use alloy::primitives::{Address, B256, U256, address};
 use ollin_l1::{L1, L1ClientConfig};
+use ollin_test_servers::json_rpc;
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 
 pub(crate) const PUBLISHER: Address = Address::repeat_byte(1);
 /// An account for which every mock endpoint reports a zero balance.
@@ -25,14 +24,7 @@ pub(crate) struct MockAccount {
 }
 
 pub(crate) async fn endpoint(view: MockAccount) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(serve(stream, view));
-        }
-    });
-    url
+    json_rpc::serve_results(move |request| result(view, request)).await.origin().ascii_serialization()
 }
 
 /// Connects an L1 client to the mock endpoints at `urls`.
@@ -51,26 +43,8 @@ pub(crate) async fn l1(urls: &[&String]) -> L1 {
     L1::connect(config).await.unwrap()
 }
 
-async fn serve(mut stream: TcpStream, view: MockAccount) {
-    let Some(request) = read_request(&mut stream).await else { return };
-    let body = answer(view, &request).to_string();
-    let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len());
-    let _ = stream.write_all(format!("{head}{body}").as_bytes()).await;
-}
-
-async fn read_request(stream: &mut TcpStream) -> Option<Value> {
-    let (mut text, mut buffer) = (String::new(), [0; 4096]);
-    loop {
-        let read = stream.read(&mut buffer).await.ok().filter(|read| *read > 0)?;
-        text.push_str(&String::from_utf8_lossy(&buffer[..read]));
-        if let Some(request) = text.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok()) {
-            return Some(request);
-        }
-    }
-}
-
-fn answer(view: MockAccount, request: &Value) -> Value {
-    let result = match request["method"].as_str().unwrap_or_default() {
+fn result(view: MockAccount, request: &Value) -> Value {
+    match request["method"].as_str().unwrap_or_default() {
         "eth_getTransactionCount" => json!(format!("{:#x}", view.count)),
         "eth_getTransactionReceipt" if view.has_receipt => json!({
             "type": "0x2", "status": "0x1", "cumulativeGasUsed": "0x1", "logsBloom": format!("0x{}", "00".repeat(256)), "logs": [],
@@ -89,6 +63,5 @@ fn answer(view: MockAccount, request: &Value) -> Value {
             json!({"number": "0x5", "timestamp": format!("{:#x}", now.as_secs())})
         }
         _ => json!(B256::from(U256::from(CONSTANT))),
-    };
-    json!({"jsonrpc": "2.0", "id": request["id"], "result": result})
+    }
 }

@@ -4,11 +4,11 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::Result;
+use ollin_test_servers::TcpProxy;
 
 use super::CompanionScenario;
 use crate::cluster::TestCluster;
 use crate::drop_in::CompanionProcess;
-use crate::proxy::TcpProxy;
 
 const DELAY: Duration = Duration::from_millis(25);
 
@@ -18,7 +18,7 @@ pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()
     let mut access = setup.cluster.access("node-1", &[leader, follower]);
     let mut proxies = Vec::new();
     for port in access.signer_port.into_iter().chain([access.database_port]) {
-        proxies.push(TcpProxy::start_at(port, format!("{}:{port}", access.hosts[0])).await?);
+        proxies.push(TcpProxy::start(port, format!("{}:{port}", access.hosts[0]).parse()?)?);
     }
     proxies.iter().for_each(|proxy| proxy.delay(DELAY));
     access.hosts[0] = Ipv4Addr::LOCALHOST;

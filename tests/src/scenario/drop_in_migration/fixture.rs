@@ -1,17 +1,18 @@
 //! The state and the helper functions that all parts of the `drop-in-migration` scenario share.
 
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use alloy::primitives::{Address, U64};
 use anyhow::{Result, ensure};
 use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
+use ollin_test_servers::PostgresServer;
 use serde_json::{Value, json};
 
 use crate::child::run;
 use crate::cluster::{CommandOutput, TestCluster};
-use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, TypedDataContracts, statement};
-use crate::postgres::PostgresServer;
+use crate::drop_in::{NodeAccess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TypedDataContracts, statement};
 use crate::replica::ReplicaProcess;
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
@@ -28,14 +29,23 @@ pub(super) struct AdoptionFixture<'a> {
     /// The rollup that is currently canonical, which means newest in the registry, together with L1's current chain id. Every
     /// rollup in this scenario has the same slot duration.
     pub(super) rollup: TypedDataContracts,
-    pub(super) postgres: PostgresServer,
+    postgres: PostgresServer,
+    /// The CA certificate of the PostgreSQL server, once it requires TLS.
+    postgres_authority: Option<PathBuf>,
     pub(super) outcome: ScenarioOutcome,
 }
 
 impl<'a> AdoptionFixture<'a> {
     pub(super) async fn new(site: &'a TestChain) -> Result<Self> {
-        let (l1, postgres) = (Rpc::new(site.l1_info().rpc_url.as_str())?.with_long_timeout(), PostgresServer::start().await?);
-        Ok(Self { site, l1, rollup: site.rollup, postgres, outcome: ScenarioOutcome::new("drop-in-migration", &[]) })
+        let (l1, postgres) = (Rpc::new(site.l1_info().rpc_url.as_str())?.with_long_timeout(), PostgresServer::start()?);
+        Ok(Self {
+            site,
+            l1,
+            rollup: site.rollup,
+            postgres,
+            postgres_authority: None,
+            outcome: ScenarioOutcome::new("drop-in-migration", &[]),
+        })
     }
 
     pub(super) async fn switch_to_sepolia(&mut self) -> Result<()> {
@@ -71,10 +81,23 @@ impl<'a> AdoptionFixture<'a> {
         SignerClient::new(cluster.access("node-1", &[1, 2, 3]), family, self.rollup)
     }
 
+    /// Makes PostgreSQL demand TLS from nodes, with the certificate of a replica's ports from its cluster directory `certificates`.
+    pub(super) fn require_tls_at_postgres(&mut self, certificates: &Path) -> Result<()> {
+        let read = |name: &str| std::fs::read_to_string(certificates.join(name));
+        let (certificate, key, only_tls) = (
+            read("ports-cert.pem")?,
+            read("ports-key.pem")?,
+            "host all postgres 127.0.0.0/8 trust\nhostssl all aztec 127.0.0.0/8 trust\n",
+        );
+        self.postgres_authority = Some(certificates.join("ca.pem"));
+        self.postgres.reconfigure(&[("server.crt", &certificate), ("server.key", &key), ("pg_hba.conf", only_tls)], ("ssl", "on"))
+    }
+
     /// Creates a PostgreSQL database. Returns a test node that uses it, and the `ollin duties import` command line that imports
     /// its table.
     pub(super) async fn old_node(&self, database: &str, family: Family) -> Result<(SignerClient, String)> {
-        let access = self.postgres.create_database(database).await?;
+        let access =
+            NodeAccess { authority: self.postgres_authority.clone(), ..NodeAccess::create_database(&self.postgres, database)? };
         let import = format!("duties import --from-postgres {} --l1-chain-id {}", access.url(), self.rollup.chain_id);
         let mut node = SignerClient::new(access, family, self.rollup)?;
         node.query(&statement::schema(family), &[]).await?;

@@ -20,7 +20,7 @@ use crate::test_chain::STEP_TIMEOUT;
 pub(super) async fn migrate_family_4(stage: &mut AdoptionFixture<'_>) -> Result<TestCluster> {
     let mut cluster = stage.lay_out("four", &[]).await?;
     cluster.start().await?;
-    stage.postgres.require_tls(&cluster.directory.join("cluster/replica-1")).await?;
+    stage.require_tls_at_postgres(&cluster.directory.join("cluster/replica-1"))?;
     let (mut old, native_import) = stage.old_node("four", Family::V4).await?;
     let (mut later, later_import) = stage.old_node("later", Family::V5).await?;
     stage.sign_next_duty(&mut old, &attester(1), TestDutyKind::Attestation).await?;

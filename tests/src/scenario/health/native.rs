@@ -4,6 +4,7 @@ use std::slice;
 
 use anyhow::{Context, Result};
 use ollin_schema::view::{FitnessName, MissReason};
+use ollin_test_servers::TcpProxy;
 use serde_json::{Value, json};
 
 use super::signer::TestRemoteSigner;
@@ -14,7 +15,6 @@ use super::{
 use crate::browser::Browser;
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::port;
-use crate::proxy::TcpProxy;
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
 use crate::scenario::missed::wait_for_missed_duty;
@@ -59,7 +59,7 @@ async fn start_cluster(world: &mut World) -> Result<Surroundings> {
     for id in 1..=3 {
         let endpoint = L1Proxy::start(world.l1_info()).await?;
         let (replica, listen) = (world.replica_mut(id), format!("127.0.0.1:{}", port::free(1)?[0]));
-        entrances.push(TcpProxy::start_at(replica.ports().cluster, listen.clone()).await?);
+        entrances.push(TcpProxy::start(replica.ports().cluster, listen.parse()?)?);
         replica.set_env("OLLIN_CLUSTER_LISTEN", listen);
         replica.set_env("ETHEREUM_HOSTS", endpoint.url());
         replica.set_env("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "false");

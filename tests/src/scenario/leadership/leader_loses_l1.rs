@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use ollin_schema::view::FitnessName;
+use ollin_test_servers::TcpProxy;
 
 use super::status;
-use crate::proxy::TcpProxy;
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
 use crate::wait::until;
@@ -27,7 +27,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     let mut proxies = Vec::new();
     let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
     for id in ids {
-        let proxy = TcpProxy::start(target.clone()).await?;
+        let proxy = TcpProxy::start(0, target.parse()?)?;
         set_hosts(world, id, &format!("http://{}", proxy.address())).await?;
         proxies.push((id, proxy));
     }

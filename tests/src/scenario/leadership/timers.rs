@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use ollin_test_servers::TcpProxy;
 
 use super::{others, status};
 use crate::child::run;
 use crate::failpoint::Failpoint;
 use crate::port;
-use crate::proxy::TcpProxy;
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
 use crate::wait::until;
@@ -31,7 +31,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     // Move the `far` replica to another port, and put a proxy that can add latency at its advertised address.
     let (advertised, behind) = (world.replica(far).ports().cluster, port::free(1)?[0]);
     world.kill(far)?;
-    let proxy = TcpProxy::start_at(advertised, format!("127.0.0.1:{behind}")).await?;
+    let proxy = TcpProxy::start(advertised, format!("127.0.0.1:{behind}").parse()?)?;
     world.replica_mut(far).set_env("OLLIN_CLUSTER_LISTEN", format!("127.0.0.1:{behind}"));
     world.restart(far).await?;
     let fits = status(world, leader).await?.leadership.timers.misfits;

@@ -6,6 +6,7 @@ use alloy::primitives::{Address, U256, address};
 use anyhow::{Context, Result, ensure};
 use ollin_dev_l1::{DevAccount, NextRollup};
 use ollin_protocol::official::Family;
+use ollin_test_servers::PostgresServer;
 use serde_json::{Value, json};
 
 use super::TRIES;
@@ -17,7 +18,6 @@ use crate::drop_in::{
     CompanionProcess, LaterRelease, LaterSigner, NodeAccess, OfficialSignerScript, Operator, SigningOutcome, SigningSetup,
     TestDuty, TestDutyKind, TestRollup, attester, attesters, keystore, retry,
 };
-use crate::postgres::PostgresServer;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
 
@@ -49,8 +49,8 @@ pub(super) async fn run_scenario(site: &TestChain, script: &OfficialSignerScript
     let floor = cluster.create(Family::V5, &attesters(0..KEYS)).await?;
     let companion = async |id| CompanionProcess::start(&cluster.access(id, &[1, 2, 3]), &cluster.directory.join(id)).await;
     let companions = [companion(NODES[0]).await?, companion(NODES[1]).await?];
-    let postgres = PostgresServer::start().await?;
-    let database = postgres.create_database("changes").await?;
+    let postgres = PostgresServer::start()?;
+    let database = NodeAccess::create_database(&postgres, "changes")?;
     script.call::<Value>("migrate", json!([database.url(), "up"])).await?;
     PgTestClient::open(&database).await?.query(statement::MIGRATE_TO_SECOND, &[]).await?;
     let next = site.deploy_rollup(NextRollup::default()).await?;

@@ -2,12 +2,12 @@
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal::{SIGCONT, SIGINT, SIGSTOP};
+use ollin_test_servers::PostgresServer;
 use serde_json::Value;
 
 use crate::backup;
 use crate::cluster::TestCluster;
 use crate::drop_in::NodeAccess;
-use crate::postgres::PostgresServer;
 
 const DATABASE: &str = "duties";
 /// The path of the signing log within a replica's directory. A backup is restored by replacing this directory's contents, because
@@ -63,8 +63,8 @@ pub(super) struct Servers {
 
 impl Servers {
     pub(super) async fn beside(cluster: TestCluster) -> Result<Self> {
-        let primary = PostgresServer::start().await?;
-        primary.create_database(DATABASE).await?;
+        let primary = PostgresServer::start()?;
+        NodeAccess::create_database(&primary, DATABASE)?;
         Ok(Self { leader: cluster.leader().await?, cluster, primary, standby: None, second_primary: None })
     }
 
@@ -78,12 +78,12 @@ impl Servers {
     }
 
     pub(super) fn postgres(&self, node: usize) -> NodeAccess {
-        self.second_primary.as_ref().filter(|_| node > 0).unwrap_or(&self.primary).access(DATABASE)
+        NodeAccess::to_postgres(self.second_primary.as_ref().filter(|_| node > 0).unwrap_or(&self.primary), DATABASE)
     }
 
     pub(super) async fn inject_fault(&mut self, side: BackendUnderTest, harm: BackendFault) -> Result<()> {
         match side {
-            BackendUnderTest::Postgres => self.harm_postgres(harm).await,
+            BackendUnderTest::Postgres => self.harm_postgres(harm),
             BackendUnderTest::Ollin | BackendUnderTest::Companion => self.harm_ollin(harm).await,
         }
     }
@@ -97,7 +97,7 @@ impl Servers {
     pub(super) async fn undo_faults(&mut self) -> Result<()> {
         (self.standby, self.second_primary) = (None, None);
         if self.primary.signal(SIGCONT).is_err() {
-            self.primary.serve().await?;
+            self.primary.serve()?;
         }
         for child in self.cluster.replicas.iter().filter_map(|replica| replica.child()) {
             child.signal(SIGCONT)?;
@@ -107,25 +107,25 @@ impl Servers {
         Ok(())
     }
 
-    async fn harm_postgres(&mut self, harm: BackendFault) -> Result<()> {
+    fn harm_postgres(&mut self, harm: BackendFault) -> Result<()> {
         match harm {
-            BackendFault::Backup => self.standby = Some(self.primary.copy().await?),
+            BackendFault::Backup => self.standby = Some(self.primary.copy()?),
             BackendFault::FailOver | BackendFault::Restore => {
-                self.primary.replace_by(self.standby.take().context("no backup")?).await?
+                self.primary.replace_by(self.standby.take().context("no backup")?)?
             }
             BackendFault::PowerCut => {
                 self.primary.stop();
-                self.primary.serve().await?;
+                self.primary.serve()?;
             }
             BackendFault::Crash => self.primary.stop(),
-            BackendFault::Revive => self.primary.serve().await?,
+            BackendFault::Revive => self.primary.serve()?,
             BackendFault::Restart => {
                 // SIGINT requests PostgreSQL's fast shutdown, which is the mode that Debian's service uses.
                 self.primary.stop_with(SIGINT);
-                self.primary.serve().await?;
+                self.primary.serve()?;
             }
             BackendFault::Freeze => self.primary.signal(SIGSTOP)?,
-            BackendFault::Split => self.second_primary = Some(self.primary.copy().await?),
+            BackendFault::Split => self.second_primary = Some(self.primary.copy()?),
             BackendFault::WakeAlone => {}
         }
         Ok(())

@@ -3,13 +3,13 @@
 use alloy::primitives::Address;
 use anyhow::Result;
 use ollin_protocol::official::Family;
+use ollin_test_servers::PostgresServer;
 
 use super::probe::{PROBED_REPLICA, PortProbe};
 use super::tools::psql;
 use crate::drop_in::manual::ManualSection;
 use crate::drop_in::wire::{ParameterFormat, PgTestClient, request};
-use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, new_lock_token, statement};
-use crate::postgres::PostgresServer;
+use crate::drop_in::{NodeAccess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, new_lock_token, statement};
 
 pub(super) async fn run_scenario(probe: &mut PortProbe<'_>) -> Result<()> {
     probe.node.start().await?;
@@ -132,8 +132,8 @@ async fn malformed(probe: &mut PortProbe<'_>) -> Result<()> {
 /// Checks that an insert returns the same columns, types and values as a real PostgreSQL server. The column types matter because
 /// they determine how the node's JavaScript client parses the row.
 async fn rows_as_postgres(probe: &mut PortProbe<'_>) -> Result<()> {
-    let (family, postgres) = (probe.node.family, PostgresServer::start().await?);
-    let access = postgres.create_database("duties").await?;
+    let (family, postgres) = (probe.node.family, PostgresServer::start()?);
+    let access = NodeAccess::create_database(&postgres, "duties")?;
     let mut peer = SignerClient::new(access, family, probe.site.rollup)?;
     peer.query(&statement::schema(family), &[]).await?;
     let columns = probe.node.columns(&probe.duty(3, TestDutyKind::Block(0)), &new_lock_token());

@@ -11,10 +11,10 @@ use crate::drop_in::manual::ManualSection;
 use crate::drop_in::wire::PgTestClient;
 use crate::drop_in::{HOST_NAME, NodeAccess};
 use crate::network::which;
+use crate::port;
 use crate::rpc::Rpc;
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
-use crate::{port, postgres};
 
 /// The id of a replica that the scenario's other checks do not use. Its status can therefore be checked for the refusals and
 /// warnings that only this file's requests cause.
@@ -26,7 +26,13 @@ pub(super) async fn psql(cluster: &TestCluster, access: &NodeAccess, options: &s
     let url = format!("{}&hostaddr={address}{options}", access.url().replace(&address, HOST_NAME));
     let arguments = ["-XAtc", command, &url].map(Into::into).into();
     let log = cluster.directory.join(format!("psql-{:08x}.log", rand::random::<u32>()));
-    let recipe = ProcessSpec { name: "psql".into(), program: postgres::program("psql")?, arguments, environment: [].into(), log };
+    let recipe = ProcessSpec {
+        name: "psql".into(),
+        program: ollin_test_servers::postgres::program("psql")?,
+        arguments,
+        environment: [].into(),
+        log,
+    };
     let (status, said) = run(recipe, STEP_TIMEOUT).await?;
     Ok((status.success(), said))
 }

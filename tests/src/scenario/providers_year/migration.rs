@@ -1,6 +1,7 @@
 //! The move from PostgreSQL to the cluster.
 
 use anyhow::{Context, Result, ensure};
+use ollin_test_servers::PostgresServer;
 use serde_json::{Value, json};
 
 use super::provider::{NODES, Provider, YearFixture};
@@ -8,15 +9,14 @@ use super::{FIRST_KEYS, KEYS_WITH_ROWS, OllinRelease};
 use crate::clock::now_ms;
 use crate::drop_in::wire::PgTestClient;
 use crate::drop_in::{NodeAccess, NodeSettings, TestDuty, TestDutyKind, attesters, retry, statement};
-use crate::postgres::PostgresServer;
 use crate::scenario::rolling::third_release;
 
 impl Provider<'_, '_> {
     /// Moves the running nodes to the cluster with the commands of the release `creator`.
     pub(super) async fn move_from_postgres(&mut self, creator: OllinRelease) -> Result<()> {
         let YearFixture { cluster, stream, .. } = self.fixture;
-        let postgres = PostgresServer::start().await?;
-        let database = postgres.create_database("duties").await?;
+        let postgres = PostgresServer::start()?;
+        let database = NodeAccess::create_database(&postgres, "duties")?;
         self.sign_on_postgres(&database).await?;
         let (url, chain_id) = (database.url(), self.rollup.contracts.chain_id.to_string());
         let keystore = cluster.keystore_path().display().to_string();

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use ollin_test_servers::json_rpc;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use url::Url;
 
 /// A fake API key. It is part of every mock L1 provider's URL, and the mocks repeat it in their error messages.
@@ -43,17 +44,10 @@ pub(crate) struct ProviderControls {
 
 /// Starts a proxy for `endpoint` that imposes `limit`. The proxy runs until the test's runtime ends.
 pub(crate) async fn start_proxy(endpoint: &Url, limit: Limit) -> (Url, Arc<ProviderControls>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = Url::parse(&format!("http://{}/v3/{KEY}", listener.local_addr().unwrap())).unwrap();
-    let (address, account) = (endpoint.socket_addrs(|| None).unwrap()[0], Arc::<ProviderControls>::default());
+    let (endpoint, account) = (endpoint.clone(), Arc::<ProviderControls>::default());
     let kept = Arc::clone(&account);
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            // Connection errors are ignored here, because the client under test has to detect them.
-            tokio::spawn(answer(client, address, limit, Arc::clone(&kept)));
-        }
-    });
-    (url, account)
+    let url = json_rpc::serve(move |call| answer(call, endpoint.clone(), limit, Arc::clone(&kept))).await;
+    (url.join(&format!("/v3/{KEY}")).unwrap(), account)
 }
 
 /// Starts a mock beacon node or blob file store. `answer` maps the request line and headers of each request to an HTTP status and
@@ -100,46 +94,15 @@ fn impose(limit: Limit, call: &mut Value) -> Option<(u16, Value)> {
     }
 }
 
-async fn answer(
-    mut client: TcpStream,
-    address: std::net::SocketAddr,
-    limit: Limit,
-    account: Arc<ProviderControls>,
-) -> std::io::Result<()> {
-    let mut request = Vec::new();
-    let body_start = loop {
-        if let Some(end) = request.windows(4).position(|window| window == b"\r\n\r\n") {
-            let head = String::from_utf8_lossy(&request[..end]).to_lowercase();
-            let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
-            if request.len() >= end + 4 + length.unwrap_or(0) {
-                break end + 4;
-            }
-        }
-        if client.read_buf(&mut request).await? == 0 {
-            return Ok(());
-        }
-    };
-    let mut call: Value = serde_json::from_slice(&request[body_start..])?;
+async fn answer(mut call: Value, endpoint: Url, limit: Limit, account: Arc<ProviderControls>) -> (u16, Value) {
     let spent = account.is_spent.load(Ordering::Relaxed).then(|| (402, refusal(402, "Payment Required")));
     let is_limited = call["method"] == "eth_getLogs" && account.limited_at.fetch_sub(1, Ordering::Relaxed) == 1;
     let limited = is_limited.then(|| (429, refusal(429, "Too Many Requests")));
     let is_hidden = call["method"] == "eth_getLogs" && account.hides_logs.load(Ordering::Relaxed);
     let hidden = is_hidden.then(|| (200, json!({"result": []})));
-    let answer = if let Some((status, mut answer)) = spent.or(limited).or(hidden).or_else(|| impose(limit, &mut call)) {
-        account.refused.fetch_add(1, Ordering::Relaxed);
-        (answer["jsonrpc"], answer["id"]) = ("2.0".into(), call["id"].take());
-        http(&format!("HTTP/1.1 {status} X"), &answer.to_string())
-    } else {
-        let mut upstream = TcpStream::connect(address).await?;
-        upstream.write_all(http("POST / HTTP/1.1\r\nhost: l1", &call.to_string()).as_bytes()).await?;
-        let mut answer = String::new();
-        upstream.read_to_string(&mut answer).await?;
-        answer
+    let Some(own) = spent.or(limited).or(hidden).or_else(|| impose(limit, &mut call)) else {
+        return (200, json_rpc::forward(&endpoint, &call).await);
     };
-    client.write_all(answer.as_bytes()).await
-}
-
-fn http(first_line: &str, body: &str) -> String {
-    let headers = format!("content-type: application/json\r\ncontent-length: {}\r\nconnection: close", body.len());
-    format!("{first_line}\r\n{headers}\r\n\r\n{body}")
+    account.refused.fetch_add(1, Ordering::Relaxed);
+    own
 }

@@ -5,9 +5,9 @@ use alloy::rpc::types::Block;
 use alloy::sol_types::{SolCall, SolEvent, SolValue};
 use ollin_l1::contract::IRollup;
 use ollin_l1::staking::abi::{IErc20, IStaking};
+use ollin_test_servers::json_rpc;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use url::Url;
 
 /// The start of slot 0 on the mock L1, as a Unix time in the year 2100. If the mock's newest block were in the past, the L1
 /// client would reject the endpoint as still syncing.
@@ -27,6 +27,7 @@ pub(super) struct MockProposal {
 
 /// A mock L1 endpoint and the rollup state that it serves. Slot N contains proposal N, and the slot after the last proposal has
 /// begun.
+#[derive(Clone)]
 pub(super) struct MockL1Endpoint {
     pub(super) committee: Vec<Address>,
     pub(super) proposals: Vec<MockProposal>,
@@ -35,30 +36,10 @@ pub(super) struct MockL1Endpoint {
 }
 
 impl MockL1Endpoint {
-    /// Serves JSON-RPC requests until the future is dropped.
-    pub(super) async fn serve(&self, listener: TcpListener) {
-        loop {
-            self.answer(listener.accept().await.unwrap().0).await.unwrap();
-        }
-    }
-
-    async fn answer(&self, stream: TcpStream) -> std::io::Result<()> {
-        let (mut stream, mut line, mut body) = (BufReader::new(stream), String::new(), Vec::new());
-        while line != "\r\n" {
-            line.clear();
-            if stream.read_line(&mut line).await? == 0 {
-                return Ok(());
-            }
-            if let Some(length) = line.strip_prefix("content-length:") {
-                body.resize(length.trim().parse().unwrap(), 0);
-            }
-        }
-        stream.read_exact(&mut body).await?;
-        let request: Value = serde_json::from_slice(&body)?;
-        let result = self.result(request["method"].as_str().unwrap(), &request["params"][0]);
-        let body = json!({"jsonrpc": "2.0", "id": request["id"], "result": result}).to_string();
-        let response = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-        stream.write_all(response.as_bytes()).await
+    /// Starts a server that shows the present state, and returns its URL.
+    pub(super) async fn serve(&self) -> Url {
+        let state = self.clone();
+        json_rpc::serve_results(move |request| state.result(request["method"].as_str().unwrap(), &request["params"][0])).await
     }
 
     fn result(&self, method: &str, parameter: &Value) -> Value {

@@ -9,7 +9,6 @@ use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry};
 use ollin_protocol::multicall::{BundledCall, encode_aggregate3};
 use ollin_protocol::signature::{Signature, eip191};
 use serde_json::json;
-use tokio::net::TcpListener;
 
 use super::endpoint::{MockL1Endpoint, MockProposal};
 use super::{StakeReport, StakeStatusArgs, read};
@@ -63,16 +62,9 @@ fn hidden() -> MockProposal {
 }
 
 async fn status(endpoint: &MockL1Endpoint, attester: Address) -> StakeReport {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let arguments = StatusTestArgs::parse_from(["status", &attester.to_string(), "--l1-rpc-urls", &url]);
-    let command = async {
-        read(&arguments.connection.connect(crate::KeystoreNeed::Nothing).await.unwrap(), &arguments.status).await.unwrap()
-    };
-    tokio::select! {
-        status = command => status,
-        () = endpoint.serve(listener) => unreachable!("the endpoint serves until it is dropped"),
-    }
+    let url = endpoint.serve().await;
+    let arguments = StatusTestArgs::parse_from(["status", &attester.to_string(), "--l1-rpc-urls", url.as_str()]);
+    read(&arguments.connection.connect(crate::KeystoreNeed::Nothing).await.unwrap(), &arguments.status).await.unwrap()
 }
 
 #[track_caller]

@@ -1,19 +1,15 @@
 //! A mock of an L1 endpoint on loopback, with a rollup of a later release and the limits of real providers.
 
-use std::net::Ipv4Addr;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bloom, Bytes, U64, U256, hex, keccak256};
-use axum::routing::post;
-use axum::{Json, Router};
 use ollin_l1::{L1ClientConfig, RollupBasics, RollupId};
 use ollin_protocol::schedule::Schedule;
+use ollin_test_servers::json_rpc;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 pub(super) const SCHEDULE: Schedule =
     Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
@@ -61,23 +57,13 @@ pub(super) enum MockEvent {
 }
 
 /// Starts a server for each function that maps a JSON-RPC request to its result or error, and returns a client for all of them.
-pub(super) async fn serve<F>(
-    endpoints: impl IntoIterator<Item = F>,
-    circuits: B256,
-) -> (RollupBasics, JoinSet<std::io::Result<()>>)
+pub(super) async fn serve<F>(endpoints: impl IntoIterator<Item = F>, circuits: B256) -> RollupBasics
 where
     F: Fn(&Value) -> Value + Clone + Send + Sync + 'static,
 {
-    let (mut servers, mut rpc_urls) = (JoinSet::new(), Vec::new());
+    let mut rpc_urls = Vec::new();
     for answer in endpoints {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        rpc_urls.push(format!("http://{}", listener.local_addr().unwrap()).parse().unwrap());
-        let handler = move |Json(request): Json<Value>| {
-            let mut response = answer(&request);
-            (response["jsonrpc"], response["id"]) = ("2.0".into(), request["id"].clone());
-            std::future::ready(Json(response))
-        };
-        servers.spawn(axum::serve(listener, Router::new().route("/", post(handler))).into_future());
+        rpc_urls.push(json_rpc::serve(move |request| std::future::ready((200, answer(&request)))).await);
     }
     let config = L1ClientConfig {
         rpc_urls,
@@ -91,7 +77,7 @@ where
         request_timeout: Duration::from_secs(60),
     };
     let rollup = RollupBasics::of_known_rollup(config, RollupId { chain_id: 1, address: ROLLUP }, SCHEDULE, [circuits; 2]);
-    (rollup.unwrap(), servers)
+    rollup.unwrap()
 }
 
 /// Returns the function that answers requests from the current value of `chain`.

@@ -18,7 +18,7 @@ struct SearchFixture {
     current_block: watch::Sender<u64>,
     rollup: RollupBasics,
     search: SignerSearch,
-    _tasks: JoinSet<std::io::Result<()>>,
+    _tasks: JoinSet<()>,
 }
 
 /// The verdict on one key.
@@ -43,7 +43,8 @@ impl SearchFixture {
     async fn start(chains: impl IntoIterator<Item = MockChain>) -> Self {
         let chains: Vec<_> = chains.into_iter().map(watch::Sender::new).collect();
         let current_block = watch::Sender::new(chains[0].borrow().head);
-        let ((rollup, mut tasks), clock) = (serve(chains.iter().map(endpoint), B256::ZERO).await, current_block.clone());
+        let (rollup, mut tasks, clock) =
+            (serve(chains.iter().map(endpoint), B256::ZERO).await, JoinSet::new(), current_block.clone());
         let search = SignerSearch::new(move || Some(Duration::from_secs(*clock.borrow() * SCHEDULE.ethereum_slot_duration)));
         let following = search.clone().run();
         tasks.spawn(async move { match following.await {} });
@@ -218,7 +219,7 @@ async fn connect(circuits: B256, endpoints: &[Value]) -> Result<Option<L1>, L1Er
         let head = head.clone();
         move |request: &Value| if request["method"] == "eth_call" { to_calls.clone() } else { head.clone() }
     });
-    let (rollup, _servers) = serve(endpoints, circuits).await;
+    let rollup = serve(endpoints, circuits).await;
     super::connect::connect(&rollup).await
 }
 
