@@ -1,11 +1,8 @@
 //! The list of benchmarks. Each is implemented in its own submodule.
 
-mod attestations;
 mod avm;
 mod claims;
 mod failover;
-mod growth;
-mod history;
 mod idle;
 mod many_keys;
 mod official_nodes;
@@ -29,8 +26,6 @@ pub(crate) enum Benchmark {
     Idle,
     /// The time to build and sync blocks, compared with the official world state.
     State,
-    /// The time to sync a chain with transactions from L1, compared with an official node.
-    History,
     /// The time to execute a token's public calls and each opcode, compared with the official simulator.
     Avm,
     /// The latency of the official signer with three replicas as its database, compared with PostgreSQL.
@@ -39,15 +34,8 @@ pub(crate) enum Benchmark {
     Regions,
     /// The latency of a duty and the memory of a replica with 1,500 keys on three rollups, compared with one key.
     ManyKeys,
-    /// The time from a proposal to its attestation, compared with an official validator.
-    Attestations,
-    /// Only the rows of `attestations` that show the cost of 50 further peers.
-    AttestationsCrowd,
     /// Throughput of transfers from `sendTx` to L1, compared with an official sequencer.
     Throughput,
-    /// The time to admit a transaction, build a block and read state, with a small archive and pool and with ten times as much
-    /// data.
-    Growth,
 }
 
 impl Benchmark {
@@ -57,15 +45,11 @@ impl Benchmark {
             Self::Failover => failover::answer(setting),
             Self::Idle => idle::answer(setting),
             Self::State => state::answer(setting),
-            Self::History => history::answer(setting),
             Self::Avm => avm::answer(setting),
             Self::OfficialNodes => official_nodes::answer(setting),
             Self::Regions => regions::answer(setting),
             Self::ManyKeys => many_keys::answer(setting),
-            Self::Attestations => attestations::answer(setting, attestations::Extent::All),
-            Self::AttestationsCrowd => attestations::answer(setting, attestations::Extent::Crowd),
             Self::Throughput => throughput::answer(setting),
-            Self::Growth => growth::answer(setting),
         }
     }
 }

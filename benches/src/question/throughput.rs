@@ -16,6 +16,7 @@ use ollin_tests::wait::until_every;
 use ollin_tests::world::World;
 use serde_json::{Value, json};
 
+use crate::drop_in::block_on;
 use crate::process::cpu_time_with_children;
 use crate::report::{ReportSection, ms, ratio};
 use crate::sample::median;
@@ -53,9 +54,7 @@ struct ThroughputResults {
 }
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
-    // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
-    drop(rustls::crypto::ring::default_provider().install_default());
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(compare(setting))
+    block_on(compare(setting))
 }
 
 async fn compare(setting: &BenchSettings) -> Result<ReportSection> {

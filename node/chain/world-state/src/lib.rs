@@ -31,8 +31,6 @@ mod leaf;
 mod page;
 mod pending;
 mod row;
-#[cfg(feature = "sample")]
-pub mod sample;
 mod store;
 mod tree;
 mod view;
