@@ -28,7 +28,6 @@ pub mod invariant;
 pub mod io;
 mod judge;
 mod line;
-mod shard;
 pub mod simulation;
 mod violation;
 
@@ -37,5 +36,4 @@ pub use emission::{AttemptKey, DutyKey, Emission, Emitted, EmittedSignature, Emi
 pub use history::{EvidenceReadError, OutletHistory};
 pub use judge::{Counts, Judgement, SignerKind, Wake, judge};
 pub use line::OutletLineError;
-pub use shard::{InvalidShard, TestShard};
 pub use violation::Violation;

@@ -19,7 +19,6 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::Args;
 use futures::{StreamExt, stream};
-use ollin_chaos::TestShard;
 use serde_json::json;
 use tokio::sync::Mutex;
 
@@ -39,8 +38,8 @@ pub(crate) struct Museum {
     #[arg(long, value_parser = parse_fault_name)]
     only: Vec<&'static str>,
     /// Plants only a tenth of the faults. The value, 0 to 9, selects which tenth.
-    #[arg(long)]
-    sample: Option<TestShard>,
+    #[arg(long, value_parser = clap::value_parser!(u8).range(..10))]
+    sample: Option<u8>,
     /// A file with the output of `cargo test --no-run --message-format=json`. By default, that command is run now for the whole
     /// workspace.
     #[arg(long)]
@@ -73,7 +72,7 @@ impl Museum {
             exhibits.retain(|exhibit| !patch::needs_long_build(exhibit));
         }
         if let Some(sample) = self.sample {
-            exhibits = sample.of(exhibits).collect();
+            exhibits = exhibits.into_iter().skip(sample.into()).step_by(10).collect();
         }
         if self.list {
             println!("| Rule | Scripted histories | Planted faults |\n|---|---|---|");

@@ -6,7 +6,6 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use ollin_chaos::TestShard;
 use ollin_tests::cluster::ClusterMode;
 use ollin_tests::companion_drill;
 use ollin_tests::drill::{DrillName, DrillReport, DrillRequest, DrillSize, PROFILE, load_reports, print_summary, run_drills};
@@ -63,8 +62,8 @@ enum DrillCommand {
         #[arg(long)]
         without: Vec<DrillName>,
         /// Runs only a tenth of the drills. The value, 0 to 9, selects which tenth.
-        #[arg(long)]
-        sample: Option<TestShard>,
+        #[arg(long, value_parser = clap::value_parser!(u8).range(..10))]
+        sample: Option<u8>,
         #[command(flatten)]
         common: CommonDrillArgs,
     },
@@ -94,9 +93,9 @@ async fn main() -> ExitCode {
     let result = match ScenarioCli::parse().command {
         DrillCommand::Drill { names, times, mode, common } => drill(&names, mode, |_| times, &common).await,
         DrillCommand::Gate { form, mode, without, sample, common } => {
-            let all = DrillName::value_variants().iter().copied();
-            let drawn: Vec<DrillName> = sample.map_or_else(|| all.clone().collect(), |sample| sample.of(all.clone()).collect());
-            let names: Vec<DrillName> = drawn.into_iter().filter(|name| name.runs_in(mode) && !without.contains(name)).collect();
+            let (first, step) = sample.map_or((0, 1), |tenth| (tenth.into(), 10));
+            let drawn = DrillName::value_variants().iter().copied().skip(first).step_by(step);
+            let names: Vec<DrillName> = drawn.filter(|name| name.runs_in(mode) && !without.contains(name)).collect();
             drill(&names, mode, |name| name.rounds(form), &common).await
         }
         DrillCommand::Companion { plan, common } => companion(&plan, &common).await,
