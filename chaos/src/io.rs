@@ -11,6 +11,7 @@
 mod campaign;
 mod case;
 mod flip;
+mod frames;
 pub mod image;
 pub mod inspect;
 pub mod journal;
@@ -20,7 +21,6 @@ mod sandbox;
 mod scripted_cluster;
 pub mod scripted_run;
 mod tally;
-mod wire;
 
-pub use campaign::{Campaign, CampaignError, DiskFaultPlan, FaultSampling};
+pub use campaign::{Campaign, DiskFaultPlan, FaultSampling};
 pub use tally::DiskFaultTally;

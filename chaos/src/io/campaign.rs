@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
+use anyhow::{Result, bail};
 use parking_lot::Mutex;
 
 use super::case::{Crash, FailedCall, count_before_delayed_write, event_file, fingerprint, points, with_subject_power_cut};
@@ -17,7 +18,7 @@ use super::inspect::{InspectionResult, StoreSummary};
 use super::journal::{FileChange, FileKind, Operation};
 use super::judge::{self, DiskFaultVerdict};
 use super::run_event::{RecordedGrant, RunEvent, RunOutcome, grants, last_vote};
-use super::sandbox::{Recording, Sandbox, SandboxError};
+use super::sandbox::{Recording, Sandbox};
 use super::scripted_run::{Bit, Delay, DelayedPhase, ScriptedFault, SubjectRole};
 use super::tally::{DiskFaultTally, FaultResult};
 
@@ -66,27 +67,6 @@ pub enum FaultSampling {
     OneIn(u64),
 }
 
-/// An error that stopped a series of disk fault tests before it finished.
-#[derive(Debug, thiserror::Error)]
-pub enum CampaignError {
-    /// A worker's directories or child processes cannot be used.
-    #[error(transparent)]
-    Workshop(#[from] SandboxError),
-    /// The test script did not complete even though no fault was injected.
-    #[error("the life of a {role} without faults did not end well: {how}")]
-    Life { role: &'static str, how: String },
-    /// Two fault-free runs made different file operations, so an operation's index does not identify it across runs.
-    #[error("two lives of a {role} differ at change {at}")]
-    Differs {
-        role: &'static str,
-        /// The index of the first file operation that differs.
-        at: usize,
-    },
-    /// The replica's store cannot be read after a fault-free run that completed.
-    #[error("the store of a {role} without faults cannot be read: {how}")]
-    Unreadable { role: &'static str, how: String },
-}
-
 /// One disk fault to inject and check.
 #[derive(Clone, Debug)]
 enum FaultJob {
@@ -127,8 +107,8 @@ impl Campaign {
     /// Injects the faults that `plan` selects and returns their outcomes.
     ///
     /// # Errors
-    /// Returns a [`CampaignError`] if a fault could not be injected, because a skipped fault proves nothing.
-    pub fn run(&self, plan: &DiskFaultPlan) -> Result<DiskFaultTally, CampaignError> {
+    /// Fails if a fault could not be injected, because a skipped fault proves nothing.
+    pub fn run(&self, plan: &DiskFaultPlan) -> Result<DiskFaultTally> {
         let mut tally = DiskFaultTally::default();
         for role in &plan.roles {
             self.run_role(*role, plan, &mut tally)?;
@@ -136,13 +116,13 @@ impl Campaign {
         Ok(tally)
     }
 
-    fn run_role(&self, role: SubjectRole, plan: &DiskFaultPlan, tally: &mut DiskFaultTally) -> Result<(), CampaignError> {
+    fn run_role(&self, role: SubjectRole, plan: &DiskFaultPlan, tally: &mut DiskFaultTally) -> Result<()> {
         let first = self.worker(role, plan)?;
         let jobs = first.jobs(plan);
         tally.points(role, points(&first.changes).len());
         let shape = first.shape();
         let (next, images) = (AtomicUsize::new(0), Mutex::new(BTreeSet::new()));
-        let (sender, results) = mpsc::sync_channel::<Result<FaultResult, CampaignError>>(64);
+        let (sender, results) = mpsc::sync_channel::<Result<FaultResult>>(64);
         let mut fault = None;
         thread::scope(|scope| {
             let mut first = Some(first);
@@ -189,24 +169,19 @@ impl Campaign {
     /// times.
     ///
     /// Runs can differ because RocksDB deletes obsolete files on a background thread, whose timing varies.
-    fn same_worker(
-        &self,
-        role: SubjectRole,
-        plan: &DiskFaultPlan,
-        shape: &[(Operation, FileKind)],
-    ) -> Result<Worker, CampaignError> {
-        let mut tries = 1;
-        loop {
+    fn same_worker(&self, role: SubjectRole, plan: &DiskFaultPlan, shape: &[(Operation, FileKind)]) -> Result<Worker> {
+        let mut at = 0;
+        for _ in 0..MAX_RECORDING_TRIES {
             let worker = self.worker(role, plan)?;
-            match worker.compare(shape) {
-                Ok(()) => return Ok(worker),
-                Err(_) if tries < MAX_RECORDING_TRIES => tries += 1,
-                Err(error) => return Err(error),
+            if worker.shape() == shape {
+                return Ok(worker);
             }
+            at = worker.shape().iter().zip(shape).take_while(|(one, other)| one == other).count();
         }
+        bail!("two runs of a {} without faults differ at file operation {at}", role.name())
     }
 
-    fn worker(&self, role: SubjectRole, plan: &DiskFaultPlan) -> Result<Worker, CampaignError> {
+    fn worker(&self, role: SubjectRole, plan: &DiskFaultPlan) -> Result<Worker> {
         let mut workshop = Sandbox::new(&self.program, &self.preload_library)?;
         let Recording { changes, died, stderr: complained } = workshop.record(&run_arguments(role, None), None)?;
         let mut disk = FileSystemModel::default();
@@ -214,13 +189,13 @@ impl Campaign {
         let end = disk.live_image();
         if judge::check_run_end(&RunEvent::parse_all(event_file(&end)), died.as_deref(), None) != DiskFaultVerdict::Continues {
             let how = format!("{} {complained}", String::from_utf8_lossy(event_file(&end)).lines().last().unwrap_or_default());
-            return Err(CampaignError::Life { role: role.name(), how });
+            bail!("the run of a {} without faults did not end well: {how}", role.name());
         }
         workshop.restore(&end, false)?;
         let held = match workshop.inspect()? {
             InspectionResult::Held(held) if held.proven => held,
             other @ (InspectionResult::Held(_) | InspectionResult::Refused { .. } | InspectionResult::Died { .. }) => {
-                return Err(CampaignError::Unreadable { role: role.name(), how: format!("{other:?}") });
+                bail!("the store of a {} without faults cannot be read: {other:?}", role.name());
             }
         };
         Ok(Worker { role, seed: plan.seed, workshop, changes, disk: FileSystemModel::default(), applied_changes: 0, end, held })
@@ -293,18 +268,9 @@ impl Worker {
         self.changes.iter().map(|change| (change.operation, FileKind::of(&change.path))).collect()
     }
 
-    fn compare(&self, shape: &[(Operation, FileKind)]) -> Result<(), CampaignError> {
-        let own = self.shape();
-        if own == shape {
-            return Ok(());
-        }
-        let at = own.iter().zip(shape).position(|(one, other)| one != other).unwrap_or(own.len().min(shape.len()));
-        Err(CampaignError::Differs { role: self.role.name(), at })
-    }
-
     /// Injects one disk fault and judges the result. Returns `None` if there is nothing to judge, because the resulting disk
     /// image is already in `images`, or the run ended before the write or sync that was to be delayed.
-    fn inject(&mut self, job: &FaultJob, images: &Mutex<BTreeSet<u64>>) -> Result<Option<FaultResult>, CampaignError> {
+    fn inject(&mut self, job: &FaultJob, images: &Mutex<BTreeSet<u64>>) -> Result<Option<FaultResult>> {
         let verdict = match job {
             FaultJob::Crash { crash, at } => self.crash(*crash, *at, images)?,
             FaultJob::Flip(flip) => Some(self.flip(flip)?),
@@ -327,12 +293,7 @@ impl Worker {
         Ok(verdict.map(|verdict| FaultResult { role: self.role, fault: job.name(), place, verdict }))
     }
 
-    fn crash(
-        &mut self,
-        crash: Crash,
-        at: usize,
-        images: &Mutex<BTreeSet<u64>>,
-    ) -> Result<Option<DiskFaultVerdict>, CampaignError> {
+    fn crash(&mut self, crash: Crash, at: usize, images: &Mutex<BTreeSet<u64>>) -> Result<Option<DiskFaultVerdict>> {
         if at < self.applied_changes {
             (self.disk, self.applied_changes) = (FileSystemModel::default(), 0);
         }
@@ -350,13 +311,13 @@ impl Worker {
     }
 
     /// Writes a disk image to the worker's directories and judges what a replica would find in it at startup.
-    fn open(&mut self, image: &FileSystemImage, disk: judge::DiskReliability) -> Result<DiskFaultVerdict, CampaignError> {
+    fn open(&mut self, image: &FileSystemImage, disk: judge::DiskReliability) -> Result<DiskFaultVerdict> {
         self.workshop.restore(image, false)?;
         let told = RunEvent::parse_all(event_file(image));
         Ok(judge::check_store(&self.workshop.inspect()?, &needed(&told), last_vote(&told), disk))
     }
 
-    fn flip(&mut self, flip: &BitFlip) -> Result<DiskFaultVerdict, CampaignError> {
+    fn flip(&mut self, flip: &BitFlip) -> Result<DiskFaultVerdict> {
         let mut image = self.end.clone();
         let may_cut = flip.looks_torn(&image);
         flip.apply(&mut image);
@@ -364,7 +325,7 @@ impl Worker {
         Ok(judge::check_bit_flip(&self.workshop.inspect()?, &self.held, may_cut))
     }
 
-    fn stored_snapshot(&mut self, bit: Bit, anchored: bool) -> Result<DiskFaultVerdict, CampaignError> {
+    fn stored_snapshot(&mut self, bit: Bit, anchored: bool) -> Result<DiskFaultVerdict> {
         let mut image = self.end.clone();
         if !anchored {
             remove_anchor(&mut image);
@@ -375,7 +336,7 @@ impl Worker {
 
     /// Runs the test script while `bit` is flipped in a snapshot that is sent to the replica under test. The replica must reject
     /// the snapshot, receive it again, and end up with every granted claim.
-    fn sent_snapshot(&mut self, bit: Bit) -> Result<DiskFaultVerdict, CampaignError> {
+    fn sent_snapshot(&mut self, bit: Bit) -> Result<DiskFaultVerdict> {
         let recording = self.workshop.record(&run_arguments(self.role, Some(ScriptedFault::SentSnapshot(bit))), None)?;
         let told = self.workshop.events()?;
         let ended = judge::check_run_end(&told, recording.died.as_deref(), None);
@@ -389,7 +350,7 @@ impl Worker {
 
     /// Checks that every granted claim on `disk` survives both a process restart and a power cut. Returns the reason if it does
     /// not.
-    fn check_durability(&mut self, disk: &FileSystemModel) -> Result<Option<String>, CampaignError> {
+    fn check_durability(&mut self, disk: &FileSystemModel) -> Result<Option<String>> {
         let seen = disk.live_image();
         let cut = with_subject_power_cut(seen.clone(), disk.after_power_cut(UnsyncedData::Lost), false);
         for (after, image) in [("restart", &seen), ("power cut", &cut)] {
@@ -400,7 +361,7 @@ impl Worker {
         Ok(None)
     }
 
-    fn call(&mut self, call: &FailedCall, at: usize) -> Result<DiskFaultVerdict, CampaignError> {
+    fn call(&mut self, call: &FailedCall, at: usize) -> Result<DiskFaultVerdict> {
         let recording = self.workshop.record(&run_arguments(self.role, None), Some(&call.spec))?;
         let mut disk = FileSystemModel::default();
         recording.changes.iter().for_each(|change| disk.apply(change));
@@ -423,7 +384,7 @@ impl Worker {
 
     /// Restarts all three replicas from `image` and repeats claims that were granted earlier. Returns the reason if that run
     /// fails.
-    fn check_restart(&mut self, image: &FileSystemImage) -> Result<Option<String>, CampaignError> {
+    fn check_restart(&mut self, image: &FileSystemImage) -> Result<Option<String>> {
         self.workshop.restore(image, true)?;
         let before = RunEvent::parse_all(event_file(image)).len();
         let Recording { died, stderr: complained, .. } = self.workshop.run(&[], None)?;
@@ -432,7 +393,7 @@ impl Worker {
         Ok((verdict != DiskFaultVerdict::Continues).then(|| format!("the cluster afterwards: {verdict} {complained}")))
     }
 
-    fn delay(&mut self, delay: Delay) -> Result<Option<DiskFaultVerdict>, CampaignError> {
+    fn delay(&mut self, delay: Delay) -> Result<Option<DiskFaultVerdict>> {
         let Recording { changes, died, .. } =
             self.workshop.record(&run_arguments(self.role, Some(ScriptedFault::Late(delay))), None)?;
         let told = self.workshop.events()?;
@@ -488,16 +449,7 @@ impl FaultJob {
 }
 
 fn needed(told: &[RunEvent]) -> Vec<RecordedGrant> {
-    let granted = told.iter().filter_map(|told| match told {
-        RunEvent::Granted(grant) if grant.needed => Some(grant.clone()),
-        RunEvent::Granted(_)
-        | RunEvent::Delayed { .. }
-        | RunEvent::Endured
-        | RunEvent::Voted(_)
-        | RunEvent::Sent { .. }
-        | RunEvent::Ended(_) => None,
-    });
-    granted.collect()
+    told.iter().filter_map(RunEvent::grant).filter(|grant| grant.needed).cloned().collect()
 }
 
 /// Returns a pseudo-random number that depends only on the seed, the role and `thing`.

@@ -145,7 +145,7 @@ fn apply_until_next_sync(disk: &mut FileSystemModel, changes: &[FileChange], at:
 /// Returns the number of recorded file operations that precede the write into which a delay was injected. Returns the length of
 /// `changes` if that write never reached the disk.
 pub(super) fn count_before_delayed_write(changes: &[FileChange]) -> usize {
-    let begins = |change: &FileChange| change.path == EVENT_FILE && change.bytes.starts_with(b"delayed ");
+    let begins = |change: &FileChange| change.path == EVENT_FILE && change.bytes.starts_with(br#"{"Delayed""#);
     let Some(begun) = changes.iter().position(begins) else { return changes.len() };
     let comes = |change: &FileChange| is_below(&change.path, STORE);
     changes[begun..].iter().position(comes).map_or(changes.len(), |after| begun + after)
@@ -218,6 +218,7 @@ pub(super) fn points(changes: &[FileChange]) -> BTreeMap<usize, Vec<FailedCall>>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::io::run_event::RunEvent;
 
     fn change(operation: Operation, path: &str, bytes: &str) -> FileChange {
         FileChange { succeeded: true, operation, path: path.to_owned(), number: 0, bytes: bytes.into(), target: None }
@@ -284,7 +285,10 @@ mod tests {
     fn file_operations_are_counted_up_to_the_delayed_write_or_to_the_end_if_there_is_none() {
         let mut changes = changes();
         assert_eq!(count_before_delayed_write(&changes), changes.len());
-        changes.insert(3, change(Operation::Write, EVENT_FILE, "delayed 1 2\n"));
+        changes.insert(
+            3,
+            change(Operation::Write, EVENT_FILE, &serde_json::json!(RunEvent::Delayed { from_ms: 1, to_ms: 2 }).to_string()),
+        );
         changes.insert(4, change(Operation::Write, EVENT_FILE, "granted"));
         assert_eq!(count_before_delayed_write(&changes), 5);
     }

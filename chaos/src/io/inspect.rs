@@ -6,15 +6,19 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
 use alloy_primitives::B256;
+use anyhow::{Context, ensure};
 use ollin_consensus::simulation::{ProcessId, StoredState};
-use ollin_consensus::{DiskBatch, DiskError, OpenError, SigningLogParts, StoreTable, TableChange, format_error_chain};
+use ollin_consensus::{DiskBatch, SigningLogParts, StoreTable, TableChange, format_error_chain};
 use serde::{Deserialize, Serialize};
 
 use super::run_event::duty_of_claim;
-use super::scripted_run::{Bit, RunDirectories, SUBJECT};
-use super::wire::{ReliableNetwork, ReliableWire, cluster_file};
+use super::scripted_run::{Bit, REPLICAS, RunDirectories, SUBJECT};
+use crate::simulation::HostId;
+use crate::simulation::host::cluster_file;
+use crate::simulation::network::SimulatedNetwork;
 
 /// An exclusive upper bound on the sequence numbers that a disk fault test gives its claims. Inspecting a store looks up the duty
 /// of every number below it.
@@ -57,7 +61,7 @@ pub struct StoreSummary {
 
 /// Opens the files of the replica under test in the current process and summarizes them.
 pub fn inspect(place: &RunDirectories) -> InspectionResult {
-    match StoredState::read(&place.config(SUBJECT), &cluster_file()) {
+    match StoredState::read(&place.config(SUBJECT), &cluster_file(&REPLICAS)) {
         Ok(holding) => {
             let root = |number| holding.duties.get(&duty_of_claim(number)).map(|root| (number, *root.get()));
             let roots = (0..CLAIM_NUMBER_LIMIT).filter_map(root).collect();
@@ -68,31 +72,17 @@ pub fn inspect(place: &RunDirectories) -> InspectionResult {
     }
 }
 
-#[derive(Debug, thiserror::Error)]
-enum SnapshotDamageError {
-    #[error(transparent)]
-    Open(#[from] OpenError),
-    #[error(transparent)]
-    Disk(#[from] DiskError),
-    #[error("the marker cannot be removed")]
-    Marker(#[from] std::io::Error),
-    #[error("the snapshot has no bit {bit}")]
-    Absent { bit: Bit },
-}
-
 /// Flips a bit in the stored snapshot and writes it back through RocksDB, so that RocksDB's checksums stay valid. This imitates a
 /// memory error before the write.
-fn damage(place: &RunDirectories, bit: Bit) -> Result<(), SnapshotDamageError> {
-    let plug = ReliableWire { network: ReliableNetwork::default(), replica: SUBJECT, process: ProcessId::default() };
+fn damage(place: &RunDirectories, bit: Bit) -> anyhow::Result<()> {
+    let plug = SimulatedNetwork::observed(Duration::ZERO, |_| {}).wire(HostId(SUBJECT.get()), SUBJECT, ProcessId::default());
     let config = place.config(SUBJECT);
     // Remove the marker file, because it would reveal that these files are a copy and the store would not open.
     std::fs::remove_file(config.data_directory.join("replica.marker"))?;
-    let SigningLogParts { disk, .. } = SigningLogParts::in_directories(&config, cluster_file(), Arc::new(plug))?;
-    let (key, value) = disk.scan(StoreTable::State, &[]).next().ok_or(SnapshotDamageError::Absent { bit })??;
+    let SigningLogParts { disk, .. } = SigningLogParts::in_directories(&config, cluster_file(&REPLICAS), Arc::new(plug))?;
+    let (key, value) = disk.scan(StoreTable::State, &[]).next().context("the store has no snapshot")??;
     let mut snapshot = value.to_vec();
-    if !bit.flip(&mut snapshot) {
-        return Err(SnapshotDamageError::Absent { bit });
-    }
+    ensure!(bit.flip(&mut snapshot), "the snapshot has no bit {bit}");
     disk.write(DiskBatch { changes: vec![TableChange::Put { table: StoreTable::State, key, value: snapshot.into() }] })?;
     Ok(disk.sync()?)
 }
@@ -110,7 +100,7 @@ pub fn serve(place: &RunDirectories) -> std::io::Result<()> {
         let bit = if line.is_empty() { None } else { Some(line.parse::<Bit>().map_err(std::io::Error::other::<String>)?) };
         let found = match bit.map_or(Ok(()), |bit| damage(place, bit)) {
             Ok(()) => inspect(place),
-            Err(error) => InspectionResult::Died { how: format!("the snapshot was not damaged: {}", format_error_chain(&error)) },
+            Err(error) => InspectionResult::Died { how: format!("the snapshot was not damaged: {error:#}") },
         };
         serde_json::to_writer(&mut output, &found)?;
         output.write_all(b"\n")?;

@@ -186,16 +186,7 @@ pub fn check_delay(told: &[RunEvent]) -> DiskFaultVerdict {
         RunEvent::Granted(_) | RunEvent::Endured | RunEvent::Voted(_) | RunEvent::Sent { .. } | RunEvent::Ended(_) => None,
     });
     let Some((from_ms, to_ms)) = over else { return DiskFaultVerdict::Continues };
-    let early = told.iter().find_map(|told| match told {
-        RunEvent::Granted(grant) if grant.own && (from_ms..to_ms).contains(&grant.at_ms) => Some(grant),
-        RunEvent::Granted(_)
-        | RunEvent::Delayed { .. }
-        | RunEvent::Endured
-        | RunEvent::Voted(_)
-        | RunEvent::Sent { .. }
-        | RunEvent::Ended(_) => None,
-    });
-    match early {
+    match told.iter().filter_map(RunEvent::grant).find(|grant| grant.own && (from_ms..to_ms).contains(&grant.at_ms)) {
         Some(grant) => violation(format!("claim {} was granted at {} ms, {from_ms} to {to_ms} ms", grant.number, grant.at_ms)),
         None => DiskFaultVerdict::Continues,
     }

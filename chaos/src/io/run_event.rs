@@ -4,16 +4,15 @@
 //! preceded each operation.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use alloy_primitives::B256;
 use ollin_guard::Duty;
 use ollin_protocol::units::{SigningRoot, Slot};
+use serde::{Deserialize, Serialize};
 
 use crate::simulation::payload::{KINDS, duty};
 
-/// An event during a disk fault test, such as a grant or a vote. It is stored as one line of the test's event file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// An event during a disk fault test, such as a grant or a vote. It is stored as one line of JSON in the test's event file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunEvent {
     /// A claim was granted on the current leader, which may be any replica.
     Granted(RecordedGrant),
@@ -37,7 +36,7 @@ pub enum RunEvent {
 }
 
 /// A claim that was granted during a disk fault test.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedGrant {
     /// The claim's sequence number in the test, which determines its duty.
     pub number: u64,
@@ -53,7 +52,7 @@ pub struct RecordedGrant {
 }
 
 /// A Raft vote that the replica under test sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SentVote {
     pub term: u64,
     /// The id of the replica that was voted for.
@@ -61,7 +60,7 @@ pub struct SentVote {
 }
 
 /// The way in which the script of a disk fault test ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunOutcome {
     /// The script ran to completion.
     Done,
@@ -89,76 +88,21 @@ pub fn duty_of_claim(number: u64) -> Duty {
 }
 
 impl RunEvent {
-    /// Parses one line of the event file. Returns `None` if the line is malformed.
-    pub fn parse(line: &str) -> Option<Self> {
-        let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
-        let numbers = || rest.split(' ').map(|part| part.parse::<u64>().ok());
-        Some(match word {
-            "granted" => {
-                let (root, rest) = rest.split_once(' ')?;
-                let root = SigningRoot::new(root.parse::<B256>().ok()?);
-                let numbers: Vec<u64> = rest.split(' ').map(|part| part.parse().ok()).collect::<Option<_>>()?;
-                let [number, term, own, needed, at_ms] = numbers[..] else { return None };
-                Self::Granted(RecordedGrant { number, root, term, own: own == 1, needed: needed == 1, at_ms })
-            }
-            "delayed" => {
-                let mut numbers = numbers();
-                Self::Delayed { from_ms: numbers.next()??, to_ms: numbers.next()?? }
-            }
-            "endured" => Self::Endured,
-            "voted" => {
-                let mut numbers = numbers();
-                Self::Voted(SentVote { term: numbers.next()??, candidate: numbers.next()?? })
-            }
-            "sent" => Self::Sent { bytes: rest.parse().ok()? },
-            "done" => Self::Ended(RunOutcome::Done),
-            "stuck" => Self::Ended(RunOutcome::Stuck { message: rest.to_owned() }),
-            "panicked" => Self::Ended(RunOutcome::Panicked { message: rest.to_owned() }),
-            how @ ("halted" | "refused" | "fatal") => {
-                Self::Ended(RunOutcome::Stopped { how: how.to_owned(), message: rest.to_owned() })
-            }
-            _ => return None,
-        })
+    pub fn grant(&self) -> Option<&RecordedGrant> {
+        if let Self::Granted(grant) = self { Some(grant) } else { None }
     }
 
     /// Parses the events in an event file, ignoring an unfinished last line.
     pub fn parse_all(text: &[u8]) -> Vec<Self> {
         let text = String::from_utf8_lossy(text);
         let whole = text.rfind('\n').map_or("", |end| &text[..end]);
-        whole.lines().filter_map(Self::parse).collect()
+        whole.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }
-}
-
-impl fmt::Display for RunEvent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Granted(RecordedGrant { number, root, term, own, needed, at_ms }) => {
-                let (own, needed) = (u8::from(*own), u8::from(*needed));
-                write!(f, "granted {} {number} {term} {own} {needed} {at_ms}", root.get())
-            }
-            Self::Delayed { from_ms, to_ms } => write!(f, "delayed {from_ms} {to_ms}"),
-            Self::Endured => f.write_str("endured"),
-            Self::Voted(SentVote { term, candidate }) => write!(f, "voted {term} {candidate}"),
-            Self::Sent { bytes } => write!(f, "sent {bytes}"),
-            Self::Ended(RunOutcome::Done) => f.write_str("done"),
-            Self::Ended(RunOutcome::Stuck { message }) => write!(f, "stuck {}", one_line(message)),
-            Self::Ended(RunOutcome::Panicked { message }) => write!(f, "panicked {}", one_line(message)),
-            Self::Ended(RunOutcome::Stopped { how, message }) => write!(f, "{how} {}", one_line(message)),
-        }
-    }
-}
-
-fn one_line(text: &str) -> String {
-    text.replace('\n', " ")
 }
 
 /// Returns the granted claims among the events, keyed by duty.
 pub fn grants(told: &[RunEvent]) -> BTreeMap<Duty, RecordedGrant> {
-    let granted = told.iter().filter_map(|told| match told {
-        RunEvent::Granted(grant) => Some((duty_of_claim(grant.number), grant.clone())),
-        RunEvent::Delayed { .. } | RunEvent::Endured | RunEvent::Voted(_) | RunEvent::Sent { .. } | RunEvent::Ended(_) => None,
-    });
-    granted.collect()
+    told.iter().filter_map(RunEvent::grant).map(|grant| (duty_of_claim(grant.number), grant.clone())).collect()
 }
 
 /// Returns the last vote among the events.
@@ -168,6 +112,8 @@ pub fn last_vote(told: &[RunEvent]) -> Option<SentVote> {
 
 #[cfg(test)]
 mod tests {
+    use alloy_primitives::B256;
+
     use super::*;
 
     #[test]
@@ -189,9 +135,9 @@ mod tests {
             RunEvent::Ended(RunOutcome::Done),
             RunEvent::Ended(RunOutcome::Stopped { how: "fatal".to_owned(), message: "cannot sync: x".to_owned() }),
         ];
-        let text: String = all.iter().map(|told| format!("{told}\n")).collect();
-        assert_eq!(RunEvent::parse_all(format!("{text}granted 0x").as_bytes()), all);
-        assert_eq!(RunEvent::parse("nonsense 1"), None);
+        let text: String = all.iter().map(|told| format!("{}\n", serde_json::json!(told))).collect();
+        assert_eq!(RunEvent::parse_all(format!(r#"{text}"Endured""#).as_bytes()), all);
+        assert_eq!(RunEvent::parse_all(b"nonsense 1\n"), []);
     }
 
     #[test]

@@ -10,11 +10,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use anyhow::{Context, Result};
 use tempfile::TempDir;
 
 use super::image::FileSystemImage;
 use super::inspect::{InspectionResult, Inspector};
-use super::journal::{FileChange, JournalParseError, parse};
+use super::journal::{FileChange, parse};
 use super::run_event::RunEvent;
 use super::scripted_run::{Bit, REPLICAS, RunDirectories, SUBJECT};
 
@@ -43,34 +44,12 @@ pub(super) struct Recording {
     pub(super) stderr: String,
 }
 
-/// An error from setting up a worker's temporary directories or from running a disk fault test in them.
-#[derive(Debug, thiserror::Error)]
-pub enum SandboxError {
-    /// A file, directory or child process cannot be used.
-    #[error("cannot use {path}")]
-    Io {
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
-    /// The journal of file operations is malformed.
-    #[error(transparent)]
-    Journal(#[from] JournalParseError),
-    /// The library loaded with `LD_PRELOAD` wrote no journal of file operations, so it is probably not `ollin-faulty-disk`.
-    #[error("{layer} wrote no journal: is it the library of crate ollin-faulty-disk?")]
-    NoJournal { layer: PathBuf },
-}
-
 impl Sandbox {
-    pub(super) fn new(program: &Path, layer: &Path) -> Result<Self, SandboxError> {
-        let failed = |path: &str| {
-            let path = PathBuf::from(path);
-            move |source| SandboxError::Io { path, source }
-        };
-        let disk = TempDir::with_prefix("chaos-io-").map_err(failed("the directory for temporary files"))?;
-        let memory = TempDir::with_prefix_in("chaos-io-", "/dev/shm").map_err(failed("/dev/shm"))?;
+    pub(super) fn new(program: &Path, layer: &Path) -> Result<Self> {
+        let disk = TempDir::with_prefix("chaos-io-").context("cannot use the directory for temporary files")?;
+        let memory = TempDir::with_prefix_in("chaos-io-", "/dev/shm").context("cannot use /dev/shm")?;
         let place = RunDirectories { data: disk.path().join(DATA), memory: memory.path().to_owned() };
-        fs::create_dir(&place.data).map_err(failed("the directory for stores"))?;
+        fs::create_dir(&place.data)?;
         Ok(Self {
             journal: disk.path().join("journal"),
             inspector: Inspector::new(program.to_owned(), place.clone()),
@@ -83,20 +62,16 @@ impl Sandbox {
 
     /// Empties the directories, runs `chaos io-life` with the arguments in `life`, and records its file operations. `fault`
     /// selects a system call that fails, in the format of `FAULTY_DISK_FAULT`.
-    pub(super) fn record(&mut self, life: &[String], fault: Option<&str>) -> Result<Recording, SandboxError> {
+    pub(super) fn record(&mut self, life: &[String], fault: Option<&str>) -> Result<Recording> {
         for root in [&self.place.data, &self.place.memory] {
-            empty(root).map_err(|source| SandboxError::Io { path: root.clone(), source })?;
+            empty(root)?;
         }
         self.run(life, fault)
     }
 
     /// Runs `chaos io-life` with the arguments in `life` on the files that are already in the directories, and records its file
     /// operations.
-    pub(super) fn run(&mut self, life: &[String], fault: Option<&str>) -> Result<Recording, SandboxError> {
-        let failed = |path: &Path| {
-            let path = path.to_owned();
-            move |source| SandboxError::Io { path, source }
-        };
+    pub(super) fn run(&mut self, life: &[String], fault: Option<&str>) -> Result<Recording> {
         drop(fs::remove_file(&self.journal));
         let mut command = Command::new(&self.program);
         command.arg("io-life").arg("--data").arg(&self.place.data).arg("--memory").arg(&self.place.memory).args(life);
@@ -106,24 +81,23 @@ impl Sandbox {
             command.env("FAULTY_DISK_FAULT", fault);
         }
         let complaints = self.journal.with_file_name("complaints");
-        let error_output = fs::File::create(&complaints).map_err(failed(&complaints))?;
+        let error_output = fs::File::create(&complaints)?;
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(error_output);
-        let mut child = command.spawn().map_err(failed(&self.program))?;
+        let mut child = command.spawn().with_context(|| format!("cannot start {}", self.program.display()))?;
         let deadline = Instant::now() + PROCESS_TIMEOUT;
         let status = loop {
-            if let Some(status) = child.try_wait().map_err(failed(&self.program))? {
+            if let Some(status) = child.try_wait()? {
                 break status;
             }
             if Instant::now() > deadline {
-                child.kill().map_err(failed(&self.program))?;
-                break child.wait().map_err(failed(&self.program))?;
+                child.kill()?;
+                break child.wait()?;
             }
             std::thread::sleep(Duration::from_millis(2));
         };
-        let journal = match fs::read(&self.journal) {
-            Ok(journal) => journal,
-            Err(_) => return Err(SandboxError::NoJournal { layer: self.layer.clone() }),
-        };
+        let journal = fs::read(&self.journal).with_context(|| {
+            format!("{} wrote no journal: is it the library of crate ollin-faulty-disk?", self.layer.display())
+        })?;
         let changes = parse(&journal)?;
         let complained = fs::read_to_string(&complaints).unwrap_or_default();
         let died = (!status.success()).then(|| match status.signal() {
@@ -137,66 +111,45 @@ impl Sandbox {
     /// `whole` is set, also restores the other replicas' files.
     ///
     /// A replica gets no anchor if the image has none for it.
-    pub(super) fn restore(&self, image: &FileSystemImage, whole: bool) -> Result<(), SandboxError> {
+    pub(super) fn restore(&self, image: &FileSystemImage, whole: bool) -> Result<()> {
         for replica in REPLICAS.into_iter().filter(|replica| whole || *replica == SUBJECT) {
-            let contents = ImageSubtree { image, prefix: format!("{DATA}/{replica}/") };
-            contents.replace(&self.place.store(replica))?;
-            let contents = ImageSubtree { image, prefix: format!("{MEMORY}/{replica}/") };
-            contents.replace(&self.place.anchor(replica))?;
+            replace(&self.place.store(replica), image, &format!("{DATA}/{replica}/"))?;
+            replace(&self.place.anchor(replica), image, &format!("{MEMORY}/{replica}/"))?;
         }
         let told = image.files.get(&format!("{DATA}/told")).map_or(&[][..], Vec::as_slice);
-        let path = self.place.event_file();
-        fs::write(&path, told).map_err(|source| SandboxError::Io { path, source })
+        Ok(fs::write(self.place.event_file(), told)?)
     }
 
     /// Reports what the replica under test would load from the restored files.
-    pub(super) fn inspect(&mut self) -> Result<InspectionResult, SandboxError> {
-        self.ask(None)
+    pub(super) fn inspect(&mut self) -> Result<InspectionResult> {
+        Ok(self.inspector.inspect(None)?)
     }
 
     /// Flips `bit` in the stored snapshot, then reports what the replica under test would load.
-    pub(super) fn inspect_damaged(&mut self, bit: Bit) -> Result<InspectionResult, SandboxError> {
-        self.ask(Some(bit))
-    }
-
-    fn ask(&mut self, damaged: Option<Bit>) -> Result<InspectionResult, SandboxError> {
-        self.inspector.inspect(damaged).map_err(|source| SandboxError::Io { path: self.program.clone(), source })
+    pub(super) fn inspect_damaged(&mut self, bit: Bit) -> Result<InspectionResult> {
+        Ok(self.inspector.inspect(Some(bit))?)
     }
 
     /// Reads the grants, votes and other events that the test has written to its event file.
-    pub(super) fn events(&self) -> Result<Vec<RunEvent>, SandboxError> {
-        let path = self.place.event_file();
-        match fs::read(&path) {
-            Ok(text) => Ok(RunEvent::parse_all(&text)),
-            Err(source) => Err(SandboxError::Io { path, source }),
+    pub(super) fn events(&self) -> Result<Vec<RunEvent>> {
+        Ok(RunEvent::parse_all(&fs::read(self.place.event_file()).context("cannot read the event file")?))
+    }
+}
+
+/// Replaces the contents of `directory` with the files of `image` whose paths start with `prefix`. The directory itself is kept, so
+/// its inode does not change.
+fn replace(directory: &Path, image: &FileSystemImage, prefix: &str) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
+    empty(directory)?;
+    for path in image.directories.iter().filter_map(|path| path.strip_prefix(prefix)) {
+        fs::create_dir_all(directory.join(path))?;
+    }
+    for (path, bytes) in &image.files {
+        if let Some(path) = path.strip_prefix(prefix) {
+            fs::write(directory.join(path), bytes)?;
         }
     }
-}
-
-/// The part of a disk image whose paths start with `prefix`.
-struct ImageSubtree<'a> {
-    image: &'a FileSystemImage,
-    prefix: String,
-}
-
-impl ImageSubtree<'_> {
-    /// Replaces the contents of `directory` with these files. The directory itself is kept, so its inode does not change.
-    fn replace(&self, directory: &Path) -> Result<(), SandboxError> {
-        let lay = || -> io::Result<()> {
-            fs::create_dir_all(directory)?;
-            empty(directory)?;
-            for path in self.image.directories.iter().filter_map(|path| path.strip_prefix(&self.prefix)) {
-                fs::create_dir_all(directory.join(path))?;
-            }
-            for (path, bytes) in &self.image.files {
-                if let Some(path) = path.strip_prefix(&self.prefix) {
-                    fs::write(directory.join(path), bytes)?;
-                }
-            }
-            Ok(())
-        };
-        lay().map_err(|source| SandboxError::Io { path: directory.to_owned(), source })
-    }
+    Ok(())
 }
 
 fn empty(directory: &Path) -> io::Result<()> {

@@ -11,25 +11,27 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use ollin_consensus::simulation::{ProcessId, SimulatedWorld};
 use ollin_consensus::{
-    ClaimRequest, Disk, DiskBatch, DiskError, OpenError, RecoveryStatus, SigningLog, SigningLogParts, StoreTable, TableRecord,
+    ClaimRequest, Disk, DiskBatch, DiskError, RecoveryStatus, SigningLog, SigningLogParts, StoreTable, TableRecord,
     format_error_chain,
 };
 use ollin_guard::{Binding, Refusal};
 use ollin_protocol::units::{ReplicaId, Slot};
-use parking_lot::Mutex;
 
+use super::frames::SubjectFrames;
 use super::run_event::{RecordedGrant, RunEvent, RunOutcome, duty_of_claim, grants};
 use super::scripted_run::{
     Delay, DelayedPhase, FLOOR, HELPER, REPLICAS, RunDirectories, RunScript, SUBJECT, ScriptedFault, SubjectRole, THIRD, fatal,
     is_active_leader, record_event, remove_anchors,
 };
-use super::wire::{ReliableNetwork, ReliableWire, cluster_file, world};
+use crate::simulation::host::cluster_file;
+use crate::simulation::network::{SimulatedNetwork, world};
 use crate::simulation::payload::{ATTESTER, build};
+use crate::simulation::{HostId, Outage};
 
 /// A slot horizon far above every slot that a disk fault test claims, so that it never causes a refusal.
 const HORIZON: Slot = Slot::new(1_000_000);
 /// The timeout for each step of a disk fault test, in simulated time.
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT_MS: u64 = 60_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The timeout for a single claim request.
 const CLAIM_TIMEOUT: Duration = Duration::from_millis(600);
@@ -43,7 +45,8 @@ const OTHER: u64 = 2;
 /// The three-replica cluster of a disk fault test.
 pub(super) struct ScriptedCluster {
     place: RunDirectories,
-    network: ReliableNetwork,
+    pub(super) network: SimulatedNetwork,
+    frames: Arc<SubjectFrames>,
     running: BTreeMap<ReplicaId, RunningReplica>,
     syncs: Arc<AtomicU64>,
     delay: Option<Delay>,
@@ -90,9 +93,11 @@ impl ScriptedCluster {
             RunScript::Whole { mishap: Some(ScriptedFault::SentSnapshot(bit)), .. } => (None, Some(bit)),
             RunScript::Whole { mishap: None, .. } | RunScript::Afterwards => (None, None),
         };
+        let frames = Arc::new(SubjectFrames { damage: sent.into(), ..SubjectFrames::default() });
         Self {
             place,
-            network: ReliableNetwork::new(sent),
+            network: Arc::clone(&frames).network(),
+            frames,
             running: BTreeMap::new(),
             syncs: Arc::default(),
             delay,
@@ -209,7 +214,7 @@ impl ScriptedCluster {
     }
 
     async fn repeat_claim(&mut self, grant: &RecordedGrant) -> StepResult {
-        let deadline = now_ms() + u64::try_from(STEP_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
+        let deadline = now_ms() + STEP_TIMEOUT_MS;
         while now_ms() < deadline {
             for log in self.logs().into_iter().filter(is_active_leader) {
                 match self.try_claim(&log, grant.number, OTHER).await {
@@ -261,40 +266,22 @@ impl ScriptedCluster {
     }
 
     async fn start(&mut self, replica: ReplicaId) -> StepResult {
-        let process = world().process();
-        let opened = Arc::new(Mutex::new(None));
-        let (put, network) = (Arc::clone(&opened), self.network.clone());
-        let config = self.place.config(replica);
+        let (process, config) = (world().process(), self.place.config(replica));
+        let wire = Arc::new(self.network.wire(HostId(replica.get()), replica, process));
         let syncs = (replica == SUBJECT).then(|| (Arc::clone(&self.syncs), self.delay));
         let is_watched = Arc::new(AtomicBool::new(false));
         let watched = Arc::clone(&is_watched);
-        drop(world().spawn_in(process, async move {
-            let plug = Arc::new(ReliableWire { network, replica, process });
-            let result = match SigningLogParts::in_directories(&config, cluster_file(), plug) {
-                Ok(parts) => {
-                    let disk = Box::new(DelayedDisk { disk: parts.disk, syncs, is_watched: Arc::clone(&watched) });
-                    let log = SigningLog::open_with(config, SigningLogParts { disk, fatal, ..parts }).await;
-                    watched.store(true, Ordering::Relaxed);
-                    log
-                }
-                Err(error) => Err(error),
-            };
-            *put.lock() = Some(result);
-        }));
-        let result: Result<SigningLog, OpenError> = loop {
-            if let Some(result) = opened.lock().take() {
-                break result;
-            }
-            pause(POLL_INTERVAL).await;
-        };
-        match result {
-            Ok(log) => {
-                log.set_slot_horizon(HORIZON);
-                self.running.insert(replica, RunningReplica { process, log, is_watched });
-                self.poll()
-            }
-            Err(error) => Err(RunOutcome::Stopped { how: "refused".to_owned(), message: format_error_chain(&error) }),
-        }
+        let opening = world().spawn_in(process, async move {
+            let parts = SigningLogParts::in_directories(&config, cluster_file(&REPLICAS), wire)?;
+            let disk = Box::new(DelayedDisk { disk: parts.disk, syncs, is_watched: watched });
+            SigningLog::open_with(config, SigningLogParts { disk, fatal, ..parts }).await
+        });
+        let opened = opening.await.ok_or_else(|| stuck(format!("the start of replica {replica}")))?;
+        let log =
+            opened.map_err(|error| RunOutcome::Stopped { how: "refused".to_owned(), message: format_error_chain(&error) })?;
+        is_watched.store(true, Ordering::Relaxed);
+        self.running.insert(replica, RunningReplica { process, log, is_watched });
+        self.poll()
     }
 
     /// Starts the replica under test again after its process was stopped. If its anchor could not be written, it needs a roll
@@ -316,17 +303,10 @@ impl ScriptedCluster {
     async fn stop(&mut self, replica: ReplicaId) {
         let Some(RunningReplica { process, log, is_watched }) = self.running.remove(&replica) else { return };
         is_watched.store(false, Ordering::Relaxed);
-        let done = Arc::new(Mutex::new(false));
-        let set = Arc::clone(&done);
-        drop(world().spawn_in(process, async move {
-            log.shutdown().await;
-            *set.lock() = true;
-        }));
-        while !*done.lock() {
-            pause(POLL_INTERVAL).await;
-        }
+        let stopping = world().spawn_in(process, async move { log.shutdown().await });
+        stopping.await;
         world().kill(process);
-        self.network.unplug(process);
+        self.network.close(process);
     }
 
     /// Kills a replica without a shutdown. If `machine` is set, also deletes its anchor, as a reboot would.
@@ -334,7 +314,7 @@ impl ScriptedCluster {
         let Some(RunningReplica { process, log, .. }) = self.running.remove(&replica) else { return };
         drop(log);
         world().kill(process);
-        self.network.unplug(process);
+        self.network.close(process);
         if machine {
             remove_anchors(&self.place.anchor(replica)).expect("nothing makes the removal of anchors fail");
         }
@@ -342,12 +322,12 @@ impl ScriptedCluster {
 
     fn cut_off(&mut self, replica: ReplicaId) {
         self.third_is_cut_off |= replica == THIRD;
-        self.network.cut_off(replica);
+        self.network.cut(replica.get(), Outage::Alone(HostId(replica.get())));
     }
 
     fn reconnect(&mut self, replica: ReplicaId) {
         self.third_is_cut_off &= replica != THIRD;
-        self.network.reconnect(replica);
+        self.network.end_outage(replica.get());
     }
 
     fn logs(&self) -> Vec<SigningLog> {
@@ -364,7 +344,7 @@ impl ScriptedCluster {
     }
 
     async fn until(&self, what: &str, condition: impl Fn(&Self) -> bool) -> StepResult {
-        let deadline = now_ms() + u64::try_from(STEP_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
+        let deadline = now_ms() + STEP_TIMEOUT_MS;
         while !condition(self) {
             self.poll()?;
             if now_ms() > deadline {
@@ -397,7 +377,7 @@ impl ScriptedCluster {
     /// violation.
     async fn wait_until_acknowledged(&mut self) -> StepResult {
         let applied = |stage: &Self| stage.running.get(&SUBJECT).map(|running| *running.log.applied().borrow());
-        self.until("the word of the replica under test", |stage| stage.network.acknowledged() >= applied(stage)).await?;
+        self.until("the word of the replica under test", |stage| *stage.frames.acknowledged.lock() >= applied(stage)).await?;
         for grant in &self.granted {
             record_event(&RunEvent::Granted(RecordedGrant { needed: true, ..grant.clone() }));
         }
@@ -424,7 +404,7 @@ impl ScriptedCluster {
     }
 
     async fn claim_one(&mut self, number: u64) -> StepResult {
-        let deadline = now_ms() + u64::try_from(STEP_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
+        let deadline = now_ms() + STEP_TIMEOUT_MS;
         while now_ms() < deadline {
             self.poll()?;
             for log in self.logs().into_iter().filter(is_active_leader) {

@@ -215,7 +215,7 @@ static EVENT_WRITER: OnceLock<Mutex<File>> = OnceLock::new();
 /// Appends an event to the run's event file. The write is unbuffered, so it precedes any later file operation.
 pub(super) fn record_event(told: &RunEvent) {
     if let Some(teller) = EVENT_WRITER.get() {
-        let line = format!("{told}\n");
+        let line = format!("{}\n", serde_json::json!(told));
         // Use a single write call, so that a line is recorded either completely or not at all.
         teller.lock().write_all(line.as_bytes()).expect("nothing makes the file of what is told fail");
     }
@@ -239,10 +239,11 @@ pub fn run_script(place: &RunDirectories, script: RunScript) -> std::io::Result<
     std::panic::set_hook(Box::new(move |panic| *saying.lock() = panic.to_string()));
     let world = SimulatedWorld::new(SEED);
     let ended = Arc::new(Mutex::new(None));
-    let (result, place) = (Arc::clone(&ended), place.clone());
+    let (result, mut stage) = (Arc::clone(&ended), ScriptedCluster::new(place.clone(), script));
+    // The replicas outlive the script by up to one step, and need their network until then.
+    let _network = stage.network.clone();
     let acting = world.process();
     drop(world.spawn_in(acting, async move {
-        let mut stage = ScriptedCluster::new(place, script);
         let end = stage.run(script).await;
         *result.lock() = Some(end.err().unwrap_or(RunOutcome::Done));
     }));

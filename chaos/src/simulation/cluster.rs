@@ -15,10 +15,10 @@ use super::drop_in::{SigningReplicas, SimulatedEndpoints};
 use super::duties::run_native_replica;
 use super::evidence::DiskRegistry;
 use super::fault::SimulatedFault;
-use super::host::{L1_SLOT, SharedLogCell, SimulatedHost, TrueTime, address, fingerprint};
+use super::host::{L1_SLOT, SharedLogCell, SimulatedHost, TrueTime, address};
 use super::l1::SimulatedL1;
 use super::mode::SimulatedMode;
-use super::network::{SimulatedNetwork, SimulatedWire};
+use super::network::SimulatedNetwork;
 use super::operator::OperatorView;
 use super::payload::ROLLUP;
 use super::plan::SimulationPlan;
@@ -214,14 +214,8 @@ impl SimulatedCluster {
             clone_acks: Arc::clone(&host.clone_acks),
         });
         self.operator_view.started(id, process, Arc::clone(&site.log));
-        let plug = SimulatedWire {
-            socket: self.network.socket(),
-            host: id,
-            process,
-            address: address(replica),
-            fingerprint: fingerprint(replica),
-        };
-        self.network.power_on(&plug.address);
+        let plug = self.network.wire(id, replica, process);
+        self.network.power_on(&address(replica));
         self.record(SimulationEvent::Started { host: id, replica });
         let (mode, replicas, endpoints) = (self.mode, self.signing_replicas.clone(), self.endpoints.clone());
         drop(world.spawn_in(process, async move {

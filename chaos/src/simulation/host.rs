@@ -248,17 +248,17 @@ fn ms(time: Duration) -> u64 {
 }
 
 /// Derives a certificate fingerprint from the replica's id, because certificates are not simulated.
-pub(super) fn fingerprint(replica: ReplicaId) -> Fingerprint {
+pub(crate) fn fingerprint(replica: ReplicaId) -> Fingerprint {
     let mut fingerprint = [0xf0; 32];
     fingerprint[24..].copy_from_slice(&replica.get().to_be_bytes());
     fingerprint
 }
 
-pub(super) fn address(replica: ReplicaId) -> String {
+pub(crate) fn address(replica: ReplicaId) -> String {
     format!("replica-{replica}:9000")
 }
 
-pub(super) fn cluster_file(replicas: &[ReplicaId]) -> ClusterFile {
+pub(crate) fn cluster_file(replicas: &[ReplicaId]) -> ClusterFile {
     let replica = |id: &ReplicaId| ReplicaAddress {
         id: *id,
         address: address(*id),

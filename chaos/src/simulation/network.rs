@@ -9,11 +9,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use ollin_consensus::simulation::{ProcessId, SimulatedSleep, SimulatedWorld};
 use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest, WireRoute};
+use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::fault::Outage;
+use super::host::{address, fingerprint};
 use super::trace::{HostId, TraceRecorder};
 
 /// The percentage of frames that are delivered twice.
@@ -21,7 +23,7 @@ const DUPLICATED_PERCENT: u64 = 1;
 
 /// The simulated network between all machines. Clones share the same state.
 #[derive(Clone)]
-pub(super) struct SimulatedNetwork {
+pub(crate) struct SimulatedNetwork {
     inner: Arc<Mutex<Inner>>,
     recorder: TraceRecorder,
 }
@@ -38,6 +40,17 @@ struct Inner {
     way: Duration,
     /// The percentage of frames that are lost.
     lost_percent: u64,
+    observer: Arc<dyn Fn(FrameEvent<'_>) + Send + Sync>,
+}
+
+/// A step in the delivery of a frame, as an observer of the network sees it.
+pub(crate) enum FrameEvent<'a> {
+    /// The host sends this request.
+    Request(HostId, &'a Bytes),
+    /// The host sends this response.
+    Response(HostId, &'a Bytes),
+    /// This frame with a snapshot reaches the host. The observer may damage it.
+    Snapshot(HostId, &'a mut Bytes),
 }
 
 #[derive(Clone)]
@@ -49,17 +62,17 @@ struct SimulatedListener {
 }
 
 /// One process's connection to the simulated network.
-pub(super) struct SimulatedWire {
-    pub(super) socket: WeakNetwork,
-    pub(super) host: HostId,
-    pub(super) process: ProcessId,
-    pub(super) address: String,
-    pub(super) fingerprint: Fingerprint,
+pub(crate) struct SimulatedWire {
+    socket: WeakNetwork,
+    host: HostId,
+    process: ProcessId,
+    address: String,
+    fingerprint: Fingerprint,
 }
 
 /// A weak reference to the network, held by each `SimulatedWire`. A strong reference would form a cycle, because the network owns
 /// the listening servers and each server owns its `SimulatedWire`.
-pub(super) struct WeakNetwork {
+struct WeakNetwork {
     inner: Weak<Mutex<Inner>>,
     recorder: TraceRecorder,
 }
@@ -74,19 +87,28 @@ impl WeakNetwork {
 impl SimulatedNetwork {
     pub(super) fn new(way: Duration, recorder: TraceRecorder) -> Self {
         let (listening, dark, outages) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
-        let inner = Inner { listening, dark, outages, way, lost_percent: 0 };
+        let inner = Inner { listening, dark, outages, way, lost_percent: 0, observer: Arc::new(|_| {}) };
         Self { inner: Arc::new(Mutex::new(inner)), recorder }
     }
 
-    pub(super) fn socket(&self) -> WeakNetwork {
-        WeakNetwork { inner: Arc::downgrade(&self.inner), recorder: self.recorder.clone() }
+    /// Creates a network that shows its frames to `observer`.
+    pub(crate) fn observed(way: Duration, observer: impl Fn(FrameEvent<'_>) + Send + Sync + 'static) -> Self {
+        let network = Self::new(way, TraceRecorder::default());
+        network.inner.lock().observer = Arc::new(observer);
+        network
     }
 
-    pub(super) fn cut(&self, number: u64, outage: Outage) {
+    /// Returns the connection of a process that runs `replica` on `host`.
+    pub(crate) fn wire(&self, host: HostId, replica: ReplicaId, process: ProcessId) -> SimulatedWire {
+        let socket = WeakNetwork { inner: Arc::downgrade(&self.inner), recorder: self.recorder.clone() };
+        SimulatedWire { socket, host, process, address: address(replica), fingerprint: fingerprint(replica) }
+    }
+
+    pub(crate) fn cut(&self, number: u64, outage: Outage) {
         self.inner.lock().outages.insert(number, outage);
     }
 
-    pub(super) fn end_outage(&self, number: u64) {
+    pub(crate) fn end_outage(&self, number: u64) {
         self.inner.lock().outages.remove(&number);
     }
 
@@ -128,6 +150,15 @@ impl SimulatedNetwork {
         self.inner.lock().dark.remove(address);
     }
 
+    /// Stops listening for `process`, without telling its peers. New connections are refused.
+    pub(crate) fn close(&self, process: ProcessId) {
+        self.take_away(process);
+    }
+
+    fn observe(&self, event: FrameEvent<'_>) {
+        (self.inner.lock().observer)(event);
+    }
+
     fn take_away(&self, process: ProcessId) -> Vec<SimulatedListener> {
         let mut gone = Vec::new();
         for listeners in self.inner.lock().listening.values_mut() {
@@ -156,7 +187,7 @@ impl SimulatedNetwork {
         self,
         from: (HostId, Fingerprint),
         to: SimulatedListener,
-        outgoing: (WireRoute, Bytes),
+        mut outgoing: (WireRoute, Bytes),
     ) -> Option<Result<Bytes, WireError>> {
         let travel = self.random_delay(&world());
         travel.await;
@@ -165,10 +196,13 @@ impl SimulatedNetwork {
             if !self.arrives(&world, from.0, to.host) {
                 return None;
             }
+            if outgoing.0 == WireRoute::Snapshot {
+                self.observe(FrameEvent::Snapshot(to.host, &mut outgoing.1));
+            }
             self.recorder.frame(world.elapsed(), from.0, to.host, &outgoing.1);
             world.spawn_in(to.process, answer(to.server, from.1, outgoing))
         };
-        let answer = answering.await?;
+        let answer = answering.await?.inspect(|frame| self.observe(FrameEvent::Response(to.host, frame)));
         let travel = self.random_delay(&world());
         travel.await;
         let world = world();
@@ -215,6 +249,7 @@ impl Wire for SimulatedWire {
                 Err(WireError::Unreachable { reason: "nobody listens there".to_owned() })
             });
         };
+        network.observe(FrameEvent::Request(self.host, &outgoing.frame));
         let (answer, answered) = oneshot::channel();
         let copies = if world.below(100) < DUPLICATED_PERCENT { 2 } else { 1 };
         let mut answer = Some(answer);
@@ -247,6 +282,6 @@ impl Wire for SimulatedWire {
     }
 }
 
-pub(super) fn world() -> SimulatedWorld {
+pub(crate) fn world() -> SimulatedWorld {
     SimulatedWorld::current().expect("frames travel only while the world runs")
 }
