@@ -17,13 +17,14 @@ use tempfile::TempDir;
 
 use crate::backup;
 use crate::clock::now_ms;
+use crate::failpoint::Failpoint;
 use crate::l1_proxy::{L1Proxy, ProviderTerms};
 use crate::log_collector::LogCollector;
 use crate::network::VirtualNetwork;
 use crate::replica::ReplicaProcess;
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
-pub use command::CommandOutput;
+pub use command::{CommandOutput, run_ollin};
 use for_nodes::NodePorts;
 pub use prepare::Placement;
 pub(crate) use prepare::{prepare_member, shared_environment};
@@ -92,6 +93,11 @@ impl TestCluster {
         self.replicas.iter().map(ReplicaProcess::id).collect()
     }
 
+    /// Returns the ids of all replicas but `one`.
+    pub fn others(&self, one: u64) -> Vec<u64> {
+        self.ids().into_iter().filter(|id| *id != one).collect()
+    }
+
     /// Returns the replica ids 1, 2 and 3, rotated to start with `first`. For example, 2 gives `[2, 3, 1]`.
     pub const fn ids_starting_with(first: u64) -> [u64; 3] {
         [first, first % 3 + 1, (first + 1) % 3 + 1]
@@ -132,6 +138,17 @@ impl TestCluster {
         Ok(killed_ms)
     }
 
+    pub fn kill_all(&mut self) -> Result<()> {
+        self.replicas.iter_mut().try_for_each(ReplicaProcess::kill)
+    }
+
+    /// Waits until the process of replica `id` has ended, and returns its exit code. A signal leaves none.
+    pub async fn wait_for_exit(&mut self, id: u64, max_wait: Duration) -> Result<Option<i32>> {
+        let replica = self.replica_mut(id);
+        until(format!("the end of replica {id}"), max_wait, || std::future::ready((!replica.alive()).then_some(()))).await?;
+        Ok(replica.exit_code())
+    }
+
     /// Sends `signal` to replica `id`.
     pub fn signal(&self, id: u64, signal: Signal) -> Result<()> {
         self.replica(id).child().with_context(|| format!("replica {id} does not run"))?.signal(signal)
@@ -149,6 +166,30 @@ impl TestCluster {
         }
     }
 
+    /// Kills and restarts the replicas `ids` one at a time, with these further settings.
+    pub async fn restart_with(&mut self, ids: &[u64], settings: &[(&str, &str)]) -> Result<()> {
+        for &id in ids {
+            self.kill(id)?;
+            settings.iter().for_each(|(name, value)| self.replica_mut(id).set_env(name, *value));
+            self.restart(id).await.with_context(|| format!("replica {id} with {settings:?}"))?;
+        }
+        Ok(())
+    }
+
+    /// Arms `point` on all replicas, waits for the first to reach it, and disarms it on the others. Returns that replica's id and its
+    /// slot.
+    pub async fn hold_first_at(&self, point: Failpoint, max_wait: Duration) -> Result<(u64, u64)> {
+        for replica in &self.replicas {
+            replica.failpoints().clear()?;
+            replica.failpoints().arm(point)?;
+        }
+        let first = || async { self.replicas.iter().find_map(|one| Some((one.id(), one.failpoints().hit(point)?.slot))) };
+        let found = until(format!("a leader at {point}"), max_wait, first).await;
+        // Disarming does nothing at the replica that has reached the failpoint.
+        self.replicas.iter().try_for_each(|replica| replica.failpoints().disarm(point))?;
+        found.map_err(|fault| self.with_log_tails(fault))
+    }
+
     /// Restarts replica `id` if it exited because the machine was too slow for its timers, as an operator's supervisor would.
     pub fn supervise(&mut self, id: u64) -> Result<()> {
         let replica = self.replica_mut(id);
@@ -163,9 +204,8 @@ impl TestCluster {
     /// Restarts a replica gracefully, as an upgrade would, and waits until all replicas' ports are open.
     pub async fn restart_gracefully(&mut self, id: u64) -> Result<()> {
         self.signal(id, Signal::SIGTERM)?;
-        let replica = self.replica_mut(id);
-        let code = until(format!("the end of replica {id}"), STEP_TIMEOUT, || std::future::ready(replica.exit_code())).await?;
-        ensure!(code == 0, "replica {id} ended with {code}:\n{}", replica.log_tail(10));
+        let code = self.wait_for_exit(id, STEP_TIMEOUT).await?;
+        ensure!(code == Some(0), "replica {id} ended with {code:?}:\n{}", self.replica(id).log_tail(10));
         self.start().await?;
         self.wait_until_serving().await.map(drop)
     }

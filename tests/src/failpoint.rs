@@ -4,12 +4,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use clap::ValueEnum;
 use serde::Deserialize;
 
 use crate::wait::until;
 
 /// A failpoint, which is a place in a replica's code where a test can make it pause.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Failpoint {
     /// A block has been built, but not yet sent to any other replica.
     BlockBuilt,
@@ -58,19 +59,6 @@ pub enum Failpoint {
 }
 
 impl Failpoint {
-    /// The failpoints that matter only when the cluster has p2p peers.
-    pub const GOSSIP_POINTS: [Self; 6] = [
-        Self::BeforeAnnouncing,
-        Self::BeforeGossip,
-        Self::BlockSent,
-        Self::Collecting,
-        Self::AttestationClaimed,
-        Self::AttestationSigned,
-    ];
-
-    /// The failpoints of a membership change, in the order in which they are reached.
-    pub const MEMBERSHIP_POINTS: [Self; 4] = [Self::OrderTaken, Self::IdReserved, Self::JointApplied, Self::MembersChanged];
-
     /// The failpoints that each block passes, in order.
     pub const BLOCK_POINTS: [Self; 4] = [Self::BlockBuilt, Self::BlockRehearsed, Self::ClaimCommitted, Self::BlockSigned];
 
@@ -84,34 +72,6 @@ impl Failpoint {
         Self::AttemptRecorded,
         Self::AttemptSent,
     ];
-
-    /// Returns the name used for the failpoint's files in the failpoint directory.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::BlockBuilt => "block-built",
-            Self::BlockRehearsed => "block-rehearsed",
-            Self::BeforeFirstClaim => "before-first-claim",
-            Self::ClaimCommitted => "claim-committed",
-            Self::BlockSigned => "block-signed",
-            Self::CheckpointClaimed => "checkpoint-claimed",
-            Self::BundleClaimed => "bundle-claimed",
-            Self::AttemptRecorded => "attempt-recorded",
-            Self::AttemptSent => "attempt-sent",
-            Self::LogSync => "log-sync",
-            Self::OrderTaken => "order-taken",
-            Self::IdReserved => "id-reserved",
-            Self::JointApplied => "joint-applied",
-            Self::MembersChanged => "members-changed",
-            Self::SnapshotReceived => "snapshot-received",
-            Self::BeforeAnnouncing => "before-announcing",
-            Self::BeforeGossip => "before-gossip",
-            Self::BlockSent => "block-sent",
-            Self::Collecting => "collecting",
-            Self::AttestationClaimed => "attestation-claimed",
-            Self::AttestationSigned => "attestation-signed",
-            Self::VoteClaimed => "vote-claimed",
-        }
-    }
 
     /// Checks whether this failpoint is one of `SLOT_POINTS` and is reached only after a claim for the slot has been committed.
     pub const fn follows_claim(self) -> bool {
@@ -127,9 +87,10 @@ impl Failpoint {
     }
 }
 
+/// The text is the variant's name in kebab case, which also names its files in the failpoint directory.
 impl std::fmt::Display for Failpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(self.name())
+        f.pad(self.to_possible_value().ok_or(std::fmt::Error)?.get_name())
     }
 }
 
@@ -207,7 +168,7 @@ impl Failpoints {
 
     /// Checks whether the replica has reached any armed failpoint since [`Failpoints::clear`] was last called.
     pub fn hit_any(&self) -> bool {
-        points().any(|point| self.hit(point).is_some())
+        Failpoint::value_variants().iter().any(|point| self.hit(*point).is_some())
     }
 
     /// Waits until the replica reaches `point`, and returns its record.
@@ -232,7 +193,7 @@ impl Failpoints {
     /// # Errors
     /// When a file cannot be removed.
     pub fn clear(&self) -> Result<()> {
-        for point in points() {
+        for &point in Failpoint::value_variants() {
             for ending in ["arm", "hit", "go", "slow"] {
                 match std::fs::remove_file(self.file(point, ending)) {
                     Err(fault) if fault.kind() != std::io::ErrorKind::NotFound => return Err(fault.into()),
@@ -246,15 +207,6 @@ impl Failpoints {
     fn file(&self, point: Failpoint, ending: &str) -> PathBuf {
         self.0.join(format!("{point}.{ending}"))
     }
-}
-
-fn points() -> impl Iterator<Item = Failpoint> {
-    Failpoint::SLOT_POINTS
-        .into_iter()
-        .chain([Failpoint::LogSync, Failpoint::SnapshotReceived, Failpoint::VoteClaimed])
-        .chain(Failpoint::MEMBERSHIP_POINTS)
-        .chain(Failpoint::BLOCK_POINTS)
-        .chain(Failpoint::GOSSIP_POINTS)
 }
 
 #[cfg(test)]

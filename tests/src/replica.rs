@@ -9,8 +9,10 @@ use anyhow::{Context, Result};
 use ollin_schema::view::ClusterStatus;
 
 use crate::child::{Child, ProcessSpec};
+use crate::cluster::{CommandOutput, run_ollin};
 use crate::failpoint::Failpoints;
 use crate::rpc::Rpc;
+use crate::test_chain::STEP_TIMEOUT;
 
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicaPorts {
@@ -91,11 +93,6 @@ impl ReplicaProcess {
         Self { admin: self.admin.with_key(key), ..self }
     }
 
-    /// Sets a command prefix, such as `nsenter`, that is used for every later start of the replica.
-    pub fn with_prefix(self, prefix: Vec<OsString>) -> Self {
-        Self { prefix, ..self }
-    }
-
     /// Adds words to the prefix. They come directly in front of the program, from the next start on.
     pub fn extend_prefix(&mut self, words: impl IntoIterator<Item = OsString>) {
         self.prefix.extend(words);
@@ -112,6 +109,10 @@ impl ReplicaProcess {
     /// Returns the directory with the replica's data, logs and failpoints.
     pub fn directory(&self) -> &Path {
         &self.directory
+    }
+
+    pub fn data_directory(&self) -> PathBuf {
+        self.directory.join("data")
     }
 
     pub const fn public(&self) -> &Rpc {
@@ -177,6 +178,17 @@ impl ReplicaProcess {
         }
     }
 
+    /// Runs `ollin` with the replica's settings and the arguments `words`, and without its admin port.
+    pub async fn ollin(&self, words: &[&str]) -> Result<CommandOutput> {
+        let spec = self.process_spec(&format!("command-{:08x}.log", rand::random::<u32>()));
+        CommandOutput::of(ProcessSpec { arguments: words.iter().map(Into::into).collect(), ..spec }, STEP_TIMEOUT).await
+    }
+
+    /// Runs `ollin status` against the replica's public port.
+    pub async fn ollin_status(&self) -> Result<CommandOutput> {
+        run_ollin(&self.directory, &["status", "--url", self.public.url()]).await
+    }
+
     /// Clears the replica's failpoints and starts its process.
     ///
     /// # Errors
@@ -208,6 +220,11 @@ impl ReplicaProcess {
     /// Returns the cluster status from the replica's admin port, or `None` if the replica does not respond.
     pub async fn status(&self) -> Option<ClusterStatus> {
         self.admin.get("/cluster/status").await.ok()
+    }
+
+    /// Returns the message of the warning `code`, if the replica's status has it.
+    pub async fn warning(&self, code: &str) -> Option<String> {
+        self.status().await?.warnings.into_iter().find(|warning| warning.code.as_str() == code).map(|warning| warning.message)
     }
 
     pub fn outlet_path(&self) -> PathBuf {

@@ -127,7 +127,8 @@ impl TestChain {
         self.l1_info().validators.iter().find(|key| key.address == Address::from_word(word)).context("the proposer's key")
     }
 
-    fn rpc(&self) -> Result<Rpc> {
+    /// Returns a client for L1 itself, with a long timeout.
+    pub(crate) fn rpc(&self) -> Result<Rpc> {
         Ok(Rpc::new(self.l1_info().rpc_url.as_str())?.with_long_timeout())
     }
 

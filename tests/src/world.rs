@@ -14,6 +14,7 @@ use ollin_dev_l1::{DevL1, DevL1Info, FundedAccounts, Options, Prover, RollupProf
 use crate::chain::{L1RollupReader, LandedCheckpoint};
 use crate::clock::{SlotClock, now_ms};
 use crate::cluster::{ClusterMode, Placement, TestCluster};
+use crate::failpoint::Failpoint;
 use crate::network::VirtualNetwork;
 use crate::test_chain::TestChain;
 use crate::wait::until;
@@ -119,6 +120,25 @@ impl World {
         until("the first checkpoint on L1", max_wait, look).await.map_err(|fault| self.with_log_tails(fault))
     }
 
+    /// Waits up to `slots` slots for a checkpoint in the L1 block `first_block` or a later one, and returns the first.
+    pub async fn wait_for_checkpoint_since(&self, first_block: u64, slots: u32) -> Result<LandedCheckpoint> {
+        let look = || async { self.site.chain.landed_since(first_block).await.ok()?.into_values().next() };
+        until("a further checkpoint on L1", self.site.clock.slots(slots), look).await.map_err(|fault| self.with_log_tails(fault))
+    }
+
+    /// Waits up to `slots` slots for a checkpoint after L1's current head, and returns it.
+    pub async fn wait_for_next_checkpoint(&self, slots: u32) -> Result<LandedCheckpoint> {
+        self.wait_for_checkpoint_since(self.site.chain.head_number().await? + 1, slots).await
+    }
+
+    /// Resumes L1 mining, which a test pauses while it holds the leader at the failpoint `AttemptSent`.
+    pub async fn resume_mining_after(&self, point: Failpoint) -> Result<()> {
+        if point == Failpoint::AttemptSent {
+            self.site.l1.resume_mining().await?;
+        }
+        Ok(())
+    }
+
     /// Records that a paused replica was resumed, so that the oracles can check what it did afterwards.
     pub fn record_wake(&mut self, wake: Wake) {
         self.wakes.push(wake);
@@ -148,7 +168,7 @@ impl World {
 
     /// Kills all replicas and stops the development L1.
     pub async fn stop(mut self) -> Result<()> {
-        self.cluster.replicas.iter_mut().try_for_each(|replica| replica.kill())?;
+        self.cluster.kill_all()?;
         self.site.l1.stop().await;
         Ok(())
     }

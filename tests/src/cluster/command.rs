@@ -43,6 +43,28 @@ impl TestCluster {
         Ok((output.code.unwrap_or(-1), output.json))
     }
 
+    /// Repeats `ollin cluster WORDS...` at replica `via` until it succeeds. A transfer, for example, is refused until a replica that has
+    /// just started is fit.
+    pub async fn repeat_until_done(&self, via: u64, words: &[&str], max_wait: Duration) -> Result<()> {
+        let done =
+            || async { self.cluster_command(via, words, STEP_TIMEOUT).await.ok().filter(|(exit, _)| *exit == 0).map(drop) };
+        until(format!("a success of `ollin cluster {}`", words.join(" ")), max_wait, done)
+            .await
+            .map_err(|fault| self.with_log_tails(fault))
+    }
+
+    /// Transfers leadership until replica `id` is the active leader.
+    pub async fn make_leader(&self, id: u64) -> Result<()> {
+        let leads = || async {
+            let leader = self.leader().await.ok()?;
+            if leader != id {
+                self.ollin(leader, &["cluster", "transfer", "--to", &id.to_string()]).await.ok()?;
+            }
+            (leader == id).then_some(())
+        };
+        until(format!("replica {id} as the leader"), STEP_TIMEOUT, leads).await.map_err(|fault| self.with_log_tails(fault))
+    }
+
     /// Starts the replicas that do not run yet, and creates the cluster with the keystore's attesters in native mode.
     pub async fn create_cluster(&mut self) -> Result<()> {
         // Creating the cluster contacts every member, and fails if any is still starting.
@@ -72,7 +94,7 @@ impl TestCluster {
 
     /// Moves a stopped replica's store aside with `ollin cluster discard`, as the manual describes.
     pub async fn discard(&self, id: u64) -> Result<()> {
-        let data = self.replica(id).directory().join("data").display().to_string();
+        let data = self.replica(id).data_directory().display().to_string();
         let done =
             self.run_locally(&["cluster", "discard", "--json", "--data-directory", &data, "--confirm", &id.to_string()]).await?;
         ensure!(done.json.get("aside").is_some(), "ollin cluster discard: {}", done.text);
@@ -80,33 +102,37 @@ impl TestCluster {
     }
 
     /// Runs a command that needs no replica, and fails unless it succeeds.
-    pub(super) async fn run_locally(&self, words: &[&str]) -> Result<CommandOutput> {
-        self.run(&program("ollin")?, words, STEP_TIMEOUT).await?.ensure_success()
+    pub async fn run_locally(&self, words: &[&str]) -> Result<CommandOutput> {
+        run_ollin(&self.directory, words).await?.ensure_success()
     }
 
     async fn run_at_admin_port(&self, program: &Path, via: u64, words: &[&str], max_wait: Duration) -> Result<CommandOutput> {
         let key_file = self.directory.join("admin-key").display().to_string();
-        self.run(
-            program,
-            &[words, &["--admin-url", self.replica(via).admin().url(), "--api-key-file", &key_file]].concat(),
-            max_wait,
-        )
-        .await
-    }
-
-    async fn run(&self, program: &Path, words: &[&str], max_wait: Duration) -> Result<CommandOutput> {
-        let arguments: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-        let log = self.directory.join(format!("command-{:08x}.log", rand::random::<u32>()));
-        let spec = ProcessSpec { program: program.to_owned(), ..command(&words.join(" "), &arguments, log)? };
-        let (status, text) = run(spec, max_wait).await?;
-        Ok(CommandOutput { code: status.code(), json: last_json(&text).unwrap_or_default(), text })
+        let words = [words, &["--admin-url", self.replica(via).admin().url(), "--api-key-file", &key_file]].concat();
+        CommandOutput::of(ProcessSpec { program: program.to_owned(), ..spec(&self.directory, &words)? }, max_wait).await
     }
 }
 
 impl CommandOutput {
+    /// Runs a process to its end.
+    pub async fn of(spec: ProcessSpec, max_wait: Duration) -> Result<Self> {
+        let (status, text) = run(spec, max_wait).await?;
+        Ok(Self { code: status.code(), json: last_json(&text).unwrap_or_default(), text })
+    }
+
     /// Returns `self` if the command succeeded, and otherwise an error with its output.
     pub fn ensure_success(self) -> Result<Self> {
         ensure!(self.code == Some(0), "a command ended with {:?}: {}", self.code, self.text);
         Ok(self)
     }
+}
+
+/// Runs an `ollin` command that needs neither settings nor the admin key. Its output also goes to a new file in `directory`.
+pub async fn run_ollin(directory: &Path, words: &[&str]) -> Result<CommandOutput> {
+    CommandOutput::of(spec(directory, words)?, STEP_TIMEOUT).await
+}
+
+fn spec(directory: &Path, words: &[&str]) -> Result<ProcessSpec> {
+    let arguments: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+    command(&words.join(" "), &arguments, directory.join(format!("command-{:08x}.log", rand::random::<u32>())))
 }

@@ -1,6 +1,6 @@
 //! Helpers that hold the leader at a failpoint, and the drill that pauses the leader there with SIGSTOP.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use nix::sys::signal::Signal;
 use ollin_chaos::Wake;
 use ollin_protocol::units::ReplicaId;
@@ -9,7 +9,6 @@ use rand::Rng;
 use super::context::{DrillContext, RECOVERY_TIMEOUT, SLOTS_TO_LAND};
 use crate::clock::now_ms;
 use crate::failpoint::Failpoint;
-use crate::wait::until;
 use crate::world::World;
 
 /// The maximum number of times that a drill tries again to block the leader at the `AttemptSent` failpoint. The leader misses
@@ -25,95 +24,39 @@ pub(super) fn pick_failpoint(stage: &mut DrillContext<'_>) -> Result<Failpoint> 
     stage.pick(&[Failpoint::SLOT_POINTS.as_slice(), &[Failpoint::LogSync]].concat())
 }
 
-/// Waits until a leader is blocked at the failpoint `point`. Returns that replica's id and the slot that it is working on.
+/// Waits until a leader is blocked at `point`, which is one of those from [`pick_failpoint`]. Returns that replica's id and the slot
+/// that it is working on.
 ///
 /// Leadership may move during the wait, so the result is whichever leader gets there. For [`Failpoint::AttemptSent`], L1 mining
-/// is paused from before the transaction is sent until [`resume_l1_mining`] is called.
-pub(super) async fn hold_leader_at(stage: &mut DrillContext<'_>, point: Failpoint) -> Result<(u64, u64)> {
-    let world = &*stage.world;
-    let brought = match point {
-        Failpoint::AttemptSent => {
-            let mut tries = 1..=MAX_RETRIES;
-            loop {
-                let (victim, _) = wait_for_first_at(world, Failpoint::AttemptRecorded).await?;
-                world.l1().pause_mining().await?;
-                let points = world.replica(victim).failpoints();
-                points.arm(point)?;
-                points.release(Failpoint::AttemptRecorded)?;
-                // The leader does not send the transaction if its slot has ended in the meantime, so a timeout is retried.
-                match points.wait_for_hit(point, world.clock().slots(2)).await {
-                    Err(_) if tries.next().is_some() => {
-                        points.disarm(point)?;
-                        world.l1().resume_mining().await?;
-                    }
-                    hit => break hit.map(|hit| (victim, hit.slot)),
-                }
-            }
-        }
-        Failpoint::LogSync => {
-            // Every replica syncs its log, so this failpoint is armed only on the leader.
-            let (leader, _) = world.wait_for_leader(None, RECOVERY_TIMEOUT).await?;
-            let points = world.replica(leader).failpoints();
-            points.clear()?;
-            points.arm(point)?;
-            // A log sync belongs to no particular slot, so the current slot is returned.
-            points.wait_for_hit(point, world.clock().slots(SLOTS_TO_LAND)).await.map(|_| (leader, world.clock().slot_now()))
-        }
-        Failpoint::BlockBuilt
-        | Failpoint::BlockRehearsed
-        | Failpoint::BeforeFirstClaim
-        | Failpoint::ClaimCommitted
-        | Failpoint::BlockSigned
-        | Failpoint::CheckpointClaimed
-        | Failpoint::BundleClaimed
-        | Failpoint::AttemptRecorded => wait_for_first_at(world, point).await,
-        Failpoint::OrderTaken | Failpoint::IdReserved | Failpoint::JointApplied | Failpoint::MembersChanged => {
-            bail!("an order about the members leads to {point}, and no slot does")
-        }
-        Failpoint::SnapshotReceived => bail!("a replica that has lost its log comes to {point}, and no slot does"),
-        Failpoint::BeforeAnnouncing
-        | Failpoint::BeforeGossip
-        | Failpoint::BlockSent
-        | Failpoint::Collecting
-        | Failpoint::AttestationClaimed
-        | Failpoint::AttestationSigned => {
-            bail!("{point} is meant for a cluster with peers, which the scenario `peer` has and no drill")
-        }
-        Failpoint::VoteClaimed => bail!("{point} is meant for a cluster that votes, which the scenario `votes` has and no drill"),
-    };
-    if brought.is_err() {
-        resume_l1_mining(stage, point).await?;
-    }
-    brought
-}
-
-/// Resumes L1 mining if [`hold_leader_at`] paused it for this failpoint.
-pub(super) async fn resume_l1_mining(stage: &DrillContext<'_>, point: Failpoint) -> Result<()> {
-    if point == Failpoint::AttemptSent {
-        stage.world.l1().resume_mining().await?;
-    }
-    Ok(())
-}
-
-/// Arms `point` on all replicas, waits for the first to reach it, and disarms it on the others. Returns that replica's id and the
-/// slot. The replica is the leader, because only a leader reaches the failpoints of a slot.
-async fn wait_for_first_at(world: &World, point: Failpoint) -> Result<(u64, u64)> {
-    for replica in world.replicas() {
-        replica.failpoints().clear()?;
-        replica.failpoints().arm(point)?;
-    }
-    let first = || {
-        let mut hits = world.replicas().iter().filter_map(|one| Some((one.id(), one.failpoints().hit(point)?.slot)));
-        std::future::ready(hits.next())
-    };
+/// is paused from before the transaction is sent until [`World::resume_mining_after`] is called.
+pub(super) async fn hold_leader_at(world: &World, point: Failpoint) -> Result<(u64, u64)> {
     let max_wait = world.clock().slots(SLOTS_TO_LAND) + RECOVERY_TIMEOUT;
-    let found = until(format!("a leader at {point}"), max_wait, first).await.with_context(|| world.log_tails(8));
-    for replica in world.replicas() {
-        if found.as_ref().map_or(true, |(id, _)| *id != replica.id()) {
-            replica.failpoints().disarm(point)?;
-        }
+    if point == Failpoint::LogSync {
+        // Every replica syncs its log, so this failpoint is armed only on the leader.
+        let (leader, _) = world.wait_for_leader(None, RECOVERY_TIMEOUT).await?;
+        let points = world.replica(leader).failpoints();
+        points.clear()?;
+        points.arm(point)?;
+        // A log sync belongs to no particular slot, so the current slot is returned.
+        return points.wait_for_hit(point, world.clock().slots(SLOTS_TO_LAND)).await.map(|_| (leader, world.clock().slot_now()));
     }
-    found
+    if point != Failpoint::AttemptSent {
+        return world.hold_first_at(point, max_wait).await;
+    }
+    for _ in 0..=MAX_RETRIES {
+        let (victim, _) = world.hold_first_at(Failpoint::AttemptRecorded, max_wait).await?;
+        world.l1().pause_mining().await?;
+        let points = world.replica(victim).failpoints();
+        points.arm(point)?;
+        points.release(Failpoint::AttemptRecorded)?;
+        // The leader does not send the transaction if its slot has ended in the meantime, so a timeout is retried.
+        if let Ok(hit) = points.wait_for_hit(point, world.clock().slots(2)).await {
+            return Ok((victim, hit.slot));
+        }
+        points.disarm(point)?;
+        world.l1().resume_mining().await?;
+    }
+    bail!("no leader has reached {point}")
 }
 
 /// Runs one round that pauses the leader (SIGSTOP) at a random failpoint. After another replica has taken over, the old leader is
@@ -122,18 +65,18 @@ pub(super) async fn pause_leader(stage: &mut DrillContext<'_>) -> Result<()> {
     stage.wait_until_healthy().await?;
     let point = pick_failpoint(stage)?;
     let long = stage.random.random_bool(0.5);
-    let (victim, slot) = hold_leader_at(stage, point).await?;
+    let (victim, slot) = hold_leader_at(stage.world, point).await?;
     stage.world.signal(victim, Signal::SIGSTOP)?;
     // Release the failpoint now, so that on SIGCONT the replica continues at once with its stale state.
     stage.world.replica(victim).failpoints().release(point)?;
     let stopped_ms = stage.record_fault(victim, format!("stop at {point}, {}", if long { "for a slot" } else { "for a moment" }));
-    resume_l1_mining(stage, point).await?;
+    stage.world.resume_mining_after(point).await?;
     let next = stage.wait_for_failover(victim, stopped_ms).await?;
     let term = stage.status(next).await?.term;
     if long {
         stage.world.wait_for_slot_end(slot + 1).await?;
     } else {
-        stage.sleep_random(1_000).await?;
+        stage.sleep_random(1_000).await;
     }
     let woke_at_ms = now_ms();
     stage.world.signal(victim, Signal::SIGCONT)?;

@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use rand::Rng;
 
 use super::context::{DrillContext, RECOVERY_TIMEOUT};
-use crate::clock::now_ms;
+use crate::clock::{now_ms, sleep_until_ms};
 use crate::cluster::TestReplicaKind;
 use crate::failpoint::Failpoint;
 use crate::wait::until;
@@ -51,7 +51,8 @@ pub(super) async fn members(stage: &mut DrillContext<'_>) -> Result<()> {
     for (number, (words, done)) in steps.into_iter().enumerate() {
         // The new replica cannot be demoted or removed while it leads, so move leadership to replica 1 first.
         if number >= 2 && stage.world.wait_for_leader(None, RECOVERY_TIMEOUT).await?.0 == id {
-            stage.make_leader(1).await?;
+            stage.wait_until_healthy().await?;
+            stage.world.make_leader(1).await?;
         }
         let points = (number == fatal).then_some(FAILPOINTS_BY_STEP[number]);
         run_until_done(stage, words, done, points, id).await?;
@@ -75,7 +76,7 @@ async fn run_until_done(
     mut points: Option<&[Failpoint]>,
     newcomer: u64,
 ) -> Result<()> {
-    let old: Vec<u64> = stage.others(newcomer);
+    let old: Vec<u64> = stage.world.others(newcomer);
     for _ in 0..10 {
         let (via, _) = stage.world.wait_for_leader(None, RECOVERY_TIMEOUT).await?;
         let answer = if let Some(passed) = points {
@@ -183,16 +184,14 @@ async fn interrupt(world: &World, victim: u64, point: Option<Failpoint>, blow: I
     if let Some(point) = point {
         world.replica(victim).failpoints().release(point)?;
     }
-    let end = now_ms() + ms;
-    let over = || std::future::ready((now_ms() >= end).then_some(()));
-    until("the end of a stop", RECOVERY_TIMEOUT, over).await?;
+    sleep_until_ms(now_ms() + ms).await;
     world.signal(victim, Signal::SIGCONT)
 }
 
 /// Runs one round that transfers leadership. In two of three rounds, the old or the new leader is killed during the transfer.
 pub(super) async fn transfer(stage: &mut DrillContext<'_>) -> Result<()> {
     let leader = stage.wait_until_healthy().await?;
-    let others = stage.others(leader);
+    let others = stage.world.others(leader);
     let to = stage.pick(&others)?;
     let victim = stage.pick(&[Some(leader), Some(to), None])?;
     let after_ms = stage.random.random_range(0..=150);
@@ -208,8 +207,7 @@ pub(super) async fn transfer(stage: &mut DrillContext<'_>) -> Result<()> {
     let command = stage.world.cluster_command(leader, &words, RECOVERY_TIMEOUT);
     let death = async {
         let Some(victim) = victim else { return Ok(()) };
-        let due = || std::future::ready((now_ms() >= at + after_ms).then_some(()));
-        until("the instant of a death", RECOVERY_TIMEOUT, due).await?;
+        sleep_until_ms(at + after_ms).await;
         stage.world.signal(victim, Signal::SIGKILL)
     };
     // If a replica is killed, any result of the transfer command is acceptable.
@@ -228,15 +226,13 @@ pub(super) async fn transfer(stage: &mut DrillContext<'_>) -> Result<()> {
 /// Runs one round that restarts every replica, one at a time and in random order. Each is stopped with either SIGTERM or SIGKILL.
 pub(super) async fn rolling_restart(stage: &mut DrillContext<'_>) -> Result<()> {
     let leader = stage.wait_until_healthy().await?;
-    let mut order: Vec<u64> = [leader].into_iter().chain(stage.others(leader)).collect();
+    let mut order: Vec<u64> = [leader].into_iter().chain(stage.world.others(leader)).collect();
     rand::seq::SliceRandom::shuffle(order.as_mut_slice(), &mut stage.random);
     for id in order {
         let signal = stage.pick(&[Signal::SIGTERM, Signal::SIGKILL])?;
         stage.world.signal(id, signal)?;
         stage.record_fault(id, format!("restart by {signal}"));
-        let replica = stage.world.replica_mut(id);
-        let ended = || std::future::ready((!replica.alive()).then_some(()));
-        until(format!("the end of replica {id}"), RECOVERY_TIMEOUT, ended).await?;
+        stage.world.wait_for_exit(id, RECOVERY_TIMEOUT).await?;
         stage.restart(id).await?;
     }
     stage.wait_for_completed_slot().await

@@ -14,12 +14,13 @@ const JUMPS_S: [i64; 8] = [-7_200, -60, -7, -3, 3, 7, 60, 7_200];
 pub(super) async fn jump(stage: &mut DrillContext<'_>, monotonic: MonotonicClock) -> Result<()> {
     let leader = stage.wait_until_healthy().await?;
     let leading = stage.random.random_bool(0.5);
-    let others = stage.others(leader);
+    let others = stage.world.others(leader);
     let victim = if leading { leader } else { stage.pick(&others)? };
     let dial = FakeClock::install(stage.world.replica_mut(victim), monotonic)?;
     stage.restart(victim).await.context("under libfaketime")?;
     if leading {
-        stage.make_leader(victim).await?;
+        stage.wait_until_healthy().await?;
+        stage.world.make_leader(victim).await?;
     }
     let jump = stage.pick(&JUMPS_S)?;
     stage.record_lasting_fault(victim, format!("clock {jump:+} s, {}", if leading { "leading" } else { "following" })).await?;

@@ -15,9 +15,8 @@ use super::history::InjectedFault;
 use super::nodes::DrillNodes;
 use crate::chain::LandedCheckpoint;
 use crate::classify::{Disruption, LeaderlessPeriod};
-use crate::clock::now_ms;
+use crate::clock::{now_ms, sleep_until_ms};
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
-use crate::replica::ReplicaProcess;
 use crate::wait::until;
 use crate::world::World;
 
@@ -86,19 +85,13 @@ impl DrillContext<'_> {
         }
     }
 
-    pub(super) fn others(&self, one: u64) -> Vec<u64> {
-        self.world.replicas().iter().map(ReplicaProcess::id).filter(|id| *id != one).collect()
-    }
-
     pub(super) fn pick<T: Copy>(&mut self, these: &[T]) -> Result<T> {
         these.choose(&mut self.random).copied().context("nothing to draw from")
     }
 
     /// Sleeps for a random time of at most `most_ms` milliseconds.
-    pub(super) async fn sleep_random(&mut self, most_ms: u64) -> Result<()> {
-        let at = now_ms() + self.random.random_range(0..=most_ms);
-        let max_wait = Duration::from_millis(most_ms) + Duration::from_secs(5);
-        Ok(until("the drawn instant", max_wait, || std::future::ready((now_ms() >= at).then_some(()))).await?)
+    pub(super) async fn sleep_random(&mut self, most_ms: u64) {
+        sleep_until_ms(now_ms() + self.random.random_range(0..=most_ms)).await;
     }
 
     /// Records that a fault is being injected into `replica` now. Returns the current time in Unix milliseconds.
@@ -227,21 +220,6 @@ impl DrillContext<'_> {
             ensure!(again, "ollin cluster {}: exit {exit}, {answer}", words.join(" "));
             given += 1;
             tokio::time::sleep(RETRY_DELAY).await;
-        }
-    }
-
-    /// Transfers leadership to replica `id`. The transfer is retried, because a replica that has just started is not yet fit to
-    /// lead.
-    pub(super) async fn make_leader(&mut self, id: u64) -> Result<()> {
-        let deadline = Instant::now() + RECOVERY_TIMEOUT;
-        loop {
-            let leader = self.wait_until_healthy().await?;
-            if leader == id {
-                return Ok(());
-            }
-            let (exit, answer) =
-                self.world.cluster_command(leader, &["transfer", "--to", &id.to_string()], Duration::from_secs(60)).await?;
-            ensure!(exit == 0 || Instant::now() < deadline, "replica {id} does not come to lead: exit {exit}, {answer}");
         }
     }
 

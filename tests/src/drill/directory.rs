@@ -63,7 +63,7 @@ pub(super) async fn restored(stage: &mut DrillContext<'_>) -> Result<()> {
 pub(super) async fn cloned(stage: &mut DrillContext<'_>) -> Result<()> {
     let victim = choose_victim(stage).await?;
     let replica = stage.world.replica(victim);
-    let (data, place) = (replica.directory().join("data"), replica.directory().join("copy"));
+    let (data, place) = (replica.data_directory(), replica.directory().join("copy"));
     stage.world.kill(victim)?;
     let _ = std::fs::remove_dir_all(&place);
     backup::copy(&data, &place.join("data"))?;
@@ -92,7 +92,7 @@ pub(super) async fn cloned(stage: &mut DrillContext<'_>) -> Result<()> {
 /// Waits until the cluster is healthy, and picks either the leader or a random follower, with equal probability.
 pub(super) async fn choose_victim(stage: &mut DrillContext<'_>) -> Result<u64> {
     let leader = stage.wait_until_healthy().await?;
-    let others = stage.others(leader);
+    let others = stage.world.others(leader);
     if stage.random.random_bool(0.5) { Ok(leader) } else { stage.pick(&others) }
 }
 
@@ -153,7 +153,7 @@ fn start_copy(stage: &DrillContext<'_>, victim: u64, place: &Path) -> Result<(Ch
 }
 
 pub(super) fn log_directory(stage: &DrillContext<'_>, id: u64) -> Result<std::path::PathBuf> {
-    Ok(stage.world.replica(id).directory().join("data").join("consensus"))
+    Ok(stage.world.replica(id).data_directory().join("consensus"))
 }
 
 fn anchor_directory(stage: &DrillContext<'_>, id: u64) -> Result<std::path::PathBuf> {

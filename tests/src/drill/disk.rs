@@ -1,17 +1,15 @@
 //! Drills in which a replica's disk is slow, hangs, or is full.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use rand::Rng;
 
 use super::context::{DrillContext, RECOVERY_TIMEOUT};
-use super::directory::{choose_victim, log_directory};
-use crate::clock::now_ms;
+use super::directory::choose_victim;
+use crate::clock::{now_ms, sleep_until_ms};
 use crate::failpoint::Failpoint;
 use crate::network::which;
-use crate::wait::until;
 
 /// The times for which the drill may make a disk sync hang, in milliseconds. A replica hands over leadership when a sync takes 1
 /// s and exits when it takes 10 s, and these times are below, between and above those limits.
@@ -31,9 +29,7 @@ pub(super) async fn frozen(stage: &mut DrillContext<'_>) -> Result<()> {
     stage.record_lasting_fault(victim, format!("disk frozen for {for_ms} ms")).await?;
     points.arm(Failpoint::LogSync)?;
     points.wait_for_hit(Failpoint::LogSync, RECOVERY_TIMEOUT).await?;
-    let at = now_ms();
-    let over = || std::future::ready((now_ms() >= at + for_ms).then_some(()));
-    until("the end of a frozen disk", Duration::from_millis(for_ms) * 2, over).await?;
+    sleep_until_ms(now_ms() + for_ms).await;
     points.release(Failpoint::LogSync)?;
     stage.wait_for_completed_slot().await?;
     restart_if_exited(stage, victim).await
@@ -58,7 +54,8 @@ pub(super) async fn full(stage: &mut DrillContext<'_>) -> Result<()> {
     let leading = stage.random.random_bool(0.5);
     let data = move_to_small_disk(stage, victim).await?;
     if leading {
-        stage.make_leader(victim).await?;
+        stage.wait_until_healthy().await?;
+        stage.world.make_leader(victim).await?;
     }
     let ballast = data.join("ballast");
     stage.record_lasting_fault(victim, if leading { "disk full, leading" } else { "disk full, following" }).await?;
@@ -80,7 +77,7 @@ async fn restart_if_exited(stage: &mut DrillContext<'_>, victim: u64) -> Result<
 
 /// Mounts a small empty tmpfs over a replica's data directory, and heals the replica on it. Returns the directory's path.
 async fn move_to_small_disk(stage: &mut DrillContext<'_>, victim: u64) -> Result<PathBuf> {
-    let data = log_directory(stage, victim)?.parent().context("a log lies in a directory")?.to_owned();
+    let data = stage.world.replica(victim).data_directory();
     stage.world.kill(victim)?;
     unmount_below(&data)?;
     let mounted =

@@ -10,7 +10,7 @@ const MAX_KILL_DELAY_MS: u64 = 1_000;
 
 pub(super) async fn leader(stage: &mut DrillContext<'_>) -> Result<()> {
     let leader = stage.wait_until_healthy().await?;
-    stage.sleep_random(MAX_KILL_DELAY_MS).await?;
+    stage.sleep_random(MAX_KILL_DELAY_MS).await;
     let killed_ms = stage.kill(leader, "kill")?;
     stage.wait_for_failover(leader, killed_ms).await?;
     stage.restart(leader).await
@@ -19,9 +19,9 @@ pub(super) async fn leader(stage: &mut DrillContext<'_>) -> Result<()> {
 pub(super) async fn at_point(stage: &mut DrillContext<'_>) -> Result<()> {
     stage.wait_until_healthy().await?;
     let point = at_point::pick_failpoint(stage)?;
-    let (victim, _) = hold_leader_at(stage, point).await?;
+    let (victim, _) = hold_leader_at(stage.world, point).await?;
     let killed_ms = stage.kill(victim, format!("kill at {point}"))?;
-    at_point::resume_l1_mining(stage, point).await?;
+    stage.world.resume_mining_after(point).await?;
     stage.wait_for_failover(victim, killed_ms).await?;
     stage.restart(victim).await
 }

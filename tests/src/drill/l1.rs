@@ -40,7 +40,7 @@ pub(super) async fn endpoint(stage: &mut DrillContext<'_>, harm: EndpointFault) 
         EndpointFault::Underprice => L1ProxyMode::Underpriced,
     };
     let all = stage.random.random_bool(0.33);
-    stage.sleep_random(3_000).await?;
+    stage.sleep_random(3_000).await;
     for (id, proxy) in stage.proxies.iter() {
         if all || *id == leader {
             proxy.set(mode);

@@ -10,9 +10,9 @@ use super::context::DrillContext;
 pub(super) async fn whole(stage: &mut DrillContext<'_>) -> Result<()> {
     let leader = stage.wait_until_healthy().await?;
     let without_l1 = stage.random.random_bool(0.5);
-    stage.sleep_random(1_000).await?;
+    stage.sleep_random(1_000).await;
     let network = stage.world.network()?;
-    for other in stage.others(leader) {
+    for other in stage.world.others(leader) {
         network.cut(leader, other)?;
     }
     if without_l1 {
@@ -29,12 +29,12 @@ pub(super) async fn whole(stage: &mut DrillContext<'_>) -> Result<()> {
 pub(super) async fn one_way(stage: &mut DrillContext<'_>) -> Result<()> {
     let leader = stage.wait_until_healthy().await?;
     let mute = stage.random.random_bool(0.5);
-    let mut others = stage.others(leader);
+    let mut others = stage.world.others(leader);
     if stage.random.random_bool(0.5) {
         let kept = stage.pick(&others)?;
         others.retain(|other| *other != kept);
     }
-    stage.sleep_random(1_000).await?;
+    stage.sleep_random(1_000).await;
     let network = stage.world.network()?;
     for other in &others {
         if mute { network.drop_packets(leader, *other)? } else { network.drop_packets(*other, leader)? }
@@ -51,9 +51,9 @@ pub(super) async fn one_way(stage: &mut DrillContext<'_>) -> Result<()> {
 /// Runs one round that cuts the link between two replicas in both directions. Both can still reach the third replica.
 pub(super) async fn bridge(stage: &mut DrillContext<'_>) -> Result<()> {
     let leader = stage.wait_until_healthy().await?;
-    let bridge = stage.pick(&[leader].into_iter().chain(stage.others(leader)).collect::<Vec<_>>())?;
-    let ends = stage.others(bridge);
-    stage.sleep_random(1_000).await?;
+    let bridge = stage.pick(&[leader].into_iter().chain(stage.world.others(leader)).collect::<Vec<_>>())?;
+    let ends = stage.world.others(bridge);
+    stage.sleep_random(1_000).await;
     for (position, one) in ends.iter().enumerate() {
         for other in ends.iter().skip(position + 1) {
             stage.world.network()?.cut(*one, *other)?;

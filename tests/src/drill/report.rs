@@ -13,7 +13,7 @@ use crate::report::{TextTable, median};
 const FILE: &str = "report.json";
 
 /// The result of running one drill on one test cluster.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DrillReport {
     /// The drill's name on the command line.
     pub name: String,
@@ -143,15 +143,13 @@ mod tests {
     use super::*;
 
     fn report(faults: usize) -> DrillReport {
-        let name = "leader-kill".to_owned();
         DrillReport {
-            name,
+            name: "leader-kill".to_owned(),
             faults,
-            violations: vec![],
-            stuck: vec![],
             takeovers_ms: vec![90, 70],
             slots: SlotCounts { over: 3, landed: 2, lost: 1, unexplained: 0 },
             seconds: 5,
+            ..DrillReport::default()
         }
     }
 

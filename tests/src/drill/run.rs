@@ -178,15 +178,9 @@ impl DrillCluster {
             stuck.push(format!("after the last round: {fault:#}"));
         }
         let DrillContext { faults, gaps, disruptions, .. } = stage;
-        let mut report = DrillReport {
-            name: request.report_name(),
-            faults: faults.len(),
-            violations: Vec::new(),
-            stuck,
-            takeovers_ms: gaps.iter().map(|gap| gap.until_ms.saturating_sub(gap.from_ms)).collect(),
-            slots: SlotCounts::default(),
-            seconds: 0,
-        };
+        let takeovers_ms = gaps.iter().map(|gap| gap.until_ms.saturating_sub(gap.from_ms)).collect();
+        let mut report =
+            DrillReport { name: request.report_name(), faults: faults.len(), stuck, takeovers_ms, ..DrillReport::default() };
         // Nodes work a slot ahead, so the slot that the last recovery has completed may not have begun yet.
         let last_completed = self.nodes.as_ref().and_then(|nodes| nodes.completed_slots().pop_last());
         let last_slot = last_completed.unwrap_or(self.world.clock().slot_now().saturating_sub(1));
@@ -272,15 +266,7 @@ async fn check_final_recovery(stage: &mut DrillContext<'_>) -> Result<()> {
 }
 
 fn failed_report(request: DrillRequest, reason: &str) -> DrillReport {
-    DrillReport {
-        name: request.report_name(),
-        faults: 0,
-        violations: Vec::new(),
-        stuck: vec![reason.to_owned()],
-        takeovers_ms: Vec::new(),
-        slots: SlotCounts::default(),
-        seconds: 0,
-    }
+    DrillReport { name: request.report_name(), stuck: vec![reason.to_owned()], ..DrillReport::default() }
 }
 
 #[cfg(test)]

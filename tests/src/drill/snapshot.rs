@@ -10,7 +10,7 @@ use rand::Rng;
 use super::context::{DrillContext, RECOVERY_TIMEOUT};
 use super::directory::log_directory;
 use super::history::InjectedFault;
-use crate::clock::now_ms;
+use crate::clock::{now_ms, sleep_until_ms};
 use crate::failpoint::Failpoint;
 use crate::network::SNAPSHOT_EVERY;
 use crate::wait::until;
@@ -29,7 +29,7 @@ pub(super) async fn failover(stage: &mut DrillContext<'_>) -> Result<()> {
     let grown = || async { stage.status(leader).await.ok()?.log.applied.filter(|applied| *applied > PURGED_LOG_INDEX) };
     until("a log whose beginning is gone", LOG_GROWTH_TIMEOUT, grown).await?;
     let leader = stage.wait_until_healthy().await?;
-    let others = stage.others(leader);
+    let others = stage.world.others(leader);
     let victim = stage.pick(&others)?;
     stage.world.kill(victim)?;
     std::fs::remove_dir_all(log_directory(stage, victim)?)?;
@@ -62,8 +62,7 @@ pub(super) async fn failover(stage: &mut DrillContext<'_>) -> Result<()> {
         points.release(Failpoint::SnapshotReceived)?;
         if blow == Signal::SIGSTOP {
             // Resume the leader after a fixed pause. No replica can take over, because the follower being healed has no vote yet.
-            let end = now_ms() + pause_ms;
-            until("the end of a stop", RECOVERY_TIMEOUT, || std::future::ready((now_ms() >= end).then_some(()))).await?;
+            sleep_until_ms(now_ms() + pause_ms).await;
             stage.world.signal(struck, Signal::SIGCONT)?;
         }
         anyhow::Ok(struck_ms)
@@ -77,9 +76,7 @@ pub(super) async fn failover(stage: &mut DrillContext<'_>) -> Result<()> {
     });
     if blow == Signal::SIGKILL {
         // Restart the killed replica at once. The quorum may need the old leader until the healed follower has caught up.
-        stage.world.replica_mut(struck).kill()?;
-        stage.world.replica_mut(struck).start()?;
-        stage.wait_until_caught_up(struck).await?;
+        stage.restart(struck).await?;
     }
     stage.wait_until_caught_up(leader).await?;
     // Without its leader the cluster has no quorum, because the follower being healed has no vote yet.

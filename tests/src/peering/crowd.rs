@@ -75,7 +75,7 @@ impl Crowd {
             "port": port,
             "version": version(facts).as_str(),
             "replicas": replicas,
-            "official": dial_target(&committee.validators[0].1.record(facts)),
+            "official": dial_target(&committee.identity.record(facts)),
             "secondSlotMs": world.clock().build_start_ms(1),
             "slotMs": facts.slot_duration * 1000,
         });

@@ -32,7 +32,7 @@ const SLOW_TX_COUNT: usize = 24;
 pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("blocks", &LeaderKillReport::HEADINGS);
     give_coinbases(world)?;
-    restart_with(world, &[("SEQ_BLOCK_DURATION_MS", &SUB_SLOT_MS.to_string())]).await?;
+    world.restart_with(&[1, 2, 3], &[("SEQ_BLOCK_DURATION_MS", &SUB_SLOT_MS.to_string())]).await?;
     let mut accepted = Vec::new();
     if request.form == RunLength::Full {
         accepted.extend(successor::without_bodies(world, &mut outcome).await?);
@@ -41,7 +41,11 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
     if request.form == RunLength::Full {
         accepted.extend(run_wallet_on_proposed_blocks(world).await?);
     }
-    restart_with(world, &[("SEQ_MAX_TX_PER_BLOCK", &successor::MAX_TXS_PER_BLOCK.to_string()), ("SEQ_MIN_TX_PER_BLOCK", "1")])
+    world
+        .restart_with(
+            &[1, 2, 3],
+            &[("SEQ_MAX_TX_PER_BLOCK", &successor::MAX_TXS_PER_BLOCK.to_string()), ("SEQ_MIN_TX_PER_BLOCK", "1")],
+        )
         .await?;
     accepted.extend(successor::kill_at_failpoints(world, request, &mut outcome).await?);
     let start = agreement::height(world).await?;
@@ -134,17 +138,6 @@ fn give_coinbases(world: &mut World) -> Result<()> {
         std::fs::copy(world.directory().join("keystore.json"), &path)?;
         std::fs::write(&path, keystore.to_string())?;
         world.replica_mut(id).set_env("KEY_STORE_DIRECTORY", path.display().to_string());
-    }
-    Ok(())
-}
-
-async fn restart_with(world: &mut World, settings: &[(&str, &str)]) -> Result<()> {
-    for id in 1..=3 {
-        world.kill(id)?;
-        for (name, value) in settings {
-            world.replica_mut(id).set_env(name, *value);
-        }
-        world.restart(id).await?;
     }
     Ok(())
 }

@@ -2,16 +2,13 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use nix::sys::signal::Signal;
 use ollin_schema::view::FitnessName;
 
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
-use super::members::{self, COMMAND_TIMEOUT, STATUS_TIMEOUT, status};
-use crate::child::run;
-use crate::clock::now_ms;
-use crate::program::command;
+use super::members::{self, STATUS_TIMEOUT, status};
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
@@ -19,13 +16,13 @@ use crate::world::World;
 const REPLICAS: [u64; 3] = [1, 2, 3];
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("certificates", &["command", "exit", "Raft id", "voters"]);
+    let mut outcome = ScenarioOutcome::new("certificates", &[]);
     let first_slot = world.clock().slot_now() + 1;
     let old_authority = std::fs::read_to_string(folder(world).join("ca.pem"))?;
     certificates(world, &["--new-authority"]).await?;
     distribute(world, &["ca.pem"]).await?;
     for id in REPLICAS {
-        renew(world, &mut outcome, id).await?;
+        renew(world, id).await?;
     }
     certificates(world, &["--retire-authority"]).await?;
     distribute(world, &["ca.pem", "cluster.json"]).await?;
@@ -50,11 +47,7 @@ fn folder(world: &World) -> PathBuf {
 
 async fn certificates(world: &World, flags: &[&str]) -> Result<()> {
     let out = folder(world).display().to_string();
-    let words: Vec<String> = ["cluster", "certificates", "--out", &out].iter().chain(flags).map(ToString::to_string).collect();
-    let log = world.directory().join(format!("certificates-{}.log", now_ms()));
-    let (exit, said) = run(command("cluster certificates", &words, log)?, COMMAND_TIMEOUT).await?;
-    ensure!(exit.success(), "ollin cluster certificates {}: {exit}, {said}", flags.join(" "));
-    Ok(())
+    world.run_locally(&[&["cluster", "certificates", "--out", &out], flags].concat()).await.map(drop)
 }
 
 /// Copies `files` to each replica, and restarts the replicas one at a time.
@@ -63,7 +56,8 @@ async fn distribute(world: &mut World, files: &[&str]) -> Result<()> {
         for file in files {
             std::fs::copy(folder(world).join(file), folder(world).join(format!("replica-{id}/{file}")))?;
         }
-        stop(world, id).await?;
+        world.signal(id, Signal::SIGTERM)?;
+        world.wait_for_exit(id, STATUS_TIMEOUT).await?;
         world.restart(id).await?;
         wait_until_fit(world, id).await?;
     }
@@ -71,22 +65,17 @@ async fn distribute(world: &mut World, files: &[&str]) -> Result<()> {
 }
 
 /// Removes replica `id`, and adds it again with a new certificate and an empty signing log.
-async fn renew(world: &mut World, outcome: &mut ScenarioOutcome, id: u64) -> Result<()> {
+async fn renew(world: &mut World, id: u64) -> Result<()> {
     let (name, via, file) = (id.to_string(), id % 3 + 1, world.cluster_file().display().to_string());
     certificates(world, &["--renew", &name]).await?;
-    members::run(world, outcome, via, &["remove", &name]).await?;
-    stop(world, id).await?;
-    world.discard(id).await?;
-    members::run(world, outcome, via, &["add", &name, "--cluster-file", &file]).await?;
-    world.replica_mut(id).start()?;
-    members::run(world, outcome, via, &["promote", &name]).await?;
-    wait_until_fit(world, id).await
-}
-
-async fn stop(world: &mut World, id: u64) -> Result<()> {
+    members::run(world, via, &["remove", &name]).await?;
     world.signal(id, Signal::SIGTERM)?;
-    let replica = world.replica_mut(id);
-    Ok(until(format!("the end of replica {id}"), STATUS_TIMEOUT, || std::future::ready((!replica.alive()).then_some(()))).await?)
+    world.wait_for_exit(id, STATUS_TIMEOUT).await?;
+    world.discard(id).await?;
+    members::run(world, via, &["add", &name, "--cluster-file", &file]).await?;
+    world.replica_mut(id).start()?;
+    members::run(world, via, &["promote", &name]).await?;
+    wait_until_fit(world, id).await
 }
 
 async fn wait_until_fit(world: &World, id: u64) -> Result<()> {

@@ -45,7 +45,7 @@ struct LandedTx {
 }
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let peering = MixedCommittee::start(world, 1, &SUB_SLOTS, &[]).await?;
+    let peering = MixedCommittee::start(world, &SUB_SLOTS, &[]).await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     peering.join_mesh(world).await?;
     world.wait_for_first_checkpoint().await?;

@@ -12,11 +12,11 @@ use crate::wait::until;
 use crate::world::World;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("dead-endpoint", &["slot", "L1 block"]);
+    let mut outcome = ScenarioOutcome::new("dead-endpoint", &[]);
     let good = world.l1_info().rpc_url.to_string();
     // Nothing listens on this port, because it was free a moment ago.
     let dead = format!("http://127.0.0.1:{}", port::free(1)?[0]);
-    set_hosts(world, &format!("{dead},{good}")).await?;
+    world.restart_with(&[1, 2, 3], &[("ETHEREUM_HOSTS", &format!("{dead},{good}"))]).await?;
     for replica in world.replicas() {
         let shown = || async {
             let endpoints = replica.status().await?.l1.endpoints;
@@ -31,13 +31,9 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let slot = world.clock().slot_now() + 1;
     for slot in [slot, slot + 1] {
         let landed = world.wait_for_slot_result(slot).await?;
-        outcome
-            .table
-            .row([slot.to_string(), landed.as_ref().map_or_else(|| "LOST".to_owned(), |one| one.l1_block().to_string())]);
         outcome.check(format!("slot {slot} is on L1"), landed.is_some());
     }
     votes_without_l1(world, &mut outcome, &dead).await?;
-    set_hosts(world, &good).await?;
     Ok(outcome)
 }
 
@@ -45,17 +41,14 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 /// follower is killed.
 async fn votes_without_l1(world: &mut World, outcome: &mut ScenarioOutcome, dead: &str) -> Result<()> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let others: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).filter(|id| *id != leader).collect();
-    let [blind, gone] = others.try_into().ok().context("three replicas")?;
+    let [blind, gone] = super::leadership::others(world, leader)?;
     world.kill(blind)?;
     wait_for_reachability(world, leader, blind, false).await?;
     let replica = world.replica_mut(blind);
     replica.set_env("ETHEREUM_HOSTS", dead);
     replica.start()?;
     wait_for_reachability(world, leader, blind, true).await?;
-    let says = || async {
-        world.find_replica(blind)?.status().await?.warnings.into_iter().find(|one| one.code.as_str() == "l1_missing")
-    };
+    let says = || world.replica(blind).warning("l1_missing");
     outcome.check("it says what it lacks", until("its warning", super::SETTLE_TIMEOUT, says).await.is_ok());
     world.kill(gone)?;
     let slot = world.clock().slot_now() + 1;
@@ -80,16 +73,4 @@ async fn wait_for_reachability(world: &World, leader: u64, id: u64, is_heard: bo
         members.iter().any(|member| member.id.get() == id && member.reachable == Some(is_heard)).then_some(())
     };
     Ok(until(format!("replica {id} heard by replica {leader}: {is_heard}"), super::SETTLE_TIMEOUT, look).await?)
-}
-
-/// Restarts the replicas one at a time, with `hosts` as their L1 endpoints.
-pub(super) async fn set_hosts(world: &mut World, hosts: &str) -> Result<()> {
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
-    for id in ids {
-        world.kill(id)?;
-        world.replica_mut(id).set_env("ETHEREUM_HOSTS", hosts);
-        world.wait_for_leader(Some(id), super::SETTLE_TIMEOUT).await?;
-        world.restart(id).await.with_context(|| format!("replica {id} with ETHEREUM_HOSTS={hosts}"))?;
-    }
-    Ok(())
 }

@@ -13,10 +13,7 @@ use crate::wait::until;
 use crate::world::World;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new(
-        "fee-spike",
-        &["slot", "base fee before", "raised to", "first fee cap", "landed attempt", "L1 block"],
-    );
+    let mut outcome = ScenarioOutcome::new("fee-spike", &[]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let slot = hold_leader_at(world, leader, Failpoint::AttemptSent).await?;
     let first = attempts(&world.outlets()?, slot).pop().context("attempt-sent without an outlet record")?;
@@ -45,15 +42,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         .as_ref()
         .and_then(|one| attempts.iter().find(|(_, hash)| *hash == one.fact.transaction))
         .map(|(number, _)| *number);
-    outcome.table.row([
-        slot.to_string(),
-        before.to_string(),
-        raised.to_string(),
-        cap.to_string(),
-        by.map_or_else(|| "-".to_owned(), |number| number.to_string()),
-        landed.as_ref().map_or_else(|| "LOST".to_owned(), |one| one.l1_block().to_string()),
-    ]);
-    outcome.check(format!("slot {slot} is on L1 under a base fee of {raised} wei"), landed.is_some());
+    outcome
+        .check(format!("slot {slot} is on L1 under a base fee of {raised} wei, above the first cap of {cap}"), landed.is_some());
     outcome.check(format!("by a recorded bump (attempt {by:?})"), by.is_some_and(|number| number > first.0));
     Ok(outcome)
 }

@@ -18,12 +18,12 @@ use crate::{agreement, explorer, traffic};
 /// Runs the scenario on a chain that has gone through failovers and an L1 reorg.
 pub(super) async fn run_after_faults(world: &mut World, options: ScenarioOptions) -> Result<ScenarioOutcome> {
     let points = options.form.pick(vec![Failpoint::BlockSigned], Failpoint::SLOT_POINTS.to_vec());
-    let kills = failover::kill_at_each(world, points).await?;
+    let mut kills = failover::kill_at_each(world, points).await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    let reorg = reorg::run_scenario(world).await?;
-    print!("{kills}{reorg}");
+    reorg::check_reorg(world, &mut kills).await?;
+    print!("{kills}");
     let mut outcome = compare_with_official_node(world, options.form.pick(1, 10)).await?;
-    outcome.checks.extend(kills.checks.into_iter().chain(reorg.checks));
+    outcome.checks.extend(kills.checks);
     Ok(outcome)
 }
 

@@ -11,8 +11,6 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::metrics::series;
-use crate::child::{ProcessSpec, run};
-use crate::program::{command, last_json};
 use crate::replica::ReplicaProcess;
 use crate::report::ScenarioOutcome;
 use crate::wait::until_every;
@@ -80,10 +78,7 @@ async fn check_creation_is_quiet(replica: &ReplicaProcess, floor: u64, outcome: 
 
 /// Runs `ollin status` against the replica's public port, and returns its exit code and output.
 async fn ollin_status(replica: &ReplicaProcess) -> Result<(Option<i32>, String)> {
-    let log = replica.directory().join(format!("status-{:08x}.log", rand::random::<u32>()));
-    let arguments = ["status", "--url", replica.public().url()].map(String::from);
-    let (status, text) = run(command("status", &arguments, log)?, WARNING_TIMEOUT).await?;
-    Ok((status.code(), text))
+    replica.ollin_status().await.map(|said| (said.code, said.text))
 }
 
 /// Runs `ollin doctor` with the replica's settings and the flag `module`, and checks that a line with `verdict` contains `words`.
@@ -93,10 +88,7 @@ async fn check_doctor(
     (verdict, words): (&str, &str),
     outcome: &mut ScenarioOutcome,
 ) -> Result<()> {
-    let log = format!("doctor-{:08x}.log", rand::random::<u32>());
-    let doctor = ProcessSpec { arguments: ["doctor", module, "--json"].map(Into::into).into(), ..replica.process_spec(&log) };
-    let (_, output) = run(doctor, WARNING_TIMEOUT).await?;
-    let report = last_json(&output).with_context(|| format!("the doctor printed {output}"))?;
+    let report = replica.ollin(&["doctor", module, "--json"]).await?.json;
     let is_wanted =
         |line: &Value| line["verdict"] == verdict && line["message"].as_str().is_some_and(|text| text.contains(words));
     let is_found = report["checks"].as_array().is_some_and(|lines| lines.iter().any(is_wanted));

@@ -23,13 +23,9 @@ pub(super) const OUR_KEYS: usize = 3;
 const MAX_SLOTS_PER_WAIT: u64 = 60;
 
 pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("hostile-checkpoints", &["proposal", "its slot", "our next slot"]);
+    let mut outcome = ScenarioOutcome::new("hostile-checkpoints", &[]);
     let keystore = world.keystore_of(OUR_KEYS)?;
-    for id in 1..=3 {
-        let replica = world.replica_mut(id);
-        replica.set_env("KEY_STORE_DIRECTORY", &keystore);
-        replica.start()?;
-    }
+    world.set_env("KEY_STORE_DIRECTORY", &keystore);
     world.create_cluster().await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     world.wait_for_first_checkpoint().await?;
@@ -59,9 +55,8 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
         let (slot, number) = propose(world, HostileProposal { word, route, further_key: None }).await?;
         let ours = next_slot(world, slot + 1, |key| key != hostile_member_key(world)).await?;
         let landed = world.wait_for_slot_result(ours).await?;
-        outcome.table.row([name.to_owned(), slot.to_string(), ours.to_string()]);
         outcome.check(
-            format!("{name}: our next checkpoint takes its number"),
+            format!("{name} in slot {slot}: our checkpoint in slot {ours} takes its number"),
             landed.is_some_and(|landed| landed.checkpoint() == number),
         );
     }
@@ -84,7 +79,7 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
     )
     .await?;
     for replica in world.replicas() {
-        let look = || async { replica.status().await?.warnings.into_iter().find(|warning| warning.code.as_str() == "frozen") };
+        let look = || replica.warning("frozen");
         let frozen = until("a frozen attester", world.clock().slots(3), look).await;
         outcome.check(format!("replica {} finds a foreign signature of ours in such a proposal", replica.id()), frozen.is_ok());
     }

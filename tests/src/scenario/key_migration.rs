@@ -11,23 +11,19 @@ use ollin_guard::interchange::Interchange;
 use ollin_schema::view::{DutyName, MissReason, MissedDuty};
 
 use super::missed::{self, wait_for_missed_duty};
-use crate::child::run;
 use crate::classify::slot_of;
-use crate::cluster::{CommandOutput, TestCluster};
-use crate::program::command;
+use crate::cluster::{CommandOutput, TestCluster, run_ollin};
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
 /// The timeout for the replicas of the new cluster to start responding.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
-/// The timeout for one run of `ollin duties verify`.
-const VERIFY_TIMEOUT: Duration = Duration::from_secs(20);
 /// The number of slots within which the new cluster must land a checkpoint on L1.
 const SLOTS_TO_LAND: u32 = 6;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("key-migration", &["step", "exit", "says"]);
+    let mut outcome = ScenarioOutcome::new("key-migration", &[]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let attesters: Vec<String> = world.l1_info().validators.iter().map(|one| one.address.to_string()).collect();
     let file = world.directory().join("duties.json").display().to_string();
@@ -87,10 +83,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     outcome.check(format!("its floor {floor} is not below the stop line {stop_line}"), floor >= stop_line);
     let height = world.chain().head_number().await?;
     let mut former = world.replace_cluster(next);
-    former.ids().into_iter().try_for_each(|id| former.kill(id).map(drop))?;
-    let look = || async { world.chain().landed_since(height).await.ok()?.into_values().next() };
-    let landed = until("a checkpoint of the new cluster", world.clock().slots(SLOTS_TO_LAND), look).await;
-    outcome.check("the new cluster's checkpoint is on L1", landed.is_ok());
+    former.kill_all()?;
+    world.wait_for_checkpoint_since(height, SLOTS_TO_LAND).await.context("the new cluster's checkpoint")?;
     let first = world.replicas().iter().filter_map(|one| first_slot(&one.outlet_path())).min();
     outcome.check(
         format!("the new cluster signed nothing at or below the stop line (first slot {first:?})"),
@@ -111,13 +105,8 @@ async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &st
     let add = ["attester", "add", attester, "--after", file];
     let at = (&world.cluster, leader);
     step(at, "an attester without a key", &add, 3, "holds no key", outcome).await?;
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
     let keystore = world.keystore_of(world.l1_info().validators.len())?;
-    for id in ids {
-        world.kill(id)?;
-        world.replica_mut(id).set_env("KEY_STORE_DIRECTORY", &keystore);
-        world.restart(id).await?;
-    }
+    world.restart_with(&[1, 2, 3], &[("KEY_STORE_DIRECTORY", &keystore)]).await?;
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let at = (&world.cluster, leader);
     let other = ["attester", "add", attester, "--after", other_file];
@@ -137,8 +126,7 @@ async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &st
             kind && missed.attesters.contains(&address) && missed.reason == reason
         };
         let found = wait_for_missed_duty(world, leader, not_signed).await?;
-        outcome.table.row([format!("slot {} {case}", found.slot), format!("{reason:?}"), found.detail.clone()]);
-        outcome.check(format!("its duty of slot {} is missed: {reason:?}", found.slot), !found.detail.is_empty());
+        outcome.check(format!("its duty of slot {} {case} is missed: {}", found.slot, found.detail), !found.detail.is_empty());
     }
     let signed = || async {
         let history = world.outlets().ok()?;
@@ -157,7 +145,7 @@ async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &st
 /// Checks that `ollin duties verify` accepts the audit files of replicas from the same cluster, and rejects a mix from the old
 /// and the new cluster.
 async fn audits(world: &World, former: &TestCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let data = |replica: &crate::replica::ReplicaProcess| replica.directory().join("data").display().to_string();
+    let data = |replica: &crate::replica::ReplicaProcess| replica.data_directory().display().to_string();
     let former: Vec<String> = former.replicas.iter().map(data).collect();
     let present: Vec<String> = world.replicas().iter().map(data).collect();
     for (case, paths, exit) in [
@@ -165,10 +153,9 @@ async fn audits(world: &World, former: &TestCluster, outcome: &mut ScenarioOutco
         ("audits of the new cluster agree", present.clone(), 0),
         ("audits of two clusters do not", vec![former[0].clone(), present[0].clone()], 3),
     ] {
-        let arguments = [vec!["duties".to_owned(), "verify".to_owned()], paths].concat();
-        let (status, output) = run(command("verify", &arguments, world.directory().join("verify.log"))?, VERIFY_TIMEOUT).await?;
-        outcome.table.row([case.to_owned(), status.to_string(), brief(&output)]);
-        outcome.check(format!("{case}: exit {status}"), status.code() == Some(exit));
+        let words: Vec<&str> = ["duties", "verify"].into_iter().chain(paths.iter().map(String::as_str)).collect();
+        let output = run_ollin(world.directory(), &words).await?;
+        outcome.check(format!("{case}: {}", brief(&output.text)), output.code == Some(exit));
     }
     Ok(())
 }
@@ -189,8 +176,10 @@ async fn step(
         answer = cluster.ollin(at, arguments).await?;
     }
     let CommandOutput { code: found, text: output, .. } = answer;
-    outcome.table.row([case.to_owned(), found.map_or("signal".to_owned(), |code| code.to_string()), brief(&output)]);
-    outcome.check(format!("{case}: exit {exit} and says {words:?}"), found == Some(exit) && output.contains(words));
+    outcome.check(
+        format!("{case}: exit {exit} and says {words:?}: {}", brief(&output)),
+        found == Some(exit) && output.contains(words),
+    );
     Ok(())
 }
 

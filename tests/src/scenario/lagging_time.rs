@@ -40,7 +40,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
 
 impl LaggingTimeScenario<'_> {
     async fn hosts_are_restored(&mut self) -> Result<()> {
-        self.kill_all()?;
+        self.cluster.kill_all()?;
         let backups = [1, 2, 3].map(|id| (id, self.cluster.directory.join(format!("backup-{id}"))));
         backups.iter().try_for_each(|(id, copy)| backup::copy(&self.cluster.replica(*id).directory().join(LOG), copy))?;
         self.cluster.start().await?;
@@ -57,7 +57,7 @@ impl LaggingTimeScenario<'_> {
         self.wait_until_closed(0).await?;
         // Each replica has now left an anchor, so its restart causes no closing by itself.
         self.cluster.wait_for_end_of_warning("doubtful").await?;
-        self.kill_all()?;
+        self.cluster.kill_all()?;
         self.set_clocks_back(0)?;
         self.set_l1_back(0);
         self.cluster.start().await?;
@@ -127,10 +127,6 @@ impl LaggingTimeScenario<'_> {
                 .await?;
         }
         Ok(())
-    }
-
-    fn kill_all(&mut self) -> Result<()> {
-        (1..=3).try_for_each(|id| self.cluster.replica_mut(id).kill())
     }
 
     fn set_clocks_back(&self, slots: u64) -> Result<()> {

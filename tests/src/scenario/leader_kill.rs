@@ -49,7 +49,7 @@ pub(super) enum L1ChangeBeforeKill {
 /// Waits until `leader` is blocked at the failpoint `point`, and returns the slot that it is working on.
 ///
 /// For [`Failpoint::AttemptSent`], L1 mining is paused before the transaction is sent, so that the transaction is certain to be
-/// unmined. Call [`resume_l1_mining`] to resume mining.
+/// unmined. Call [`World::resume_mining_after`] to resume mining.
 pub(super) async fn hold_leader_at(world: &World, leader: u64, point: Failpoint) -> Result<u64> {
     let max_wait = world.clock().slots(4);
     let points = world.replica(leader).failpoints();
@@ -65,17 +65,9 @@ pub(super) async fn hold_leader_at(world: &World, leader: u64, point: Failpoint)
     }
     let reached = points.wait_for_hit(point, max_wait).await;
     if reached.is_err() {
-        resume_l1_mining(world, point).await?;
+        world.resume_mining_after(point).await?;
     }
     Ok(reached.with_context(|| world.log_tails(8))?.slot)
-}
-
-/// Resumes L1 mining if [`hold_leader_at`] paused it for this failpoint.
-pub(super) async fn resume_l1_mining(world: &World, point: Failpoint) -> Result<()> {
-    if point == Failpoint::AttemptSent {
-        world.l1().resume_mining().await?;
-    }
-    Ok(())
 }
 
 /// Kills the leader at the failpoint `point`, after making the L1 change `meanwhile`. Waits for the failover and the slot's
@@ -104,7 +96,7 @@ pub(super) async fn kill_held_leader(
 ) -> Result<LeaderKillReport> {
     let killed_ms = world.kill(old_leader)?;
     let (released, acting) =
-        tokio::join!(resume_l1_mining(world, point), world.wait_for_leader(Some(old_leader), FAILOVER_TIMEOUT));
+        tokio::join!(world.resume_mining_after(point), world.wait_for_leader(Some(old_leader), FAILOVER_TIMEOUT));
     released?;
     let (new_leader, active_ms) = acting?;
     let gap = LeaderlessPeriod { from_ms: killed_ms, until_ms: active_ms };

@@ -3,10 +3,9 @@
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use super::members::{STATUS_TIMEOUT, others, raft_id, run, status, voters};
+use super::members::{check_removed, others, raft_id, run, status, voters};
 use crate::cluster::TestReplicaKind;
 use crate::report::ScenarioOutcome;
-use crate::wait::until;
 use crate::world::World;
 
 /// Demotes, replaces and removes the leader in turn. Returns the Raft ids that were assigned to the two new replicas.
@@ -21,26 +20,26 @@ pub(super) async fn leaders_leave(world: &mut World, outcome: &mut ScenarioOutco
     world.replica_mut(7).start()?;
     let name = leader.to_string();
     let words = ["replace", &name, "7", "--cluster-file", &file];
-    let replaced = run(world, outcome, via, &words).await?;
+    let replaced = run(world, via, &words).await?;
     handed_over(&replaced, leader, outcome);
     outcome.check("3 voters after the leader was replaced", voters(&replaced) == 3);
     check_removed(world, leader, outcome).await?;
-    let again = run(world, outcome, via, &words).await?;
+    let again = run(world, via, &words).await?;
     outcome.check("to replace it again changes nothing", is_already(&again));
 
     // Remove the leader through its own admin port. Replica 8 is first added as a fourth voter, so that three voters remain.
     world.prepare_replica(8, TestReplicaKind::Full).await?;
     world.replica_mut(8).start()?;
-    let added = run(world, outcome, 7, &["add", "8", "--cluster-file", &file]).await?;
-    run(world, outcome, 7, &["promote", "8"]).await?;
+    let added = run(world, 7, &["add", "8", "--cluster-file", &file]).await?;
+    run(world, 7, &["promote", "8"]).await?;
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let name = leader.to_string();
-    let removed = run(world, outcome, leader, &["remove", &name]).await?;
+    let removed = run(world, leader, &["remove", &name]).await?;
     handed_over(&removed, leader, outcome);
     outcome.check("3 voters after the leader was removed", voters(&removed) == 3);
     check_removed(world, leader, outcome).await?;
     let via = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let again = run(world, outcome, via, &["remove", &name]).await?;
+    let again = run(world, via, &["remove", &name]).await?;
     outcome.check("to remove it again changes nothing", is_already(&again));
     Ok(vec![raft_id(&replaced)?, raft_id(&added)?])
 }
@@ -49,24 +48,16 @@ pub(super) async fn leaders_leave(world: &mut World, outcome: &mut ScenarioOutco
 async fn demoted(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let name = leader.to_string();
-    let demoted = run(world, outcome, leader, &["demote", &name]).await?;
+    let demoted = run(world, leader, &["demote", &name]).await?;
     handed_over(&demoted, leader, outcome);
     outcome.check("2 voters after the leader was demoted", voters(&demoted) == 2);
-    let again = run(world, outcome, leader, &["demote", &name]).await?;
+    let again = run(world, leader, &["demote", &name]).await?;
     outcome.check("to demote it again changes nothing", is_already(&again) && voters(&again) == 2);
     let halted = status(world, leader).await?.halted;
     outcome.check(format!("the demoted one follows on: {halted:?}"), halted.is_none());
-    let promoted = run(world, outcome, leader, &["promote", &name]).await?;
+    let promoted = run(world, leader, &["promote", &name]).await?;
     outcome.check("3 voters after it was promoted", voters(&promoted) == 3);
     Ok(())
-}
-
-/// Checks that the status of replica `id` reports its removal from the cluster, and then stops the replica.
-async fn check_removed(world: &mut World, id: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let halted = || async { status(world, id).await.ok()?.halted.filter(|reason| reason.contains("was removed")) };
-    let says = until("the former leader to say that it was removed", STATUS_TIMEOUT, halted).await;
-    outcome.check(format!("the former leader says so: {says:?}"), says.is_ok());
-    world.remove_replica(id)
 }
 
 fn handed_over(answer: &Value, leader: u64, outcome: &mut ScenarioOutcome) {

@@ -33,8 +33,7 @@ pub(super) use transfer::run_scenario as play_transfer;
 
 /// Returns the ids of the two replicas other than `leader`.
 pub(super) fn others(world: &World, leader: u64) -> Result<[u64; 2]> {
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).filter(|id| *id != leader).collect();
-    ids.try_into().ok().context("three replicas")
+    world.others(leader).try_into().ok().context("three replicas")
 }
 
 /// Runs `ollin cluster` with the arguments `words` against the admin port of replica `at`. Returns the exit code and the output,
@@ -44,23 +43,10 @@ async fn cluster(world: &World, at: u64, words: &[&str]) -> Result<(Option<i32>,
     Ok((output.code, output.text.trim().to_owned()))
 }
 
-/// Checks whether replica `id` becomes the active leader before a timeout. Polling is needed because a status can be up to 250 ms
-/// old.
-async fn becomes_leader(world: &World, id: u64) -> bool {
-    let acts = || async {
-        let status = world.find_replica(id)?.status().await?;
-        (status.replica.duty_state == DutyState::Active).then_some(())
-    };
-    until(format!("replica {id} acts"), ROLE_CHANGE_TIMEOUT, acts).await.is_ok()
-}
-
-/// Checks whether the status of replica `id` shows it on standby before a timeout.
-async fn becomes_standby(world: &World, id: u64) -> bool {
-    let stands = || async {
-        let status = world.find_replica(id)?.status().await?;
-        (status.replica.duty_state == DutyState::Standby).then_some(())
-    };
-    until(format!("replica {id} stands by"), ROLE_CHANGE_TIMEOUT, stands).await.is_ok()
+/// Checks whether replica `id` reaches `state` before a timeout. Polling is needed because a status can be up to 250 ms old.
+async fn becomes(world: &World, id: u64, state: DutyState) -> bool {
+    let look = || async { (world.find_replica(id)?.status().await?.replica.duty_state == state).then_some(()) };
+    until(format!("another role of replica {id}"), ROLE_CHANGE_TIMEOUT, look).await.is_ok()
 }
 
 async fn status(world: &World, id: u64) -> Result<ClusterStatus> {

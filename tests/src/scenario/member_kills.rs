@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use super::failover::check_no_slot_lost;
 use super::leader_kill::FAILOVER_TIMEOUT;
-use super::members::{COMMAND_TIMEOUT, STATUS_TIMEOUT, others, run, status};
+use super::members::{COMMAND_TIMEOUT, STATUS_TIMEOUT, check_removed, others, run, status};
 use crate::classify::LeaderlessPeriod;
 use crate::clock::now_ms;
 use crate::cluster::TestReplicaKind;
@@ -27,7 +27,7 @@ const NEW_REPLICA: u64 = 9;
 const NEW_REPLICA_NAME: &str = "9";
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("member-kills", &["command", "exit", "Raft id", "voters"]);
+    let mut outcome = ScenarioOutcome::new("member-kills", &[]);
     world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let first_slot = world.clock().slot_now().saturating_add(1);
     let mut gaps = Vec::new();
@@ -43,7 +43,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         })
         .await?;
         if point != Failpoint::MembersChanged {
-            run(world, &mut outcome, via, &["remove", NEW_REPLICA_NAME]).await?;
+            run(world, via, &["remove", NEW_REPLICA_NAME]).await?;
         }
     }
     world.replica_mut(NEW_REPLICA).start()?;
@@ -59,7 +59,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         let current = status(world, leader).await?;
         if voters(&current).len() == count {
             let back = if word == "promote" { "demote" } else { "promote" };
-            run(world, &mut outcome, current.replica.id.get(), &[back, NEW_REPLICA_NAME]).await?;
+            run(world, current.replica.id.get(), &[back, NEW_REPLICA_NAME]).await?;
         }
         let words = [word, NEW_REPLICA_NAME];
         let (via, gap) = kill_leader_during(world, &mut outcome, &words, point).await?;
@@ -76,10 +76,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         voters.len() == 3 && voters.contains(&NEW_REPLICA) && !voters.contains(&old) && !learners.contains(&old)
     })
     .await?;
-    let gone = || async { status(world, old).await.ok()?.halted.filter(|reason| reason.contains("was removed")) };
-    let says = until("the replaced replica to say so", STATUS_TIMEOUT, gone).await;
-    outcome.check(format!("the replaced replica says so: {says:?}"), says.is_ok());
-    world.remove_replica(old)?;
+    check_removed(world, old, &mut outcome).await?;
 
     world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let last_slot = world.clock().slot_now();
@@ -98,8 +95,7 @@ async fn kill_leader_during(
 ) -> Result<(u64, LeaderlessPeriod)> {
     let (mut leader, _) = world.wait_for_leader(None, super::SETTLE_TIMEOUT).await?;
     if words.contains(&leader.to_string().as_str()) {
-        let (exit, answer) = world.cluster_command(leader, &["transfer"], COMMAND_TIMEOUT).await?;
-        ensure!(exit == 0, "ollin cluster transfer: exit {exit}, {answer}");
+        run(world, leader, &["transfer"]).await?;
         (leader, _) = world.wait_for_leader(Some(leader), FAILOVER_TIMEOUT).await?;
     }
     // Send the command through a follower that the command does not name, because a named replica may be removed.
@@ -118,17 +114,10 @@ async fn kill_leader_during(
     let from_ms = killed_ms.with_context(|| format!("{} to {point}", words.join(" ")))?;
     let (exit, answer) = ended?;
     let code = answer.pointer("/error/code").and_then(Value::as_str).unwrap_or("done").to_owned();
-    outcome.table.row([
-        format!("{}, killed at {point}", words.iter().take(3).copied().collect::<Vec<_>>().join(" ")),
-        exit.to_string(),
-        code.clone(),
-        String::new(),
-    ]);
     outcome
         .check(format!("{} at {point}: done or not known (exit {exit}, {code})", words[0]), ALLOWED_EXIT_CODES.contains(&exit));
     let (_, until_ms) = world.wait_for_leader(Some(leader), FAILOVER_TIMEOUT).await?;
     world.kill(leader)?;
-    world.replica(leader).failpoints().clear()?;
     world.restart(leader).await?;
     Ok((via, LeaderlessPeriod { from_ms, until_ms }))
 }
@@ -143,7 +132,7 @@ async fn repeat_and_check(
     what: &str,
     holds: impl Fn(&BTreeSet<u64>, &BTreeSet<u64>) -> bool,
 ) -> Result<()> {
-    run(world, outcome, via, words).await?;
+    run(world, via, words).await?;
     let look = || async {
         let status = status(world, via).await.ok()?;
         let learners = status.members.iter().filter(|member| !member.voter).map(|member| member.id.get()).collect();

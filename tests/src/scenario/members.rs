@@ -24,7 +24,7 @@ const EXIT_REFUSED: i32 = 3;
 const EXIT_TIMED_OUT: i32 = 4;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("members", &["command", "exit", "Raft id", "voters"]);
+    let mut outcome = ScenarioOutcome::new("members", &[]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let before = status(world, leader).await?;
     let first_slot = world.clock().slot_now().saturating_add(1);
@@ -44,9 +44,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let rises = ids.windows(2).all(|pair| pair[0] < pair[1]);
     outcome.check(format!("Raft ids only rise and are none of the first ones: {ids:?}"), rises && ids.iter().all(|id| *id > 3));
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let after = status(world, leader).await?;
-    let elections = after.term.saturating_sub(before.term);
-    outcome.table.row(["elections in all that".to_owned(), String::new(), elections.to_string(), String::new()]);
+    outcome.figure("elections", status(world, leader).await?.term.saturating_sub(before.term).to_string());
     let last_slot = world.clock().slot_now();
     world.wait_for_slot_end(last_slot).await?;
     check_no_slot_lost(world, first_slot, last_slot, &[], &mut outcome).await?;
@@ -58,7 +56,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 async fn added_promoted_demoted_removed(world: &mut World, outcome: &mut ScenarioOutcome, via: u64) -> Result<Vec<u64>> {
     world.prepare_replica(4, TestReplicaKind::Full).await?;
     let file = world.cluster_file().display().to_string();
-    let added = run(world, outcome, via, &["add", "4", "--cluster-file", &file]).await?;
+    let added = run(world, via, &["add", "4", "--cluster-file", &file]).await?;
     let (exit, answer) = world.cluster_command(via, &["promote", "4", "--timeout", "1"], COMMAND_TIMEOUT).await?;
     let code = answer.pointer("/error/code").cloned().unwrap_or_default();
     outcome.check(
@@ -66,31 +64,26 @@ async fn added_promoted_demoted_removed(world: &mut World, outcome: &mut Scenari
         exit == EXIT_TIMED_OUT,
     );
     world.replica_mut(4).start()?;
-    let promoted = run(world, outcome, via, &["promote", "4"]).await?;
+    let promoted = run(world, via, &["promote", "4"]).await?;
     outcome.check("4 voters after the promotion", voters(&promoted) == 4);
     // Wait for replica 4 to respond, because it joins the signing log before it opens its ports.
     world.wait_until_caught_up(4, STATUS_TIMEOUT).await?;
     let own = status(world, 4).await?;
     outcome.check("a replica that was added bears the id from the log", own.replica.raft_id == raft_id(&added)?);
-    let demoted = run(world, outcome, via, &["demote", "4"]).await?;
+    let demoted = run(world, via, &["demote", "4"]).await?;
     outcome.check("3 voters after the demotion", voters(&demoted) == 3);
-    run(world, outcome, via, &["remove", "4"]).await?;
-    for round in ["at once", "after a restart"] {
-        let look = || async { status(world, 4).await.ok()?.halted.filter(|reason| reason.contains("replica 4 was removed")) };
-        let says = until("the removed replica to say so", STATUS_TIMEOUT, look).await;
-        outcome.check(format!("the removed replica stays up and says so {round}: {says:?}"), says.is_ok());
-        if round == "at once" {
-            world.replica_mut(4).kill()?;
-            world.replica_mut(4).start()?;
-        }
-    }
+    run(world, via, &["remove", "4"]).await?;
+    check_halts(world, 4, "replica 4 was removed", outcome).await;
+    world.kill(4)?;
+    world.replica_mut(4).start()?;
+    check_halts(world, 4, "replica 4 was removed", outcome).await;
     world.remove_replica(4)?;
     Ok(vec![raft_id(&added)?])
 }
 
 async fn refusals(world: &World, outcome: &mut ScenarioOutcome, leader: u64, via: u64) -> Result<()> {
     let (leader, voter) = (leader.to_string(), via.to_string());
-    let again = run(world, outcome, via, &["promote", &voter]).await?;
+    let again = run(world, via, &["promote", &voter]).await?;
     outcome.check("to promote a voter changes nothing", again.pointer("/already") == Some(&Value::Bool(true)));
     let cases: [(&[&str], &str); 4] = [
         (&["promote", "99"], "unknown_replica"),
@@ -101,7 +94,6 @@ async fn refusals(world: &World, outcome: &mut ScenarioOutcome, leader: u64, via
     for (words, code) in cases {
         let (exit, answer) = world.cluster_command(via, words, COMMAND_TIMEOUT).await?;
         let found = answer.pointer("/error/code").and_then(Value::as_str).unwrap_or("none").to_owned();
-        outcome.table.row([words.join(" "), exit.to_string(), found.clone(), String::new()]);
         outcome.check(format!("{}: exit {exit}, {found}", words.join(" ")), exit == EXIT_REFUSED && found == code);
     }
     Ok(())
@@ -112,22 +104,17 @@ async fn refusals(world: &World, outcome: &mut ScenarioOutcome, leader: u64, via
 async fn replaced(world: &mut World, outcome: &mut ScenarioOutcome, old: u64) -> Result<Vec<u64>> {
     world.prepare_replica(5, TestReplicaKind::Full).await?;
     world.replica_mut(5).start()?;
-    let waits = || async { status(world, 5).await.ok()?.halted.filter(|reason| reason.contains("is no member")) };
-    let says = until("the stranger to say that it waits", STATUS_TIMEOUT, waits).await;
-    outcome.check(format!("a replica that is no member says so: {says:?}"), says.is_ok());
+    check_halts(world, 5, "is no member", outcome).await;
     let via = others(&status(world, old).await?, old).first().copied().context("no other replica")?;
     let (file, name) = (world.cluster_file().display().to_string(), old.to_string());
-    let replaced = run(world, outcome, via, &["replace", &name, "5", "--cluster-file", &file]).await?;
+    let replaced = run(world, via, &["replace", &name, "5", "--cluster-file", &file]).await?;
     let names: Vec<u64> =
         replaced.pointer("/voters").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_u64).collect();
     outcome.check(
         format!("one change: 5 is in, {old} is out: {names:?}"),
         names.contains(&5) && !names.contains(&old) && names.len() == 3,
     );
-    let gone = || async { status(world, old).await.ok()?.halted.filter(|reason| reason.contains("was removed")) };
-    let says = until("the replaced replica to say so", STATUS_TIMEOUT, gone).await;
-    outcome.check(format!("the replaced replica says so: {says:?}"), says.is_ok());
-    world.remove_replica(old)?;
+    check_removed(world, old, outcome).await?;
     world.wait_until_caught_up(5, STATUS_TIMEOUT).await?;
     Ok(vec![raft_id(&replaced)?])
 }
@@ -139,17 +126,14 @@ pub(super) async fn healed(world: &mut World, outcome: &mut ScenarioOutcome) -> 
     let victim = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
     let old_id = status(world, victim).await?.replica.raft_id;
     world.replica_mut(victim).kill()?;
-    std::fs::remove_dir_all(world.replica(victim).directory().join("data").join("consensus"))?;
+    std::fs::remove_dir_all(world.replica(victim).data_directory().join("consensus"))?;
     // Update the replica's `cluster.json` first. All members in its old file may have been replaced by now, and without its store
     // it would know no other replica to contact.
     world.refresh_cluster_file(victim)?;
     world.replica_mut(victim).start()?;
-    let remedy = format!("ollin cluster heal {victim}");
-    let refused = || async { status(world, victim).await.ok()?.halted.filter(|reason| reason.contains(&remedy)) };
-    let says = until("the emptied replica to say what heals it", STATUS_TIMEOUT, refused).await;
-    outcome.check(format!("an emptied replica takes no part and names the command: {says:?}"), says.is_ok());
+    check_halts(world, victim, &format!("ollin cluster heal {victim}"), outcome).await;
     let name = victim.to_string();
-    let healed = run(world, outcome, leader, &["heal", &name]).await?;
+    let healed = run(world, leader, &["heal", &name]).await?;
     outcome.check("3 voters after the healing", voters(&healed) == 3);
     world.wait_until_caught_up(victim, STATUS_TIMEOUT).await?;
     let new_id = status(world, victim).await?.replica.raft_id;
@@ -168,7 +152,7 @@ async fn replace_with_witness(world: &mut World, outcome: &mut ScenarioOutcome) 
     world.prepare_replica(6, TestReplicaKind::Witness).await?;
     world.replica_mut(6).start()?;
     let (file, name) = (world.cluster_file().display().to_string(), old.to_string());
-    let replaced = run(world, outcome, leader, &["replace", &name, "6", "--cluster-file", &file]).await?;
+    let replaced = run(world, leader, &["replace", &name, "6", "--cluster-file", &file]).await?;
     world.remove_replica(old)?;
     world.wait_until_caught_up(6, STATUS_TIMEOUT).await?;
     let look = || async {
@@ -184,17 +168,25 @@ async fn replace_with_witness(world: &mut World, outcome: &mut ScenarioOutcome) 
     Ok(vec![raft_id(&replaced)?])
 }
 
-/// Runs an `ollin cluster` command that must succeed, adds it to the scenario's result table, and returns its JSON output.
-pub(super) async fn run(world: &World, outcome: &mut ScenarioOutcome, via: u64, words: &[&str]) -> Result<Value> {
+/// Runs an `ollin cluster` command that must succeed, and returns its JSON output.
+pub(super) async fn run(world: &World, via: u64, words: &[&str]) -> Result<Value> {
     let (exit, answer) = world.cluster_command(via, words, COMMAND_TIMEOUT).await?;
-    outcome.table.row([
-        words.iter().take(3).copied().collect::<Vec<_>>().join(" "),
-        exit.to_string(),
-        answer.pointer("/raft_id").map_or_else(String::new, ToString::to_string),
-        answer.pointer("/voters").map_or_else(String::new, ToString::to_string),
-    ]);
+    println!("  ollin cluster {}: {answer}", words.join(" "));
     ensure!(exit == 0, "ollin cluster {}: exit {exit}, {answer}\n{}", words.join(" "), world.log_tails(6));
     Ok(answer)
+}
+
+/// Checks that replica `id` keeps running, and that its status comes to name `words` as the reason why it takes no part.
+pub(super) async fn check_halts(world: &World, id: u64, words: &str, outcome: &mut ScenarioOutcome) {
+    let look = || async { world.replica(id).status().await?.halted.filter(|reason| reason.contains(words)) };
+    let says = until(format!("a halt with '{words}'"), STATUS_TIMEOUT, look).await;
+    outcome.check(format!("replica {id} takes no part, and says why: {says:?}"), says.is_ok());
+}
+
+/// Checks that the status of replica `id` reports its removal from the cluster, and then stops the replica.
+pub(super) async fn check_removed(world: &mut World, id: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
+    check_halts(world, id, "was removed", outcome).await;
+    world.remove_replica(id)
 }
 
 /// Returns the status of replica `id`. Retries until a timeout, because a single request can fail on a busy machine.

@@ -18,15 +18,13 @@ const MISS_RECORD_TIMEOUT: Duration = Duration::from_secs(60);
 /// the reason `NotRunning`.
 pub(super) async fn without_quorum(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let others = others(world, leader);
+    let others = world.others(leader);
     for id in &others {
         world.kill(*id)?;
     }
     let slot = world.clock().slot_at(now_ms() / 1000).context("before genesis")? + 2;
     world.wait_for_slot_end(slot).await?;
-    for id in &others {
-        world.replica_mut(*id).start()?;
-    }
+    world.start().await?;
     world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     check_miss_reason(world, outcome, leader, slot, MissReason::NoQuorum).await?;
     check_miss_reason(world, outcome, *others.first().context("no others")?, slot, MissReason::NotRunning).await
@@ -36,8 +34,10 @@ pub(super) async fn without_quorum(world: &mut World, outcome: &mut ScenarioOutc
 async fn check_miss_reason(world: &World, outcome: &mut ScenarioOutcome, id: u64, slot: u64, reason: MissReason) -> Result<()> {
     let of_slot = |missed: &MissedDuty| missed.slot.get() == slot;
     let found = wait_for_missed_duty(world, id, of_slot).await?;
-    outcome.table.row([format!("slot {slot} at replica {id}"), format!("{:?}", found.reason), found.detail.clone()]);
-    outcome.check(format!("replica {id} says of slot {slot}: {reason:?}"), found.reason == reason && !found.detail.is_empty());
+    outcome.check(
+        format!("replica {id} says of slot {slot}: {:?}, {}", found.reason, found.detail),
+        found.reason == reason && !found.detail.is_empty(),
+    );
     Ok(())
 }
 
@@ -49,8 +49,4 @@ pub(super) async fn wait_for_missed_duty(world: &World, id: u64, wanted: impl Fn
         shown.missed.into_iter().find(|missed| wanted(missed))
     };
     until("a missed duty in the record", MISS_RECORD_TIMEOUT, look).await.with_context(|| world.log_tails(6))
-}
-
-fn others(world: &World, leader: u64) -> Vec<u64> {
-    world.replicas().iter().map(crate::replica::ReplicaProcess::id).filter(|id| *id != leader).collect()
 }

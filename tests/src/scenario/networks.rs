@@ -20,7 +20,6 @@ use crate::chain::parse_quantity;
 use crate::child::{self, ProcessSpec};
 use crate::peering::P2pIdentity;
 use crate::report::ScenarioOutcome;
-use crate::rpc::Rpc;
 use crate::traffic;
 use crate::wait::until;
 use crate::world::World;
@@ -107,7 +106,7 @@ async fn refuse_bad_servers(world: &World, url: &str, outcome: &mut ScenarioOutc
 
 /// Overwrites the rollup's verification key tree root, and checks what `start` and `doctor` say about that rollup.
 async fn refuse_another_release(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let (l1, rollup) = (l1_client(world)?, world.l1_info().rollup);
+    let (l1, rollup) = (world.site.rpc()?, world.l1_info().rollup);
     let position = U256::from_be_bytes(keccak256("aztec.stf.storage").0) + U256::from(3);
     l1.call::<bool>("anvil_setStorageAt", json!([rollup, position, B256::repeat_byte(7)])).await?;
     let without_bb = [("BB_BINARY_PATH", "/nowhere/bb".to_owned())];
@@ -117,7 +116,7 @@ async fn refuse_another_release(world: &World, outcome: &mut ScenarioOutcome) ->
         [&rollup.to_string(), "an unknown release", "sign for official nodes"].iter().all(|words| sentence.contains(words));
     outcome
         .check(format!("another release gets one sentence: {sentence}"), code == Some(1) && is_clear && !sentence.contains(". "));
-    let data = world.replica(1).directory().join("data");
+    let data = world.replica(1).data_directory();
     let is_clean = ["consensus", "archiver", "network-testnet.json"].iter().all(|name| !data.join(name).exists());
     outcome.check("that start leaves no store and no copy of the file", is_clean);
     let (code, report) = ollin(world, "doctor-other-release", &["doctor", "--json", "--network", "testnet"], &[]).await?;
@@ -126,7 +125,6 @@ async fn refuse_another_release(world: &World, outcome: &mut ScenarioOutcome) ->
 }
 
 async fn run_sequencer(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
-    (1..=3).try_for_each(|id| world.replica_mut(id).start())?;
     world.create_cluster().await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let first = world.wait_for_first_checkpoint().await?;
@@ -157,13 +155,13 @@ async fn run_sequencer(world: &mut World, outcome: &mut ScenarioOutcome) -> Resu
 /// Makes a stub at the address of the testnet's rollup of 6.0.0 canonical. The cluster must warn, and a new replica must name
 /// that release.
 async fn move_to_release_6(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let (l1, facts) = (l1_client(world)?, world.l1_info());
+    let (l1, facts) = (world.site.rpc()?, world.l1_info());
     let getters =
         [("getVersion()", 6), ("getGenesisTime()", facts.genesis_time), ("getSlotDuration()", 72), ("getEpochDuration()", 32)];
     deploy(&l1, ROLLUP_OF_6, &getters.map(|(signature, number)| (signature, U256::from(number)))).await?;
-    outcome.check("the canonical rollup causes no warning", warning(world, 1, "not_canonical").await.is_none());
+    outcome.check("the canonical rollup causes no warning", world.replica(1).warning("not_canonical").await.is_none());
     make_canonical(&l1, facts.registry, ROLLUP_OF_6).await?;
-    let message = until("the warning not_canonical", SETTLE_TIMEOUT, || warning(world, 1, "not_canonical")).await?;
+    let message = until("the warning not_canonical", SETTLE_TIMEOUT, || world.replica(1).warning("not_canonical")).await?;
     outcome.check(format!("the cluster warns: {message}"), message.contains(&ROLLUP_OF_6.to_string()));
 
     world.kill(1)?;
@@ -188,19 +186,9 @@ async fn restart_without_the_file(world: &mut World, outcome: &mut ScenarioOutco
     let slot = slot.with_context(|| world.log_tails(8))?;
     let says_so = std::fs::read_to_string(world.replica(2).log_path())?.contains("using the copy of the network's file");
     outcome.check(format!("without the file, the replicas start from their copies and land slot {slot}"), says_so);
-    let message = until("the warning p2p_off", SETTLE_TIMEOUT, || warning(world, 3, "p2p_off")).await?;
-    outcome.check(format!("only the replica without p2p warns: {message}"), warning(world, 2, "p2p_off").await.is_none());
+    let message = until("the warning p2p_off", SETTLE_TIMEOUT, || world.replica(3).warning("p2p_off")).await?;
+    outcome.check(format!("only the replica without p2p warns: {message}"), world.replica(2).warning("p2p_off").await.is_none());
     Ok(())
-}
-
-/// Returns the message of a replica's warning with this code.
-async fn warning(world: &World, id: u64, code: &str) -> Option<String> {
-    let warnings = world.find_replica(id)?.status().await?.warnings;
-    warnings.into_iter().find(|warning| warning.code.as_str() == code).map(|warning| warning.message)
-}
-
-fn l1_client(world: &World) -> Result<Rpc> {
-    Ok(Rpc::new(world.l1_info().rpc_url.as_str())?.with_long_timeout())
 }
 
 fn last_line(output: &str) -> &str {

@@ -1,16 +1,16 @@
 //! Compares `ollin keys` with the official tools. Both must produce the same keys and staker output, the official tool must open
 //! our files, and an official node must start with our keystore.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::child::{ProcessSpec, run};
-use crate::clock::now_ms;
+use crate::child::ProcessSpec;
+use crate::cluster::{CommandOutput, run_ollin};
 use crate::official::{self, OfficialNodeProcess};
-use crate::program::{command, last_json};
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
@@ -75,25 +75,18 @@ pub(super) async fn run_scenario(world: &World) -> Result<ScenarioOutcome> {
 
 /// Runs an `ollin` command that needs no replica, and returns its JSON output.
 pub(super) async fn ollin(folder: &Path, words: &[&str]) -> Result<Value> {
-    last_json(&succeed(recipe(folder, &[words, &["--json"]].concat())?).await?).context("no JSON")
+    let output = run_ollin(folder, &[words, &["--json"]].concat()).await?.ensure_success()?;
+    ensure!(output.json.is_object(), "no JSON in {}", output.text);
+    Ok(output.json)
 }
 
-async fn aztec(folder: &Path, words: &[&str]) -> Result<String> {
-    let recipe = recipe(folder, &[&["validator-keys"], words].concat())?;
-    succeed(ProcessSpec { name: "aztec validator-keys".to_owned(), program: official::launcher_path()?, ..recipe }).await
-}
-
-fn recipe(folder: &Path, words: &[&str]) -> Result<ProcessSpec> {
-    command(
-        words[0],
-        &Vec::from_iter(words.iter().map(ToString::to_string)),
-        folder.join(format!("{}-{}.log", words[0], now_ms())),
-    )
-}
-
-async fn succeed(recipe: ProcessSpec) -> Result<String> {
-    let name = recipe.name.clone();
-    let (status, output) = run(recipe, WAIT_TIMEOUT).await?;
-    ensure!(status.success(), "{name}: {status}\n{output}");
-    Ok(output)
+async fn aztec(folder: &Path, words: &[&str]) -> Result<()> {
+    let spec = ProcessSpec {
+        name: "aztec validator-keys".to_owned(),
+        program: official::launcher_path()?,
+        arguments: ["validator-keys"].iter().chain(words).map(Into::into).collect(),
+        environment: BTreeMap::new(),
+        log: folder.join(format!("aztec-{}.log", words[0])),
+    };
+    CommandOutput::of(spec, WAIT_TIMEOUT).await?.ensure_success().map(drop)
 }

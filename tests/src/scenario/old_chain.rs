@@ -10,10 +10,7 @@ use ollin_protocol::tx::TxHash;
 use ollin_schema::view::{CatchUpSection, CatchUpStep, ClusterStatus};
 use serde_json::{Value, json};
 
-use crate::child::{ProcessSpec, run};
-use crate::clock::now_ms;
 use crate::l1_proxy::L1Proxy;
-use crate::program::{command, last_json};
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::traffic;
@@ -44,7 +41,9 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 
     world.kill(id)?;
     std::fs::remove_dir_all(archive_of(world, id)?)?;
-    check_doctor(world, id, &mut outcome).await?;
+    let report = world.replica(id).ollin(&["doctor", "--json", "--network", "local"]).await?.text;
+    let line = report.lines().find(|line| line.contains("the oldest that the archive needs"));
+    outcome.check(format!("the doctor misses the old blobs: {}", line.unwrap_or(&report).trim()), line.is_some());
     world.replica_mut(id).set_env(RATE_SETTING, (bytes / 1024 / COPY_SECONDS).max(1).to_string());
     check_interrupted_copy(world, id, old, &mut outcome).await?;
     world.replica_mut(id).unset_env(RATE_SETTING);
@@ -75,9 +74,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 async fn check_interrupted_copy(world: &mut World, id: u64, old: TxHash, outcome: &mut ScenarioOutcome) -> Result<()> {
     world.restart(id).await?;
     let first = copy_progress(world, id, |copy| copy.done * 5 >= copy.total && copy.seconds_left.is_some()).await?;
-    let url = world.replica(id).public().url().to_owned();
-    let spec = command("status", &["status".into(), "--url".into(), url], world.directory().join("status.log"))?;
-    let (_, text) = run(spec, TIMEOUT).await?;
+    let text = world.replica(id).ollin_status().await?.text;
     let line = text.lines().find(|line| line.contains("copying the archive of replica")).unwrap_or(&text).trim();
     outcome.check(format!("ollin status shows the copy: {line}"), line.contains(" left"));
     world.wait_until_caught_up(id, TIMEOUT).await?;
@@ -108,11 +105,7 @@ async fn check_interrupted_copy(world: &mut World, id: u64, old: TxHash, outcome
 
 /// Makes replica `id` the leader, and checks that it publishes transactions. Returns the hash of one of them.
 async fn check_leads(world: &World, id: u64, outcome: &mut ScenarioOutcome) -> Result<TxHash> {
-    let transferred = || async {
-        let (exit, _) = world.cluster_command(id, &["transfer", "--to", &id.to_string()], TIMEOUT).await.ok()?;
-        (exit == 0).then_some(())
-    };
-    until_every(Duration::from_secs(2), "the transfer", TIMEOUT, transferred).await.with_context(|| world.log_tails(8))?;
+    world.repeat_until_done(id, &["transfer", "--to", &id.to_string()], TIMEOUT).await?;
     let hash = land_transactions(world).await?;
     let slot = traffic::slot_of(world, hash).await?;
     let leaders = wait_for_status(world, id, "the slot's leaders", |status| {
@@ -123,18 +116,8 @@ async fn check_leads(world: &World, id: u64, outcome: &mut ScenarioOutcome) -> R
     Ok(hash)
 }
 
-async fn check_doctor(world: &World, id: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let arguments = ["doctor", "--json", "--network", "local"].map(Into::into).into();
-    let (_, output) = run(ProcessSpec { arguments, ..world.replica(id).process_spec("doctor.log") }, TIMEOUT).await?;
-    let line = output.lines().find(|line| line.contains("the oldest that the archive needs")).unwrap_or(&output).trim();
-    outcome.check(format!("the doctor misses the old blobs: {line}"), line.contains("the oldest that the archive needs"));
-    Ok(())
-}
-
 async fn check_disk_reserve(world: &mut World, id: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
-    world.kill(id)?;
-    world.replica_mut(id).set_env("OLLIN_ARCHIVE_MIN_FREE_MIB", (1_u64 << 30).to_string());
-    world.restart(id).await?;
+    world.restart_with(&[id], &[("OLLIN_ARCHIVE_MIN_FREE_MIB", &(1_u64 << 30).to_string())]).await?;
     let said = wait_for_status(world, id, "the warning about the disk", |status| {
         warning(&status, "archiver").filter(|message| message.contains("archiving has stopped"))
     })
@@ -186,13 +169,10 @@ async fn expire_blobs(world: &World, proxy: &L1Proxy) -> Result<()> {
 
 /// Runs `ollin archive save` for replica `id`, and returns the backup's directory and its size in bytes.
 async fn save(world: &World, id: u64, name: &str) -> Result<(PathBuf, u64)> {
-    let (backup, data) = (world.directory().join(format!("backup-{name}")), world.replica(id).directory().join("data"));
-    let words = ["archive", "save", &backup.display().to_string(), "--data-directory", &data.display().to_string(), "--json"]
-        .map(String::from);
-    let (status, output) =
-        run(command("archive save", &words, world.directory().join(format!("save-{}.log", now_ms())))?, TIMEOUT).await?;
-    let saved = last_json(&output).unwrap_or_default();
-    ensure!(status.success() && saved["checkpoint"].as_u64() > Some(0), "ollin archive save: {status}, {output}");
+    let (backup, data) = (world.directory().join(format!("backup-{name}")), world.replica(id).data_directory());
+    let words = ["archive", "save", &backup.display().to_string(), "--data-directory", &data.display().to_string(), "--json"];
+    let saved = world.run_locally(&words).await?.json;
+    ensure!(saved["checkpoint"].as_u64() > Some(0), "ollin archive save: {saved}");
     Ok((backup, saved["bytes"].as_u64().context("no size")?))
 }
 
@@ -236,7 +216,7 @@ fn archive_of(world: &World, id: u64) -> Result<PathBuf> {
 
 /// Returns the names of the unfinished copies and the old archives in the data directory of replica `id`.
 fn folders_beside_archive(world: &World, id: u64) -> Result<Vec<String>> {
-    let entries = std::fs::read_dir(world.replica(id).directory().join("data"))?.flatten();
+    let entries = std::fs::read_dir(world.replica(id).data_directory())?.flatten();
     Ok(entries
         .map(|entry| entry.file_name().to_string_lossy().into_owned())
         .filter(|name| name.starts_with("archiver."))

@@ -9,13 +9,11 @@ use crate::report::ScenarioOutcome;
 use crate::world::World;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("parent-lost", &["slot", "old leader", "new leader", "given up, saying"]);
+    let mut outcome = ScenarioOutcome::new("parent-lost", &[]);
     let one = kill_leader_at(world, Failpoint::CheckpointClaimed, L1ChangeBeforeKill::ParentDropped).await?;
     let reason = logged_miss_reason(world, one.slot)?;
-    let cells = [one.slot, one.old_leader, one.new_leader].map(|cell| cell.to_string());
-    outcome.table.row([cells.as_slice(), &[reason.clone().unwrap_or_default()]].concat());
     outcome.check(format!("slot {} is not on L1", one.slot), one.landed.is_none());
-    outcome.check(format!("slot {} was given up, saying why", one.slot), reason.is_some());
+    outcome.check(format!("slot {} was given up, saying {reason:?}", one.slot), reason.is_some());
     // Read the clock only now, because restarting the killed replica may have taken more than a slot.
     let next = world.clock().slot_now() + 1;
     let landed = world.wait_for_slot_result(next).await?;

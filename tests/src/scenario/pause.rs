@@ -16,7 +16,7 @@ use crate::world::World;
 /// Runs the scenario twice. The leader is first paused while it holds an unused grant, and then with an L1 attempt that is
 /// recorded but not yet sent.
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("pause", &["point", "slot", "stopped", "new leader", "L1 block", "new emissions"]);
+    let mut outcome = ScenarioOutcome::new("pause", &[]);
     for point in [Failpoint::ClaimCommitted, Failpoint::AttemptRecorded] {
         pause_at(world, point, &mut outcome).await?;
     }
@@ -30,7 +30,7 @@ async fn pause_at(world: &mut World, point: Failpoint, outcome: &mut ScenarioOut
     // Release the failpoint now, so that on SIGCONT the replica continues at once with its stale state.
     world.replica(stopped).failpoints().release(point)?;
     let stopped_ms = now_ms();
-    let (new_leader, active_ms) = world.wait_for_leader(Some(stopped), FAILOVER_TIMEOUT).await?;
+    let (_, active_ms) = world.wait_for_leader(Some(stopped), FAILOVER_TIMEOUT).await?;
     // A paused process keeps its connections open, so this figure measures a failover that relies on the election timeout.
     outcome.figure(format!("stopped at {point}, to the next leader"), format!("{} ms", active_ms.saturating_sub(stopped_ms)));
     let landed = world.wait_for_slot_result(slot).await?;
@@ -46,14 +46,6 @@ async fn pause_at(world: &mut World, point: Failpoint, outcome: &mut ScenarioOut
     let fresh = no_news_after_wake(&world.outlets()?, wake);
     // Record the resume, so that the oracles also check it at the end of the scenario.
     world.record_wake(wake);
-    outcome.table.row([
-        point.to_string(),
-        slot.to_string(),
-        stopped.to_string(),
-        new_leader.to_string(),
-        landed.as_ref().map_or_else(|| "-".to_owned(), |one| one.l1_block().to_string()),
-        fresh.len().to_string(),
-    ]);
     outcome.check(format!("stopped at {point}: slot {slot} is on L1"), landed.is_some());
     outcome.check(format!("woken after {point}: replica {stopped} emitted nothing new"), fresh.is_empty());
     outcome.check(format!("slot {next} after the waking is on L1"), quiet.is_some());

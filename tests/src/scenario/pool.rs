@@ -58,8 +58,7 @@ async fn check_fee_replacement(world: &mut World, outcome: &mut ScenarioOutcome)
     let pending: Vec<Tx> = one.with_long_timeout().call("node_getPendingTxs", json!([])).await?;
     outcome.check("another replica lists it, byte for byte", pending == [better.clone()]);
 
-    let ids: Vec<u64> = world.replicas().iter().map(|replica| replica.id()).collect();
-    ids.iter().try_for_each(|id| world.kill(*id).map(drop))?;
+    world.kill_all()?;
     world.recover().await?;
     wait_for_receipts(world, better.hash, &["checkpointed"]).await.context("after all replicas were killed")?;
     outcome.check(
@@ -102,7 +101,8 @@ async fn check_follower_catch_up(world: &mut World, outcome: &mut ScenarioOutcom
 /// transaction for one slot and then includes it anyway. Returns the transaction's hash.
 async fn check_unrehearsed_block(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<TxHash> {
     let (leader, l1) = (world.wait_until_settled(super::SETTLE_TIMEOUT).await?, world.l1_info().rpc_url.to_string());
-    restart_followers(world, leader, &format!("http://127.0.0.1:{}", port::free(1)?[0])).await?;
+    let (followers, dead) = (world.others(leader), format!("http://127.0.0.1:{}", port::free(1)?[0]));
+    world.restart_with(&followers, &[("ETHEREUM_HOSTS", &dead)]).await?;
     wait_between_slots(world).await?;
     let next = world.clock().slot_now() + 1;
     let hash = traffic::send(world.replica(leader).public(), &traffic::build_tx(world, |_| ())).await?;
@@ -110,18 +110,9 @@ async fn check_unrehearsed_block(world: &mut World, outcome: &mut ScenarioOutcom
         traffic::transactions_on_l1(world, next).await.ok().filter(|slots| slots.values().any(|block| block.contains(&hash)))
     };
     let slots = until("a block that nobody rehearses", world.clock().slots(6), look).await;
-    restart_followers(world, leader, &l1).await?;
+    world.restart_with(&followers, &[("ETHEREUM_HOSTS", &l1)]).await?;
     outcome.check("a block that no follower executes is left once, and then lands", slots?.get(&next).is_none_or(Vec::is_empty));
     Ok(hash)
-}
-
-async fn restart_followers(world: &mut World, leader: u64, l1: &str) -> Result<()> {
-    for id in (1..=3).filter(|id| *id != leader) {
-        world.kill(id)?;
-        world.replica_mut(id).set_env("ETHEREUM_HOSTS", l1);
-        world.restart(id).await?;
-    }
-    Ok(())
 }
 
 async fn reorg(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {

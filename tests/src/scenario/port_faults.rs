@@ -65,7 +65,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     for role in ["follows", "leads"] {
         stage.wait_until_victim_follows().await?;
         if role == "leads" {
-            stage.make_victim_leader().await?;
+            stage.cluster.make_leader(VICTIM).await?;
         }
         let (slot, node) = (stage.next_slot().await?, stage.connect_to_victim().await?);
         dial.set_offset(600)?;
@@ -75,7 +75,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     }
 
     stage.wait_until_victim_follows().await?;
-    stage.make_victim_leader().await?;
+    stage.cluster.make_leader(VICTIM).await?;
     let (slot, node) = (stage.next_slot().await?, stage.connect_to_victim().await?);
     stage.cluster.replica_mut(VICTIM).kill()?;
     stage.check_signs_elsewhere(node, slot, "leads, and dies").await;
@@ -128,7 +128,7 @@ impl PortFaultScenario<'_> {
         let (first, second) = (self.connect_to_following_victim().await?, self.connect_to_following_victim().await?);
         self.cluster.power_off(VICTIM)?;
         self.link.cut();
-        backup::empty(&self.cluster.replica(VICTIM).directory().join("data"))?;
+        backup::empty(&self.cluster.replica(VICTIM).data_directory())?;
         let file = self.cluster.directory.join(format!("cluster/replica-{VICTIM}/cluster.json"));
         let members = std::fs::read_to_string(&file)?;
         let (mut astray, mut dead_links) = (members.clone(), Vec::new());
@@ -180,18 +180,6 @@ impl PortFaultScenario<'_> {
     async fn next_slot(&self) -> Result<u64> {
         let slot = self.site.clock.slot_now() + 1;
         self.site.wait_for_slot(slot).await.map(|()| slot)
-    }
-
-    /// Transfers leadership to the `VICTIM` replica, and waits until it leads.
-    async fn make_victim_leader(&self) -> Result<()> {
-        let look = || async {
-            let leader = self.cluster.leader().await.ok()?;
-            if leader != VICTIM {
-                self.cluster.ollin(leader, &["cluster", "transfer", "--to", &VICTIM.to_string()]).await.ok()?;
-            }
-            (leader == VICTIM).then_some(())
-        };
-        Ok(until("the victim as the leader", STEP_TIMEOUT, look).await?)
     }
 
     /// Makes sure that the `VICTIM` replica is a healthy follower, then returns a client connected to it by

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use self::wrapper::{BbWrapper, with_accepted_proof, with_forged_proof};
 use super::SETTLE_TIMEOUT;
-use crate::child::{self, ProcessSpec};
+use crate::child;
 use crate::official::OfficialNodeProcess;
 use crate::peering::{CONNECT_TIMEOUT, MixedCommittee, SUB_SLOTS};
 use crate::replica::ReplicaProcess;
@@ -34,7 +34,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         world.replica_mut(id).set_env("PROVER_REAL_PROOFS", (id != LATE).to_string());
         wrappers.push(wrapper);
     }
-    let committee = MixedCommittee::start(world, 1, &SUB_SLOTS, &[]).await?;
+    let committee = MixedCommittee::start(world, &SUB_SLOTS, &[]).await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     turn_verification_on(world, &mut outcome).await?;
     compare_with_official_node(world, &wrappers[0], &mut outcome).await?;
@@ -81,8 +81,7 @@ async fn turn_verification_on(world: &mut World, outcome: &mut ScenarioOutcome) 
     outcome.check("turning verification on empties the pool", !is_stored(world.replica(LATE), forged.hash).await?);
     let node: Value = world.replica(LATE).public().call("node_getNodeInfo", json!([])).await?;
     outcome.check("wallets are told to make proofs", node["realProofs"] == true);
-    let doctor = ProcessSpec { arguments: vec!["doctor".into()], ..world.replica(LATE).process_spec("doctor.log") };
-    let (_, report) = child::run(doctor, SETTLE_TIMEOUT).await?;
+    let report = world.replica(LATE).ollin(&["doctor"]).await?.text;
     outcome.check("the doctor runs the self-test", report.contains("accepts a valid proof and refuses an invalid one"));
     Ok(())
 }

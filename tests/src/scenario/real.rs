@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::metrics::series;
 use crate::chain::LandedCheckpoint;
-use crate::clock::now_ms;
+use crate::clock::{now_ms, sleep_until_ms};
 use crate::failpoint::Failpoint;
 use crate::official::{LOOPBACK_P2P_SETTINGS, OfficialNodeProcess};
 use crate::peering::P2pIdentity;
@@ -80,7 +80,7 @@ pub(super) async fn run_scenario(world: &mut World, slots: u64) -> Result<Scenar
     for slot in first..=last {
         if slot == last {
             // Stop in time for the last slot to include every transaction. That slot therefore has only one block.
-            wait_for_building(world, slot).await?;
+            sleep_until_ms(world.clock().build_start_ms(slot)).await;
             stop.cancel();
         }
         let kill = kills.iter().find(|(at, _)| *at == slot).map(|(_, point)| *point);
@@ -137,11 +137,6 @@ async fn send_transactions(nodes: Vec<Rpc>, rollup_version: u64, stop: Cancellat
     accepted
 }
 
-async fn wait_for_building(world: &World, slot: u64) -> Result<()> {
-    let look = || async { (now_ms() >= world.clock().build_start_ms(slot)).then_some(()) };
-    Ok(until_every(POLL_INTERVAL, format!("the building of slot {slot}"), world.clock().slots(3), look).await?)
-}
-
 /// Waits until the slot has landed or is over, and kills its leader at the given failpoint.
 async fn observe_slot(
     world: &mut World,
@@ -177,12 +172,7 @@ async fn observe_slot(
 /// Kills the replica that reaches `point` next. Returns its id, and the milliseconds until another replica is the active leader.
 async fn kill_leader(world: &mut World, point: Failpoint) -> Result<(u64, u64)> {
     // Arm every replica, because leadership may move before the slot begins.
-    world.replicas().iter().try_for_each(|replica| replica.failpoints().arm(point))?;
-    let look = || async { world.replicas().iter().find(|one| one.failpoints().hit(point).is_some()).map(|one| one.id()) };
-    let victim = until_every(POLL_INTERVAL / 5, format!("a leader at {point}"), world.clock().slots(2), look).await;
-    let mut others = world.replicas().iter().filter(|replica| victim.as_ref().ok() != Some(&replica.id()));
-    others.try_for_each(|replica| replica.failpoints().disarm(point))?;
-    let victim = victim.with_context(|| world.log_tails(8))?;
+    let (victim, _) = world.hold_first_at(point, world.clock().slots(2)).await?;
     let killed_ms = world.kill(victim)?;
     let (_, active_ms) = world.wait_for_leader(Some(victim), super::SETTLE_TIMEOUT).await?;
     Ok((victim, active_ms.saturating_sub(killed_ms)))

@@ -2,7 +2,7 @@
 //! It checks each refusal, and follows the recovery steps in `docs/trouble.md` exactly.
 
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, Result};
 use ollin_protocol::units::Slot;
@@ -19,7 +19,7 @@ use crate::world::World;
 const MAX_RECOVERY_SLOTS: u32 = 5;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("restored-stores", &["command", "exit", "Raft id", "voters"]);
+    let mut outcome = ScenarioOutcome::new("restored-stores", &[]);
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let shown = status(world, leader).await?;
     let followers: [u64; 2] = others(&shown, leader).try_into().ok().context("three voters")?;
@@ -37,7 +37,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     world.replica_mut(gone).start()?;
     world.wait_for_halt(gone, &format!("`ollin cluster heal {gone}`"), SETTLE_TIMEOUT).await?;
     let (leader, _) = world.wait_for_leader(None, SETTLE_TIMEOUT).await?;
-    let healed = run(world, &mut outcome, leader, &["heal", &gone.to_string()]).await?;
+    let healed = run(world, leader, &["heal", &gone.to_string()]).await?;
     world.wait_until_caught_up(gone, STATUS_TIMEOUT).await?;
     let new_id = raft_id(&healed)?;
     outcome.check(format!("replica {gone} votes again, as Raft id {new_id}"), voters(&healed) == 3 && old_id < Some(new_id));
@@ -51,7 +51,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 /// Restores an older backup of a replica's store, and checks that the replica rejects it and names the commands that fix it. Then
 /// discards the store.
 async fn check_rolled_back_store(world: &mut World, outcome: &mut ScenarioOutcome, victim: u64) -> Result<()> {
-    let log = data(world, victim)?.join("consensus");
+    let log = world.replica(victim).data_directory().join("consensus");
     let copy = log.with_extension("copy");
     world.kill(victim)?;
     backup::copy(&log, &copy)?;
@@ -137,7 +137,7 @@ async fn check_proceed_without(
     outcome.check("nobody acts meanwhile", world.active_except(None).await.is_none());
     let begun = world.clock().slot_now();
     for id in two {
-        run(world, outcome, id, &["proceed-without", &gone.to_string()]).await?;
+        run(world, id, &["proceed-without", &gone.to_string()]).await?;
     }
     let (leader, _) = world.wait_for_leader(None, SETTLE_TIMEOUT).await?;
     let closed = status(world, leader).await?.closed.map(Slot::get);
@@ -147,7 +147,7 @@ async fn check_proceed_without(
 
 /// Swaps the data directories of two replicas.
 fn swap_data_directories(world: &World, [one, other]: [u64; 2]) -> Result<()> {
-    let (one, other) = (data(world, one)?, data(world, other)?);
+    let (one, other) = (world.replica(one).data_directory(), world.replica(other).data_directory());
     let aside = one.with_extension("aside");
     for (from, to) in [(&one, &aside), (&other, &one), (&aside, &other)] {
         std::fs::rename(from, to).with_context(|| format!("moving {}", from.display()))?;
@@ -164,8 +164,4 @@ pub(super) fn delete_anchor(cluster: &str, id: u64) -> Result<()> {
         Err(fault) if fault.kind() != ErrorKind::NotFound => Err(fault).context(format!("removing {}", anchor.display())),
         Ok(()) | Err(_) => Ok(()),
     }
-}
-
-fn data(world: &World, id: u64) -> Result<PathBuf> {
-    Ok(world.replica(id).directory().join("data"))
 }

@@ -21,6 +21,10 @@ use crate::world::World;
 /// The number of slots for which leadership must stay with a new replica whose followers are of the second release.
 const STEADY_SLOTS: u64 = 2;
 
+/// The changes of leader between replica 3, which keeps the old release, and replica 1, which is upgraded first.
+const CHANGES: [(&str, LeaderChange); 2] =
+    [("old to new", LeaderChange { from: 3, to: 1, voter: 2 }), ("new to old", LeaderChange { from: 1, to: 3, voter: 2 })];
+
 pub(super) fn first_release() -> Result<PathBuf> {
     earlier_program("OLLIN_FIRST_RELEASE", "f35fb06")
 }
@@ -102,11 +106,7 @@ pub(super) async fn run_second(world: &mut World) -> Result<ScenarioOutcome> {
     for version in 3..=6 {
         upgrade_rules(world, version).await?;
     }
-    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    let last_slot = protected_slot(world, leader).await?;
-    check_no_slot_lost(world, first_slot, last_slot, &[], &mut outcome).await?;
-    let closed = status(world, leader).await?.closed;
-    outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
+    check_nothing_lost(world, first_slot, &mut outcome).await?;
     Ok(outcome)
 }
 
@@ -119,33 +119,27 @@ pub(super) async fn run_third(world: &mut World) -> Result<ScenarioOutcome> {
     // The rules stay at version 2, so that `upgrade --all` has several versions to apply at the end.
     upgrade_rules(world, 2).await?;
     let first_slot = world.wait_for_first_checkpoint().await?.slot();
-    // Replica 3 has the third release, and replica 1 the current build. The release of replica 2 has the majority.
-    let changes =
-        [("old to new", LeaderChange { from: 3, to: 1, voter: 2 }), ("new to old", LeaderChange { from: 1, to: 3, voter: 2 })];
+    // The release of replica 2 has the majority.
     for (upgraded, majority) in [(1, "old"), (2, "new")] {
         upgrade_replica(world, upgraded).await?;
-        for (direction, change) in changes {
+        for (direction, change) in CHANGES {
             let attempts = change.by_transfer(world).await?.to_string();
             outcome.table.row([majority, direction, "transfer", &attempts, ""].map(str::to_owned));
         }
-        for (direction, change) in changes {
+        for (direction, change) in CHANGES {
             let attempts = change.by_election(world).await?.to_string();
             let slot = protected_slot(world, change.to).await?.to_string();
             outcome.table.row([majority, direction, "election", &attempts, &slot].map(str::to_owned));
         }
     }
     upgrade_replica(world, 3).await?;
-    upgrade_to_newest_rules(world).await?;
-    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    let last_slot = protected_slot(world, leader).await?;
+    world.repeat_until_done(1, &["upgrade", "--all"], SETTLE_TIMEOUT).await?;
+    check_nothing_lost(world, first_slot, &mut outcome).await?;
     for id in 1..=3 {
         let rules = status(world, id).await?.rules;
         let (version, (_, newest)) = (rules.version, rules.supported);
         outcome.check(format!("replica {id} has the newest rules: version {version} of {newest}"), version == newest);
     }
-    check_no_slot_lost(world, first_slot, last_slot, &[], &mut outcome).await?;
-    let closed = status(world, leader).await?.closed;
-    outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
     Ok(outcome)
 }
 
@@ -155,19 +149,8 @@ pub(super) async fn create_cluster(world: &mut World, program: &Path) -> Result<
         let replica = world.replica_mut(id);
         replica.set_program(program.to_owned());
         replica.use_default_timers();
-        replica.start()?;
     }
     world.create_cluster().await
-}
-
-/// Runs `ollin cluster upgrade --all`. The command is retried, because it is refused until the leader knows every member's
-/// release.
-async fn upgrade_to_newest_rules(world: &World) -> Result<()> {
-    let raise = || async {
-        let (exit, _) = world.cluster_command(1, &["upgrade", "--all"], COMMAND_TIMEOUT).await.ok()?;
-        (exit == 0).then_some(())
-    };
-    Ok(until("`ollin cluster upgrade --all` to succeed", SETTLE_TIMEOUT, raise).await?)
 }
 
 /// Raises the rules to `version`. The command is retried, because it is refused until the leader knows every member's release.
@@ -190,11 +173,17 @@ async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
 
 /// Transfers leadership to replica `to`. The command is retried, because it fails while that replica is still syncing from L1.
 async fn transfer(world: &World, via: u64, to: u64) -> Result<()> {
-    let ask = || async {
-        let (exit, _) = world.cluster_command(via, &["transfer", "--to", &to.to_string()], COMMAND_TIMEOUT).await.ok()?;
-        (exit == 0).then_some(())
-    };
-    Ok(until("a transfer between the releases", SETTLE_TIMEOUT, ask).await?)
+    world.repeat_until_done(via, &["transfer", "--to", &to.to_string()], SETTLE_TIMEOUT).await
+}
+
+/// Waits for a rehearsed slot, and checks that no slot was lost from `first_slot` up to it, and that none was closed.
+async fn check_nothing_lost(world: &mut World, first_slot: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
+    let last_slot = protected_slot(world, leader).await?;
+    check_no_slot_lost(world, first_slot, last_slot, &[], outcome).await?;
+    let closed = status(world, leader).await?.closed;
+    outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
+    Ok(())
 }
 
 /// Waits for a future slot of `leader` that another replica has rehearsed and that has landed on L1. Returns the slot number.

@@ -62,9 +62,7 @@ impl SecondSignerScenario<'_> {
         self.cluster
             .wait_for_status(2, "advice", |status| status["official_nodes"]["advice"][0]["code"] == "secret_in_url")
             .await?;
-        let mut doctor = self.cluster.replica(2).process_spec("doctor.log");
-        doctor.arguments = vec!["doctor".into(), "--node".into()];
-        let (_, report) = crate::child::run(doctor, STEP_TIMEOUT).await?;
+        let report = self.cluster.replica(2).ollin(&["doctor", "--node"]).await?.text;
         self.outcome
             .check("the secret still works in the URL, and the doctor advises against it", report.contains("signer token"));
         Ok(())

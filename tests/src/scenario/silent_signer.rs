@@ -32,17 +32,8 @@ pub(super) async fn run_scenario(world: &mut World, outcome: &mut ScenarioOutcom
     let (id, keystore) = (replica.id(), replica.variable("KEY_STORE_DIRECTORY").context("a replica without keys")?.to_owned());
     let changed = replica.directory().join("keystore.json");
     with_remote(Path::new(&keystore), &changed, silent, &signer)?;
-    let replica = world.replica_mut(id);
-    replica.set_env("KEY_STORE_DIRECTORY", changed.display().to_string());
-    replica.kill()?;
-    replica.start()?;
-    // Restore the setting at once, so that the replica's next start uses the normal keystore even if this check fails.
-    replica.set_env("KEY_STORE_DIRECTORY", keystore);
-    world.wait_until_caught_up(id, super::SETTLE_TIMEOUT).await?;
-    let order = ["transfer", "--to", &id.to_string()];
-    let leads =
-        || async { world.cluster_command(leader, &order, super::SETTLE_TIMEOUT).await.ok().filter(|(exit, _)| *exit == 0) };
-    until(format!("leadership of replica {id}, which has just started"), super::SETTLE_TIMEOUT, leads).await?;
+    world.restart_with(&[id], &[("KEY_STORE_DIRECTORY", &changed.display().to_string())]).await?;
+    world.repeat_until_done(leader, &["transfer", "--to", &id.to_string()], super::SETTLE_TIMEOUT).await?;
 
     let height = world.chain().head_number().await?;
     let look = || async {
@@ -56,9 +47,7 @@ pub(super) async fn run_scenario(world: &mut World, outcome: &mut ScenarioOutcom
         format!("slot {slot} is on L1 with a signer that does not answer: {} of {all} attesters signed", attesters.len()),
         attesters.len() + 1 == all && !attesters.contains(&silent),
     );
-    world.kill(id)?;
-    world.wait_for_leader(Some(id), super::SETTLE_TIMEOUT).await?;
-    world.restart(id).await
+    world.restart_with(&[id], &[("KEY_STORE_DIRECTORY", &keystore)]).await
 }
 
 /// Copies the keystore `from` to `to`, replacing the last attester's key with a reference to the remote signer at the URL

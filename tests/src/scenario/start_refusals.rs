@@ -17,7 +17,7 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(60);
 const EMPTY_ADDRESS: &str = "0x00000000000000000000000000000000DeaDBeef";
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("start-refusals", &["case", "exit", "says"]);
+    let mut outcome = ScenarioOutcome::new("start-refusals", &[]);
     bad_keystore(world, &mut outcome).await?;
     let fresh = |case: &str, change: &[(&str, String)]| isolated_recipe(world, case, change);
     check_refused(
@@ -35,7 +35,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     check_refused("testnet without its file", testnet, &["/nowhere/networks.json", "NETWORK_CONFIG_LOCATION"], &mut outcome)
         .await?;
     let member = world.replicas().last().context("no replicas")?;
-    let data = member.directory().join("data").display().to_string();
+    let data = member.data_directory().display().to_string();
     check_refused(
         "a data directory in use",
         fresh("same-data", &[("DATA_DIRECTORY", data.clone())])?,
@@ -101,15 +101,14 @@ fn isolated_recipe(world: &World, case: &str, change: &[(&str, String)]) -> Resu
 
 async fn check_refused(case: &str, recipe: ProcessSpec, words: &[&str], outcome: &mut ScenarioOutcome) -> Result<()> {
     let ran = run(recipe, REFUSAL_TIMEOUT).await;
-    let (exit, output) = match &ran {
-        Ok((status, output)) => (status.code().map_or_else(|| "signal".to_owned(), |code| code.to_string()), output.as_str()),
-        Err(_) => ("still running".to_owned(), ""),
-    };
+    let output = ran.as_ref().map_or("", |(_, output)| output.as_str());
     let lower = output.to_lowercase();
     let missing: Vec<&&str> = words.iter().filter(|word| !lower.contains(&word.to_lowercase())).collect();
-    let says = output.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("").chars().take(100).collect();
-    outcome.table.row([case.to_owned(), exit, says]);
-    outcome.check(format!("{case}: refused"), ran.as_ref().is_ok_and(|(status, _)| status.code().is_some_and(|code| code != 0)));
+    let says = output.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("it still runs");
+    outcome.check(
+        format!("{case} is refused: {says:.100}"),
+        ran.as_ref().is_ok_and(|(status, _)| status.code().is_some_and(|code| code != 0)),
+    );
     outcome.check(format!("{case}: the message names {words:?} (missing {missing:?})"), missing.is_empty());
     Ok(())
 }

@@ -4,15 +4,13 @@
 //! commands.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::members::{STATUS_TIMEOUT, others, run, status, voters};
-use crate::child;
 use crate::clock::now_ms;
-use crate::program::command;
+use crate::cluster::{CommandOutput, run_ollin};
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
@@ -22,7 +20,7 @@ const EXIT_REFUSED: i32 = 3;
 const MAX_RECOVERY_SLOTS: u32 = 4;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("survivor", &["command", "exit", "Raft id", "voters"]);
+    let mut outcome = ScenarioOutcome::new("survivor", &[]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let shown = status(world, leader).await?;
     let followers = others(&shown, leader);
@@ -41,18 +39,11 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     }
     check_recover_refused(world, &mut outcome, survivor, &lost[..1], "unconfirmed").await?;
     // Delete one lost replica's data, and set the other's aside so that it can reappear later.
-    std::fs::remove_dir_all(data(world, lost[1])?)?;
-    let kept = data(world, lost[0])?.with_extension("kept");
-    std::fs::rename(data(world, lost[0])?, &kept)?;
-    let (exit, answer) = recover(world, survivor, &lost).await?;
+    std::fs::remove_dir_all(world.replica(lost[1]).data_directory())?;
+    let kept = world.replica(lost[0]).data_directory().with_extension("kept");
+    std::fs::rename(world.replica(lost[0]).data_directory(), &kept)?;
+    let answer = recover(world, survivor, &lost).await?.ensure_success()?.json;
     let new_cluster = answer.pointer("/cluster_id").and_then(Value::as_str).unwrap_or_default().to_owned();
-    outcome.table.row([
-        "recover".to_owned(),
-        exit.to_string(),
-        answer.pointer("/raft_id").map_or_else(String::new, ToString::to_string),
-        format!("[{survivor}]"),
-    ]);
-    ensure!(exit == 0, "ollin cluster recover: exit {exit}, {answer}");
 
     let height = world.chain().head_number().await?;
     world.replica_mut(survivor).start()?;
@@ -66,10 +57,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let closed = shown.closed.map(ollin_protocol::units::Slot::get);
     outcome
         .check(format!("the slots that had begun are closed, up to {closed:?}, lost in {killed_in}"), closed > Some(killed_in));
-    let look = || async { world.chain().landed_since(height + 1).await.ok()?.into_values().next() };
-    let next = until("a checkpoint by the survivor alone", world.clock().slots(MAX_RECOVERY_SLOTS), look).await;
-    let landed = next.as_ref().map(|one| one.slot()).ok();
-    outcome.check(format!("it lands a slot alone, above what is closed: {landed:?}"), landed.is_some() && landed > closed);
+    let landed = world.wait_for_checkpoint_since(height + 1, MAX_RECOVERY_SLOTS).await?.slot();
+    outcome.check(format!("it lands a slot alone, above what is closed: {landed}"), Some(landed) > closed);
 
     check_old_replica_halts(world, &mut outcome, lost[0], &kept, &new_cluster).await?;
     for id in lost {
@@ -96,7 +85,7 @@ async fn check_old_replica_halts(
     kept: &PathBuf,
     new_cluster: &str,
 ) -> Result<()> {
-    std::fs::rename(kept, data(world, id)?)?;
+    std::fs::rename(kept, world.replica(id).data_directory())?;
     for start in ["", " after a restart too"] {
         world.replica_mut(id).start()?;
         let halted = || async { status(world, id).await.ok()?.halted.filter(|reason| reason.contains(new_cluster)) };
@@ -114,11 +103,11 @@ async fn rejoin(world: &mut World, outcome: &mut ScenarioOutcome, via: u64, id: 
     let file = cluster_file(world, via)?;
     std::fs::copy(&file, cluster_file(world, id)?)?;
     std::fs::copy(&file, world.cluster_file())?;
-    std::fs::create_dir_all(data(world, id)?)?;
+    std::fs::create_dir_all(world.replica(id).data_directory())?;
     world.replica_mut(id).start()?;
     let (file, name) = (file.display().to_string(), id.to_string());
-    run(world, outcome, via, &["add", &name, "--cluster-file", &file]).await?;
-    let promoted = run(world, outcome, via, &["promote", &name]).await?;
+    run(world, via, &["add", &name, "--cluster-file", &file]).await?;
+    let promoted = run(world, via, &["promote", &name]).await?;
     outcome.check(format!("replica {id} votes again"), voters(&promoted) > 1);
     world.wait_until_caught_up(id, STATUS_TIMEOUT).await
 }
@@ -130,44 +119,29 @@ async fn check_recover_refused(
     lost: &[u64],
     code: &str,
 ) -> Result<()> {
-    let (exit, answer) = recover(world, survivor, lost).await?;
-    let found = answer.pointer("/error/code").and_then(Value::as_str);
-    outcome.check(format!("refused with {exit}, {found:?}, expected {code}"), exit == EXIT_REFUSED && found == Some(code));
+    let CommandOutput { code: exit, json, .. } = recover(world, survivor, lost).await?;
+    let found = &json["error"]["code"];
+    outcome.check(format!("refused with {exit:?}, {found}, expected {code}"), exit == Some(EXIT_REFUSED) && found == code);
     Ok(())
 }
 
-/// Runs `ollin cluster recover` on the survivor, and returns the exit code and the JSON output.
+/// Runs `ollin cluster recover` on the survivor.
 ///
 /// If the command refuses because the audit files have more records than the store, retries with `--accept-audit-ahead`. That is
 /// safe here, because the difference comes from the test killing the replica and not from a restored backup.
-async fn recover(world: &World, survivor: u64, lost: &[u64]) -> Result<(i32, Value)> {
-    let (exit, answer) = ask_to_recover(world, survivor, lost, &[]).await?;
-    if answer.pointer("/error/code").and_then(Value::as_str) != Some("audit_ahead") {
-        return Ok((exit, answer));
-    }
-    ask_to_recover(world, survivor, lost, &["--accept-audit-ahead"]).await
-}
-
-async fn ask_to_recover(world: &World, survivor: u64, lost: &[u64], more: &[&str]) -> Result<(i32, Value)> {
+async fn recover(world: &World, survivor: u64, lost: &[u64]) -> Result<CommandOutput> {
     let replica = world.replica(survivor);
     let cluster = replica.variable("OLLIN_CLUSTER_DIRECTORY").context("no cluster directory")?;
     let lost = lost.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-    let (data, name) = (data(world, survivor)?.display().to_string(), survivor.to_string());
-    let words = [
-        ["cluster", "recover", "--from-survivor", "--json"].as_slice(),
-        &["--replica", &name, "--data-directory", &data, "--cluster-directory", cluster, "--confirm-lost", &lost],
-        more,
-    ];
-    let words: Vec<String> = words.concat().into_iter().map(str::to_owned).collect();
-    let log = world.directory().join(format!("recover-{}.log", now_ms()));
-    let (status, said) = child::run(command("cluster recover", &words, log)?, Duration::from_secs(60)).await?;
-    let values = |text| serde_json::Deserializer::from_str(text).into_iter::<Value>();
-    let json = said.find('{').and_then(|start| values(&said[start..]).find_map(Result::ok));
-    Ok((status.code().unwrap_or(-1), json.with_context(|| format!("no JSON in {said:?}"))?))
-}
-
-fn data(world: &World, id: u64) -> Result<PathBuf> {
-    Ok(world.replica(id).directory().join("data"))
+    let (data, name) = (replica.data_directory().display().to_string(), survivor.to_string());
+    let mut words = vec!["cluster", "recover", "--from-survivor", "--json", "--confirm-lost", &lost];
+    words.extend(["--replica", &name, "--data-directory", &data, "--cluster-directory", cluster]);
+    let output = run_ollin(world.directory(), &words).await?;
+    if output.json["error"]["code"] != "audit_ahead" {
+        return Ok(output);
+    }
+    words.push("--accept-audit-ahead");
+    run_ollin(world.directory(), &words).await
 }
 
 fn cluster_file(world: &World, id: u64) -> Result<PathBuf> {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::Value;
 
 use super::members::{COMMAND_TIMEOUT, STATUS_TIMEOUT, status};
@@ -20,75 +20,39 @@ const NEXT_RULES: &str = "OLLIN_NEXT_RULES";
 const SLOTS_TO_LAND: u32 = 4;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("upgrade", &["programs", "exit", "answer"]);
+    let mut outcome = ScenarioOutcome::new("upgrade", &[]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let rules = status(world, leader).await?.rules;
     let (before, (_, newest)) = (rules.version, rules.supported);
     outcome.check(format!("a new cluster has version {before}, and the newest of this release is {newest}"), before == newest);
-    let nothing = request_upgrade(world, &mut outcome, leader, "none exchanged").await?;
-    outcome.check(
-        "no member knows a newer version, and the answer says so",
-        nothing.exit == 0 && nothing.code_or_already == Value::Bool(true),
-    );
+    let (exit, answer) = request_upgrade(world, leader).await?;
+    outcome.check(format!("no member knows a newer version: {answer}"), exit == 0 && answer["already"] == true);
 
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
-    let (last, first) = ids.split_last().context("no replicas")?;
-    for id in first {
-        upgrade_replica(world, *id).await?;
-    }
+    world.restart_with(&[1, 2], &[(NEXT_RULES, "true")]).await?;
     let via = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let UpgradeResponse { exit, code_or_already: word, message_or_version: said } =
-        request_upgrade(world, &mut outcome, via, &format!("all but {last}")).await?;
-    outcome.check(format!("refused with {exit}, {word}"), exit == EXIT_REFUSED && word == "unsupported");
-    outcome.check(format!("replica {last} is named: {said}"), said.contains(&format!("replica {last} (versions 1 to {before})")));
+    let (exit, answer) = request_upgrade(world, via).await?;
+    let error = &answer["error"];
+    outcome.check(format!("refused with {exit}, {error}"), exit == EXIT_REFUSED && error["code"] == "unsupported");
+    outcome.check("replica 3 is named", error["message"].to_string().contains(&format!("replica 3 (versions 1 to {before})")));
 
-    upgrade_replica(world, *last).await?;
+    world.restart_with(&[3], &[(NEXT_RULES, "true")]).await?;
     let via = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let raised = request_upgrade(world, &mut outcome, via, "all").await?;
-    outcome.check("raised", raised.exit == 0 && raised.code_or_already == Value::Bool(false));
-    let height = world.chain().head_number().await?;
-    let look = || async { world.chain().landed_since(height + 1).await.ok()?.into_values().next() };
-    let landed = until("a checkpoint under the new rules", world.clock().slots(SLOTS_TO_LAND), look).await?;
+    let (exit, answer) = request_upgrade(world, via).await?;
+    outcome.check(format!("raised: {answer}"), exit == 0 && answer["already"] == false);
+    let landed = world.wait_for_next_checkpoint(SLOTS_TO_LAND).await?;
     check_replicas_agree(world, &mut outcome, before + 1, landed.slot()).await?;
     check_old_release_exits(world, &mut outcome).await?;
     Ok(outcome)
 }
 
-/// Restarts a replica with support for the next rules version, which simulates installing a newer release.
-async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
-    world.kill(id)?;
-    world.replica_mut(id).set_env(NEXT_RULES, "true");
-    world.restart(id).await
-}
-
-struct UpgradeResponse {
-    exit: i32,
-    /// The error code if the upgrade was refused. Otherwise the `already` flag from the command's JSON output, which is true if
-    /// the cluster already had the newest rules version.
-    code_or_already: Value,
-    /// The error message if the upgrade was refused. Otherwise the cluster's rules version.
-    message_or_version: String,
-}
-
-/// Runs `ollin cluster upgrade --all` and adds the result to the table. Retries after temporary refusals, such as when a
+/// Runs `ollin cluster upgrade --all`, and returns its exit code and result. Retries after temporary refusals, such as when a
 /// restarted member has not contacted the leader yet.
-async fn request_upgrade(world: &World, outcome: &mut ScenarioOutcome, via: u64, programs: &str) -> Result<UpgradeResponse> {
-    let passing = ["unheard", "not_leader", "unknown", "busy"];
+async fn request_upgrade(world: &World, via: u64) -> Result<(i32, Value)> {
     let look = || async {
         let (exit, answer) = world.cluster_command(via, &["upgrade", "--all"], COMMAND_TIMEOUT).await.ok()?;
-        let code = answer.pointer("/error/code").and_then(Value::as_str).unwrap_or_default();
-        (!passing.contains(&code)).then_some((exit, answer))
+        ["unheard", "not_leader", "unknown", "busy"].iter().all(|code| answer["error"]["code"] != *code).then_some((exit, answer))
     };
-    let (exit, answer) = until("an answer to the upgrade", STATUS_TIMEOUT, look).await?;
-    let said =
-        answer.pointer("/error/message").or_else(|| answer.pointer("/version")).map(ToString::to_string).unwrap_or_default();
-    outcome.table.row([programs.to_owned(), exit.to_string(), said.clone()]);
-    let word = answer.pointer("/error/code").or_else(|| answer.pointer("/already")).cloned();
-    Ok(UpgradeResponse {
-        exit,
-        code_or_already: word.with_context(|| format!("neither done nor refused: {answer}"))?,
-        message_or_version: said,
-    })
+    Ok(until("an answer to the upgrade", STATUS_TIMEOUT, look).await?)
 }
 
 /// Checks that every replica has switched to the test-only rules version `version`. That version makes the floor follow the
@@ -126,19 +90,14 @@ async fn check_replicas_agree(world: &World, outcome: &mut ScenarioOutcome, vers
 /// new rules. Then upgrades it again.
 async fn check_old_release_exits(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let mut ids = world.replicas().iter().map(crate::replica::ReplicaProcess::id);
-    let id = ids.find(|id| *id != leader).context("no follower")?;
+    let id = world.others(leader)[0];
     world.kill(id)?;
     world.replica_mut(id).unset_env(NEXT_RULES);
     world.replica_mut(id).start()?;
-    let deadline = std::time::Instant::now() + STATUS_TIMEOUT;
-    while world.replica_mut(id).alive() && std::time::Instant::now() < deadline {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    let (exit, said) = (world.replica_mut(id).exit_code(), world.replica(id).log_tail(3));
+    let (exit, said) = (world.wait_for_exit(id, STATUS_TIMEOUT).await?, world.replica(id).log_tail(3));
     let named = exit == Some(1) && said.contains("start one that supports it");
     outcome.check(format!("the old program stops in front of the new rules: {exit:?}, {said}"), named);
-    upgrade_replica(world, id).await?;
+    world.restart_with(&[id], &[(NEXT_RULES, "true")]).await?;
     ensure!(world.wait_until_settled(super::SETTLE_TIMEOUT).await.is_ok(), "the exchanged one does not come back");
     Ok(())
 }

@@ -2,18 +2,15 @@
 //! a refused import leaves the old nodes able to sign.
 
 use alloy::primitives::Address;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
 use super::contract::deploy_rollup;
 use super::fixture::{AdoptionFixture, SEPOLIA, contains_object, ollin, ollin_ok, sign_with_retry};
-use crate::child::run;
 use crate::cluster::TestCluster;
 use crate::drop_in::{HOST_NAME, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester};
-use crate::program::command;
-use crate::test_chain::STEP_TIMEOUT;
 
 /// Migrates an official node of version 4.x from PostgreSQL (schema version 1) to a new cluster, on the rollup of Aztec 4.1.2.
 /// Returns that cluster, which then signs for the test key `attester(1)`.
@@ -127,11 +124,7 @@ async fn renew_certificates(cluster: &TestCluster) -> Result<()> {
     for id in 1..=3 {
         ["cert", "key"].iter().try_for_each(|file| std::fs::remove_file(format!("{out}/replica-{id}/ports-{file}.pem")))?;
     }
-    let words = ["cluster", "certificates", "--out", &out, "--ports", "--port-name", HOST_NAME].map(String::from);
-    let (status, output) =
-        run(command("cluster certificates", &words, cluster.directory.join("ports.log"))?, STEP_TIMEOUT).await?;
-    ensure!(status.success(), "{output}");
-    Ok(())
+    cluster.run_locally(&["cluster", "certificates", "--out", &out, "--ports", "--port-name", HOST_NAME]).await.map(drop)
 }
 
 /// Imports the PostgreSQL duty table of the official node `old`, and creates the cluster. Checks that a node that uses the

@@ -8,10 +8,8 @@ use serde_json::{Value, json};
 
 use super::contract::{deploy, deploy_rollup, make_canonical};
 use super::fixture::{AdoptionFixture, contains_object};
-use crate::child::run;
 use crate::cluster::TestCluster;
 use crate::drop_in::{SignerClient, TestDutyKind, TypedDataContracts, attester};
-use crate::test_chain::STEP_TIMEOUT;
 
 const NEXT_ROLLUP: Address = Address::repeat_byte(0x66);
 /// The address of a stub registry contract, which lists only the rollup that this test introduces as the network's next.
@@ -75,9 +73,7 @@ pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: 
     let reads_bound = warning.contains(&format!("works only on {}.", stage.rollup.address));
     stage.outcome.check("restarted under the next canonical rollup, a replica reads the bound one, and serves", reads_bound);
 
-    let mut doctor = cluster.replica(2).process_spec("doctor.log");
-    doctor.arguments = ["doctor", "--node", "--json"].map(Into::into).into();
-    let report: Value = serde_json::from_str(&run(doctor, STEP_TIMEOUT).await?.1)?;
+    let report: Value = serde_json::from_str(&cluster.replica(2).ollin(&["doctor", "--node", "--json"]).await?.text)?;
     let has = |fields| contains_object(&report["checks"], &fields);
     let is_well =
         ["settings", "keystore", "certificates"].iter().all(|subject| has(json!({"subject": subject, "verdict": "ok"})));

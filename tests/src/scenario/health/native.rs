@@ -84,12 +84,7 @@ async fn leave_slots_empty(world: &mut World, outcome: &mut ScenarioOutcome) -> 
         let what = format!("replica {} is healthy after empty slots such as {}, and counts {slots}", replica.id(), empty.slot);
         outcome.check(what, exit == Some(0) && slots < 3.0);
     }
-    for id in 1..=3 {
-        world.kill(id)?;
-        world.replica_mut(id).set_env("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true");
-        world.replica_mut(id).set_env("SEQ_MIN_TX_PER_BLOCK", "0");
-        world.restart(id).await?;
-    }
+    world.restart_with(&[1, 2, 3], &[("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true"), ("SEQ_MIN_TX_PER_BLOCK", "0")]).await?;
     world.wait_for_first_checkpoint().await.map(drop)
 }
 

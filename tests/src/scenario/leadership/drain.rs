@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use ollin_schema::view::FitnessName;
+use ollin_schema::view::{DutyState, FitnessName};
 
-use super::{becomes_leader, cluster, others, status};
+use super::{becomes, cluster, others, status};
 use crate::failpoint::Failpoint;
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
@@ -28,7 +28,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     let (next, _) = world.wait_for_leader(Some(leader), SETTLE_TIMEOUT).await?;
     outcome.check(
         format!("replica {leader} is drained and replica {next} leads"),
-        exit == Some(0) && becomes_leader(world, next).await,
+        exit == Some(0) && becomes(world, next, DutyState::Active).await,
     );
     outcome.check("the status says so", draining_becomes(world, leader, true).await);
     let other = if next == first { second } else { first };
@@ -42,7 +42,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
         (next, _) = world.wait_for_leader(None, SETTLE_TIMEOUT).await?;
         exit = step(world, &mut outcome, next, &[]).await?;
     }
-    let leads = becomes_leader(world, next).await;
+    let leads = becomes(world, next, DutyState::Active).await;
     outcome.check(format!("replica {next} is the last one: it says so, exit {exit:?}, and leads on"), exit == Some(3) && leads);
     let slot = world.clock().slot_now() + 1;
     outcome.check(format!("slot {slot} is on L1 with all three drained"), world.wait_for_slot_result(slot).await?.is_some());
@@ -79,8 +79,10 @@ async fn undo_pending_drain(world: &mut World, outcome: &mut ScenarioOutcome) ->
     outcome.table.row([format!("at replica {asked}: {}", words.join(" ")), format!("{exit:?}"), said.clone()]);
     outcome.check("a drain that was undone in time says so", (exit, undone) == (Some(3), Some(0)) && said.contains("called_off"));
     let landed = world.wait_for_slot_result(slot + 1).await?.is_some();
-    outcome
-        .check(format!("slot {} is on L1, and replica {leader} leads", slot + 1), landed && becomes_leader(world, leader).await);
+    outcome.check(
+        format!("slot {} is on L1, and replica {leader} leads", slot + 1),
+        landed && becomes(world, leader, DutyState::Active).await,
+    );
     world.replica(leader).failpoints().clear()
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use ollin_schema::view::{DutyState, FitnessName, ReplicaFitness};
 
-use super::{becomes_leader, cluster, others, status};
+use super::{becomes, cluster, others, status};
 use crate::clock::now_ms;
 use crate::fake_clock::{FakeClock, MonotonicClock};
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
@@ -36,7 +36,7 @@ struct ControlledReplica {
 }
 
 pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("fit-again", &["what is wrong", "to another leader", "why"]);
+    let mut outcome = ScenarioOutcome::new("fit-again", &[]);
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let patient = ControlledReplica::restart(world, others(world, leader)?[0]).await?;
     may_lead(world, &mut outcome, leader, patient.id).await?;
@@ -46,9 +46,6 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
         patient.set_fault(None)?;
         may_lead(world, &mut outcome, next, patient.id).await?;
     }
-    world.kill(patient.id)?;
-    world.wait_for_leader(Some(patient.id), SETTLE_TIMEOUT).await?;
-    world.restart(patient.id).await?;
     Ok(outcome)
 }
 
@@ -68,12 +65,11 @@ async fn check_hands_over(world: &World, outcome: &mut ScenarioOutcome, id: u64,
     let slot = (clock.slot_now()..).find(|slot| clock.build_start_ms(*slot) > now_ms()).context("slots without end")?;
     let unable = |one: &ReplicaFitness| one.class == Some(FitnessName::Unable);
     let why = fitness(world, next, id, unable).await?.reasons.join("; ");
-    outcome.table.row([format!("{diagnosis:?}"), format!("{} ms", took.as_millis()), why.clone()]);
     let named = match diagnosis {
         FitnessFault::Clock => "its clock is",
         FitnessFault::Archiver => "its archiver is",
     };
-    outcome.check(format!("replica {next} took over from replica {id}: {why}"), why.contains(named));
+    outcome.check(format!("replica {next} took over from replica {id} in {took:.1?}: {why}"), why.contains(named));
     let (exit, said) = cluster(world, next, &["transfer", "--to", &id.to_string()]).await?;
     outcome.check(format!("it is not given back: exit {exit:?}, {said}"), exit == Some(3) && said.contains("unfit"));
     let landed = world.wait_for_slot_result(slot).await?.is_some();
@@ -97,7 +93,10 @@ async fn may_lead(world: &World, outcome: &mut ScenarioOutcome, at: u64, id: u64
             break answer;
         }
     };
-    outcome.check(format!("replica {id} is fit and may lead: {said}"), exit == Some(0) && becomes_leader(world, id).await);
+    outcome.check(
+        format!("replica {id} is fit and may lead: {said}"),
+        exit == Some(0) && becomes(world, id, DutyState::Active).await,
+    );
     Ok(())
 }
 
@@ -111,18 +110,14 @@ async fn fitness(world: &World, at: u64, id: u64, should_be: impl Fn(&ReplicaFit
 }
 
 impl ControlledReplica {
-    /// Restarts the follower `id` with an adjustable clock and its own L1 proxy. Its settings are restored straight away, so its
-    /// next start is a normal one even if this scenario fails.
+    /// Restarts the follower `id` with an adjustable clock and its own L1 proxy.
     async fn restart(world: &mut World, id: u64) -> Result<Self> {
         let endpoint = L1Proxy::start(world.l1_info()).await?;
         let replica = world.replica_mut(id);
-        let hosts = replica.variable("ETHEREUM_HOSTS").context("a replica without L1")?.to_owned();
         replica.set_env("ETHEREUM_HOSTS", endpoint.url());
         let clock = FakeClock::install(replica, MonotonicClock::Real)?;
         replica.kill()?;
         replica.start()?;
-        replica.set_env("ETHEREUM_HOSTS", hosts);
-        FakeClock::uninstall(replica);
         world.wait_until_caught_up(id, SETTLE_TIMEOUT).await?;
         Ok(Self { id, clock, endpoint })
     }

@@ -21,14 +21,13 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(15);
 const QUIET_SLOTS: u64 = 2;
 
 pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("leader-loses-l1", &["what", "value"]);
+    let mut outcome = ScenarioOutcome::new("leader-loses-l1", &[]);
     let good = world.l1_info().rpc_url.clone();
     let target = format!("{}:{}", good.host_str().context("L1 has no host")?, good.port().context("L1 has no port")?);
     let mut proxies = Vec::new();
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
-    for id in ids {
+    for id in world.ids() {
         let proxy = TcpProxy::start(0, target.parse()?)?;
-        set_hosts(world, id, &format!("http://{}", proxy.address())).await?;
+        world.restart_with(&[id], &[("ETHEREUM_HOSTS", &format!("http://{}", proxy.address()))]).await?;
         proxies.push((id, proxy));
     }
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
@@ -40,14 +39,16 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     let started = Instant::now();
     let (next, _) =
         world.wait_for_leader(Some(leader), HAND_OVER_TIMEOUT).await.context("leadership stayed with a replica without L1")?;
-    outcome.table.row(["L1 cut, to another leader".to_owned(), format!("{} ms", started.elapsed().as_millis())]);
+    outcome.figure("from the cut to another leader", format!("{:.1?}", started.elapsed()));
     let unable = || async {
         let replicas = status(world, next).await.ok()?.leadership.replicas;
         replicas.into_iter().find(|one| one.id.get() == leader && one.class == Some(FitnessName::Unable))
     };
     let seen = until("the unfit replica in the new leader's status", SETTLE_TIMEOUT, unable).await?;
-    outcome.table.row(["why".to_owned(), seen.reasons.join("; ")]);
-    outcome.check(format!("replica {next} took over from replica {leader} and says why"), !seen.reasons.is_empty());
+    outcome.check(
+        format!("replica {next} took over from replica {leader} and says why: {}", seen.reasons.join("; ")),
+        !seen.reasons.is_empty(),
+    );
     let last = world.clock().slot_now() + QUIET_SLOTS;
     cut.restore();
     world.wait_for_slot_end(last).await?;
@@ -60,17 +61,5 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     // Skip the slot in which the L1 connection was cut, because its leader could not see whether that slot had landed.
     let lost: Vec<u64> = (first + 2..=last).filter(|slot| !landed.contains_key(slot)).collect();
     outcome.check(format!("every slot of {}..={last} is on L1 (lost: {lost:?})", first + 2), lost.is_empty());
-    for (id, proxy) in proxies {
-        set_hosts(world, id, good.as_str()).await?;
-        drop(proxy);
-    }
     Ok(outcome)
-}
-
-/// Restarts replica `id` with `hosts` as its L1 endpoints.
-async fn set_hosts(world: &mut World, id: u64, hosts: &str) -> Result<()> {
-    world.kill(id)?;
-    world.replica_mut(id).set_env("ETHEREUM_HOSTS", hosts);
-    world.wait_for_leader(Some(id), SETTLE_TIMEOUT).await?;
-    world.restart(id).await
 }

@@ -14,7 +14,6 @@ use crate::failpoint::Failpoint;
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
 use crate::scenario::leader_kill::{FAILOVER_TIMEOUT, hold_leader_at};
-use crate::wait::until;
 use crate::world::World;
 
 /// The maximum time from SIGTERM to the exit of the process. `docs/reference.md#timers` promises this limit, and Docker's
@@ -25,7 +24,7 @@ const MAX_SHUTDOWN_TIME: Duration = Duration::from_secs(30);
 const PAUSE_DURATION: Duration = Duration::from_secs(1);
 
 pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("sigterm", &["when", "slot", "seconds to the end", "no leader for ms", "L1 block"]);
+    let mut outcome = ScenarioOutcome::new("sigterm", &[]);
     finishes(world, &mut outcome).await?;
     cannot_finish(world, &mut outcome).await?;
     all_at_once(world, &mut outcome).await?;
@@ -46,24 +45,17 @@ async fn finishes(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()
     }
     outcome.check(format!("SIGTERM after the claim: replica {leader} leads until slot {slot} is on its way"), leads);
     world.replica(leader).failpoints().release(Failpoint::ClaimCommitted)?;
-    let ended = exits_cleanly(world, leader).await?;
-    let took = started.elapsed();
-    let gap_ms = gap(world, leader).await?;
+    check_exit(world, leader, started, outcome).await?;
+    record_gap(world, leader, outcome).await?;
     let landed = world.wait_for_slot_result(slot).await?;
     let history = world.outlets()?;
     let own = history.emissions.iter().any(|one| {
         let transaction = matches!(one.emitted, ollin_chaos::Emitted::Transaction(_));
         transaction && slot_of(&one.emitted) == slot && one.origin.replica.get() == leader && one.origin.time_ms >= started_ms
     });
-    row(outcome, "claimed, free to go on", slot, took, gap_ms, landed.as_ref().map(crate::chain::LandedCheckpoint::l1_block));
     outcome.check(format!("replica {leader} sent slot {slot} to L1 itself, after the signal"), own);
     outcome.check(format!("slot {slot} is on L1"), landed.is_some());
-    outcome.check(
-        format!("it ended by itself, with exit code 0, within {} s", MAX_SHUTDOWN_TIME.as_secs()),
-        ended && took < MAX_SHUTDOWN_TIME,
-    );
     next_slot(world, slot, outcome).await?;
-    world.replica_mut(leader).kill()?;
     world.restart(leader).await
 }
 
@@ -74,73 +66,43 @@ async fn cannot_finish(world: &mut World, outcome: &mut ScenarioOutcome) -> Resu
     let slot = hold_leader_at(world, leader, Failpoint::ClaimCommitted).await?;
     let started = Instant::now();
     world.signal(leader, Signal::SIGTERM)?;
-    let ended = exits_cleanly(world, leader).await?;
-    let took = started.elapsed();
-    let gap_ms = gap(world, leader).await?;
-    let landed = world.wait_for_slot_result(slot).await?;
-    row(outcome, "claimed, held for ever", slot, took, gap_ms, landed.as_ref().map(crate::chain::LandedCheckpoint::l1_block));
-    outcome.check(
-        format!("a leader that cannot finish ends within {} s all the same", MAX_SHUTDOWN_TIME.as_secs()),
-        ended && took < MAX_SHUTDOWN_TIME,
-    );
+    check_exit(world, leader, started, outcome).await?;
+    record_gap(world, leader, outcome).await?;
+    world.wait_for_slot_result(slot).await?;
     next_slot(world, slot + 1, outcome).await?;
-    world.replica_mut(leader).kill()?;
     world.restart(leader).await
 }
 
 /// Sends SIGTERM to all three replicas at once. Each must exit in time instead of waiting for a successor that is also stopping.
 async fn all_at_once(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
+    world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let started = Instant::now();
-    for id in &ids {
-        world.signal(*id, Signal::SIGTERM)?;
+    world.ids().into_iter().try_for_each(|id| world.signal(id, Signal::SIGTERM))?;
+    for id in world.ids() {
+        check_exit(world, id, started, outcome).await?;
     }
-    let mut in_order = true;
-    for id in &ids {
-        in_order &= exits_cleanly(world, *id).await?;
-    }
-    let took = started.elapsed();
-    row(outcome, "all three", world.clock().slot_now(), took, 0, None);
-    outcome.check(
-        format!("all three, replica {leader} leading, end by themselves within {} s", MAX_SHUTDOWN_TIME.as_secs()),
-        in_order && took < MAX_SHUTDOWN_TIME,
-    );
-    for id in &ids {
-        world.replica_mut(*id).kill()?;
-        world.replica_mut(*id).start()?;
-    }
+    world.start().await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     next_slot(world, world.clock().slot_now(), outcome).await
 }
 
-/// Waits until the replica's process has exited, and returns whether its exit code was 0.
-async fn exits_cleanly(world: &mut World, leader: u64) -> Result<bool> {
-    let replica = world.replica_mut(leader);
-    let look = || std::future::ready((!replica.alive()).then_some(()));
-    until("the end of the signalled replica", MAX_SHUTDOWN_TIME * 2, look).await?;
-    Ok(world.replica_mut(leader).exit_code() == Some(0))
+/// Checks that replica `id`, which got SIGTERM at `signalled`, exits in time and with the code 0.
+async fn check_exit(world: &mut World, id: u64, signalled: Instant, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let (code, took) = (world.wait_for_exit(id, MAX_SHUTDOWN_TIME * 2).await?, signalled.elapsed());
+    outcome.check(format!("replica {id} ends with {code:?} after {took:.1?}"), code == Some(0) && took < MAX_SHUTDOWN_TIME);
+    Ok(())
 }
 
-/// Returns the time without an active leader, in milliseconds, as reported by the successor of replica `old`.
-async fn gap(world: &World, old: u64) -> Result<u64> {
+/// Records the time without an active leader, as the successor of replica `old` reports it.
+async fn record_gap(world: &World, old: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
     let (next, _) = world.wait_for_leader(Some(old), FAILOVER_TIMEOUT).await?;
     let change = status(world, next).await?.last_failover.context("a change of leader in the status")?;
-    Ok(change.gap_ms)
+    outcome.figure(format!("without a leader after replica {old}"), format!("{} ms", change.gap_ms));
+    Ok(())
 }
 
 async fn next_slot(world: &World, slot: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
     let next = world.clock().slot_now().max(slot) + 1;
     outcome.check(format!("slot {next} after it is on L1"), world.wait_for_slot_result(next).await?.is_some());
     Ok(())
-}
-
-fn row(outcome: &mut ScenarioOutcome, when: &str, slot: u64, took: Duration, gap_ms: u64, l1_block: Option<u64>) {
-    outcome.table.row([
-        when.to_owned(),
-        slot.to_string(),
-        format!("{:.1}", took.as_secs_f64()),
-        gap_ms.to_string(),
-        l1_block.map_or_else(|| "-".to_owned(), |block| block.to_string()),
-    ]);
 }

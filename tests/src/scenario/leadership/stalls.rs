@@ -1,17 +1,14 @@
 //! Tests the default timers. A stall of 500 ms must neither cause an election nor pause the leader's duties, and a leader that is
 //! killed or falls silent must still be replaced quickly.
 
-use std::time::Duration;
-
 use anyhow::Result;
 use nix::sys::signal::Signal;
 
 use super::{others, status};
-use crate::clock::now_ms;
+use crate::clock::{now_ms, sleep_until_ms};
 use crate::failpoint::Failpoint;
 use crate::report::{ScenarioOutcome, median};
 use crate::scenario::SETTLE_TIMEOUT;
-use crate::wait::until_every;
 use crate::world::World;
 
 const STALL_MS: u64 = 500;
@@ -46,7 +43,6 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World, rounds: usize) 
     let mut outcome = ScenarioOutcome::new("stalls", &["timers", "what stalls", "times", "elections", "pauses"]);
     for id in 1..=3 {
         world.replica_mut(id).use_default_timers();
-        world.replica_mut(id).start()?;
     }
     world.create_cluster().await?;
     world.wait_for_first_checkpoint().await?;
@@ -69,11 +65,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World, rounds: usize) 
     }
 
     // The same stalls must disturb the shorter timers, which shows that this scenario can detect a pause.
-    for id in 1..=3 {
-        world.kill(id)?;
-        world.replica_mut(id).set_env("OLLIN_TIMER_PROFILE", "one-region");
-        world.restart(id).await?;
-    }
+    world.restart_with(&[1, 2, 3], &[("OLLIN_TIMER_PROFILE", "one-region")]).await?;
     let timers = status(world, 1).await?.leadership.timers;
     outcome.check(
         "`one-region` has a heartbeat of 30 ms, an election timeout of 100 ms and a lease of 160 ms",
@@ -103,7 +95,7 @@ async fn measure(world: &mut World, stall: Stall, times: usize) -> Result<Distur
             Stall::AllReplicas => stall_processes(world, &[leader, one, other]).await?,
             Stall::AllDisks => stall_disks(world).await?,
         }
-        let_time_pass(OBSERVATION_MS).await?;
+        sleep_until_ms(now_ms() + OBSERVATION_MS).await;
     }
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     Ok(Disturbance { elections: status(world, leader).await?.term - term, pauses: logged_pauses(world)? - pauses })
@@ -111,13 +103,13 @@ async fn measure(world: &mut World, stall: Stall, times: usize) -> Result<Distur
 
 async fn stall_processes(world: &World, ids: &[u64]) -> Result<()> {
     ids.iter().try_for_each(|id| world.signal(*id, Signal::SIGSTOP))?;
-    let_time_pass(STALL_MS).await?;
+    sleep_until_ms(now_ms() + STALL_MS).await;
     ids.iter().try_for_each(|id| world.signal(*id, Signal::SIGCONT))
 }
 
 async fn stall_disks(world: &World) -> Result<()> {
     world.replicas().iter().try_for_each(|replica| replica.failpoints().delay(Failpoint::LogSync, STALL_MS))?;
-    let_time_pass(world.clock().slot_duration * 1000).await?;
+    sleep_until_ms(now_ms() + world.clock().slot_duration * 1000).await;
     world.replicas().iter().try_for_each(|replica| replica.failpoints().clear())
 }
 
@@ -139,10 +131,4 @@ async fn failover_times(world: &mut World, signal: Signal, rounds: usize) -> Res
 fn logged_pauses(world: &World) -> Result<usize> {
     let logs = world.replicas().iter().map(|replica| std::fs::read_to_string(replica.log_path()));
     logs.map(|log| Ok(log?.matches(PAUSE_LINE).count())).sum()
-}
-
-async fn let_time_pass(ms: u64) -> Result<()> {
-    let end_ms = now_ms() + ms;
-    let is_over = || std::future::ready((now_ms() >= end_ms).then_some(()));
-    Ok(until_every(Duration::from_millis(1), "the end of a stall", SETTLE_TIMEOUT, is_over).await?)
 }

@@ -25,7 +25,7 @@ const SYNC_MS: u64 = 160;
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("timers", &["what", "said"]);
+    let mut outcome = ScenarioOutcome::new("timers", &[]);
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let [far, near] = others(world, leader)?;
     // Move the `far` replica to another port, and put a proxy that can add latency at its advertised address.
@@ -38,15 +38,12 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     outcome.optional_check(format!("timers fit replicas on one host (misfits: {fits:?})"), fits.is_empty());
 
     proxy.delay(ONE_WAY_DELAY);
-    let warned = || async {
-        let status = status(world, near).await.ok()?;
-        status.warnings.into_iter().find(|warning| warning.code.as_str() == "timers").map(|warning| warning.message)
-    };
-    let warned = until("a warning about timers", SETTLE_TIMEOUT, warned).await;
+    let warned = until("a warning about timers", SETTLE_TIMEOUT, || world.replica(near).warning("timers")).await;
     let said = warned.as_ref().map_or_else(ToString::to_string, Clone::clone);
-    outcome.table.row(["a replica that runs".to_owned(), said.clone()]);
-    outcome
-        .check("the status warns and names what was measured", said.contains(&format!("the round trip to replica {far} takes")));
+    outcome.check(
+        format!("the status names what was measured: {said}"),
+        said.contains(&format!("the round trip to replica {far} takes")),
+    );
 
     // The `near` replica can still start, because its latency to the leader is low and the two form a quorum.
     world.kill(near)?;
@@ -57,10 +54,6 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     world.kill(near)?;
     slow_disk(world, &mut outcome, near).await?;
     world.restart(near).await?;
-    world.kill(far)?;
-    drop(proxy);
-    world.replica_mut(far).unset_env("OLLIN_CLUSTER_LISTEN");
-    world.restart(far).await?;
     Ok(outcome)
 }
 
@@ -73,8 +66,7 @@ async fn slow_disk(world: &World, outcome: &mut ScenarioOutcome, id: u64) -> Res
     replica.failpoints().clear()?;
     let (ended, output) = ran?;
     let line = output.lines().find(|line| line.contains("timers do not fit")).unwrap_or("nothing").to_owned();
-    outcome.table.row(["a replica that starts on a slow disk".to_owned(), line.clone()]);
     let names = line.contains("two syncs") && line.contains("OLLIN_ELECTION_TIMEOUT_MS");
-    outcome.check(format!("it is refused ({ended}) for what a sync takes, with the remedy"), !ended.success() && names);
+    outcome.check(format!("it is refused ({ended}) for what a sync takes, with the remedy: {line}"), !ended.success() && names);
     Ok(())
 }

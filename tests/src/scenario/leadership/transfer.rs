@@ -1,14 +1,15 @@
 //! Tests `ollin cluster transfer` while the cluster builds slots. Invalid transfers must be refused, and valid transfers must
 //! lose no slot.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::Result;
+use ollin_schema::view::DutyState;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::{becomes_leader, becomes_standby, cluster, others, status};
-use crate::clock::now_ms;
+use super::{becomes, cluster, others, status};
+use crate::clock::{now_ms, sleep_until_ms};
 use crate::report::{ScenarioOutcome, median};
 use crate::scenario::SETTLE_TIMEOUT;
 use crate::wait::until;
@@ -16,8 +17,7 @@ use crate::world::World;
 
 /// Runs `count` leadership transfers at random times chosen by the seed. Each command is sent to a follower.
 pub(in crate::scenario) async fn run_scenario(world: &mut World, seed: u64, count: usize) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("transfer", &["slot", "from", "to", "ms", "answer"]);
-    outcome.figure("seed", seed.to_string());
+    let mut outcome = ScenarioOutcome::new("transfer", &[]);
     let mut random = StdRng::seed_from_u64(seed);
     refusals(world, &mut outcome).await?;
     let first = world.clock().slot_now();
@@ -25,23 +25,15 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World, seed: u64, coun
     for _ in 0..count {
         let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
         let [asked, to] = others(world, leader)?;
-        let instant = now_ms() + random.random_range(0..world.clock().slot_duration * 1000);
-        let max_wait = Duration::from_secs(world.clock().slot_duration + 5);
-        until("the drawn instant", max_wait, || std::future::ready((now_ms() >= instant).then_some(()))).await?;
-        let slot = world.clock().slot_now();
+        sleep_until_ms(now_ms() + random.random_range(0..world.clock().slot_duration * 1000)).await;
         let started = Instant::now();
         let (exit, said) = cluster(world, asked, &["transfer", "--to", &to.to_string()]).await?;
         took.push(u64::try_from(started.elapsed().as_millis())?);
-        let leads = becomes_leader(world, to).await && becomes_standby(world, leader).await;
-        outcome.table.row([
-            slot.to_string(),
-            leader.to_string(),
-            to.to_string(),
-            took.last().copied().unwrap_or(0).to_string(),
-            said,
-        ]);
-        outcome
-            .check(format!("replica {to} leads after `transfer --to {to}`, asked of replica {asked}"), exit == Some(0) && leads);
+        let leads = becomes(world, to, DutyState::Active).await && becomes(world, leader, DutyState::Standby).await;
+        outcome.check(
+            format!("replica {to} leads after `transfer --to {to}`, asked of replica {asked}: {said}"),
+            exit == Some(0) && leads,
+        );
     }
     let last = world.clock().slot_now() + 1;
     world.wait_for_slot_end(last).await?;

@@ -13,7 +13,7 @@ use crate::world::World;
 pub(super) async fn check_refusals(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let followers = others(world, leader)?;
-    restart_with_endpoint(world, followers, "http://127.0.0.1:1").await?;
+    world.restart_with(&followers, &[("ETHEREUM_HOSTS", "http://127.0.0.1:1")]).await?;
     let both_unable = || async {
         let shown = status(world, leader).await.ok()?;
         let unable = shown.leadership.replicas.iter().filter(|replica| replica.class == Some(FitnessName::Unable)).count();
@@ -32,15 +32,5 @@ pub(super) async fn check_refusals(world: &mut World, outcome: &mut ScenarioOutc
     }
     let elections = status(world, leader).await?.term - term;
     outcome.optional_check(format!("these commands caused no election: {elections}"), elections == 0);
-    let endpoint = world.l1_info().rpc_url.to_string();
-    restart_with_endpoint(world, followers, &endpoint).await
-}
-
-async fn restart_with_endpoint(world: &mut World, ids: [u64; 2], endpoint: &str) -> Result<()> {
-    for id in ids {
-        world.kill(id)?;
-        world.replica_mut(id).set_env("ETHEREUM_HOSTS", endpoint);
-        world.restart(id).await?;
-    }
     Ok(())
 }

@@ -7,11 +7,9 @@ use anyhow::Result;
 use ollin_protocol::official::Family;
 use serde_json::Value;
 
-use crate::child::run;
 use crate::clock::SlotClock;
 use crate::cluster::{CommandOutput, TestCluster};
 use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, TypedDataContracts, attester};
-use crate::program::last_json;
 use crate::replica::ReplicaProcess;
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
@@ -142,8 +140,5 @@ pub(super) async fn ollin(cluster: &TestCluster, line: &str) -> Result<CommandOu
 
 /// Runs an `ollin` command with the settings of `replica`, and without its admin port.
 pub(super) async fn ollin_beside(replica: &ReplicaProcess, line: &str) -> Result<CommandOutput> {
-    let mut command = replica.process_spec(&format!("command-{:08x}.log", rand::random::<u32>()));
-    command.arguments = line.split(' ').map(Into::into).collect();
-    let (status, text) = run(command, STEP_TIMEOUT).await?;
-    Ok(CommandOutput { code: status.code(), json: last_json(&text).unwrap_or_default(), text })
+    replica.ollin(&Vec::from_iter(line.split(' '))).await
 }

@@ -49,7 +49,7 @@ impl<'a> PeerScenario<'a> {
     /// Starts the replicas and the official validator, and connects them. Before that, sends one transaction to Ollin and another
     /// to the validator, so that each has to fetch the other's over p2p.
     pub(super) async fn start(world: &'a mut World, name: &str, later: &[P2pIdentity]) -> Result<Self> {
-        let peering = MixedCommittee::start(world, 1, &SUB_SLOTS, later).await?;
+        let peering = MixedCommittee::start(world, &SUB_SLOTS, later).await?;
         world.wait_until_settled(SETTLE_TIMEOUT).await?;
         let unshared = [
             (KeyOwner::Ollin, traffic::send(world.replicas()[0].public(), &traffic::build_tx(world, |_| ())).await?),

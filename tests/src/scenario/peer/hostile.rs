@@ -76,7 +76,7 @@ pub(super) async fn exceed_limits(stage: &mut PeerScenario<'_>) -> Result<()> {
 /// Signs two different blocks for the same slot and index with one of our keys, as a second holder of the key would, and gossips
 /// them to the official validator. Checks that the validator lists an offence and that every replica freezes the attester.
 pub(super) async fn equivocate(stage: &mut PeerScenario<'_>) -> Result<()> {
-    let record = stage.peering.validators[0].1.record(stage.world.l1_info());
+    let record = stage.peering.identity.record(stage.world.l1_info());
     let listener = HarnessPeer::join(stage.world.l1_info(), vec![record]).await?;
     stage.advance_to_slot_of(KeyOwner::Ollin).await?;
     let (world, slot) = (&*stage.world, stage.slot);

@@ -5,12 +5,11 @@ use serde_json::json;
 
 use super::provider::{NODES, Provider, YearFixture};
 use super::{FIRST_KEYS, KEYS_WITH_ROWS};
-use crate::child::run;
 use crate::clock::now_ms;
+use crate::cluster::run_ollin;
 use crate::drop_in::statement::Schema;
 use crate::drop_in::{LaterRelease, TestRollup, retry};
-use crate::program::{command, program};
-use crate::test_chain::STEP_TIMEOUT;
+use crate::program::program;
 
 impl Provider<'_, '_> {
     /// Upgrades one node after the other to a release with another schema. Each is drained until it has signed with that release.
@@ -59,10 +58,13 @@ impl Provider<'_, '_> {
     async fn check_node_release(&mut self) -> Result<()> {
         let YearFixture { cluster, script, .. } = self.fixture;
         let source: String = script.call("schemaSource", json!([LaterRelease::from(self.schema)])).await?;
-        let words = ["node".into(), "check".into(), cluster.write_file("schema.js", &source)?.display().to_string()];
-        let (status, text) = run(command("node check", &words, cluster.directory.join("node-check.log"))?, STEP_TIMEOUT).await?;
-        self.outcome
-            .check("`node check` passes the new release, and names its schema", status.success() && text.contains("version 3"));
+        let said =
+            run_ollin(&cluster.directory, &["node", "check", &cluster.write_file("schema.js", &source)?.display().to_string()])
+                .await?;
+        self.outcome.check(
+            "`node check` passes the new release, and names its schema",
+            said.code == Some(0) && said.text.contains("version 3"),
+        );
         Ok(())
     }
 }

@@ -3,25 +3,20 @@
 use anyhow::{Context, Result};
 
 use super::leader_change::LeaderChange;
-use super::{create_cluster, earlier_program, protected_slot, transfer, upgrade_to_newest_rules};
+use super::{CHANGES, check_nothing_lost, create_cluster, earlier_program, protected_slot, transfer};
 use crate::program::program;
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
-use crate::scenario::failover::check_no_slot_lost;
 use crate::scenario::members::{healed, run, status, voters};
 use crate::scenario::restored_stores::delete_anchor;
 use crate::world::World;
 
-/// The changes of leader between replica 3, which keeps the old release, and replica 1, which is upgraded first.
-const CHANGES: [(&str, LeaderChange); 2] =
-    [("old to new", LeaderChange { from: 3, to: 1, voter: 2 }), ("new to old", LeaderChange { from: 1, to: 3, voter: 2 })];
-
 /// Lets each release take over from the other, and then lead the other through a recovery and through changes of members. This is
 /// done first while the old release has the majority, and then while the current build has it.
 pub(in crate::scenario) async fn run_fourth(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("rolling-fourth", &["command", "exit", "Raft id", "voters"]);
+    let mut outcome = ScenarioOutcome::new("rolling-fourth", &[]);
     create_cluster(world, &earlier_program("OLLIN_FOURTH_RELEASE", "dae77951")?).await?;
-    upgrade_to_newest_rules(world).await?;
+    world.repeat_until_done(1, &["upgrade", "--all"], SETTLE_TIMEOUT).await?;
     let first_slot = world.wait_for_first_checkpoint().await?.slot();
     for (upgraded, majority) in [(1, "old"), (2, "new")] {
         world.kill(upgraded)?;
@@ -41,11 +36,7 @@ pub(in crate::scenario) async fn run_fourth(world: &mut World) -> Result<Scenari
         transfer(world, leader, leader).await?;
         healed(world, &mut outcome).await?;
     }
-    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    let last_slot = protected_slot(world, leader).await?;
-    check_no_slot_lost(world, first_slot, last_slot, &[], &mut outcome).await?;
-    let closed = status(world, leader).await?.closed;
-    outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
+    check_nothing_lost(world, first_slot, &mut outcome).await?;
     Ok(outcome)
 }
 
@@ -62,7 +53,7 @@ async fn recover(world: &mut World, leader: u64, follower: u64) -> Result<()> {
 async fn demote_and_promote(world: &World, outcome: &mut ScenarioOutcome, change: LeaderChange) -> Result<()> {
     transfer(world, change.to, change.to).await?;
     for (command, expected) in [("demote", 2), ("promote", 3)] {
-        let changed = run(world, outcome, change.to, &[command, &change.from.to_string()]).await?;
+        let changed = run(world, change.to, &[command, &change.from.to_string()]).await?;
         outcome.check(format!("replica {} leaves {expected} voters after `{command}`", change.to), voters(&changed) == expected);
     }
     Ok(())

@@ -4,12 +4,12 @@
 //! because the cluster repairs either with a further election. A busy machine can cause such an election too, so a change is
 //! attempted several times.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use ollin_schema::view::FitnessName;
 
 use super::transfer;
 use crate::scenario::SETTLE_TIMEOUT;
-use crate::scenario::members::{COMMAND_TIMEOUT, status};
+use crate::scenario::members::{run, status};
 use crate::wait::until;
 use crate::world::World;
 
@@ -40,7 +40,7 @@ impl LeaderChange {
     /// Changes the leader by killing and restarting it, and returns the number of attempts. The third replica is drained
     /// meanwhile, so that the successor campaigns first.
     pub(super) async fn by_election(self, world: &mut World) -> Result<u32> {
-        self.run_at_voter(world, &["drain"]).await?;
+        run(world, self.voter, &["drain"]).await?;
         for attempt in 1..=MAX_ATTEMPTS {
             self.wait_until_drain_is_known(world).await?;
             let term = self.prepare(world).await?;
@@ -48,7 +48,7 @@ impl LeaderChange {
             let is_elected = self.successor_leads(world, term + 1).await?;
             world.restart(self.from).await?;
             if is_elected {
-                self.run_at_voter(world, &["drain", "--undo"]).await?;
+                run(world, self.voter, &["drain", "--undo"]).await?;
                 return Ok(attempt);
             }
         }
@@ -79,12 +79,6 @@ impl LeaderChange {
             };
             until(format!("replica {observer} to prefer replica {} as the leader", self.to), SETTLE_TIMEOUT, poll).await?;
         }
-        Ok(())
-    }
-
-    async fn run_at_voter(self, world: &World, words: &[&str]) -> Result<()> {
-        let (exit, answer) = world.cluster_command(self.voter, words, COMMAND_TIMEOUT).await?;
-        ensure!(exit == 0, "`ollin cluster {}` at replica {} ended with exit code {exit}: {answer}", words.join(" "), self.voter);
         Ok(())
     }
 }

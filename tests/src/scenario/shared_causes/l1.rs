@@ -75,14 +75,7 @@ impl SharedCauseScenario<'_> {
         self.cluster.replica_mut(1).set_env("ETHEREUM_HOSTS", endpoints[0].url());
         self.cluster.restart_gracefully(1).await?;
         self.cluster.wait_for_warning("l1_endpoint").await?;
-        let leads = || async {
-            let leader = self.cluster.leader().await.ok()?;
-            if leader != 1 {
-                self.cluster.ollin(leader, &["cluster", "transfer", "--to", "1"]).await.ok()?;
-            }
-            (leader == 1).then_some(())
-        };
-        until("replica 1 as the leader", STEP_TIMEOUT, leads).await?;
+        self.cluster.make_leader(1).await?;
         self.cluster.power_off(2)?;
         self.cluster.start().await?;
         self.check_all_sign("after a power cut under a leader that had only a borrowed time").await
