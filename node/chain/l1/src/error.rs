@@ -97,7 +97,7 @@ impl L1Error {
     /// function reverts without data, which endpoints report only in the text of the error message.
     pub fn is_revert_or_missing_contract(&self) -> bool {
         matches!(self, Self::Reverted { .. } | Self::NoContract { .. })
-            || matches!(self, Self::Rpc { message, .. } if message.contains("revert"))
+            || matches!(self, Self::Rpc { message, .. } if ["revert", "vm execution error"].iter().any(|words| message.to_lowercase().contains(words)))
     }
 
     /// Converts an alloy transport error into an `L1Error`. `call` is the name of the request that failed.

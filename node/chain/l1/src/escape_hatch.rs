@@ -32,7 +32,7 @@ impl RollupBasics {
     }
 }
 
-async fn is_open(reader: &ContractReader, rollup: Address, block: B256, epoch: Epoch) -> Result<bool, L1Error> {
+pub(crate) async fn is_open(reader: &ContractReader, rollup: Address, block: B256, epoch: Epoch) -> Result<bool, L1Error> {
     let (block, epoch) = (BlockId::hash(block), U256::from(epoch.get()));
     let call = IRollup::getEscapeHatchForEpochCall { epoch };
     let hatch = match reader.call_at("Rollup.getEscapeHatchForEpoch", rollup, call, block).await {

@@ -6,6 +6,7 @@ use alloy::rpc::types::{Log, TransactionReceipt};
 use alloy::sol_types::{SolCall, SolValue};
 use ollin_fuzz::Fuzz;
 use ollin_protocol::blob::{BLOB_BYTES, Blob};
+use ollin_protocol::units::Epoch;
 use serde_json::{Value, json};
 
 use crate::attestations::find_attestations;
@@ -18,6 +19,7 @@ use crate::probe::head_of;
 use crate::revert::RevertReason;
 use crate::rollup::{CheckpointProposed, MessageSent};
 use crate::simulation::{BlockResult, read_simulated_call, require_inner_success};
+use crate::slashing::open_round::{OpenRound, Seat};
 use crate::vote::VoteCounted;
 
 fn fixture(path: &str) -> Value {
@@ -111,6 +113,15 @@ fn a_committee_decoded_from_fuzzed_return_data_is_no_larger_than_its_encoding() 
         let _ = IRollup::statusCall::abi_decode_returns_validate(bytes);
         let _ = IRollup::canProposeAtTimeCall::abi_decode_returns_validate(bytes);
         let _ = IInbox::getStateCall::abi_decode_returns_validate(bytes);
+    });
+}
+
+#[test]
+fn a_fuzzed_slashing_vote_is_refused_or_counts_at_most_once_for_each_seat() {
+    Fuzz::new("slashing-vote").seeds([vec![0xe4; 4], vec![0xff; 128]]).max_input_bytes(256).run(|bytes| {
+        let mut round = OpenRound { seats: vec![Seat::new(Epoch::new(0), None); 16], counted: 0 };
+        assert_eq!(round.count(bytes).is_ok(), bytes.len() == 4);
+        assert!(round.seats.iter().all(|seat| seat.votes() <= round.counted));
     });
 }
 

@@ -19,6 +19,7 @@
 //!
 //! [`find_attestations`] extracts a checkpoint's attestations from calldata of any rollup release. [`staking`] and
 //! [`diagnostics`] serve operator commands, which read an attester's stake and check each endpoint separately.
+//! [`SlashingWatch`] follows the slashing votes on a rollup of any release.
 
 mod account;
 mod attestations;
@@ -85,7 +86,7 @@ pub use rollup::{CheckpointProposed, InboxState, L1Transaction, MessageSent, Rol
 pub use rollup_basics::RollupBasics;
 pub use served::{ServedRollup, ServedRollups};
 pub use simulation::{SimulatedCalls, SimulatedPropose, SimulationError, SimulationMethod};
-pub use slashing::{RoundOutcome, SlashingRules};
+pub use slashing::{NamedSeat, RoundOutcome, RoundStage, SlashingKind, SlashingRules, SlashingWatch};
 pub use spent_nonce::SpentNonce;
 pub use transaction::{L1Receipt, MarketFees, SendError};
 pub use vote::{VoteContracts, VoteCounted};

@@ -1,28 +1,35 @@
-//! Reads what a proposer must know before it votes to slash validators, or executes a round of such votes.
+//! Reads what a proposer must know before it votes to slash validators, or executes a round of such votes. [`SlashingWatch`] finds
+//! the votes against given attesters.
 //!
-//! Source: npm @aztec/l1-artifacts 4.1.2, `l1-contracts/src/core/slashing/{TallySlashingProposer,Slasher}.sol`.
+//! Source: npm @aztec/l1-artifacts 4.1.2, `l1-contracts/src/core/slashing/{TallySlashingProposer,Slasher}.sol`. For versions 5 and 6:
+//! aztec-labs-eng/aztec-node, tag `v5.0.0-nightly.20260601` and the parent of commit `cbc30b68`, `l1-contracts/src/core/Rollup.sol`
+//! and `slashing/SlashingProposer.sol` beside it. They count votes in the same way, and have the same getters except for
+//! `SLASHING_PROPOSER_TYPE` and `getLegacySlasher`.
+
+pub(crate) mod open_round;
+mod reader;
+mod rounds;
+mod watch;
 
 use std::num::NonZeroU64;
+use std::time::Duration;
 
 use alloy::eips::BlockId;
 use alloy::network::TransactionBuilder;
 use alloy::primitives::{Address, B256, Bytes, U256};
 use alloy::providers::Provider;
 use alloy::rpc::types::TransactionRequest;
-use alloy::sol_types::SolCall;
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::units::Slot;
 use ollin_protocol::vote::RoundExecution;
 
 use crate::client::L1;
-use crate::contract::{IRollup, ISlasher};
+use crate::contract::IRollup;
 use crate::error::L1Error;
-use crate::reader::{name_call_error, to_u64};
-
-/// The value of `SLASHING_PROPOSER_TYPE` for a contract that tallies votes for each validator.
-const TALLY: u8 = 1;
-/// The maximum number of committee seats that one slashing vote covers. The contract stores 128 bytes, with two bits a seat.
-const MAX_SEATS: u64 = 512;
+use crate::reader::name_call_error;
+use reader::SlashingReader;
+pub use rounds::{NamedSeat, RoundStage};
+pub use watch::{SlashingKind, SlashingWatch};
 
 mod abi {
     #![allow(unreachable_pub, reason = "generated")]
@@ -42,11 +49,14 @@ mod abi {
         function SLASH_AMOUNT_LARGE() external view returns (uint256);
         function getSlashTargetCommittees(uint256 round) external returns (address[][] memory);
         function getRound(uint256 round) external view returns (bool isExecuted, uint256 voteCount);
+        function getVotes(uint256 round, uint256 index) external view returns (bytes memory);
         function getTally(uint256 round, address[][] committees) external view returns (SlashAction[] memory);
         function getPayloadAddress(uint256 round, SlashAction[] actions) external view returns (address);
 
         function isSlashingEnabled() external view returns (bool);
         function vetoedPayloads(address payload) external view returns (bool);
+
+        function getLegacySlasher() external view returns (address slasher, uint256 authorizedUntil);
     }
 }
 
@@ -92,49 +102,8 @@ impl L1 {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn slashing_rules(&self) -> Result<Option<SlashingRules>, L1Error> {
-        let reader = &self.inner.reader;
         let slasher = self.call_rollup("Rollup.getSlasher", IRollup::getSlasherCall {}).await?;
-        if slasher.is_zero() {
-            return Ok(None);
-        }
-        let contract = reader.call("Slasher.PROPOSER", slasher, ISlasher::PROPOSERCall {}).await?;
-        if reader.call("SlashingProposer.SLASHING_PROPOSER_TYPE", contract, abi::SLASHING_PROPOSER_TYPECall {}).await? != TALLY {
-            return Ok(None);
-        }
-        let (round_size, epochs_per_round, committee_size, quorum, offset, execution_delay, lifetime) = futures::try_join!(
-            self.number(contract, abi::ROUND_SIZECall {}),
-            self.number(contract, abi::ROUND_SIZE_IN_EPOCHSCall {}),
-            self.number(contract, abi::COMMITTEE_SIZECall {}),
-            self.number(contract, abi::QUORUMCall {}),
-            self.number(contract, abi::SLASH_OFFSET_IN_ROUNDSCall {}),
-            self.number(contract, abi::EXECUTION_DELAY_IN_ROUNDSCall {}),
-            self.number(contract, abi::LIFETIME_IN_ROUNDSCall {}),
-        )?;
-        let amounts = futures::try_join!(
-            self.call_tally(contract, abi::SLASH_AMOUNT_SMALLCall {}),
-            self.call_tally(contract, abi::SLASH_AMOUNT_MEDIUMCall {}),
-            self.call_tally(contract, abi::SLASH_AMOUNT_LARGECall {}),
-        )?;
-        let fits_a_vote = (1..=MAX_SEATS).contains(&committee_size.saturating_mul(epochs_per_round));
-        let (true, Some(round_size), Ok(committee_size)) = (fits_a_vote, NonZeroU64::new(round_size), committee_size.try_into())
-        else {
-            let reason =
-                format!("rounds of {round_size} slots and {epochs_per_round} committees of {committee_size} are impossible");
-            return Err(L1Error::Malformed { call: "TallySlashingProposer", reason });
-        };
-        let amounts = amounts.into();
-        Ok(Some(SlashingRules {
-            contract,
-            slasher,
-            round_size,
-            epochs_per_round,
-            committee_size,
-            quorum,
-            offset,
-            execution_delay,
-            lifetime,
-            amounts,
-        }))
+        if slasher.is_zero() { Ok(None) } else { self.slashing_reader().rules(slasher).await }
     }
 
     /// Returns the committees that the votes of `round` are about, one for each epoch. An epoch without a committee has an empty
@@ -143,13 +112,7 @@ impl L1 {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn slash_target_committees(&self, rules: &SlashingRules, round: u64) -> Result<Vec<Vec<Address>>, L1Error> {
-        let committees = self.call_tally(rules.contract, abi::getSlashTargetCommitteesCall { round: U256::from(round) }).await?;
-        let has_right_size = |committee: &Vec<Address>| committee.is_empty() || committee.len() == rules.committee_size;
-        if u64::try_from(committees.len()) == Ok(rules.epochs_per_round) && committees.iter().all(has_right_size) {
-            return Ok(committees);
-        }
-        let reason = format!("expected {} committees of {} members", rules.epochs_per_round, rules.committee_size);
-        Err(L1Error::Malformed { call: abi::getSlashTargetCommitteesCall::SIGNATURE, reason })
+        self.slashing_reader().committees(rules, round).await
     }
 
     /// Returns what executing the finished `round` would do. Returns `None` if the round is already executed, slashes nobody, or
@@ -158,21 +121,20 @@ impl L1 {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn round_outcome(&self, rules: &SlashingRules, round: u64) -> Result<Option<RoundOutcome>, L1Error> {
-        let (contract, number) = (rules.contract, U256::from(round));
-        let votes = self.call_tally(contract, abi::getRoundCall { round: number }).await?;
-        if votes.isExecuted || votes.voteCount < U256::from(rules.quorum) {
+        let (reader, contract, number) = (self.slashing_reader(), rules.contract, U256::from(round));
+        if reader.vote_count(rules, round).await?.is_none_or(|count| count < rules.quorum) {
             return Ok(None);
         }
         let mut committees = self.slash_target_committees(rules, round).await?;
-        let actions = self.call_tally(contract, abi::getTallyCall { round: number, committees: committees.clone() }).await?;
+        let actions = reader.call(contract, abi::getTallyCall { round: number, committees: committees.clone() }).await?;
         let slashed: Vec<Address> = actions.iter().map(|action| action.validator).collect();
         if slashed.is_empty() {
             return Ok(None);
         }
-        let payload = self.call_tally(contract, abi::getPayloadAddressCall { round: number, actions }).await?;
+        let payload = reader.call(contract, abi::getPayloadAddressCall { round: number, actions }).await?;
         let (is_enabled, is_vetoed) = futures::try_join!(
-            self.call_tally(rules.slasher, abi::isSlashingEnabledCall {}),
-            self.call_tally(rules.slasher, abi::vetoedPayloadsCall { payload }),
+            reader.call(rules.slasher, abi::isSlashingEnabledCall {}),
+            reader.call(rules.slasher, abi::vetoedPayloadsCall { payload }),
         )?;
         // The contract reads only the committees in which somebody is slashed, so the others would only cost gas.
         committees.iter_mut().filter(|committee| !committee.iter().any(|member| slashed.contains(member))).for_each(Vec::clear);
@@ -198,12 +160,7 @@ impl L1 {
         }
     }
 
-    /// Calls a function of the tally contract or the slasher, which errors name by its signature.
-    async fn call_tally<C: SolCall>(&self, contract: Address, call: C) -> Result<C::Return, L1Error> {
-        self.inner.reader.call(C::SIGNATURE, contract, call).await
-    }
-
-    async fn number<C: SolCall<Return = U256>>(&self, contract: Address, call: C) -> Result<u64, L1Error> {
-        to_u64(C::SIGNATURE, self.call_tally(contract, call).await?)
+    fn slashing_reader(&self) -> SlashingReader<'_> {
+        SlashingReader { l1: &self.inner.reader, block: BlockId::latest(), pause: Duration::ZERO }
     }
 }
