@@ -258,4 +258,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "votes", rollup: Votes, needs_official_node: true,
         shows: "The cluster signals for a payload and votes to slash an offender",
         body: InWorld(Unstarted, |world, _| Box::pin(votes::run_scenario(world))) },
+    Scenario { name: "slashing-votes", rollup: Votes, needs_official_node: false,
+        shows: "Replicas of both modes report the slashing votes against their attesters on every rollup",
+        body: OnChain(|chain, _| Box::pin(votes::early_warning::run_scenario(chain))) },
 ];

@@ -2,6 +2,7 @@
 //!
 //! The cluster holds three of the committee's four keys. The test holds the fourth, with which it commits an offence.
 
+pub(super) mod early_warning;
 mod signals;
 mod slashing;
 

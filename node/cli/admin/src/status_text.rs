@@ -4,7 +4,8 @@ use std::fmt::Write;
 
 use ollin_schema::view::{
     AttestationTally, ClusterStatus, DutyName, DutyState, L2Tips, LeaderChange, LeadershipSection, MemberStatus,
-    OfficialNodesSection, P2pSection, ProtectionName, ReleasedSlot, RoleName, RollupSummary, TransactionsSection,
+    OfficialNodesSection, P2pSection, ProtectionName, ReleasedSlot, RoleName, RollupSummary, SlashingSection, SlashingStage,
+    SlashingState, SlashingTarget, TransactionsSection,
 };
 use ollin_stake::display::date;
 
@@ -15,6 +16,8 @@ const WEI_PER_ETHER: u128 = 1_000_000_000_000_000_000;
 const WEI_PER_MICROETHER: u128 = 1_000_000_000_000;
 /// The number of most recent slots for which `ollin status` lists the released signatures.
 const SLOTS_SHOWN: usize = 8;
+/// The number of seats named by slashing votes that `ollin status` lists for each rollup.
+const SLASHING_TARGETS_SHOWN: usize = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ColourMode {
@@ -51,6 +54,7 @@ pub(crate) fn render(status: &ClusterStatus, health: &ClusterHealth, ink: Colour
     text.line("watermark", &format!("slot {}", number(status.watermark.map(|slot| slot.get()))));
     let rollups: Vec<_> = status.rollups.iter().map(rollup_row).collect();
     text.table("rollups", &["address", "canonical", "slot length", "slot", "floor", "closed", "watermark"], &rollups);
+    status.slashing.iter().for_each(|section| slashing(&mut text, section));
 
     let members: Vec<_> = status.members.iter().map(|member| member_row(member, status)).collect();
     text.table("members", &["id", "Raft id", "role", "reachable", "behind", "address"], &members);
@@ -98,6 +102,45 @@ fn rollup_row(rollup: &RollupSummary) -> Vec<String> {
     let length = rollup.slot_duration_s.map_or("-".to_owned(), |seconds| format!("{seconds} s"));
     let slots = [rollup.slot, rollup.floor, rollup.closed, rollup.watermark].map(|slot| number(slot.map(|slot| slot.get())));
     [rollup.address.to_string(), canonical.to_owned(), length].into_iter().chain(slots).collect()
+}
+
+fn slashing(text: &mut StatusTextBuilder, section: &SlashingSection) {
+    let state = match (section.state, section.targets.len().saturating_add(section.omitted)) {
+        (SlashingState::Reading, _) => "the current rounds are being read".to_owned(),
+        (SlashingState::Watching, 0) => "no vote names an attester of the cluster".to_owned(),
+        (SlashingState::Watching, seats) => format!("votes name {seats} of the cluster's committee seats"),
+        (SlashingState::NoSlasher, _) => "the rollup has no slasher".to_owned(),
+        (SlashingState::Unsupported, _) => "the contract cannot be read, because it is not of the tally kind".to_owned(),
+        (SlashingState::Unreadable, _) => {
+            format!("the contract cannot be read: {}", section.error.as_deref().unwrap_or("the admin port says why"))
+        }
+    };
+    text.line("slashing", &format!("rollup {}: {state}", section.rollup));
+    let rows: Vec<_> = section.targets.iter().take(SLASHING_TARGETS_SHOWN).map(slashing_row).collect();
+    text.table("slashing votes", &["attester", "round", "epoch", "tokens", "votes", "executable from", "state"], &rows);
+    if section.targets.len() > rows.len() {
+        text.line("", "`ollin status --json` lists more");
+    }
+}
+
+fn slashing_row(target: &SlashingTarget) -> Vec<String> {
+    let SlashingTarget { votes, quorum, .. } = target;
+    let payload = target.payload.map(|payload| format!(", payload {payload}")).unwrap_or_default();
+    let (more, stage) = match target.stage {
+        SlashingStage::Open => ("", "open"),
+        SlashingStage::Agreed => ("+", "agreed"),
+        SlashingStage::Vetoed => ("+", "vetoed"),
+    };
+    vec![
+        target.attester.map_or("see the admin port".to_owned(), |attester| attester.to_string()),
+        target.round.to_string(),
+        number(target.epoch),
+        // The staking token has 18 decimals, as ether does.
+        ether(target.amount).trim_end_matches('0').trim_end_matches('.').to_owned(),
+        format!("{votes}{more} of {quorum}"),
+        date(target.executable_from),
+        format!("{stage}{payload}"),
+    ]
 }
 
 fn tips(text: &mut StatusTextBuilder, tips: &L2Tips) {

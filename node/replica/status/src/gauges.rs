@@ -34,6 +34,7 @@ impl StatusGauges {
             metric::describe(metric::REPLICA);
             set_health(&status, streak);
             set_lag(&status);
+            set_slashing(&status);
             if let Some(since) = self.reads_l1_since {
                 set_l1_head(&status, since);
             }
@@ -66,6 +67,13 @@ fn set_lag(status: &ClusterStatus) {
             gauge!("ollin_member_lag_entries", "member" => member.id.to_string()).set(lag as f64);
         }
     }
+}
+
+/// Sets the gauges of slashing votes. They have no labels, so that their number does not grow with the attesters.
+fn set_slashing(status: &ClusterStatus) {
+    let (votes, quorum) = crate::slashing::most_endangered(&status.slashing).map_or((0, 0), |seat| (seat.votes, seat.quorum));
+    gauge!("ollin_slashing_votes").set(votes as f64);
+    gauge!("ollin_slashing_quorum").set(quorum as f64);
 }
 
 /// Sets the gauges of L1's head. Until L1 has answered, the block is 0 and its age is the time since `waits_since`, so that the

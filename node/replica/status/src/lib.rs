@@ -19,6 +19,7 @@ mod official;
 mod p2p;
 mod readiness;
 mod rollup;
+mod slashing;
 mod transactions;
 mod warnings;
 
@@ -131,6 +132,7 @@ pub struct StatusFeed {
     failover: FailoverWarnings,
     listed: watch::Sender<Option<ClusterFile>>,
     committee_warning: watch::Sender<Option<StatusWarning>>,
+    slashing: watch::Sender<slashing::SlashingReports>,
 }
 
 impl StatusFeed {
@@ -159,6 +161,7 @@ impl StatusFeed {
             failover: FailoverWarnings::default(),
             listed: watch::Sender::default(),
             committee_warning: watch::Sender::default(),
+            slashing: watch::Sender::default(),
         };
         feed.gather();
         StartedStatusFeed { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view, gauges } }
@@ -170,11 +173,13 @@ impl StatusFeed {
         let listed = members::read_cluster_file(self.sources.cluster_file.clone(), self.listed.clone());
         let StatusSources { chain, log, wants_p2p, .. } = &self.sources;
         let committee = committee::watch(chain.clone(), log.clone(), *wants_p2p, self.committee_warning.clone());
+        let slashing = slashing::watch(chain.clone(), log.clone(), self.slashing.clone());
         // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
             () = listed => {}
             () = committee => {}
+            () = slashing => {}
             () = self.gather_until(shutdown) => {}
         }
     }
@@ -217,6 +222,7 @@ impl StatusFeed {
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
         status.warnings.extend(rollup::warning(&self.sources, &self.cluster.borrow().warnings));
         status.warnings.extend(self.committee_warning.borrow().clone());
+        status.warnings.extend(self.slashing.borrow().values().flat_map(|report| report.warnings.clone()));
         status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
         status.warnings.extend(self.sources.votes.iter().flat_map(|votes| votes.warnings(view.phase)));
         if let Some(section) =
@@ -304,6 +310,7 @@ impl StatusFeed {
             official_nodes: official::section(&self.sources.log, self.sources.chain.as_ref(), self.sources.activity.as_ref()),
             search_progress: self.sources.chain.as_ref().map(|chain| chain.signers.progress()).unwrap_or_default(),
             votes: self.sources.votes.as_ref().map(Votes::status),
+            slashing: self.slashing.borrow().values().map(|report| report.section.clone()).collect(),
             publishers: self.publishers(),
             released: self.released(),
             halted: view.halted.clone(),

@@ -27,7 +27,7 @@ use crate::wait::until;
 use crate::world::World;
 
 /// The number of slots in a slashing round of the development L1's profile `votes`.
-const ROUND_SLOTS: u64 = 8;
+pub(super) const ROUND_SLOTS: u64 = 8;
 
 alloy::sol! {
     event VoteCast(uint256 indexed round, uint256 indexed slot, address indexed proposer);

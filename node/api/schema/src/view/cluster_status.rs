@@ -11,6 +11,7 @@ use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
 use super::official_nodes::OfficialNodesSection;
 use super::rollup::{RollupSummary, SearchProgress};
+use super::slashing::SlashingSection;
 use super::transactions::TransactionsSection;
 use super::votes::VotesSection;
 use super::warning_code::WarningCode;
@@ -75,6 +76,9 @@ pub struct ClusterStatus {
     /// The state of governance signals and slashing votes. Absent unless the replica builds blocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub votes: Option<VotesSection>,
+    /// The slashing votes against the cluster's attesters, for each rollup that it serves. Absent if the replica does not read L1.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slashing: Vec<SlashingSection>,
     /// The accounts that pay for L1 transactions, with their balances.
     pub publishers: Vec<PublisherBalance>,
     /// The last [`RECENT_SLOTS`] slots for which the cluster sent out signatures, oldest first.
@@ -97,17 +101,19 @@ pub struct ClusterStatus {
 
 /// The warnings whose messages the public port hides. Errors from L1 endpoints and remote signers contain host names, and
 /// warnings about official nodes quote what those nodes have sent.
-const ADMIN_ONLY_MESSAGES: [WarningCode; 5] = [
+const ADMIN_ONLY_MESSAGES: [WarningCode; 6] = [
     WarningCode::Signer,
     WarningCode::Archiver,
     WarningCode::ArchiveCopy,
     WarningCode::OfficialRefused,
     WarningCode::SharedLogin,
+    WarningCode::LoginKeysFile,
 ];
 const ON_THE_ADMIN_PORT: &str = "the admin port says why";
 
 impl ClusterStatus {
-    /// Returns the status for the public port, with replica addresses, endpoint URLs and error texts removed.
+    /// Returns the status for the public port, with replica addresses, endpoint URLs, error texts and the attesters that slashing
+    /// votes name removed.
     pub fn summary(&self) -> Self {
         let mut summary = self.clone();
         for member in &mut summary.members {
@@ -123,6 +129,10 @@ impl ClusterStatus {
             official.drained.clear();
             official.standby.clear();
             official.refusals.clear();
+        }
+        for section in &mut summary.slashing {
+            section.error = None;
+            section.targets.iter_mut().for_each(|target| target.attester = None);
         }
         for warning in &mut summary.warnings {
             if ADMIN_ONLY_MESSAGES.contains(&warning.code) {

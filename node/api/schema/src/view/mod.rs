@@ -13,6 +13,7 @@ mod official_nodes;
 mod p2p;
 mod quorum;
 mod rollup;
+mod slashing;
 mod transactions;
 mod votes;
 mod warning_code;
@@ -34,6 +35,7 @@ pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal, St
 pub use p2p::{AttestationTally, P2pSection};
 pub use quorum::{MEMBER_TIMEOUT_MS, QuorumLoss};
 pub use rollup::{RollupAdded, RollupSummary, SearchProgress};
+pub use slashing::{SlashingSection, SlashingStage, SlashingState, SlashingTarget};
 pub use transactions::{LastBlock, LastExecuted, PoolSection, ProofsSection, StateSection, TransactionsSection};
 pub use votes::{SignalState, VotesSection};
 pub use warning_code::WarningCode;

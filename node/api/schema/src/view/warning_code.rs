@@ -70,6 +70,12 @@ warning_codes! {
     /// For three slots, the [search for other signers](reference.md#the-search-for-other-signers) has not been able to follow a
     /// rollup. Another signer of your keys would go unnoticed, and no key is admitted. The message says what L1 lacks.
     SignerSearch = "signer_search",
+    /// Slashing votes against one of your attesters have reached a tenth of the quorum.
+    /// [See what you can still do](#votes-to-slash-an-attester).
+    SlashingVotes = "slashing_votes",
+    /// For three minutes, this replica has not been able to read a rollup's slashing contract, so votes against your attesters would
+    /// go unnoticed. The [full status](reference.md#status) gives the reason. Check the L1 endpoints.
+    SlashingUnreadable = "slashing_unreadable",
     /// This host's clock and the latest L1 block differ by more than a slot, or both were set back. Check NTP and the L1 endpoint.
     /// The skew can cost duties, and a clock that runs ahead [weakens the protection](reliability.md#not-promised) after a loss
     /// of data.
@@ -101,8 +107,8 @@ warning_codes! {
     /// The secret file names no node, so no node can log in. Restore
     /// [the lines of your nodes](official-nodes.md#secrets-and-tokens).
     SecretsRevoked = "secrets_revoked",
-    /// Within ten minutes, two node ids were stated with one login. The [full status](reference.md#status) names them. Give each
-    /// node a secret of its own.
+    /// Within ten minutes, two node ids were stated with one login, or one id with two logins in turns. The
+    /// [full status](reference.md#status) names them. Give each node a secret and an id of its own.
     SharedLogin = "shared_login",
     /// This replica cannot read the chain from L1. Check the L1 endpoints, and the sources of blobs and of transaction traces. If
     /// the cause is [an invalid checkpoint on L1](transactions.md#what-a-proposer-can-put-on-l1), you can only wait. For expired
@@ -168,6 +174,14 @@ warning_codes! {
     /// A key has left this replica's keystore, although its attester is not released. Put the key back, or run
     /// `ollin attester release`. If the key has moved to the official nodes, restart the replica.
     KeyRemoved = "key_removed",
+    /// The [hardware module](keys.md#keys-in-a-hardware-module) does not answer, has refused the PIN, or lacks a key. The message
+    /// says which. Keys outside the module still sign.
+    HardwareModule = "hardware_module",
+    /// The file that ties logins to their keys is invalid or missing, so its earlier restrictions still apply. The replica would
+    /// not start again. Its log names the fault.
+    LoginKeysFile = "login_keys_file",
+    /// Another replica ties logins to other keys than this one, or does not restrict them. Give all replicas the same file.
+    LoginKeysDiffer = "login_keys_differ",
     /// `OLLIN_AUTO_ADMIT` is set, but a new key was not admitted, for the reason in the message. A follower shows this warning
     /// only for a key in its keystore that has attested elsewhere.
     NotAdmitted = "not_admitted",

@@ -41,8 +41,7 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     counter(
         "ollin_attester_duties_total{attester,kind,result}",
-        "The duties of `ollin_duties_total` for each attester that is not released. It is served only at `/metrics/attesters` on \
-         the admin port.",
+        "The duties of `ollin_duties_total` for each attester that is not released. It is served only at `/metrics/attesters`.",
     ),
     gauge(
         "ollin_duties_missed_in_a_row{reason}",
@@ -63,6 +62,15 @@ pub static REPLICA: &[MetricSpec] = &[
         "The time that the leader waits for a follower to execute a block or checkpoint before the claim.",
     ),
     counter("ollin_votes_signed_total{kind}", "Votes that this replica signed, by `kind`: `governance` or `slashing`."),
+    gauge(
+        "ollin_slashing_votes",
+        "The [slashing votes](trouble.md#votes-to-slash-an-attester) against the cluster's attester that is nearest to being \
+         slashed, on any rollup. Vetoed rounds do not count.",
+    ),
+    gauge(
+        "ollin_slashing_quorum",
+        "The number of votes that slashes the attester of `ollin_slashing_votes`, or 0 without votes.",
+    ),
     counter("ollin_attempts_total", "L1 transactions that this replica recorded for sending while it was the leader."),
     counter("ollin_checkpoints_landed_total", "The cluster's checkpoints that reached L1 while this replica was the leader."),
     gauge("ollin_publisher_balance_ether{publisher}", "Each publisher's balance. A replica that only signs has no such metric."),
