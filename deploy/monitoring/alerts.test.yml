@@ -275,6 +275,26 @@ tests:
         exp_samples: [{labels: '{cluster="rare"}', value: 1}]
       - {expr: 'count(ALERTS{alertname="OllinProposalMissed"})', eval_time: 70m, exp_samples: []}
 
+  - name: slashing votes warn at a tenth of the quorum and page at half, until the round closes, and a single vote never alerts
+    interval: 1m
+    input_series:
+      - {series: 'ollin_slashing_votes{cluster="mainnet", instance="a"}', values: 0 6 7 32 33x12 0}
+      - {series: 'ollin_slashing_quorum{cluster="mainnet", instance="a"}', values: 0 65x15 0}
+      - {series: 'ollin_warning{cluster="mainnet", instance="a", code="slashing_votes"}', values: _ _ 1x14 stale}
+      - {series: 'ollin_slashing_votes{cluster="mainnet", instance="restarted"}', values: 0x17}
+      - {series: 'ollin_slashing_quorum{cluster="mainnet", instance="restarted"}', values: 0x17}
+      - {series: 'ollin_slashing_votes{cluster="small", instance="b"}', values: 1x17}
+      - {series: 'ollin_slashing_quorum{cluster="small", instance="b"}', values: 2x17}
+    promql_expr_test:
+      - {expr: &slashing 'count by (alertname, severity, cluster) (ALERTS{alertstate="firing", cluster!=""})', eval_time: 1m, exp_samples: []}
+      - {expr: *slashing, eval_time: 2m, exp_samples: [&tenth {labels: '{alertname="OllinSlashingVotes", severity="warning", cluster="mainnet"}', value: 1}]}
+      - {expr: *slashing, eval_time: 3m, exp_samples: [*tenth]}
+      - expr: *slashing
+        eval_time: 4m
+        exp_samples: &half [*tenth, {labels: '{alertname="OllinSlashingLikely", severity="critical", cluster="mainnet"}', value: 1}]
+      - {expr: *slashing, eval_time: 16m, exp_samples: *half}
+      - {expr: *slashing, eval_time: 17m, exp_samples: []}
+
   - name: the first refusal of a transaction pages, and a wrong password does not
     interval: 1m
     input_series:

@@ -1,7 +1,7 @@
 # Prometheus alert rules for Ollin. docs/operate.md#monitor explains how to use them.
 #
 # The rules expect the replicas in the scrape job `ollin`. To watch several clusters, give each cluster's targets a label `cluster`.
-# An alert is `critical` if duties are being lost or soon will be, and a `warning` if it can wait for working hours.
+# An alert is `critical` if duties or stake are being lost or soon will be, and a `warning` if it can wait for working hours.
 groups:
   - name: ollin
     rules:
@@ -78,6 +78,21 @@ groups:
           summary: An attester's key has attested outside the cluster, which still signs with it.
           runbook: docs/trouble.md#a-key-signs-elsewhere
 
+      # Any proposer can cast one vote against anybody, so a single vote never alerts, however small the quorum is.
+      - alert: OllinSlashingVotes
+        expr: max by (cluster) (ollin_slashing_votes > 1 and 10 * ollin_slashing_votes >= ollin_slashing_quorum)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} votes ask to slash an attester, which is at least a tenth of the quorum."
+          runbook: docs/trouble.md#votes-to-slash-an-attester
+
+      - alert: OllinSlashingLikely
+        expr: max by (cluster) (ollin_slashing_votes > 1 and 2 * ollin_slashing_votes >= ollin_slashing_quorum)
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} votes ask to slash an attester, which is at least half of the quorum."
+          runbook: docs/trouble.md#votes-to-slash-an-attester
+
       - alert: OllinPortsClosed
         expr: max by (cluster) (ollin_ports_open) == 0
         for: 30s
@@ -121,7 +136,7 @@ groups:
 
       # The codes that are left out have alerts of their own.
       - alert: OllinWarning
-        expr: ollin_warning{code!~"frozen|missed_duties|no_leader|other_signer|publisher_balance"}
+        expr: ollin_warning{code!~"frozen|missed_duties|no_leader|other_signer|publisher_balance|slashing_votes"}
         for: 10m
         labels: {severity: warning}
         annotations:
