@@ -19,7 +19,7 @@ use ollin_admin_service::KeyAdmission;
 use ollin_archive_copy::CopyStatus;
 use ollin_config::NodeConfig;
 use ollin_consensus::{SigningLog, require_unused};
-use ollin_drop_in::Ports;
+use ollin_drop_in::{Ports, report_absent_ports};
 use ollin_duty_monitor::audit_file::AuditFiles;
 use ollin_duty_monitor::missed::DutyFeeds;
 use ollin_keystore::{Keystore, KeystoreError, KeystorePurpose, OutletRecord, UnboundKeystore};
@@ -201,6 +201,9 @@ impl ReplicaRuntime {
         let to_start_anew = self.watch_for_restart(chain.clone(), archive_copy.clone());
 
         let Self { config, log, tasks, shutdown } = self;
+        if activity.is_none() {
+            spawn(tasks, "absent ports", ok(shutdown.clone().run_until_cancelled_owned(report_absent_ports(log.clone()))));
+        }
         let status = StatusFeed::start(ollin_status::StatusSources {
             log: log.clone(),
             chain: chain.clone(),

@@ -4,6 +4,7 @@
 mod calls;
 mod connections;
 mod error_classes;
+mod login_keys;
 mod probe;
 mod rules;
 mod statements;
@@ -29,6 +30,7 @@ const PROTECTION_SETTINGS: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("ports", &[]);
+    login_keys::run_scenario(site, &mut outcome).await?;
     rules::check_late_replica(site, &mut outcome).await?;
     let keys = [0, 1, 2, 4].map(attester);
     let (mut earlier, mut later) = (TestCluster::prepare(site, "4", &keys).await?, TestCluster::prepare(site, "5", &keys).await?);

@@ -10,6 +10,7 @@ use crate::section::{ClusterConfig, RpcConfig};
 
 const DATABASE: &str = "ports.database_port";
 const SIGNER: &str = "ports.signer_port";
+const LOGIN_KEYS: &str = "ports.login_keys_file";
 const FILES: [&str; 3] = ["ports.secret_file", "ports.certificate", "ports.key"];
 
 /// Reads the settings of the database port and the signer port. Returns `None` if both ports are off.
@@ -22,6 +23,7 @@ pub(crate) fn read(
     let [database_port, signer_port] = [DATABASE, SIGNER].map(|key| reader.optional(key, parse::port));
     let [secret_file, certificate, key] = FILES.map(|key| reader.optional(key, parse::path));
     let schema_file = reader.optional("ports.schema_file", parse::path);
+    let login_keys_file = reader.optional(LOGIN_KEYS, parse::path);
     let mut taken: Vec<_> =
         rpc.iter().flat_map(|rpc| [("rpc.port", rpc.public.port()), ("rpc.admin_port", rpc.admin.port())]).collect();
     for (setting, port) in [(DATABASE, database_port), (SIGNER, signer_port)] {
@@ -39,7 +41,13 @@ pub(crate) fn read(
         taken.push((setting, port));
     }
     database_port.or(signer_port)?;
-    Some(PortsConfig { listen: listen?, database_port, signer_port, secret_file, schema_file, certificate, key })
+    if login_keys_file.is_some() && !reader.is_set("ports.secret_file") {
+        reader.refuse(
+            LOGIN_KEYS,
+            ExpectedValue::rule("this setting only together with a secrets file").remedy("set OLLIN_PORTS_SECRET_FILE"),
+        );
+    }
+    Some(PortsConfig { listen: listen?, database_port, signer_port, secret_file, schema_file, login_keys_file, certificate, key })
 }
 
 /// Reads the caps on the L1 transactions that the signer port signs.

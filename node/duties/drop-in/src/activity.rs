@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_consensus::{LoginName, NodeId};
-use ollin_protocol::units::Slot;
+use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;
 
 use crate::node_events::NodeEvents;
 use crate::standby::StandbyReason;
-use crate::stated_ids::{SharedLogin, StatedIds};
+use crate::stated_ids::{SharedId, SharedLogin, StatedIds};
 
 /// The maximum number of official nodes tracked. Nodes choose their own names, so beyond this limit the node that has been silent
 /// longest is dropped.
@@ -54,6 +54,11 @@ pub struct PortActivitySnapshot {
     pub has_exposed_publisher: bool,
     /// The logins that have recently stated two node ids.
     pub shared_logins: Vec<SharedLogin>,
+    pub shared_id: Option<SharedId>,
+    /// The reason why the login keys file cannot be loaded, if it cannot. Its last valid version is then still in effect.
+    pub login_keys_fault: Option<String>,
+    /// The replicas that do not restrict the logins as this replica does.
+    pub other_login_keys: Vec<ReplicaId>,
     /// The nodes that are drained or that any replica has heard recently, each with the reason if it is on standby.
     pub standby: BTreeMap<String, Option<StandbyReason>>,
 }
@@ -92,6 +97,8 @@ struct ActivityTable {
     exposed_logins: Vec<String>,
     has_exposed_publisher: bool,
     stated_ids: StatedIds,
+    login_keys_fault: Option<String>,
+    other_login_keys: Vec<ReplicaId>,
     standby: BTreeMap<String, Option<StandbyReason>>,
 }
 
@@ -120,6 +127,9 @@ impl PortActivity {
             exposed_logins: book.exposed_logins.clone(),
             has_exposed_publisher: book.has_exposed_publisher,
             shared_logins: book.stated_ids.shared(Instant::now()),
+            shared_id: book.stated_ids.shared_id(Instant::now()),
+            login_keys_fault: book.login_keys_fault.clone(),
+            other_login_keys: book.other_login_keys.clone(),
             standby: book.standby.clone(),
         }
     }
@@ -165,6 +175,17 @@ impl PortActivity {
 
     pub(crate) fn set_exposed_publisher(&self, has_exposed_publisher: bool) {
         self.table.lock().has_exposed_publisher = has_exposed_publisher;
+    }
+
+    pub(crate) fn set_login_keys_fault(&self, fault: Option<String>) {
+        let before = std::mem::replace(&mut self.table.lock().login_keys_fault, fault.clone());
+        if let Some(fault) = fault.filter(|fault| before.as_ref() != Some(fault)) {
+            tracing::warn!("{fault}. The earlier restrictions stay in effect");
+        }
+    }
+
+    pub(crate) fn set_other_login_keys(&self, replicas: Vec<ReplicaId>) {
+        self.table.lock().other_login_keys = replicas;
     }
 
     /// Replaces the list of nodes with their reasons for standby, updates their metrics, and logs each change.
@@ -252,6 +273,8 @@ impl Default for ActivityTable {
             exposed_logins: Vec::new(),
             has_exposed_publisher: false,
             stated_ids: StatedIds::default(),
+            login_keys_fault: None,
+            other_login_keys: Vec::new(),
             standby: BTreeMap::new(),
         }
     }

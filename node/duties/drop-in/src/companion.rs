@@ -99,7 +99,7 @@ impl Companion {
     /// [`CompanionError`] names the setting that cannot be used.
     pub async fn open(config: &CompanionConfig, render_metrics: RenderMetrics) -> Result<Self, CompanionError> {
         let shared = CompanionState {
-            access: Arc::new(AccessControl { tls: None, secrets: Some(config.secrets()?) }),
+            access: Arc::new(AccessControl { tls: None, secrets: Some(config.secrets()?), login_keys: None }),
             database_name: config.database_name.clone(),
             forwarder: Forwarder::new(config.replicas()?),
             activity: PortActivity::default(),

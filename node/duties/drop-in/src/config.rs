@@ -12,6 +12,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::database::{NodeSchemas, SchemaFile, SchemaFileError};
 use crate::listener::AccessControl;
+use crate::login_keys::{LoginKeys, LoginKeysError};
 use crate::secrets::{Secrets, SecretsError};
 
 const SECRET_FILE: &str = "OLLIN_PORTS_SECRET_FILE";
@@ -33,6 +34,8 @@ pub struct PortsConfig {
     /// The file with the nodes' schema versions (`OLLIN_PORTS_SCHEMA_FILE`). If `None`, it is the file `schemas` beside the
     /// secrets file, which need not exist.
     pub schema_file: Option<PathBuf>,
+    /// The file with the keys that each login may use (`OLLIN_PORTS_LOGIN_KEYS_FILE`). If `None`, every login may use all keys.
+    pub login_keys_file: Option<PathBuf>,
     /// The PEM file with the certificate chain (`OLLIN_PORTS_CERTIFICATE`). If set, both ports require TLS.
     pub certificate: Option<PathBuf>,
     /// The PEM file with the certificate's private key (`OLLIN_PORTS_KEY`).
@@ -61,13 +64,15 @@ pub enum PortsError {
     Secrets { path: PathBuf, source: SecretsError },
     #[error(transparent)]
     Schemas(#[from] SchemaFileError),
+    #[error(transparent)]
+    LoginKeys(#[from] LoginKeysError),
     /// The address is already in use, or does not belong to this host.
     #[error("cannot listen on {address}: stop the process that listens there, or change {setting}")]
     Listen { setting: &'static str, address: SocketAddr, source: io::Error },
 }
 
 impl PortsConfig {
-    /// Validates the secrets file and the TLS files as startup would, without binding the addresses.
+    /// Validates the secrets file, the login keys file and the TLS files as startup would, without binding the addresses.
     ///
     /// # Errors
     /// Returns a [`PortsError`] if a required setting is missing or a file cannot be used. A secrets file that names no node is
@@ -83,7 +88,11 @@ impl PortsConfig {
         self.require_protection()?;
         let secrets =
             |path: &Path| Secrets::open(path, usize::MAX).map_err(|source| PortsError::Secrets { path: path.to_owned(), source });
-        Ok(AccessControl { tls: self.tls()?, secrets: self.secret_file.as_deref().map(secrets).transpose()? })
+        Ok(AccessControl {
+            tls: self.tls()?,
+            secrets: self.secret_file.as_deref().map(secrets).transpose()?,
+            login_keys: self.login_keys_file.as_deref().map(LoginKeys::open).transpose()?,
+        })
     }
 
     pub(crate) fn schemas(&self) -> NodeSchemas {

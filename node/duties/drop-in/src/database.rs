@@ -79,7 +79,9 @@ pub(crate) async fn admit(
     let admission = async {
         let LoggedIn { login, kind, names } =
             guest.run_step(login::log_in(&mut wire, access, database)).await.ok_or(CloseReason::Closed)??;
-        let place = guest.into_connection_permit().ok_or(SqlError::TooManyConnections)?;
+        let separate_login = access.separate_login(login.as_ref());
+        let refusal = if separate_login.is_some() { SqlError::TooManyConnectionsOfLogin } else { SqlError::TooManyConnections };
+        let place = guest.into_connection_permit(separate_login).ok_or(refusal)?;
         login::welcome(&mut wire).await?;
         Ok(DatabaseClient { peer, login, kind, names, _place: place })
     };
@@ -106,11 +108,16 @@ pub(crate) fn report(activity: &PortActivity, peer: SocketAddr, error: &SqlError
 }
 
 impl DatabaseClient {
-    /// Fails if the client's secret has been removed from the secrets file since the client logged in.
-    pub(crate) fn require_listed(&self, access: &AccessControl) -> Result<(), SqlError> {
-        let is_revoked =
-            access.secrets.as_ref().zip(self.login.as_ref()).is_some_and(|(secrets, login)| !secrets.still_has(login));
-        if is_revoked { Err(SqlError::Login) } else { Ok(()) }
+    /// Fails if the client's secret has been removed from the secrets file since the client logged in. If the name decides which
+    /// keys a client may use, the secret must also still belong to that name.
+    pub(crate) fn require_current_secret(&self, access: &AccessControl) -> Result<(), SqlError> {
+        let Some((secrets, login)) = access.secrets.as_ref().zip(self.login.as_ref()) else { return Ok(()) };
+        let is_listed = if access.login_keys.is_some() {
+            secrets.login(login.name()).as_ref() == Some(login)
+        } else {
+            secrets.still_has(login)
+        };
+        if is_listed { Ok(()) } else { Err(SqlError::Login) }
     }
 }
 
@@ -133,14 +140,15 @@ async fn answer_statements(
             Ok(SessionAction::Read) => continue,
             Ok(SessionAction::End) => return Ok(()),
             Ok(SessionAction::Execute(portal)) => {
-                client.require_listed(access)?;
+                client.require_current_secret(access)?;
                 if client.kind == ClientKind::Companion && matches!(*portal.statement, Statement::Harmless(_)) {
                     // A companion probes with `SELECT 1` every second. A failed probe does not affect any duty, so it is not
                     // counted as a refusal.
                     session.conclude(execute::probe(service, &state.schemas, &portal).await, &mut wire.outbox);
                     continue;
                 }
-                let execution = execute::execute(service, &state.schemas, &portal, client.login.as_ref().map(Login::holder_name));
+                let (login, keys) = (client.login.as_ref().map(Login::holder_name), access.keys_of(client.login.as_ref()));
+                let execution = execute::execute(service, &state.schemas, &portal, (login, &keys));
                 if matches!(*portal.statement, Statement::Insert { .. }) {
                     // A claim may wait for seconds, on standby or for its slot. If it were granted after its node has gone,
                     // nobody would sign the duty.

@@ -21,6 +21,7 @@
 //!
 //! - A node is permitted to sign, and a key is used for a duty, only with an [`ollin_consensus::Grant`].
 //! - A statement that permits signing is accepted only if every part of it is understood.
+//! - With a login keys file, a request for a key of another login is refused before it reaches the signing log or the keystore.
 //! - The preference for a healthy node (`standby`) only delays a claim.
 //! - No SQL statement removes slashing protection.
 //! - A replica waits less than four seconds in total for one request.
@@ -37,6 +38,7 @@ mod database;
 mod drain;
 mod exchange;
 mod listener;
+mod login_keys;
 mod node_events;
 mod ports;
 mod secrets;
@@ -52,9 +54,10 @@ pub use database::{
     CheckedStatement, ReleaseCheck, SchemaFileError, StatementMeaning, database_name, family_of_schema, is_known_column,
 };
 pub use drain::DRAIN_TIMEOUT;
+pub use login_keys::{LoginKeysError, report_absent_ports};
 pub use ollin_keystore::SpendingLimits;
 pub use ports::Ports;
 pub use secrets::signer_token;
 pub use signing_service::PortsContext;
 pub use standby::{CONTESTED_DUTIES, NodeTimetable, StandbyReason};
-pub use stated_ids::SharedLogin;
+pub use stated_ids::{SharedId, SharedLogin};

@@ -1,5 +1,6 @@
 //! A listening socket that can be closed and reopened, with limits on its authenticated and unauthenticated connections.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -7,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ollin_tcp::{WaitingConnection, WaitingConnections, open_files};
+use parking_lot::Mutex;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -16,10 +18,14 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsAcceptor;
 
 use crate::activity::PortActivity;
-use crate::secrets::Secrets;
+use crate::login_keys::{AllowedKeys, LoginKeys};
+use crate::secrets::{Login, Secrets};
 
 /// The maximum number of authenticated connections per port.
 pub(crate) const MAX_CONNECTIONS: usize = 256;
+/// The maximum number of connections of one login per port, which replaces [`MAX_CONNECTIONS`] if there is a login keys file. A
+/// companion uses up to 48 for its node's requests.
+pub(crate) const MAX_CONNECTIONS_PER_LOGIN: usize = 64;
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The TCP keep-alive settings. Idle connections are never closed otherwise, so keep-alive is what frees the connections of a
 /// host that has vanished.
@@ -33,16 +39,17 @@ pub(crate) struct PortListener {
     /// The address on which [`Self::open`] listens. `None` if the port is disabled or is never reopened.
     address: Option<SocketAddr>,
     socket: Option<TcpListener>,
-    connection_permits: Arc<Semaphore>,
+    connection_permits: Arc<ConnectionPermits>,
     /// The unauthenticated connections. They are counted separately, so that unknown clients cannot lock the nodes out.
     pending_logins: WaitingConnections,
     max_pending_logins: usize,
 }
 
-/// The TLS configuration and the secrets that control access to the ports.
+/// The TLS configuration, the secrets and the keys of each login, which control access to the ports.
 pub(crate) struct AccessControl {
     pub(crate) tls: Option<TlsAcceptor>,
     pub(crate) secrets: Option<Secrets>,
+    pub(crate) login_keys: Option<LoginKeys>,
 }
 
 /// A newly accepted connection that has not authenticated yet.
@@ -56,8 +63,12 @@ pub(crate) struct AcceptedConnection {
 pub(crate) struct LoginPermit {
     waiting: WaitingConnection,
     deadline: Instant,
-    connection_permits: Arc<Semaphore>,
+    connection_permits: Arc<ConnectionPermits>,
 }
+
+/// The permits of one port's authenticated connections, by the login that has a limit of its own. All other clients share the
+/// entry `None`. The lock is held for one lookup.
+type ConnectionPermits = Mutex<BTreeMap<Option<String>, Arc<Semaphore>>>;
 
 /// A client's or a replica's connection, either plain TCP or TLS.
 pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -69,7 +80,7 @@ impl PortListener {
         Self {
             address,
             socket: None,
-            connection_permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+            connection_permits: Arc::default(),
             pending_logins: WaitingConnections::default(),
             max_pending_logins: open_files::connections_per_listener(),
         }
@@ -122,7 +133,17 @@ impl PortListener {
 }
 
 impl AccessControl {
-    /// Reloads the secrets file every second, so that a secret can be rotated without a restart.
+    /// Returns the keys that `login` may use now. Call it for each request, so that a change reaches open connections too.
+    pub(crate) fn keys_of(&self, login: Option<&Login>) -> AllowedKeys {
+        self.login_keys.as_ref().map_or(AllowedKeys::All, |keys| keys.of(login.map_or("", Login::name)))
+    }
+
+    /// Returns the name of `login` if logins are kept apart, so that each has its own limit on connections.
+    pub(crate) fn separate_login(&self, login: Option<&Login>) -> Option<String> {
+        self.login_keys.as_ref().and(login).map(|login| login.name().to_owned())
+    }
+
+    /// Reloads the secrets file and the login keys file every second, so that they can change without a restart.
     pub(crate) async fn refresh_forever(self: &Arc<Self>, activity: &PortActivity) -> Infallible {
         loop {
             sleep(SECRETS_RELOAD_INTERVAL).await;
@@ -130,6 +151,10 @@ impl AccessControl {
             if let Ok(Some(Err(error))) = spawn_blocking(move || access.secrets.as_ref().map(Secrets::refresh)).await {
                 let what = format!("the changed OLLIN_PORTS_SECRET_FILE, so the previous secrets stay in effect: {error}");
                 activity.record_refusal("secret_file", &what);
+            }
+            let access = Arc::clone(self);
+            if let Ok(Some(reloaded)) = spawn_blocking(move || access.login_keys.as_ref().map(LoginKeys::refresh)).await {
+                activity.set_login_keys_fault(reloaded.err().map(|error| error.to_string()));
             }
             activity.set_all_revoked(self.secrets.as_ref().is_some_and(Secrets::is_empty));
             activity.set_exposed_logins(self.secrets.iter().flat_map(Secrets::exposed).collect());
@@ -148,9 +173,13 @@ impl LoginPermit {
         }
     }
 
-    /// Exchanges this permit for that of an authenticated connection. Returns `None` if the port is at its connection limit.
-    pub(crate) fn into_connection_permit(self) -> Option<OwnedSemaphorePermit> {
-        self.connection_permits.try_acquire_owned().ok()
+    /// Exchanges this permit for that of an authenticated connection. Returns `None` at the connection limit, which is that of
+    /// `separate_login` if there is one, and otherwise that of the port.
+    pub(crate) fn into_connection_permit(self, separate_login: Option<String>) -> Option<OwnedSemaphorePermit> {
+        let limit = if separate_login.is_some() { MAX_CONNECTIONS_PER_LOGIN } else { MAX_CONNECTIONS };
+        let mut by_login = self.connection_permits.lock();
+        by_login.retain(|_, permits| Arc::strong_count(permits) > 1);
+        Arc::clone(by_login.entry(separate_login).or_insert_with(|| Arc::new(Semaphore::new(limit)))).try_acquire_owned().ok()
     }
 }
 
@@ -174,7 +203,7 @@ mod tests {
         let mut must_go = |number: usize| guests[number].run_step(std::future::pending::<()>()).now_or_never().is_some();
         assert!(must_go(0) && !must_go(1));
         let seated: Vec<_> =
-            (0..=MAX_CONNECTIONS).filter_map(|_| listener.issue_login_permit(client).into_connection_permit()).collect();
+            (0..=MAX_CONNECTIONS).filter_map(|_| listener.issue_login_permit(client).into_connection_permit(None)).collect();
         assert_eq!(seated.len(), MAX_CONNECTIONS);
     }
 }

@@ -224,14 +224,27 @@ pub fn signer_token(secret: &str) -> String {
     hex::encode(Sha256::new().chain_update(TOKEN_LABEL).chain_update(secret).finalize())
 }
 
+pub(crate) fn is_name(word: &str) -> bool {
+    is_plain(word) && word.len() <= 63
+}
+
+/// Splits a file into lines. Unlike [`str::lines`], it also ends a line at a lone carriage return, which would otherwise turn all
+/// that follows a comment into a part of that comment.
+pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
+    text.split("\r\n").flat_map(|lines| lines.split(['\r', '\n']))
+}
+
+fn is_plain(word: &str) -> bool {
+    word.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'))
+}
+
 fn parse(text: &str) -> Result<BTreeMap<&str, &str>, SecretsError> {
-    let is_plain = |word: &str| word.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'));
     let mut secrets = BTreeMap::new();
-    for (line, text) in (1..).zip(text.lines()) {
+    for (line, text) in (1..).zip(lines(text)) {
         let words: Vec<_> = text.split_whitespace().take_while(|word| !word.starts_with('#')).take(3).collect();
         let rule = match words[..] {
             [] => continue,
-            [name, _] if !is_plain(name) || name.len() > 63 => "a name is up to 63 of the characters A-Za-z0-9_-",
+            [name, _] if !is_name(name) => "a name is up to 63 of the characters A-Za-z0-9_-",
             [_, secret] if !is_plain(secret) || !(32..=128).contains(&secret.len()) => {
                 "a secret is 32 to 128 of the characters A-Za-z0-9_-, as `openssl rand -hex 32` prints one"
             }
@@ -251,6 +264,13 @@ mod tests {
 
     const OLD: &str = "0123456789abcdef0123456789abcdef";
     const NEW: &str = "fedcba9876543210fedcba9876543210_-";
+
+    #[test]
+    fn a_comment_ends_at_every_kind_of_line_end() {
+        for end in ["\n", "\r\n", "\r"] {
+            assert_eq!(parse(&format!("# nodes{end}a {OLD} # first{end}b {NEW}{end}")).unwrap(), [("a", OLD), ("b", NEW)].into());
+        }
+    }
 
     #[test]
     fn reloading_the_secrets_file_replaces_secrets_unless_the_file_is_invalid() {

@@ -37,7 +37,7 @@ impl SignerBackend for SigningService {
     async fn answer(&self, caller: &Caller, body: Bytes) -> (StatusCode, Bytes) {
         let (id, call) = call::read(&body);
         if let (ClientKind::Companion, Ok(SignerCall::Accounts | SignerCall::Probe)) = (caller.kind, &call)
-            && let Err(error) = self.require_some_key()
+            && let Err(error) = self.require_some_key(&caller.keys)
         {
             // A companion probes with this call every second. A failed probe does not affect any duty, so it is not counted as a
             // refusal.
@@ -83,14 +83,21 @@ async fn execute(service: &SigningService, caller: &Caller, call: SignerCall) ->
     let signature = match call {
         SignerCall::Probe => return Ok(json!([])),
         SignerCall::Accounts => {
+            caller.keys.require_listed()?;
             let accounts = service.accounts().into_iter().chain(publishing::senders(service));
-            return Ok(accounts.map(|address| format!("{address:#x}")).collect());
+            return Ok(accounts.filter(|address| caller.keys.contains(address)).map(|address| format!("{address:#x}")).collect());
         }
         SignerCall::SignTransaction(transaction) => {
             return Ok(publishing::sign(service, caller, &transaction).await?.to_string().into());
         }
-        SignerCall::Sign(attester, hash) => message::sign_hash(service, attester, hash).await?,
-        SignerCall::SignTypedData(attester, text) => message::sign_typed_data(service, attester, &text).await?,
+        SignerCall::Sign(attester, hash) => {
+            caller.keys.require(attester)?;
+            message::sign_hash(service, attester, hash).await?
+        }
+        SignerCall::SignTypedData(attester, text) => {
+            caller.keys.require(attester)?;
+            message::sign_typed_data(service, attester, &text).await?
+        }
     };
     metrics::counter!("ollin_official_signatures_total").increment(1);
     Ok(signature.to_string().into())

@@ -4,14 +4,16 @@
 use std::time::Duration;
 
 use ollin_consensus::{RulesVersion, SigningLog, Usage};
-use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedLogin, database_name};
+use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedId, SharedLogin, database_name};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
 use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode, StatusWarning, WarningCode};
+use ollin_text::comma_separated;
 
 /// The codes of the refusals of official nodes' duties that recur until an operator acts, and therefore cause a status warning.
 /// Other refusals are temporary, have their own warning, or can be triggered by anyone who connects.
-const PERSISTENT_REFUSALS: [&str; 13] = [
+const PERSISTENT_REFUSALS: [&str; 14] = [
+    "login_keys",
     "transaction",
     "unbound",
     "native",
@@ -29,6 +31,8 @@ const PERSISTENT_REFUSALS: [&str; 13] = [
 /// The time for which the status keeps warning after an official node's duty was last refused for a reason that only an operator
 /// can fix, in milliseconds.
 const WARNING_DURATION_MS: u64 = 600_000;
+/// The same time for a faulty file. Its fault is noted anew every second, so the warning can end soon after the file is corrected.
+const FILE_WARNING_DURATION_MS: u64 = 10_000;
 
 /// Returns the status section about official nodes. Returns `None` if no port for them is configured and the cluster does not
 /// sign for any.
@@ -104,7 +108,10 @@ pub(crate) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<Statu
         .iter()
         .map(|reason| (WarningCode::PortsClosed, format!("official nodes cannot connect here: {reason}")));
     let is_warned = |refusal: &&OfficialRefusal| {
-        PERSISTENT_REFUSALS.contains(&refusal.reason.as_str()) && now_ms.saturating_sub(refusal.last_ms) < WARNING_DURATION_MS
+        let reason = refusal.reason.as_str();
+        let duration_ms =
+            if matches!(reason, "secret_file" | "schema_file") { FILE_WARNING_DURATION_MS } else { WARNING_DURATION_MS };
+        PERSISTENT_REFUSALS.contains(&reason) && now_ms.saturating_sub(refusal.last_ms) < duration_ms
     };
     let refused = section.refusals.iter().filter(is_warned).map(|refusal| (WarningCode::OfficialRefused, refusal.last.clone()));
     let early = section.asked_early_ms.map(|early_ms| {
@@ -130,13 +137,32 @@ pub(crate) fn login_warnings(activity: &PortActivitySnapshot) -> Vec<StatusWarni
              give each node a line of its own in OLLIN_PORTS_SECRET_FILE"
         ),
     });
+    let shared = shared.chain(activity.shared_id.iter().map(|SharedId { id, logins: [first, second] }| StatusWarning {
+        code: WarningCode::SharedLogin,
+        message: format!(
+            "the logins {first} and {second} both state the node id {id}, so draining one node would drain both: give each node \
+             a VALIDATOR_HA_NODE_ID of its own"
+        ),
+    }));
     let exposed = activity.has_exposed_publisher.then(|| {
         let message = "L1 transactions were signed for a node whose secret appears in its signer's URL, so a reader of that node's \
                        log can claim duties and spend OLLIN_MAX_DAILY_FEES_ETH. This replica's log names the node: replace its \
                        secret, and write its signer token into the URL of a companion";
         StatusWarning { code: WarningCode::SecretInUrl, message: message.to_owned() }
     });
-    revoked.into_iter().chain(shared).chain(exposed).collect()
+    let invalid = activity.login_keys_fault.iter().map(|fault| StatusWarning {
+        code: WarningCode::LoginKeysFile,
+        message: format!("{fault}. The earlier restrictions stay in effect, but this replica cannot start again"),
+    });
+    let differing = (!activity.other_login_keys.is_empty()).then(|| StatusWarning {
+        code: WarningCode::LoginKeysDiffer,
+        message: format!(
+            "the logins do not have the same keys here as at replica {}, or it does not say which they have: give all replicas the \
+             same OLLIN_PORTS_LOGIN_KEYS_FILE, and a release that knows this setting",
+            comma_separated(&activity.other_login_keys)
+        ),
+    });
+    revoked.into_iter().chain(shared).chain(exposed).chain(invalid).chain(differing).collect()
 }
 
 /// Returns the releases of `family` whose SQL statements the database port supports.
@@ -170,6 +196,8 @@ mod tests {
             ..OfficialNodesSection::default()
         };
         assert_eq!(warnings(&section, 5 + WARNING_DURATION_MS), []);
+        let corrected = OfficialNodesSection { refusals: ["secret_file", "schema_file"].map(refusal).into(), ..section.clone() };
+        assert_eq!([6, 5 + FILE_WARNING_DURATION_MS].map(|now_ms| warnings(&corrected, now_ms).len()), [2, 0]);
         let warnings = warnings(&section, 6);
         assert_eq!(warnings, [StatusWarning { code: WarningCode::OfficialRefused, message: "unbound at 192.0.2.1".to_owned() }]);
         let public = ClusterStatus { official_nodes: Some(section), warnings, ..ClusterStatus::default() }.summary();

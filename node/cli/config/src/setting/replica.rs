@@ -102,6 +102,15 @@ pub(crate) static SETTINGS: SettingsTable = &[
         .switch()
         .flag("reset-admin-api-key")
         .default("false"),
+    text(
+        "rpc.metrics_key_hash",
+        "OLLIN_METRICS_KEY_HASH",
+        Portable,
+        "The SHA-256 hash of the metrics key, as 64 lower-case hexadecimal digits. That key only reads \
+         [`/metrics/attesters`](operate.md#metrics-of-each-attester) on the public port.",
+    )
+    .hidden()
+    .when_unset("only the admin port serves that route"),
     text("l1.rpc_urls", "ETHEREUM_HOSTS", Endpoints, "The L1 execution endpoints, in order of preference.")
         .urls()
         .flag("l1-rpc-urls"),
@@ -615,6 +624,14 @@ pub(crate) static SETTINGS: SettingsTable = &[
          for all other nodes. The file is read again when it changes.",
     )
     .when_unset("`schemas` beside the secrets file, if it exists"),
+    text(
+        "ports.login_keys_file",
+        "OLLIN_PORTS_LOGIN_KEYS_FILE",
+        InputFile,
+        "A file with lines `NAME ADDRESS...` that [tie each login to its attesters and publishers](customers.md). A login that is \
+         not listed can use nothing. The file is read again when it changes.",
+    )
+    .when_unset("every login may use all keys"),
     text(
         "ports.certificate",
         "OLLIN_PORTS_CERTIFICATE",

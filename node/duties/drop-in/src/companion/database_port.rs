@@ -34,7 +34,7 @@ async fn forward_requests(wire: &mut PgConnection, client: &DatabaseClient, shar
     loop {
         shared.last_use.touch();
         let request = read_request(wire).await?;
-        client.require_listed(&shared.access)?;
+        client.require_current_secret(&shared.access)?;
         if client.kind == ClientKind::Companion {
             // Refuse requests from a companion. If a companion's own port were configured as a replica, it would forward each
             // request to itself forever.

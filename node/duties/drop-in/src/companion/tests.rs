@@ -80,7 +80,11 @@ impl CompanionFixture {
         let secrets = NamedTempFile::new().unwrap();
         std::fs::write(secrets.path(), format!("node-1 {SECRET}")).unwrap();
         let shared = Arc::new(CompanionState {
-            access: Arc::new(AccessControl { tls: None, secrets: Some(Secrets::open(secrets.path(), 1).unwrap()) }),
+            access: Arc::new(AccessControl {
+                tls: None,
+                secrets: Some(Secrets::open(secrets.path(), 1).unwrap()),
+                login_keys: None,
+            }),
             database_name: "db".into(),
             forwarder: Forwarder::new(endpoints.into_iter().map(ReplicaClient::new).collect()),
             activity: PortActivity::default(),

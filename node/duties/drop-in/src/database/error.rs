@@ -7,7 +7,8 @@ use pgwire::messages::response::ErrorResponse;
 
 use super::classifier::StatementFault;
 use crate::client_kind::ClientKind;
-use crate::listener::MAX_CONNECTIONS;
+use crate::listener::{MAX_CONNECTIONS, MAX_CONNECTIONS_PER_LOGIN};
+use crate::login_keys::KeyRefusal;
 use crate::signing_service::{ReplicaUnavailable, UnknownRollup, is_unavailability};
 
 /// The SQLSTATE that signals to a companion that this replica is unavailable, so that it may try another replica.
@@ -35,6 +36,8 @@ pub(crate) enum SqlError {
     Count { found: usize, expected: usize },
     #[error(transparent)]
     OtherRollup(#[from] UnknownRollup),
+    #[error(transparent)]
+    Key(#[from] KeyRefusal),
     #[error("no transaction can be started here: nothing in the signing log can be migrated or dropped")]
     ReadOnly,
     #[error("the signature for {0} must not be used: its slot is closed, or its attester is frozen")]
@@ -56,6 +59,10 @@ pub(crate) enum SqlError {
     OtherDatabase { name: String },
     #[error("more than {MAX_CONNECTIONS} connections: lower VALIDATOR_HA_POOL_MAX")]
     TooManyConnections,
+    #[error(
+        "more than {MAX_CONNECTIONS_PER_LOGIN} connections of this login: lower VALIDATOR_HA_POOL_MAX, and give each node its own login"
+    )]
+    TooManyConnectionsOfLogin,
     #[error("a frame of {bytes} bytes, expected at most {limit}")]
     Frame { bytes: usize, limit: usize },
     #[error("a statement did not end with Sync or Query within 5 s: a companion forwards only whole statements")]
@@ -103,6 +110,7 @@ impl SqlError {
             Self::UnknownNodeStatement { .. } => ("0A000", "statement"),
             Self::Parameter { .. } | Self::Count { .. } => ("22023", "parameters"),
             Self::OtherRollup(_) => ("42501", "other_rollup"),
+            Self::Key(_) => ("42501", KeyRefusal::REASON),
             Self::UnsupportedStatement { .. } => ("0A000", "other_statement"),
             Self::BinaryResults => ("22023", "other_statement"),
             Self::ReadOnly => ("25006", "other_statement"),
@@ -111,7 +119,7 @@ impl SqlError {
             Self::Login => (WRONG_PASSWORD, "login"),
             Self::NoTls => ("28000", "login"),
             Self::OtherDatabase { .. } => ("3D000", "other_database"),
-            Self::TooManyConnections => (TOO_MANY_CONNECTIONS, "connections"),
+            Self::TooManyConnections | Self::TooManyConnectionsOfLogin => (TOO_MANY_CONNECTIONS, "connections"),
             Self::Frame { .. } | Self::PartialRequest | Self::Protocol(_) => ("08P01", "protocol"),
             Self::CompanionAsksCompanion => (NOT_A_REPLICA, "login"),
             Self::NoReplicaAccepts(_) => ("08001", "unanswered"),

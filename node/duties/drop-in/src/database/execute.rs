@@ -14,6 +14,7 @@ use super::row;
 use super::schemas::NodeSchemas;
 use super::session::{Portal, StatementResult};
 use super::statement::Statement;
+use crate::login_keys::AllowedKeys;
 use crate::signing_service::{InsertOutcome, ReplicaUnavailable, SelectedRollup, SigningService};
 
 /// The maximum number of recent duties that are scanned to answer a monitoring query from Aztec's high-availability guide. A
@@ -24,23 +25,31 @@ const NOTHING_DELETED: StatementResult = StatementResult::Done("DELETE 0");
 /// Executes a companion's health probe, which succeeds only while this replica would accept an `INSERT`.
 pub(super) async fn probe(service: &SigningService, schemas: &NodeSchemas, portal: &Portal) -> Result<StatementResult, SqlError> {
     service.availability()?;
-    execute(service, schemas, portal, None).await
+    execute(service, schemas, portal, (None, &AllowedKeys::All)).await
 }
 
-/// Executes a statement for the client that has logged in as `login`.
+/// Executes a statement for the client that has logged in as `login`, and may use `keys`.
 pub(super) async fn execute(
     service: &SigningService,
     schemas: &NodeSchemas,
     portal: &Portal,
-    login: Option<LoginName>,
+    (login, keys): (Option<LoginName>, &AllowedKeys),
 ) -> Result<StatementResult, SqlError> {
     let (family, parameters) = (portal.family, ParameterReader::new(portal.statement.parameters(), &portal.values));
     let schema = || schemas.of(login.as_ref().map(ToString::to_string).as_deref(), family);
+    let own_duties = || service.latest_duties(MAX_LISTED_DUTIES, keys);
     service.can_finish()?;
+    if !matches!(*portal.statement, Statement::Insert { .. } | Statement::Harmless(_)) {
+        keys.require_listed()?;
+    }
     Ok(match &*portal.statement {
         Statement::Insert { returned, .. } => {
             let mut asked = parameters.insert()?;
             asked.insert.login = login;
+            if let Err(refusal) = keys.require(asked.insert.duty.attester) {
+                let refused = service.refuse_insert(&asked.insert, &refusal);
+                return Ok(StatementResult::Rows(vec![row::inserted(returned, &asked, &refused, service.now_ms())]));
+            }
             let rollup = select_rollup(service, asked.rollup).await?;
             service.admit_insert(&rollup, &asked.insert.token)?;
             let checkpoint_number = asked.numbers.get(&DutyColumn::CheckpointNumber).copied();
@@ -58,6 +67,7 @@ pub(super) async fn execute(
         }
         Statement::Update(_) => {
             let (signature, held) = (parameters.signature()?, parameters.held()?);
+            keys.require(held.duty.attester)?;
             let rollup = select_rollup(service, held.rollup).await?;
             let is_taken = service.update(&rollup, held.duty, signature).await?;
             if is_taken {
@@ -75,6 +85,7 @@ pub(super) async fn execute(
         }
         Statement::GiveBack(_) => {
             let held = parameters.held()?;
+            keys.require(held.duty.attester)?;
             let rollup = select_rollup(service, held.rollup).await?;
             let is_free = service.give_back(&rollup, held.duty, held.token, login).await?;
             if is_free { StatementResult::Done("DELETE 1") } else { NOTHING_DELETED }
@@ -92,10 +103,8 @@ pub(super) async fn execute(
         }
         Statement::Migrations => column(&schema().migrations),
         Statement::Begin => return Err(SqlError::ReadOnly),
-        Statement::LatestDuties => StatementResult::Rows(row::latest(&service.latest_duties(MAX_LISTED_DUTIES))),
-        Statement::DutiesByNode => {
-            StatementResult::Rows(row::by_node(&service.latest_duties(MAX_LISTED_DUTIES), service.now_ms()))
-        }
+        Statement::LatestDuties => StatementResult::Rows(row::latest(&own_duties())),
+        Statement::DutiesByNode => StatementResult::Rows(row::by_node(&own_duties(), service.now_ms())),
         Statement::Constant(_, value) => column(&[value]),
         Statement::Harmless(harmless) => match *harmless {
             HarmlessStatement::Empty => StatementResult::Empty,

@@ -155,7 +155,7 @@ fn parse(text: &str) -> Result<BTreeMap<String, SchemaEntry>, SchemaFileFault> {
     let is_migration =
         |word: &&str| is_plain(word) && word.split_once('_').is_some_and(|(number, _)| number.parse::<u64>().is_ok());
     let mut entries = BTreeMap::new();
-    for (line, text) in (1..).zip(text.lines()) {
+    for (line, text) in (1..).zip(crate::secrets::lines(text)) {
         let fault = |rule| SchemaFileFault::Line { line, rule };
         let words: Vec<_> = text.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
         let (name, version, migrations) = match &words[..] {

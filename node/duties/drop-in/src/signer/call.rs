@@ -11,6 +11,7 @@ use super::transaction::{self, TransactionFieldError};
 use super::typed_data::TypedDataError;
 use crate::activity::excerpt;
 use crate::client_kind::ClientKind;
+use crate::login_keys::KeyRefusal;
 use crate::signing_service::SignRequestError;
 
 /// The maximum size of any call but `eth_signTransaction`.
@@ -55,6 +56,11 @@ pub(super) enum SignerCallError {
     #[error("{NEEDS_SECRET}")]
     TransactionWithToken,
     #[error(transparent)]
+    Key(#[from] KeyRefusal),
+    /// The login may not use the sender of a transaction.
+    #[error(transparent)]
+    Sender(KeyRefusal),
+    #[error(transparent)]
     TransactionField(#[from] TransactionFieldError),
     #[error(transparent)]
     Transaction(#[from] NodeTransactionError),
@@ -85,18 +91,28 @@ impl SignerCallError {
             Self::TooLarge | Self::TooLargeForToken | Self::Incomplete | Self::Encoding(_) | Self::NoMethod => -32600,
             Self::Method(_) => -32601,
             Self::Parameters(_) | Self::TypedData(_) | Self::TransactionField(_) => -32602,
-            Self::TransactionWithToken | Self::Transaction(_) | Self::NotSigned(_) => -32000,
+            Self::TransactionWithToken | Self::Key(_) | Self::Sender(_) | Self::Transaction(_) | Self::NotSigned(_) => -32000,
         }
     }
 
     pub(super) const fn is_about_transaction(&self) -> bool {
-        matches!(self, Self::Transaction(_) | Self::TransactionField(_) | Self::TransactionWithToken | Self::TooLargeForToken)
+        matches!(
+            self,
+            Self::Sender(_)
+                | Self::Transaction(_)
+                | Self::TransactionField(_)
+                | Self::TransactionWithToken
+                | Self::TooLargeForToken
+        )
     }
 
     /// Returns the short reason code under which the status and the metrics count this error.
     pub(super) const fn reason(&self) -> &'static str {
         if self.is_about_transaction() {
             return "transaction";
+        }
+        if matches!(self, Self::Key(_)) {
+            return KeyRefusal::REASON;
         }
         if matches!(self, Self::TypedData(TypedDataError::Rollup(_))) {
             return "other_rollup";

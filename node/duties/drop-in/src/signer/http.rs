@@ -25,6 +25,7 @@ use super::call::SignerCallError;
 use crate::activity::PortActivity;
 use crate::client_kind::{ClientKind, EXPOSED_SECRET_HEADER};
 use crate::listener::{AcceptedConnection, AccessControl, ByteStream};
+use crate::login_keys::AllowedKeys;
 use crate::secrets::Login;
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,6 +67,7 @@ pub(crate) struct Caller {
     pub(crate) name: String,
     /// The entry of the secrets file with which the caller authenticated, or `None` if no secrets file is configured.
     pub(crate) login: Option<Login>,
+    pub(crate) keys: AllowedKeys,
     pub(crate) kind: ClientKind,
     pub(crate) scope: CallScope,
 }
@@ -74,8 +76,8 @@ struct HttpConnection<'a, B> {
     peer: SocketAddr,
     access: &'a AccessControl,
     backend: &'a B,
-    /// The kind of client, set by the first authenticated request.
-    known: SetOnce<ClientKind>,
+    /// The kind of client and its login, set by the first authenticated request.
+    known: SetOnce<(ClientKind, Option<Login>)>,
 }
 
 /// Serves an HTTP connection until the client closes it, or the backend requests that it be closed.
@@ -96,13 +98,17 @@ pub(crate) async fn serve_http(arrival: AcceptedConnection, access: &AccessContr
         _ = serving.as_mut() => return,
         known = guest.run_step(connection.known.wait()) => known,
     };
-    let Some(kind) = known else { return };
-    let place = guest.into_connection_permit();
+    let Some((kind, login)) = known else { return };
+    let separate_login = access.separate_login(login.as_ref());
+    let place = guest.into_connection_permit(separate_login.clone());
     if place.is_some() {
         tokio::select! {
             _ = serving.as_mut() => return,
             () = backend.wants_closed(*kind) => {}
         }
+    } else if separate_login.is_some() {
+        // Otherwise one login's unfinished requests could use up the file descriptors of all others.
+        return tracing::debug!(%peer, "a login has too many connections to the signer port");
     }
     serving.as_mut().graceful_shutdown();
     if let Err(error) = serving.await {
@@ -122,7 +128,7 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
             return refusal(StatusCode::NOT_FOUND);
         };
         // Only the first request of a connection sets the client kind, so the error on later requests is ignored.
-        let _ = self.known.set(caller.kind);
+        let _ = self.known.set((caller.kind, caller.login.clone()));
         if request.method() != Method::POST {
             return refusal(StatusCode::METHOD_NOT_ALLOWED);
         }
@@ -158,6 +164,7 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
             return (path == "/" || kind == ClientKind::Companion).then(|| Caller {
                 name: self.peer.to_string(),
                 login: None,
+                keys: self.access.keys_of(None),
                 kind,
                 scope: CallScope::MessagesAndTransactions,
             });
@@ -170,7 +177,7 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
         });
         let scope = if by_secret.is_some() { CallScope::MessagesAndTransactions } else { B::TOKEN_SCOPE };
         let login = by_secret.or_else(|| secrets.login_with_token(credential))?;
-        Some(Caller { name: login.name().to_owned(), login: Some(login), kind, scope })
+        Some(Caller { name: login.name().to_owned(), keys: self.access.keys_of(Some(&login)), login: Some(login), kind, scope })
     }
 }
 

@@ -25,6 +25,7 @@ pub(super) async fn sign(
     if caller.scope != CallScope::MessagesAndTransactions {
         return Err(SignerCallError::TransactionWithToken);
     }
+    caller.keys.require(transaction.from).map_err(SignerCallError::Sender)?;
     // A replica without a leader may not know that the sender has become an attester.
     service.can_finish().map_err(SignRequestError::from)?;
     let (from, nonce) = (transaction.from, transaction.nonce);

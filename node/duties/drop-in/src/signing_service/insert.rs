@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use super::refusal::FinalRefusal;
 use super::{SelectedRollup, SigningService};
+use crate::login_keys::KeyRefusal;
 use crate::standby::{ClaimDelay, DelayStep};
 
 /// The maximum time that an `INSERT` waits for its slot to come within the horizon, the newest slot that may be claimed.
@@ -65,7 +66,20 @@ impl SigningService {
         if let Some(holder) = rollup.log.record(&insert.duty).and_then(|record| record.holder) {
             self.activity.record_stated_id(holder.login.as_ref(), &holder.node);
         }
-        let answer = match &inserted {
+        self.count_insert(insert, &inserted);
+        Ok(inserted)
+    }
+
+    /// Refuses an `INSERT` for an attester that its login may not use. The claim does not reach the leader, so it cannot get the
+    /// attester admitted, and the outcome shows nothing of the duty's record.
+    pub(crate) fn refuse_insert(&self, insert: &InsertRequest, refusal: &KeyRefusal) -> InsertOutcome {
+        let refused = InsertOutcome::Refused(FinalRefusal::of_key(refusal));
+        self.count_insert(insert, &refused);
+        refused
+    }
+
+    fn count_insert(&self, insert: &InsertRequest, inserted: &InsertOutcome) {
+        let answer = match inserted {
             InsertOutcome::Granted => "granted",
             InsertOutcome::Held(_) => "held",
             InsertOutcome::Signed(_) => "signed",
@@ -77,7 +91,6 @@ impl SigningService {
             }
         };
         metrics::counter!("ollin_official_inserts_total", "answer" => answer).increment(1);
-        Ok(inserted)
     }
 
     async fn decide(

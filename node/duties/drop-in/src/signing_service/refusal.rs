@@ -3,6 +3,8 @@
 use ollin_consensus::{BuilderRefusal, HoldRefusal, QuotaRefusal, Refusal};
 use ollin_protocol::units::Slot;
 
+use crate::login_keys::KeyRefusal;
+
 /// A refusal of an official node's duty that no retry can overcome, with a message for the operator.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
@@ -23,6 +25,10 @@ impl FinalRefusal {
 
     pub(super) fn of_builder(refusal: &BuilderRefusal) -> Self {
         Self { reason: "builder", text: refusal.to_string() }
+    }
+
+    pub(super) fn of_key(refusal: &KeyRefusal) -> Self {
+        Self { reason: KeyRefusal::REASON, text: refusal.to_string() }
     }
 
     pub(super) fn of_quota(refusal: QuotaRefusal) -> Self {

@@ -9,6 +9,7 @@ use ollin_protocol::schedule::Schedule;
 use ollin_text::comma_separated;
 
 use super::SigningService;
+use crate::login_keys::AllowedKeys;
 
 /// A rollup that the cluster serves. A [`Duty`] names no rollup, so it has a meaning only together with this value.
 pub(crate) struct SelectedRollup {
@@ -48,9 +49,9 @@ impl SigningService {
         self.parts.log.rollups().iter().map(|rollup| rollup.address).collect()
     }
 
-    /// Returns up to `count` of the latest duties of each rollup.
-    pub(crate) fn latest_duties(&self, count: usize) -> Vec<(Duty, DutyRecord)> {
-        self.rollups().flat_map(|rollup| rollup.log.latest(count)).collect()
+    /// Returns the duties of `keys` among the latest `count` duties of each rollup.
+    pub(crate) fn latest_duties(&self, count: usize, keys: &AllowedKeys) -> Vec<(Duty, DutyRecord)> {
+        self.rollups().flat_map(|rollup| rollup.log.latest(count)).filter(|(duty, _)| keys.contains(&duty.attester)).collect()
     }
 
     pub(super) fn rollups(&self) -> impl Iterator<Item = SelectedRollup> {

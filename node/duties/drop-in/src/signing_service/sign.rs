@@ -12,6 +12,7 @@ use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::refusal::FinalRefusal;
 use super::{ReplicaUnavailable, SelectedRollup, SigningService, is_unavailability};
+use crate::login_keys::AllowedKeys;
 
 /// A message that an official node wants signed. If it is EIP-712 typed data, this replica has already validated the domain and
 /// computed the digest itself.
@@ -63,7 +64,10 @@ impl SignRequestError {
             Self::Keystore(error) => {
                 matches!(
                     **error,
-                    SignError::Signer { .. } | SignError::NoAnswer { .. } | SignError::Unrecorded(_) | SignError::Outlet(_)
+                    SignError::Signer { .. }
+                        | SignError::NoAnswer { .. }
+                        | SignError::Unrecorded(_)
+                        | SignError::Outlet(_)
                 )
             }
             Self::DropIn(_) | Self::NoKey(_) | Self::NoDuty(_) | Self::OtherDuty(_) | Self::Withdrawn(_) | Self::Refused(_) => {
@@ -83,11 +87,11 @@ impl SigningService {
         drop_in.map(|(address, _)| address).filter(|address| self.keystore(*address).is_ok()).collect()
     }
 
-    /// Fails if the cluster has unreleased drop-in attesters, but this replica holds none of their keys.
+    /// Fails if there are unreleased drop-in attesters among `allowed`, but this replica holds none of their keys.
     ///
     /// The replica's account list would then be empty, and a node that received that list would refuse to start.
-    pub(crate) fn require_some_key(&self) -> Result<(), SignRequestError> {
-        let attesters = self.parts.log.attesters().into_iter();
+    pub(crate) fn require_some_key(&self, allowed: &AllowedKeys) -> Result<(), SignRequestError> {
+        let attesters = self.parts.log.attesters().into_iter().filter(|(address, _)| allowed.contains(address));
         let in_use =
             attesters.filter(|(_, attester_entry)| attester_entry.usage == Usage::DropIn && attester_entry.released.is_none());
         let mut keys = in_use.map(|(address, _)| self.keystore(address).map(drop));
@@ -95,12 +99,13 @@ impl SigningService {
     }
 
     /// Checks whether this replica has keys of drop-in attesters and all of them are failing, for example because the operator's
-    /// remote signer is unreachable.
+    /// remote signer is unreachable. A fault of the hardware module does not count if it would stop a publisher outside the module.
     pub(crate) fn signers_fail(&self) -> bool {
         let Some(keystore) = &self.parts.keystore else { return false };
         let mut ours =
             keystore.attesters().map(|entry| entry.address).filter(|address| self.parts.log.is_drop_in(address)).peekable();
-        ours.peek().is_some() && ours.all(|address| keystore.signer_fault(&address).is_some())
+        ours.peek().is_some()
+            && ours.all(|address| keystore.signer_fault(&address).is_some())
     }
 
     /// Signs `message` with the attester's key, if the log binds the message to a duty or the message cannot belong to any duty.

@@ -98,3 +98,8 @@ fn a_fuzzed_schema_file_never_yields_a_version_below_2() {
         assert!(parse(&String::from_utf8_lossy(bytes)).into_iter().flatten().all(|(_, entry)| entry.schema.version >= 2));
     });
 }
+
+#[test]
+fn a_comment_in_the_schema_file_ends_at_a_lone_carriage_return() {
+    assert_eq!(Vec::from_iter(parse("# nodes\rnode-1 3 # new\rnode-2 2\r").unwrap().into_keys()), ["node-1", "node-2"]);
+}

@@ -1,0 +1,128 @@
+//! Compares the replicas' login keys files. Each replica applies only its own file, and a client may choose any replica.
+//!
+//! Only a replica with a file asks, and both sides learn the other's fingerprint. A replica of an earlier release refuses the
+//! request. It restricts no login, so it counts as different.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use alloy_primitives::B256;
+use futures::future::join_all;
+use ollin_consensus::{ServiceLink, SigningLog};
+use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_protocol::units::ReplicaId;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+
+use super::LoginKeys;
+use crate::activity::PortActivity;
+
+const SERVICE: Service = Service { number: 12, version: 1, audience: Audience::FullMembers, queue: 16 };
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time for which a difference must last before it is reported, and for which it is remembered without being seen again.
+/// Replicas reload their files at different moments, and one that is starting does not respond yet.
+const SETTLING_TIME: Duration = Duration::from_secs(5);
+
+/// The restrictions at one replica's ports. It is both the request and the response, so a change needs a new version of the
+/// service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Restrictions {
+    NoPorts,
+    NoFile,
+    File(B256),
+}
+
+/// The replicas whose restrictions differ from this replica's, each with the first and the last time at which that was seen.
+#[derive(Default)]
+struct Differences(BTreeMap<ReplicaId, (Instant, Instant)>);
+
+/// Compares `keys` with the files of the other replicas, and publishes the result in `activity`.
+pub(crate) async fn compare_forever(log: &SigningLog, keys: Option<&LoginKeys>, activity: &PortActivity) -> Infallible {
+    let own = || keys.map_or(Restrictions::NoFile, |keys| Restrictions::File(keys.fingerprint()));
+    let ((link, requests), differences) = (log.link(SERVICE), Mutex::new(Differences::default()));
+    let record =
+        |replica: ReplicaId, theirs: Option<Restrictions>| differences.lock().record(replica, own(), theirs, Instant::now());
+    let asking = async {
+        loop {
+            sleep(ROUND_INTERVAL).await;
+            if keys.is_some() {
+                ask_all(&link, own()).await.into_iter().for_each(|(replica, theirs)| record(replica, theirs));
+            }
+            activity.set_other_login_keys(differences.lock().lasting(Instant::now()));
+        }
+    };
+    let (never, ()) = tokio::join!(asking, respond(requests, own, record));
+    never
+}
+
+/// Tells the other replicas that this one has no ports for official nodes, and therefore needs no login keys file.
+pub async fn report_absent_ports(log: SigningLog) {
+    let (_, requests) = log.link(SERVICE);
+    respond(requests, || Restrictions::NoPorts, |_, _| {}).await;
+    std::future::pending().await
+}
+
+async fn ask_all(link: &ServiceLink, own: Restrictions) -> Vec<(ReplicaId, Option<Restrictions>)> {
+    let (replicas, request) = (link.replicas(), SERVICE.encode(&own));
+    let responses = join_all(replicas.iter().map(|replica| link.ask(*replica, &request, RESPONSE_TIMEOUT))).await;
+    replicas
+        .into_iter()
+        .zip(responses)
+        .map(|(replica, bytes)| (replica, bytes.ok().and_then(|bytes| SERVICE.decode(&bytes))))
+        .collect()
+}
+
+async fn respond(
+    mut requests: mpsc::Receiver<ServiceRequest>,
+    own: impl Fn() -> Restrictions,
+    record: impl Fn(ReplicaId, Option<Restrictions>),
+) {
+    while let Some(ServiceRequest { from, bytes, reply }) = requests.recv().await {
+        record(from, SERVICE.decode(&bytes));
+        // An error only means that the other replica has stopped waiting.
+        drop(reply.send(SERVICE.encode(&own())));
+    }
+}
+
+impl Differences {
+    /// Records another replica's restrictions, which are `None` if it has not stated them.
+    fn record(&mut self, replica: ReplicaId, own: Restrictions, theirs: Option<Restrictions>, now: Instant) {
+        if theirs == Some(own) || theirs == Some(Restrictions::NoPorts) {
+            self.0.remove(&replica);
+        } else {
+            self.0.entry(replica).or_insert((now, now)).1 = now;
+        }
+    }
+
+    fn lasting(&mut self, now: Instant) -> Vec<ReplicaId> {
+        self.0.retain(|_, (_, last)| now.saturating_duration_since(*last) < SETTLING_TIME);
+        let lasting = self.0.iter().filter(|(_, (first, last))| last.saturating_duration_since(*first) >= SETTLING_TIME);
+        lasting.map(|(replica, _)| *replica).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_difference_is_reported_while_it_lasts_unless_the_other_replica_has_no_ports() {
+        let (own, start) = (Restrictions::File(B256::ZERO), Instant::now());
+        let other = Restrictions::File(B256::repeat_byte(1));
+        for (theirs, count) in
+            [(Some(other), 1), (Some(Restrictions::NoFile), 1), (None, 1), (Some(own), 0), (Some(Restrictions::NoPorts), 0)]
+        {
+            let mut differences = Differences::default();
+            let counts = [start, start + SETTLING_TIME / 2, start + SETTLING_TIME].map(|now| {
+                differences.record(ReplicaId::new(2), own, theirs, now);
+                differences.lasting(now).len()
+            });
+            assert_eq!(counts, [0, 0, count], "{theirs:?}");
+            assert_eq!(differences.lasting(start + 2 * SETTLING_TIME), [], "the other replica has stopped");
+        }
+    }
+}
