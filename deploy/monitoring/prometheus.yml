@@ -10,3 +10,12 @@ scrape_configs:
     static_configs:
       - targets: [one.example:8080, two.example:8080, three.example:8080]
         labels: {cluster: main}
+
+  # The duties of each attester. The replicas need OLLIN_METRICS_KEY_HASH. See docs/operate.md#metrics-of-each-attester.
+  - job_name: ollin-attesters
+    metrics_path: /metrics/attesters
+    scrape_interval: 60s
+    authorization: {credentials_file: metrics.key}
+    static_configs:
+      - targets: [one.example:8080, two.example:8080, three.example:8080]
+        labels: {cluster: main}

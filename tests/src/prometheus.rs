@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use reqwest::Url;
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 use crate::child::{Child, ProcessSpec};
 use crate::network::which;
@@ -16,12 +17,18 @@ use crate::wait::until;
 
 /// The folder with the example configuration, the alert rules and the dashboard.
 pub const MONITORING_DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring");
+/// The key with which the job `ollin-attesters` scrapes. Only replicas that were given [`metrics_key_hash`] accept it.
+pub const METRICS_KEY: &str = "scenario-metrics-key";
+/// The setting that holds the hash of the metrics key.
+pub const METRICS_KEY_SETTING: &str = "OLLIN_METRICS_KEY_HASH";
 /// The time allowed for Prometheus to start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A Prometheus server on a loopback port. It is killed when this handle is dropped.
 #[derive(Debug)]
 pub struct Prometheus {
+    /// True if the replicas have a metrics key, so that the job `ollin-attesters` gets data.
+    pub scrapes_attesters: bool,
     api: Rpc,
     _process: Child,
 }
@@ -36,7 +43,8 @@ impl Prometheus {
         let (source, directory) = (Path::new(MONITORING_DIRECTORY), parent.join("prometheus"));
         std::fs::create_dir_all(&directory)?;
         std::fs::copy(source.join("alerts.yml"), directory.join("alerts.yml"))?;
-        let mut config = std::fs::read_to_string(source.join("prometheus.yml"))?.replace("15s", "1s");
+        let mut config = std::fs::read_to_string(source.join("prometheus.yml"))?.replace("15s", "1s").replace("60s", "1s");
+        std::fs::write(directory.join("metrics.key"), format!("{METRICS_KEY}\n"))?;
         for (name, replica) in ["one", "two", "three"].into_iter().zip(replicas) {
             config = config.replace(&format!("{name}.example:8080"), replica.public().url().trim_start_matches("http://"));
         }
@@ -59,7 +67,8 @@ impl Prometheus {
         until("Prometheus", START_TIMEOUT, || async { api.text("/-/ready").await.ok() })
             .await
             .with_context(|| process.tail(5))?;
-        Ok(Self { api, _process: process })
+        let scrapes_attesters = replicas.iter().any(|replica| replica.variable(METRICS_KEY_SETTING).is_some());
+        Ok(Self { scrapes_attesters, api, _process: process })
     }
 
     /// Evaluates a PromQL expression now, and returns the labels of each series in the result.
@@ -87,4 +96,9 @@ impl Prometheus {
         ensure!(response["status"] == "success", "{}: {response}", parameter.1);
         Ok(response["data"].take())
     }
+}
+
+/// Returns the value of [`METRICS_KEY_SETTING`] for [`METRICS_KEY`].
+pub fn metrics_key_hash() -> String {
+    alloy::hex::encode(Sha256::digest(METRICS_KEY))
 }

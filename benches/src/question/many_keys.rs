@@ -2,7 +2,7 @@
 //!
 //! Both run at the same time, and sign a proposer's duties in turns, so that noise affects them alike. Before each such round, the
 //! large cluster also signs a whole committee's attestations on each rollup. The client is the tests' imitation of a node of
-//! version 5 or 6, because a cluster for 4.x serves only one rollup.
+//! version 5 or 6, because a cluster for 4.x serves only one rollup. Each round ends with a scrape of `/metrics/attesters`.
 
 use std::time::Instant;
 
@@ -11,6 +11,7 @@ use ollin_dev_l1::{DevAccount, NextRollup, RollupProfile};
 use ollin_protocol::official::Family;
 use ollin_tests::cluster::TestCluster;
 use ollin_tests::drop_in::{CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, attesters};
+use ollin_tests::prometheus::{METRICS_KEY, METRICS_KEY_SETTING, metrics_key_hash};
 use ollin_tests::test_chain::TestChain;
 
 use crate::drop_in::{self, PAUSE};
@@ -34,6 +35,7 @@ struct MeasuredCluster {
     /// The rollups, each with its last slot that is used up or below its floor.
     rollups: Vec<(TestRollup, u64)>,
     duties_us: Vec<u32>,
+    slowest_scrape_us: u64,
 }
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
@@ -53,9 +55,19 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
             small.time(&of_small).await?;
             large.time(&of_large).await?;
         }
+        small.time_scrape().await?;
+        large.time_scrape().await?;
     }
     let mut section = ReportSection::new("many-keys");
-    section.head(["keys", "rollups", "a duty: p50, ms", "p99", "p50 over that with one key", "peak memory of a replica, MiB"]);
+    section.head([
+        "keys",
+        "rollups",
+        "a duty: p50, ms",
+        "p99",
+        "p50 over that with one key",
+        "peak memory of a replica, MiB",
+        "slowest `/metrics/attesters`, ms",
+    ]);
     for measured in [&small, &large] {
         ensure!(
             measured.cluster.leader().await? == measured.leader,
@@ -69,6 +81,7 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
             ms(own.p99_us),
             ratio(own.p50_us, small.quantiles()?.p50_us),
             measured.peak_kib()?.div_ceil(1024).to_string(),
+            ms(measured.slowest_scrape_us),
         ]);
     }
     Ok(section)
@@ -78,6 +91,7 @@ impl MeasuredCluster {
     /// Starts a cluster that serves the chain's first rollup and the `further` ones.
     async fn start(site: &TestChain, name: &str, keys: Vec<DevAccount>, further: &[TestRollup]) -> Result<Self> {
         let mut cluster = drop_in::prepare(site, name, &keys).await?;
+        cluster.set_env(METRICS_KEY_SETTING, &metrics_key_hash());
         cluster.start().await?;
         let mut rollups = vec![(site.first_rollup(), cluster.create(Family::V5, &keys).await?)];
         let leader = cluster.leader().await?;
@@ -90,7 +104,7 @@ impl MeasuredCluster {
         let companion = CompanionProcess::start(&replicas, &cluster.directory.join("companion")).await?;
         companion.wait_until_preferred(cluster.host(leader)).await?;
         let node = SignerClient::new(companion.access.clone(), Family::V5, site.rollup)?;
-        Ok(Self { cluster, leader, _companion: companion, node, keys, rollups, duties_us: Vec::new() })
+        Ok(Self { cluster, leader, _companion: companion, node, keys, rollups, duties_us: Vec::new(), slowest_scrape_us: 0 })
     }
 
     /// Waits until the coming slot, for which a node signs, is unused on every rollup.
@@ -128,6 +142,15 @@ impl MeasuredCluster {
         let started = Instant::now();
         self.sign(duty).await?;
         self.duties_us.push(started.elapsed().as_micros().try_into()?);
+        Ok(())
+    }
+
+    async fn time_scrape(&mut self) -> Result<()> {
+        let port = self.cluster.replica(self.leader).public().with_long_timeout().with_key(METRICS_KEY);
+        let started = Instant::now();
+        let metrics = port.text("/metrics/attesters").await?;
+        self.slowest_scrape_us = self.slowest_scrape_us.max(started.elapsed().as_micros().try_into()?);
+        ensure!(metrics.matches("{attester=").count() == 4 * self.keys.len(), "`/metrics/attesters` lacks some attesters");
         Ok(())
     }
 

@@ -11,7 +11,7 @@ use ollin_consensus::SigningLog;
 use ollin_console::output;
 use ollin_duty_monitor::streak::AttesterCountsFeed;
 use ollin_l1::{L1, RelatedContracts};
-use ollin_rpc::{AdminKey, AdminViews, NodeDescription, P2pView, Views, serve_admin, serve_public};
+use ollin_rpc::{AdminKey, AdminViews, AttesterMetrics, NodeDescription, P2pView, Views, serve_admin, serve_public};
 use ollin_schema::AdminCommand;
 use ollin_schema::view::{AdminConfig, L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 use ollin_status::{Feeds, P2pStatusView, render_attester_metrics, unready_because};
@@ -99,14 +99,16 @@ impl HttpPorts {
         shutdown: &CancellationToken,
     ) -> mpsc::Receiver<AdminCommand> {
         let (send, commands) = mpsc::channel(4);
+        let render: Arc<dyn Fn() -> String + Send + Sync> = Arc::new(move || render_attester_metrics(&log, &by_attester));
+        let attester_metrics = config.rpc.metrics_key.map(|key| AttesterMetrics { key, render: Arc::clone(&render) });
         let admin_views = AdminViews {
             views: views.clone(),
             config: admin_config(config, votes),
-            attester_metrics: Arc::new(move || render_attester_metrics(&log, &by_attester)),
+            attester_metrics: render,
             key: self.key,
             commands: send,
         };
-        let public = serve_public(self.public, views, shutdown.clone());
+        let public = serve_public(self.public, views, attester_metrics, shutdown.clone());
         tasks.spawn_on(async move { ("public port", ok(public).await) }, &self.runtime);
         let admin = serve_admin(self.admin, admin_views, shutdown.clone());
         tasks.spawn_on(async move { ("admin port", ok(admin).await) }, &self.runtime);

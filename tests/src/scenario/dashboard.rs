@@ -7,8 +7,10 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::SETTLE_TIMEOUT;
-use crate::prometheus::{MONITORING_DIRECTORY, Prometheus};
+use crate::cluster::ADMIN_KEY;
+use crate::prometheus::{METRICS_KEY, METRICS_KEY_SETTING, MONITORING_DIRECTORY, Prometheus, metrics_key_hash};
 use crate::report::ScenarioOutcome;
+use crate::rpc::Rpc;
 use crate::wait::until_every;
 use crate::world::World;
 
@@ -34,7 +36,10 @@ struct PanelQuery<'a> {
 }
 
 impl PanelQuery<'_> {
-    fn should_have_data(&self, replicas: ScrapedReplicas) -> bool {
+    fn should_have_data(&self, prometheus: &Prometheus, replicas: ScrapedReplicas) -> bool {
+        if self.expression.contains("ollin_attester_duties_total") {
+            return prometheus.scrapes_attesters;
+        }
         replicas == ScrapedReplicas::Native
             || !self.panel["description"].as_str().is_some_and(|description| description.contains(EMPTY_PANEL_NOTE))
     }
@@ -47,6 +52,7 @@ impl PanelQuery<'_> {
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("dashboard", &[]);
+    check_metrics_key(world, &mut outcome).await?;
     let prometheus = Prometheus::start(world.directory(), world.replicas()).await?;
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let follower = (1..=3).find(|id| *id != leader).context("no follower")?;
@@ -55,6 +61,25 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     ensure!(exit == 0, "the drain of replica {follower} ended with exit code {exit}: {output}");
     check_queries(&prometheus, ScrapedReplicas::Native, &mut outcome).await?;
     Ok(outcome)
+}
+
+/// Gives replica 1 a metrics key, and checks that the key opens one route only.
+async fn check_metrics_key(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
+    world.replica_mut(1).set_env(METRICS_KEY_SETTING, metrics_key_hash());
+    world.kill(1)?;
+    world.restart(1).await?;
+    let (replica, route) = (world.replica(1), "/metrics/attesters");
+    for (what, port, key, path, code) in [
+        ("no key", replica.public(), "", route, "401"),
+        ("the admin key on the public port", replica.public(), ADMIN_KEY, route, "401"),
+        ("the metrics key on the admin port", replica.admin(), METRICS_KEY, "/cluster/status", "401"),
+        ("a replica without the setting", world.replica(2).public(), METRICS_KEY, route, "404"),
+    ] {
+        let refusal =
+            Rpc::new(port.url())?.with_key(key).text(path).await.err().map(|error| error.to_string()).unwrap_or_default();
+        outcome.check(format!("{what}: {refusal}"), refusal.contains(&format!("({code} ")));
+    }
+    Ok(())
 }
 
 /// Checks that each query has data for the scraped cluster and for the choice "All", and has none for another cluster.
@@ -71,7 +96,7 @@ pub(super) async fn check_queries(
     let all_clusters = variable["allValue"].as_str().context("the variable has no value for all clusters")?;
 
     let all_have_data = || async {
-        for query in queries.iter().filter(|query| query.should_have_data(replicas)) {
+        for query in queries.iter().filter(|query| query.should_have_data(prometheus, replicas)) {
             query.count_series(prometheus, CLUSTER).await.ok().filter(|series| *series > 0)?;
         }
         Some(())
@@ -83,7 +108,7 @@ pub(super) async fn check_queries(
         let ours = query.count_series(prometheus, CLUSTER).await?;
         let all = query.count_series(prometheus, all_clusters).await?;
         let other = query.count_series(prometheus, "another").await?;
-        let expects_data = query.should_have_data(replicas);
+        let expects_data = query.should_have_data(prometheus, replicas);
         outcome.check(
             format!(
                 "the panel {} has {ours} series for this cluster, {all} for all, and {other} for another",

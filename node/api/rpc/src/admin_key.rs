@@ -26,7 +26,7 @@ const FILE: &str = "api_key_hash";
 /// The size limit of the hash file. A valid file is much shorter.
 const MAX_FILE_BYTES: usize = 1 << 16;
 
-/// The SHA-256 hash of the admin API key.
+/// The SHA-256 hash of the admin API key or of the metrics key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyHash([u8; 32]);
 
@@ -48,6 +48,13 @@ impl KeyHash {
     /// Checks in constant time whether `key` has this hash.
     pub fn admits(&self, key: &str) -> bool {
         self.0.ct_eq(&Self::of(key).0).into()
+    }
+
+    /// Checks whether a request has the key, as `x-api-key: KEY` or `authorization: Bearer KEY`.
+    pub(crate) fn admits_request(&self, headers: &HeaderMap) -> bool {
+        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).filter(|value| !value.is_empty());
+        let key = text("x-api-key").or_else(|| text(AUTHORIZATION.as_str()).map(without_scheme));
+        key.is_some_and(|key| !key.is_empty() && self.admits(key))
     }
 }
 
@@ -105,14 +112,9 @@ impl AdminKey {
         self.hash.is_none()
     }
 
-    /// Checks whether the request has the correct key, as `x-api-key: KEY` or `authorization: Bearer KEY`.
+    /// Checks whether the request has the correct key, or needs none.
     pub(crate) fn admits(&self, headers: &HeaderMap) -> bool {
-        let Some(hash) = &self.hash else { return true };
-        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).filter(|value| !value.is_empty());
-        let Some(key) = text("x-api-key").or_else(|| text(AUTHORIZATION.as_str()).map(without_scheme)) else {
-            return false;
-        };
-        !key.is_empty() && hash.admits(key)
+        self.hash.is_none_or(|hash| hash.admits_request(headers))
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, HeaderName};
 use tokio::sync::{mpsc, watch};
 
-use crate::admin_key::AdminKey;
+use crate::admin_key::{AdminKey, KeyHash};
 use crate::chain_api::ChainApi;
 use crate::limit::Limits;
 use crate::p2p_api::P2pView;
@@ -46,6 +46,14 @@ impl Views {
         let valid = |(name, value): (&'static str, String)| Some((HeaderName::from_static(name), value.parse().ok()?));
         self.node.iter().flat_map(|node| node.version.pairs()).filter_map(valid).collect()
     }
+}
+
+/// The route `/metrics/attesters` of the public port. It needs a key, because it shows how well each attester performs.
+pub struct AttesterMetrics {
+    /// The hash of the metrics key, which opens nothing else.
+    pub key: KeyHash,
+    /// A function that renders each attester's counts of duties in Prometheus' text format.
+    pub render: Arc<dyn Fn() -> String + Send + Sync>,
 }
 
 /// The data sources, the API key and the command channel of the admin port.

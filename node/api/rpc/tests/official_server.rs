@@ -60,7 +60,7 @@ impl RpcTestServer {
     async fn showing((views, senders): (Views, Senders)) -> Self {
         let (listener, address) = bind().await;
         let shutdown = CancellationToken::new();
-        let task = tokio::spawn(serve_public(listener, views, shutdown.clone()));
+        let task = tokio::spawn(serve_public(listener, views, None, shutdown.clone()));
         Self { address, shutdown, task, _senders: senders }
     }
 

@@ -62,6 +62,8 @@ pub struct RpcConfig {
     pub public: SocketAddr,
     pub admin: SocketAddr,
     pub admin_key: AdminKeySource,
+    /// The hash of the key with which the public port serves `/metrics/attesters`.
+    pub metrics_key: Option<KeyHash>,
     /// The limits on requests, such as batch size and body size.
     pub limits: Limits,
 }
@@ -76,9 +78,14 @@ impl RpcConfig {
         }
         let batch_size = reader.required("rpc.max_batch_size", parse::number(1, 10_000));
         let body_bytes = reader.required("rpc.max_body_size", parse::byte_size);
-        let hash = reader.optional("rpc.admin_api_key_hash", |text| {
-            KeyHash::from_hex(text).ok_or_else(|| ExpectedValue::rule("64 lower-case hex digits, the SHA-256 of the key"))
+        let [hash, metrics_key] = ["rpc.admin_api_key_hash", "rpc.metrics_key_hash"].map(|key| {
+            reader.optional(key, |text| {
+                KeyHash::from_hex(text).ok_or_else(|| ExpectedValue::rule("64 lower-case hex digits, the SHA-256 of the key"))
+            })
         });
+        if metrics_key.is_some() && metrics_key == hash {
+            reader.refuse("rpc.metrics_key_hash", ExpectedValue::rule("the hash of another key than the admin key"));
+        }
         let disabled = reader.required("rpc.disable_admin_api_key", parse::switch);
         let reset = reader.required("rpc.reset_admin_api_key", parse::switch);
         let admin_key = match (disabled?, hash) {
@@ -91,7 +98,13 @@ impl RpcConfig {
             body_bytes: body_bytes?,
             ..Limits::default()
         };
-        Some(Self { public: SocketAddr::new(ip?, port?), admin: SocketAddr::new(ip?, admin_port?), admin_key, limits })
+        Some(Self {
+            public: SocketAddr::new(ip?, port?),
+            admin: SocketAddr::new(ip?, admin_port?),
+            admin_key,
+            metrics_key,
+            limits,
+        })
     }
 }
 

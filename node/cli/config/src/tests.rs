@@ -365,6 +365,10 @@ fn raft_timers_default_to_the_timer_profile_and_can_be_overridden() {
 #[test]
 fn duplicate_ports_duplicate_l1_urls_and_missing_blob_sources_are_rejected() {
     assert!(only_fault(&[("AZTEC_ADMIN_PORT", "8080")]).ends_with("expected another port than rpc.port"));
+    let hash = "ab".repeat(32);
+    assert!(only_fault(&[("AZTEC_ADMIN_API_KEY_HASH", &hash), ("OLLIN_METRICS_KEY_HASH", &hash)]).contains("than the admin key"));
+    let without_logins = only_fault(&[("OLLIN_DATABASE_PORT", "5432"), ("OLLIN_PORTS_LOGIN_KEYS_FILE", "login-keys")]);
+    assert!(without_logins.contains("set OLLIN_PORTS_SECRET_FILE"), "{without_logins}");
     assert!(only_fault(&[("L1_CONSENSUS_HOST_URLS", "")]).contains("expected at least one source of blobs"));
     assert!(only_fault(&[("ETHEREUM_HOSTS", "http://a/,http://a")]).contains("each URL once"));
 }

@@ -25,7 +25,7 @@ use crate::envelope::{self, Api, JsonRpcReply, JsonRpcResponse};
 use crate::limit::Limits;
 use crate::listener;
 use crate::node_api::NodeApi;
-use crate::port::{AdminViews, Views};
+use crate::port::{AdminViews, AttesterMetrics, Views};
 use ollin_schema::AdminCommand;
 use request::{BodyError, HttpRoute, NOT_JSON, read_body_within_budget};
 
@@ -38,9 +38,15 @@ const COMPRESS_ABOVE_BYTES: u16 = 1024;
 const MAX_DUTIES_BYTES: usize = 96 << 20;
 
 /// Serves the public port until `shutdown` is cancelled. Requests in progress then get [`Limits::drain_timeout`] to finish.
-pub async fn serve_public(listener: TcpListener, views: Views, shutdown: CancellationToken) {
+pub async fn serve_public(
+    listener: TcpListener,
+    views: Views,
+    attester_metrics: Option<AttesterMetrics>,
+    shutdown: CancellationToken,
+) {
     let limits = views.limits;
-    let served = Arc::new(PortState { version: views.headers(), budget: MemoryBudget::default(), views });
+    let served =
+        Arc::new(PortState { version: views.headers(), budget: MemoryBudget::default(), views: (views, attester_metrics) });
     serve(listener, Router::new().fallback(public).with_state(served), limits, shutdown).await;
 }
 
@@ -68,18 +74,28 @@ async fn serve(listener: TcpListener, router: Router, limits: Limits, shutdown: 
     listener::serve(listener, router.layer(compression), limits, shutdown).await;
 }
 
-async fn public(State(served): State<Arc<PortState<Views>>>, request: Request) -> Response {
-    let views = &served.views;
+type PublicViews = (Views, Option<AttesterMetrics>);
+
+async fn public(State(served): State<Arc<PortState<PublicViews>>>, request: Request) -> Response {
+    let (views, attester_metrics) = &served.views;
     let mut response = match HttpRoute::of(&request, HttpRoute::PUBLIC) {
         Ok(HttpRoute::JsonRpc) => json_rpc(&NodeApi(views), &views.limits, served.budget.new_reservation(), request).await,
         Ok(HttpRoute::Status) => response::text(StatusCode::OK, "OK"),
         Ok(HttpRoute::Ready) => readiness(views),
         Ok(HttpRoute::Metrics) => response::metrics((views.metrics)()),
+        Ok(HttpRoute::AttesterMetrics) => match attester_metrics {
+            Some(AttesterMetrics { key, render }) if key.admits_request(request.headers()) => response::metrics(render()),
+            Some(_) => {
+                response::text(StatusCode::UNAUTHORIZED, "Unauthorized: send the key of OLLIN_METRICS_KEY_HASH as a bearer token")
+            }
+            None => {
+                response::text(StatusCode::NOT_FOUND, "Not Found: this port serves the route if OLLIN_METRICS_KEY_HASH is set")
+            }
+        },
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &views.cluster.borrow().summary()),
         Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
         Ok(
-            HttpRoute::AttesterMetrics
-            | HttpRoute::ClusterCreate
+            HttpRoute::ClusterCreate
             | HttpRoute::ClusterLeadership
             | HttpRoute::Duties
             | HttpRoute::NodeDrain

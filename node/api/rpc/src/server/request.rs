@@ -51,7 +51,7 @@ pub(crate) enum HttpRoute {
 
 impl HttpRoute {
     pub(super) const PUBLIC: &'static [Self] =
-        &[Self::JsonRpc, Self::Status, Self::Ready, Self::Metrics, Self::ClusterStatus, Self::ClusterPage];
+        &[Self::JsonRpc, Self::Status, Self::Ready, Self::Metrics, Self::AttesterMetrics, Self::ClusterStatus, Self::ClusterPage];
     pub(super) const ADMIN: &'static [Self] = &[
         Self::JsonRpc,
         Self::Status,
