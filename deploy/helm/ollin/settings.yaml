@@ -5,6 +5,9 @@ DATA_DIRECTORY: {key: data_directory, nature: OutputPath, form: Text, takesNumbe
 OLLIN_OUTLET_RECORD: {key: outlet_record, nature: OutputPath, form: Text, takesNumber: false, default: ""}
 OLLIN_AUTO_ADMIT: {key: auto_admit, nature: Portable, form: Switch, takesNumber: true, default: "false"}
 KEY_STORE_DIRECTORY: {key: keystore.path, nature: InstalledPath, form: Text, takesNumber: false, default: ""}
+OLLIN_PKCS11_MODULE: {key: pkcs11.module, nature: InstalledPath, form: Text, takesNumber: false, default: ""}
+OLLIN_PKCS11_TOKEN: {key: pkcs11.token, nature: Portable, form: Text, takesNumber: false, default: ""}
+OLLIN_PKCS11_PIN_FILE: {key: pkcs11.pin_file, nature: InputFile, form: Text, takesNumber: false, default: ""}
 LOG_LEVEL: {key: log.level, nature: Portable, form: Text, takesNumber: false, default: "info"}
 LOG_JSON: {key: log.json, nature: Portable, form: Switch, takesNumber: true, default: "false"}
 OLLIN_LISTEN_ADDRESS: {key: rpc.listen_address, nature: PublishedAddress, form: Text, takesNumber: false, default: "0.0.0.0"}
@@ -15,6 +18,7 @@ RPC_MAX_BODY_SIZE: {key: rpc.max_body_size, nature: Portable, form: Text, takesN
 AZTEC_ADMIN_API_KEY_HASH: {key: rpc.admin_api_key_hash, nature: Portable, form: Text, takesNumber: false, default: ""}
 AZTEC_DISABLE_ADMIN_API_KEY: {key: rpc.disable_admin_api_key, nature: Portable, form: Switch, takesNumber: true, default: "false"}
 AZTEC_RESET_ADMIN_API_KEY: {key: rpc.reset_admin_api_key, nature: Portable, form: Switch, takesNumber: true, default: "false"}
+OLLIN_METRICS_KEY_HASH: {key: rpc.metrics_key_hash, nature: Portable, form: Text, takesNumber: false, default: ""}
 ETHEREUM_HOSTS: {key: l1.rpc_urls, nature: Endpoints, form: List, takesNumber: false, default: ""}
 L1_CONSENSUS_HOST_URLS: {key: l1.consensus_urls, nature: Endpoints, form: List, takesNumber: false, default: ""}
 L1_CONSENSUS_HOST_API_KEYS: {key: l1.consensus_api_keys, nature: Portable, form: List, takesNumber: true, default: ""}
@@ -86,6 +90,7 @@ OLLIN_SIGNER_PORT: {key: ports.signer_port, nature: Portable, form: Number, take
 OLLIN_PORTS_LISTEN_ADDRESS: {key: ports.listen_address, nature: PublishedAddress, form: Text, takesNumber: false, default: "127.0.0.1"}
 OLLIN_PORTS_SECRET_FILE: {key: ports.secret_file, nature: InputFile, form: Text, takesNumber: false, default: ""}
 OLLIN_PORTS_SCHEMA_FILE: {key: ports.schema_file, nature: InputFile, form: Text, takesNumber: false, default: ""}
+OLLIN_PORTS_LOGIN_KEYS_FILE: {key: ports.login_keys_file, nature: InputFile, form: Text, takesNumber: false, default: ""}
 OLLIN_PORTS_CERTIFICATE: {key: ports.certificate, nature: InputFile, form: Text, takesNumber: false, default: ""}
 OLLIN_PORTS_KEY: {key: ports.key, nature: InputFile, form: Text, takesNumber: false, default: ""}
 OLLIN_MAX_TRANSACTION_FEE_ETH: {key: ports.max_transaction_fee_ether, nature: Portable, form: Text, takesNumber: true, default: "0.25"}

@@ -29,6 +29,14 @@ secrets:
   keystore: ""
   # With `use: signing`, this Secret's key `secrets` has a line for each official node. The default is RELEASE-nodes.
   nodes: ""
+  # This Secret's key `metrics.key` holds the metrics key. There is no default: without it, no attester's metrics are scraped.
+  metrics: ""
+
+monitoring:
+  # Creates a PodMonitor, which needs the Prometheus Operator.
+  enabled: false
+  # The labels by which your Prometheus selects PodMonitors.
+  labels: {}
 
 signing:
   # If this is false, the attester keys stay on the official nodes. The replicas then have no keystore and no signer port.
