@@ -73,6 +73,8 @@ pub struct EmittedTransaction {
     /// The slot that the transaction was built for.
     pub slot: Slot,
     pub hash: B256,
+    /// The hash that is the same on all replicas. It is that of the unsigned transaction if a hardware module has signed.
+    pub content: B256,
     /// The signing root of the bundle that the transaction publishes, or `None` for a cancellation.
     pub root: Option<SigningRoot>,
 }

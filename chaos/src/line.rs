@@ -73,6 +73,7 @@ struct WireTransaction {
     attempt: u32,
     slot: u64,
     transaction: B256,
+    content: Option<B256>,
     // Naming a deserializer makes serde reject a missing field instead of reading it as `None`.
     #[serde(deserialize_with = "Option::deserialize")]
     root: Option<B256>,
@@ -120,6 +121,7 @@ impl WireTransaction {
             rollup: self.rollup,
             slot: Slot::new(self.slot),
             hash: self.transaction,
+            content: self.content.unwrap_or(self.transaction),
             root: self.root.map(SigningRoot::new),
         });
         OutletLine { time_ms: self.time_ms, replica: ReplicaId::new(self.replica), event: OutletEvent::Emitted(emitted) }

@@ -5,6 +5,7 @@ mod archive;
 mod engines;
 mod evidence;
 mod http;
+mod keys;
 mod log;
 mod official;
 mod p2p;
@@ -22,7 +23,7 @@ use ollin_consensus::{SigningLog, require_unused};
 use ollin_drop_in::{Ports, report_absent_ports};
 use ollin_duty_monitor::audit_file::AuditFiles;
 use ollin_duty_monitor::missed::DutyFeeds;
-use ollin_keystore::{Keystore, KeystoreError, KeystorePurpose, OutletRecord, UnboundKeystore};
+use ollin_keystore::{OutletRecord, UnboundKeystore};
 use ollin_leader_policy::{ChainHandles, HealthReports, LeaderPolicy, LeaderPolicyHandle, LeaderPolicyParts, check_timers};
 use ollin_protocol::blob;
 use ollin_rollup_connector::{ConnectedRollup, RollupConnector, RollupSource};
@@ -92,9 +93,14 @@ async fn open_and_run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -> 
     let store = config.data_directory.join("consensus");
     require_unused(&store)?;
     log::check_kind(&config.cluster)?;
+    let module = keys::start_module(&config)?;
+    let keystore = tokio::select! {
+        () = signals.wait() => return Ok(ShutdownReason::Stopped),
+        loaded = keys::load(&config, module.as_ref()) => loaded.context("KEY_STORE_DIRECTORY cannot be used")?,
+    };
     let mut resources = StartupResources {
         outlets: config.outlet_record.as_deref().map(OutletRecord::open).transpose().context("OLLIN_OUTLET_RECORD")?,
-        keystore: load_keystore(&config).context("KEY_STORE_DIRECTORY cannot be used")?,
+        keystore,
         http: HttpPorts::bind(&config, http).await?,
         ports: config.ports.clone().map(Ports::open).transpose().context("the ports for official nodes")?,
         p2p: config.p2p.as_ref().zip(p2p).map(|(config, runtime)| P2pResources::prepare(config, runtime)).transpose()?,
@@ -298,11 +304,6 @@ impl ReplicaRuntime {
         spawn(&mut self.tasks, "watch for a new start", ok(self.shutdown.clone().run_until_cancelled_owned(watch)));
         to_start_anew
     }
-}
-
-fn load_keystore(config: &NodeConfig) -> Result<UnboundKeystore, KeystoreError> {
-    let purpose = if config.signs_only { KeystorePurpose::Signing } else { KeystorePurpose::Sequencing };
-    config.keystore_path.as_deref().map_or_else(|| Ok(Keystore::without_keys()), |path| Keystore::load_at_start(path, purpose))
 }
 
 fn log_config_warnings(config: &NodeConfig) {

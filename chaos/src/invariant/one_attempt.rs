@@ -17,7 +17,7 @@ pub fn one_attempt(history: &OutletHistory) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (origin, transaction) in history.transactions() {
         let same_attempt = *by_attempt.entry(transaction.attempt).or_insert((origin, transaction));
-        let same_hash = *by_hash.entry(transaction.hash).or_insert((origin, transaction));
+        let same_hash = *by_hash.entry(transaction.content).or_insert((origin, transaction));
         violations.extend(find_contradiction(same_attempt, (origin, transaction)));
         violations.extend(find_shared_transaction(same_hash, (origin, transaction)));
     }
@@ -53,18 +53,22 @@ pub fn claimed_checkpoints(history: &OutletHistory, facts: &[ChainFact]) -> Vec<
     violations
 }
 
-/// Returns a violation if two outlet record lines for the same attempt differ in the transaction hash or any other field.
+/// Returns a violation if two outlet record lines for the same attempt differ in anything but a hardware module's signature.
 fn find_contradiction(
     first: (&LineOrigin, &EmittedTransaction),
     second: (&LineOrigin, &EmittedTransaction),
 ) -> Option<Violation> {
     let attempt = first.1.attempt;
     let (first_origin, second_origin) = (first.0.clone(), second.0.clone());
-    if first.1.hash != second.1.hash {
+    if first.1.content != second.1.content {
         let (first, second) = (first.1.hash, second.1.hash);
         return Some(Violation::TwoTransactions { attempt, first, first_origin, second, second_origin });
     }
-    (first.1 != second.1).then_some(Violation::TwoDescriptions { attempt, first_origin, second_origin })
+    (*first.1 != EmittedTransaction { hash: first.1.hash, ..*second.1 }).then_some(Violation::TwoDescriptions {
+        attempt,
+        first_origin,
+        second_origin,
+    })
 }
 
 /// Returns a violation if two outlet record lines with the same transaction hash name different attempts.

@@ -25,16 +25,20 @@ pub struct PemFile {
 }
 
 impl PemFile {
-    /// Reads a file. Byte-order marks are skipped wherever they are, because a chain may have been joined from several files.
     pub fn read(path: &Path) -> Result<Self, PemError> {
-        let bytes = ollin_text::read_bytes(path, MAX_FILE_BYTES)?;
+        Self::parse(path, &ollin_text::read_bytes(path, MAX_FILE_BYTES)?)
+    }
+
+    /// Takes the bytes of a file. Byte-order marks are skipped wherever they are, because a chain may have been joined from several
+    /// files.
+    pub fn parse(path: &Path, bytes: &[u8]) -> Result<Self, PemError> {
         // The comments between the sections may have any encoding.
-        let text = String::from_utf8_lossy(&bytes).replace('\u{feff}', "").replace("\r\n", "\n").replace('\r', "\n");
+        let text = String::from_utf8_lossy(bytes).replace('\u{feff}', "").replace("\r\n", "\n").replace('\r', "\n");
         if !text.contains("-----") {
             if matches!(bytes[..], [0x30, 0x80..=0x83, ..] | [0x30, _, 0x02, 0x01, ..]) {
                 return Err(PemError::Binary);
             }
-            ollin_text::decode(&bytes)?;
+            ollin_text::decode(bytes)?;
         }
         Ok(Self { path: path.to_owned(), text })
     }

@@ -2,6 +2,7 @@
 
 pub mod json_rpc;
 pub mod postgres;
+pub mod soft_token;
 mod tcp_proxy;
 
 pub use postgres::PostgresServer;

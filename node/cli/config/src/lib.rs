@@ -20,6 +20,7 @@ mod bracketed_list;
 mod cluster_listen;
 mod companion;
 mod fault;
+mod hardware_module;
 mod layer;
 mod local_address;
 mod log_filter;
@@ -67,6 +68,8 @@ pub struct NodeConfig {
     /// The path of a keystore file, or of a directory of keystore files. `None` on a witness, or if the keys stay on the official
     /// nodes.
     pub keystore_path: Option<PathBuf>,
+    /// The module that holds the keys of the accounts that the keystore gives only as addresses.
+    pub hardware_module: Option<ollin_keystore::ModuleSettings>,
     /// True if the replica was started without `--sequencer`. Official nodes then build the blocks, and this replica only runs
     /// the signing log, the keystore and the ports for those nodes.
     pub signs_only: bool,
@@ -172,6 +175,7 @@ impl NodeConfig {
         } else {
             Some(reader.optional("keystore.path", parse::path))
         };
+        let hardware_module = hardware_module::read(&mut reader);
         let ports = ports::read(&mut reader, rpc.as_ref(), cluster.as_ref());
         let spending = ports::read_spending(&mut reader);
         if !modules.sequencer && !is_witness && ports.is_none() {
@@ -220,6 +224,7 @@ impl NodeConfig {
         Ok(Self {
             data_directory,
             keystore_path,
+            hardware_module,
             signs_only: !modules.sequencer,
             auto_admit,
             ports,

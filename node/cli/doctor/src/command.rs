@@ -46,6 +46,7 @@ fn settings(config: NodeConfig) -> DoctorSettings {
         written_paths,
         disk: DiskRequirements::from_timers(config.cluster.timers),
         keystore: config.keystore_path,
+        hardware_module: config.hardware_module,
         network: config.network.summary,
         network_warnings: config.network.warnings,
         rollup,

@@ -1,8 +1,14 @@
-//! Checks the keystore, by loading it as the replica does, and the remote signers that it names.
+//! Checks the keystore, by loading it as the replica does, and the remote signers and the hardware module that hold
+//! its keys.
+
+use std::collections::BTreeSet;
+use std::path::Path;
 
 use alloy_primitives::Address;
 use ollin_consensus::format_error_chain;
-use ollin_keystore::{AttesterEntry, Keystore, KeystoreError, KeystorePurpose, KeystoreWarningCode};
+use ollin_keystore::{
+    AttesterEntry, BareAddresses, HardwareModule, Keystore, KeystoreError, KeystorePurpose, KeystoreWarningCode, ModuleSettings,
+};
 
 use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
@@ -12,7 +18,8 @@ use crate::settings::DoctorSettings;
 /// keystore.
 pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResult>) -> Vec<AttesterEntry> {
     let purpose = if settings.signs_only { KeystorePurpose::Signing } else { KeystorePurpose::Sequencing };
-    match settings.keystore.as_deref().map(|path| Keystore::load_for(path, purpose)) {
+    let bare_addresses = BareAddresses::for_module(settings.hardware_module.as_ref());
+    match settings.keystore.as_deref().map(|path| Keystore::load_for(path, purpose, bare_addresses)) {
         None if settings.witness => lines.push(CheckResult::ok("keystore", "a witness needs none")),
         None => lines.push(CheckResult::ok("keystore", "none: the keys stay on the official nodes")),
         Some(Err(KeystoreError::Invalid { faults })) => {
@@ -32,6 +39,9 @@ pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResu
                 | KeystoreWarningCode::Coinbase
                 | KeystoreWarningCode::Recipient => None,
             }));
+            if let Some(module) = settings.hardware_module.clone() {
+                lines.push(hardware_module(module, &settings.data_directory, &keystore.module_accounts()).await);
+            }
             // The chain id and rollup address are placeholders. That is safe because the doctor has no grant, so it cannot sign
             // anything.
             lines.extend(signers(&keystore.bind(settings.replica, 0, Address::ZERO, None), &attesters).await);
@@ -39,6 +49,29 @@ pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResu
         }
     }
     Vec::new()
+}
+
+/// Logs in to the token, and checks that the keys of `accounts` sign.
+async fn hardware_module(settings: ModuleSettings, data_directory: &Path, accounts: &BTreeSet<Address>) -> CheckResult {
+    let data_directory = data_directory.to_owned();
+    let list = move || {
+        HardwareModule::start(settings, Some(&data_directory)).map(|module| (module.client().wait_for_addresses(), module))
+    };
+    let (addresses, module) = match tokio::task::spawn_blocking(list).await.unwrap_or_else(|error| Err(error.into())) {
+        Ok((Ok(addresses), module)) => (addresses, module),
+        Ok((Err(fault), _)) => return Diagnosis::ModuleFaulty.with_message(format_error_chain(&*fault)),
+        Err(error) => return Diagnosis::ModuleFaulty.with_message(error),
+    };
+    if !accounts.is_subset(&addresses) {
+        let lacking = ollin_text::comma_separated(accounts.difference(&addresses));
+        return Diagnosis::ModuleLacksKey.with_message(format!("the token has no pair of keys for {lacking}"));
+    }
+    for account in accounts {
+        if let Err(fault) = module.client().check_key(*account).await {
+            return Diagnosis::ModuleFaulty.with_message(format!("the key of {account} does not sign: {fault}"));
+        }
+    }
+    CheckResult::ok("keystore", format!("the hardware module signs with {} key(s)", accounts.len()))
 }
 
 async fn signers(keystore: &Keystore, attesters: &[AttesterEntry]) -> Vec<CheckResult> {

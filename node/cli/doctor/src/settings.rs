@@ -31,6 +31,7 @@ pub struct DoctorSettings {
     pub ports: Option<PortsConfig>,
     /// The path of the keystore. `None` on a witness, or if the keys stay on the official nodes.
     pub keystore: Option<PathBuf>,
+    pub hardware_module: Option<ollin_keystore::ModuleSettings>,
     /// The network's name and its main settings, each with its origin. `None` if the replica takes no network's defaults.
     pub network: Option<String>,
     /// Warnings about the network's file, and about settings that are dangerous on a public chain.

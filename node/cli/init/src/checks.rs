@@ -8,7 +8,7 @@ use alloy_primitives::Address;
 use anyhow::{Context, Result, ensure};
 use ollin_config::is_local_host;
 use ollin_consensus::format_error_chain;
-use ollin_keystore::{Keystore, KeystoreWarningCode};
+use ollin_keystore::{BareAddresses, Keystore, KeystoreError, KeystoreWarningCode, UnboundKeystore};
 use ollin_l1::diagnostics::ExecutionEndpoint;
 use url::Url;
 
@@ -21,7 +21,7 @@ const L1_TIMEOUT: Duration = Duration::from_secs(5);
 /// cluster will sign for official nodes.
 pub(crate) fn keystore(arguments: &InitArgs, warnings: &mut Vec<String>) -> Result<Vec<Address>> {
     let Some(path) = &arguments.keystore else { return Ok(Vec::new()) };
-    let keystore = Keystore::load_for(path, arguments.usage.keystore_purpose())?;
+    let keystore = load_keystore(path, arguments)?;
     let concerns_removed_key = |code| arguments.without_publishers && code == KeystoreWarningCode::Publisher;
     warnings.extend(
         keystore.warnings().iter().filter(|warning| !concerns_removed_key(warning.code)).map(|warning| warning.message.clone()),
@@ -42,11 +42,17 @@ pub(crate) fn keystore(arguments: &InitArgs, warnings: &mut Vec<String>) -> Resu
     Ok(if signs_transactions { keystore.node_senders() } else { Vec::new() })
 }
 
-/// Returns the keystore files at `path` that refer to key files.
+/// Loads a keystore for the cluster's use. It contacts no hardware module, which only the hosts may be able to reach.
+pub(crate) fn load_keystore(path: &Path, arguments: &InitArgs) -> Result<UnboundKeystore, KeystoreError> {
+    let module = arguments.assignments().find(|given| given.variable == "OLLIN_PKCS11_MODULE");
+    Keystore::load_for(path, arguments.usage.keystore_purpose(), BareAddresses::for_module(module))
+}
+
+/// Returns the keystore files at `path` that refer to key files or client certificates.
 pub(crate) fn keystores_with_references(path: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for file in keystore_files(path)? {
-        if String::from_utf8_lossy(&fs::read(&file)?).contains(r#""path""#) {
+        if String::from_utf8_lossy(&fs::read(&file)?).split('"').any(|text| ["path", "certPath"].contains(&text)) {
             found.push(file);
         }
     }

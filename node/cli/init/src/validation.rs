@@ -6,7 +6,6 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use ollin_config::{CompanionRequest, CompanionSettings, Environment, Modules, NodeConfig, StartRequest};
-use ollin_keystore::Keystore;
 use ollin_p2p::PeerKey;
 
 use crate::arguments::{ClusterUse, Host, InitArgs};
@@ -54,7 +53,7 @@ pub(crate) async fn hosts(
 pub(crate) fn keystore(root: &Path, arguments: &InitArgs) -> Result<()> {
     let copy = root.join("host-1/keys");
     if arguments.keystore.is_some() && checks::keystores_with_references(&copy)?.is_empty() {
-        Keystore::load_for(&copy, arguments.usage.keystore_purpose()).context("a replica would refuse its copy of --keystore")?;
+        checks::load_keystore(&copy, arguments).context("a replica would refuse its copy of --keystore")?;
     }
     Ok(())
 }
@@ -97,6 +96,7 @@ async fn load(folder: &Path, arguments: &InitArgs, settings: &HostSettings) -> R
     if let Some(mut ports) = config.ports.clone() {
         // A file that only the hosts have cannot be checked here, and has a warning already.
         ports.schema_file.take_if(|path| !path.is_file());
+        ports.login_keys_file.take_if(|path| !path.is_file());
         if [&ports.secret_file, &ports.certificate, &ports.key].into_iter().flatten().all(|path| path.is_file()) {
             ports.check()?;
         }

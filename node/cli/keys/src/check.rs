@@ -3,11 +3,12 @@
 use std::process::ExitCode;
 
 use ollin_console::path::PathArgument;
-use ollin_keystore::{Keystore, KeystoreError, KeystoreFault, KeystorePurpose};
+use ollin_keystore::{BareAddresses, Keystore, KeystoreError, KeystoreFault, KeystorePurpose};
 use serde_json::{Value, json};
 
 use crate::error::KeysError;
 use crate::new_files::NewFiles;
+use crate::token::TokenArgs;
 
 /// The exit code for a keystore that a replica would reject.
 const INVALID_EXIT_CODE: u8 = 3;
@@ -17,14 +18,17 @@ pub(crate) struct CheckArgs {
     /// Keystore file, or directory of keystore files
     #[arg(env = "KEY_STORE_DIRECTORY", hide_env_values = true, default_value = "keys", value_parser = PathArgument::input())]
     keystore: PathArgument,
-    /// Also require what only a replica with --sequencer needs: a key on this host that pays on L1
+    /// Also require what only a replica with --sequencer needs: a key that pays on L1 and is not at a remote signer
     #[arg(long)]
     sequencer: bool,
+    #[command(flatten)]
+    token: TokenArgs,
 }
 
 pub(crate) fn run(arguments: &CheckArgs, json: bool) -> Result<ExitCode, KeysError> {
     let purpose = if arguments.sequencer { KeystorePurpose::Sequencing } else { KeystorePurpose::Validating };
-    let (attesters, warnings, notes, faults) = match Keystore::load_for(&arguments.keystore, purpose) {
+    let bare_addresses = BareAddresses::for_module(arguments.token.settings().as_ref());
+    let (attesters, warnings, notes, faults) = match Keystore::load_for(&arguments.keystore, purpose, bare_addresses) {
         Ok(keystore) => (keystore.attesters().count(), keystore.warnings().to_vec(), keystore.notes().to_vec(), Vec::new()),
         Err(KeystoreError::Invalid { faults }) => (0, Vec::new(), Vec::new(), faults.into_iter().map(with_remedy).collect()),
         Err(error) => return Err(error.into()),

@@ -2,10 +2,11 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use alloy::primitives::Address;
 use ollin_console::path::sought_in;
-use ollin_keystore::KeystoreError;
+use ollin_keystore::{KeystoreError, ModuleError};
 
 /// An error that stopped an `ollin keys` command. No file was kept and no result was printed.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +34,10 @@ pub enum KeysError {
     Bls { attester: Address, found: String },
     #[error(transparent)]
     Keystore(#[from] KeystoreError),
+    #[error(transparent)]
+    Module(#[from] Arc<ModuleError>),
+    #[error("the thread for the hardware module cannot be started")]
+    ModuleThread(#[source] io::Error),
     /// The file given with the named flag cannot be read. The message omits the path, because the operator may have typed the
     /// secret itself in place of a path.
     #[error("the file of {0} cannot be read{folder} (give the name of a file, or - for standard input)", folder = sought_in(.1))]
@@ -53,6 +58,7 @@ impl KeysError {
             Self::Content { .. } => Some("content"),
             Self::Bls { .. } => Some("bls_key"),
             Self::Keystore(KeystoreError::Unreadable { .. }) | Self::Read(..) | Self::Write(..) | Self::Derivation(_) => None,
+            Self::Module(_) | Self::ModuleThread(_) => None,
             Self::Keystore(_) => Some("keystore"),
         }
     }

@@ -15,7 +15,7 @@
 //! - A mnemonic gives the same keys and staker output as with `aztec validator-keys new --publisher-count 1`.
 //! - No file is overwritten, and a command that fails removes the files that it created.
 //! - The only secret that is ever printed is a newly generated mnemonic, once. No secret is taken from the command line.
-//! - No command needs a network.
+//! - No command needs a network, except that `ollin keys list` logs in to a hardware module if it is given one.
 //!
 //! Keystores are read by `ollin-keystore`, as in a replica. A keystore that passes `ollin keys check --sequencer` is therefore
 //! also accepted at startup.
@@ -35,6 +35,7 @@ mod mnemonic;
 mod new;
 mod new_files;
 mod registration;
+mod token;
 
 use std::process::ExitCode;
 
@@ -55,7 +56,7 @@ pub struct KeysArgs {
 enum KeysCommand {
     /// Generate a mnemonic and create a keystore with attester and publisher keys derived from it
     New(new::NewArgs),
-    /// List the attesters and publishers of a keystore, without showing any secret
+    /// List the attesters and publishers of a keystore, and the addresses in a token, without showing any secret
     List(list::KeysListArgs),
     /// Validate a keystore, and report each problem with its file, field and fix
     Check(check::CheckArgs),

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use ollin_console::{errln, secret};
-use ollin_keystore::{AttesterEntry, Keystore, KeystoreError, KeystorePurpose};
+use ollin_keystore::{AttesterEntry, BareAddresses, Keystore, KeystoreError, KeystorePurpose};
 
 /// The part of the keystore without which a command cannot run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,10 @@ impl KeystoreNeed {
     /// Returns the keystore's attesters with their publishers. A part that cannot be read and is not needed is left out, with a
     /// warning.
     pub(crate) fn read_attesters(self, path: &Path) -> Result<Vec<AttesterEntry>, KeystoreError> {
-        let load = |purpose| Keystore::load_for(path, purpose).map(|keystore| keystore.attesters().cloned().collect());
+        // No key of the keystore signs here, so an account that is only an address is as good as any.
+        let load = |purpose| {
+            Keystore::load_for(path, purpose, BareAddresses::InModule).map(|keystore| keystore.attesters().cloned().collect())
+        };
         let error = match load(KeystorePurpose::Listing) {
             Ok(attesters) => return Ok(attesters),
             Err(error) => error,

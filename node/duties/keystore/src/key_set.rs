@@ -5,28 +5,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 
 use crate::attester::AttesterEntry;
-use crate::key::Key;
-use crate::signer::Signer;
+use crate::signer::{SenderKey, Signer};
 
 /// The keys from one reading of the keystore's files. A reload replaces the whole set, so no request sees a mix of two readings.
 #[derive(Debug, Default)]
 pub(crate) struct KeySet {
     pub(crate) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
-    pub(crate) publishers: BTreeMap<Address, Key>,
+    pub(crate) publishers: BTreeMap<Address, SenderKey>,
     pub(crate) funders: BTreeMap<Address, Funder>,
 }
 
 /// A `fundingAccount` of the keystore, from which official nodes send ether to their publishers.
 #[derive(Debug)]
 pub(crate) struct Funder {
-    pub(crate) key: Key,
+    pub(crate) key: SenderKey,
     /// The publishers that this account may pay.
     pub(crate) publishers: BTreeSet<Address>,
 }
 
 impl KeySet {
     /// Allows the account of `key` to pay `publishers`, in addition to those that it may pay already.
-    pub(crate) fn add_funder(&mut self, key: Key, publishers: &[Address]) {
+    pub(crate) fn add_funder(&mut self, key: SenderKey, publishers: &[Address]) {
         let funder = self.funders.entry(key.address()).or_insert_with(|| Funder { key, publishers: BTreeSet::new() });
         funder.publishers.extend(publishers);
     }

@@ -11,6 +11,7 @@ use alloy_primitives::Address;
 use futures::future::join_all;
 use ollin_consensus::{
     AccountedSignature, AttemptGrant, CommandError, Duty, Grant, NonDutyGrant, NonDutyMessage, RecordedAttempt,
+    UnrecordedSignature,
 };
 use ollin_planted::{Fault, planted};
 use ollin_protocol::payload::DutyPayload;
@@ -21,13 +22,15 @@ use parking_lot::{Mutex, RwLock};
 use crate::attester::AttesterEntry;
 use crate::failed_signatures::FailedSignatures;
 use crate::fault::KeystoreError;
-use crate::file::{self, KeystorePurpose, UnboundKeystore};
+use crate::file::{self, BareAddresses, KeystorePurpose, UnboundKeystore};
+use crate::hardware::ModuleError;
 use crate::key::{Key, LocalKeyError};
 use crate::key_set::KeySet;
+use crate::module_keys::ModuleKeys;
 use crate::outlet::{AttemptIdentity, OutletContext, OutletError, OutletRecord, OutletWriter};
 use crate::reload::ReloadStatus;
-use crate::remote::{self, RemoteError, RemoteSignRequest, RemoteSigner};
-use crate::signer::Signer;
+use crate::remote::{RemoteError, RemoteSignRequest};
+use crate::signer::{SenderKey, Signer};
 use crate::transaction::{
     self, CallParts, SignedTransaction, TargetRollup, TransactionError, TransactionParts, UnsignedTransaction,
 };
@@ -48,6 +51,7 @@ pub struct Keystore {
     /// The attesters whose remote signer failed its latest health check, each with the number of consecutive failures and the
     /// latest reason.
     pub(crate) unreachable: Mutex<BTreeMap<Address, (u32, String)>>,
+    pub(crate) module: Option<ModuleKeys>,
     pub(crate) failed: FailedSignatures,
     pub(crate) outlets: OutletWriter,
 }
@@ -104,7 +108,9 @@ pub enum SignError {
     /// The remote signer timed out, was unreachable, or responded without a signature.
     #[error("the remote signer of {address} gave no signature: {reason}")]
     NoAnswer { address: Address, reason: String },
-    /// A remote signer's signature was withheld, because the signing log did not confirm that it is recorded.
+    #[error("the key of {address} does not sign: {fault}")]
+    Module { address: Address, fault: Arc<ModuleError> },
+    /// The signature of a remote signer or a hardware module was withheld, because the signing log did not confirm that it is recorded.
     #[error("the signature is not recorded: {0}")]
     Unrecorded(#[source] Box<CommandError>),
     /// The outlet record could not be written, so the signature was withheld.
@@ -115,7 +121,7 @@ pub enum SignError {
 impl SignError {
     /// Checks whether the error is transient, so that the caller may claim and sign the duty again.
     pub const fn is_transient(&self) -> bool {
-        matches!(self, Self::NoAnswer { .. } | Self::Unrecorded(_))
+        matches!(self, Self::NoAnswer { .. } | Self::Module { .. } | Self::Unrecorded(_))
     }
 }
 
@@ -134,6 +140,7 @@ impl UnboundKeystore {
             keys: RwLock::new(Arc::new(self.keys)),
             client: OnceLock::new(),
             unreachable: Mutex::default(),
+            module: self.module.map(ModuleKeys::new),
             failed: FailedSignatures::default(),
             outlets,
         }
@@ -146,15 +153,19 @@ impl Keystore {
     /// # Errors
     /// [`KeystoreError`] with every fault found.
     pub fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
-        Self::load_for(path, KeystorePurpose::Sequencing)
+        Self::load_for(path, KeystorePurpose::Sequencing, BareAddresses::Refused)
     }
 
     /// Reads a keystore file, or a directory of them, and asks only for the keys that `purpose` needs.
     ///
     /// # Errors
     /// [`KeystoreError`] with every fault found.
-    pub fn load_for(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeystore, KeystoreError> {
-        file::load(path, purpose, file::LoadMode::First)
+    pub fn load_for(
+        path: &Path,
+        purpose: KeystorePurpose,
+        bare_addresses: BareAddresses,
+    ) -> Result<UnboundKeystore, KeystoreError> {
+        file::load(path, purpose, file::LoadMode::First, bare_addresses)
     }
 
     /// Reads the keystore of a replica that starts. Unlike [`Self::load_for`], it warns about a file that cannot be read and
@@ -162,8 +173,12 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError`] with every fault found.
-    pub fn load_at_start(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeystore, KeystoreError> {
-        file::load(path, purpose, file::LoadMode::Start)
+    pub fn load_at_start(
+        path: &Path,
+        purpose: KeystorePurpose,
+        bare_addresses: BareAddresses,
+    ) -> Result<UnboundKeystore, KeystoreError> {
+        file::load(path, purpose, file::LoadMode::Start, bare_addresses)
     }
 
     /// Returns an empty keystore for a witness, which never signs.
@@ -190,7 +205,7 @@ impl Keystore {
         self.keys().attesters.get(address).map(|(entry, _)| entry.clone())
     }
 
-    /// Checks whether the keystore has a local key or a remote signer for this attester.
+    /// Checks whether the keystore lists this attester, wherever its key is.
     pub fn holds(&self, address: &Address) -> bool {
         self.keys().attesters.contains_key(address)
     }
@@ -212,8 +227,8 @@ impl Keystore {
     /// Signs a granted duty. It recomputes the root from the payload, signs, verifies the signer's address, and writes a line to
     /// the outlet record.
     ///
-    /// The same grant yields the same signature, even after a failover or restart. To ensure this, a remote signer's signature is
-    /// recorded in the log before it is returned, and is reused from then on.
+    /// The same grant yields the same signature, even after a failover or restart. To ensure this, the signature of a remote
+    /// signer or a hardware module is recorded in the log before it is returned, and is reused from then on.
     ///
     /// # Errors
     /// [`SignError`], in which case no signature has been released.
@@ -235,10 +250,7 @@ impl Keystore {
         typed_data: Option<&str>,
         deadline: Instant,
     ) -> Result<SignedDuty, SignError> {
-        match signer(&self.keys(), grant.duty().attester)? {
-            Signer::Deterministic(key) => self.sign_locally(key, &grant),
-            Signer::Varying(remote) => self.sign_remotely(remote, &grant, typed_data, deadline).await,
-        }
+        self.sign_with(signer(&self.keys(), grant.duty().attester)?, &grant, typed_data, deadline).await
     }
 
     /// Signs a message that is not a duty, such as an authentication challenge. Nothing is written to the outlet record for it.
@@ -255,12 +267,10 @@ impl Keystore {
         let root = message.root(self.target_rollup().chain_id, non_duty_grant.rollup());
         match signer(&self.keys(), non_duty_grant.attester())? {
             Signer::Deterministic(key) => key.sign(&root).map_err(|error| local_sign_error(key, &error)),
-            Signer::Varying(remote) => {
-                let signed = remote.sign_non_duty(
-                    self.client.get_or_init(remote::client),
-                    RemoteSignRequest { root, hash, typed_data },
-                    deadline,
-                );
+            Signer::InModule(address) => self.sign_in_module(*address, root, deadline).await,
+            Signer::Remote(remote) => {
+                let signed =
+                    remote.sign_non_duty(remote.client(&self.client), RemoteSignRequest { root, hash, typed_data }, deadline);
                 signed.await.map_err(|error| remote_sign_error(remote.address, &error))
             }
         }
@@ -276,7 +286,7 @@ impl Keystore {
 
     /// Signs a batch of grants as [`Keystore::sign`] does, and returns the results in the order of the grants.
     ///
-    /// Local keys sign in parallel on all cores, and requests to remote signers run concurrently. The calling thread is blocked
+    /// Local keys sign in parallel on all cores, and all other requests run concurrently. The calling thread is blocked
     /// during local signing, which takes about 0.1 ms of one core for each signature.
     pub async fn sign_all(&self, grants: Vec<Grant>, deadline: Instant) -> Vec<Result<SignedDuty, SignError>> {
         let duties: Vec<Duty> = grants.iter().map(|grant| *grant.duty()).collect();
@@ -285,14 +295,14 @@ impl Keystore {
         for (place, grant) in grants.into_iter().enumerate() {
             match signer(&keys, grant.duty().attester) {
                 Ok(Signer::Deterministic(key)) => here.push((place, grant, key)),
-                Ok(Signer::Varying(remote)) => there.push((place, grant, remote)),
+                Ok(signer @ (Signer::Remote(_) | Signer::InModule(_))) => there.push((place, grant, signer)),
                 Err(error) => answers.push((place, Err(error))),
             }
         }
         answers.extend(self.sign_all_locally(here));
         let asked = there
             .into_iter()
-            .map(|(place, grant, remote)| async move { (place, self.sign_remotely(remote, &grant, None, deadline).await) });
+            .map(|(place, grant, signer)| async move { (place, self.sign_with(signer, &grant, None, deadline).await) });
         answers.extend(join_all(asked).await);
         answers.sort_unstable_by_key(|(place, _)| *place);
         for (duty, (_, answer)) in duties.into_iter().zip(&answers) {
@@ -334,26 +344,35 @@ impl Keystore {
         self.release(grant, signature)
     }
 
-    /// Returns the signature that the log holds for the duty. If there is none yet, first requests a signature from the remote
-    /// signer and records it in the log.
-    async fn sign_remotely(
+    /// Returns the signature that the log holds for the duty. If there is none yet, signs. A signature that may vary is recorded in
+    /// the log first (safety rule R18).
+    async fn sign_with(
         &self,
-        remote: &RemoteSigner,
+        signer: &Signer,
         grant: &Grant,
         typed_data: Option<&str>,
         deadline: Instant,
     ) -> Result<SignedDuty, SignError> {
-        self.check(grant)?;
-        let recorded = match grant.recorded() {
-            Some(recorded) => recorded,
-            None => {
-                let client = self.client.get_or_init(remote::client);
-                let signed = remote.sign(client, grant, typed_data, deadline).await;
-                let unrecorded = signed.map_err(|error| remote_sign_error(remote.address, &error))?;
-                let recorded = unrecorded.record(deadline).await;
-                recorded.map_err(|error| SignError::Unrecorded(Box::new(error)))?
+        let address = signer.address();
+        let unrecorded = match (signer, grant.recorded()) {
+            (Signer::Deterministic(key), _) => return self.sign_locally(key, grant),
+            (Signer::Remote(_) | Signer::InModule(_), Some(recorded)) => {
+                self.check(grant)?;
+                return self.release(grant, recorded);
+            }
+            (Signer::Remote(remote), None) => {
+                self.check(grant)?;
+                let signed = remote.sign(remote.client(&self.client), grant, typed_data, deadline).await;
+                signed.map_err(|error| remote_sign_error(address, &error))?
+            }
+            (Signer::InModule(_), None) => {
+                self.check(grant)?;
+                let signature = self.sign_in_module(address, *grant.root(), deadline).await?;
+                UnrecordedSignature::verified(grant, signature)
+                    .map_err(|error| SignError::Signer { address, reason: error.to_string() })?
             }
         };
+        let recorded = unrecorded.record(deadline).await.map_err(|error| SignError::Unrecorded(Box::new(error)))?;
         self.release(grant, recorded)
     }
 
@@ -398,24 +417,34 @@ impl Keystore {
     }
 
     /// Signs the L1 transaction of a recorded attempt to publish a bundle. The transaction calls `aggregate3([propose])` on
-    /// Multicall3 and commits to the checkpoint's blobs. The same attempt always gives the same bytes.
+    /// Multicall3 and commits to the checkpoint's blobs. The same attempt always gives the same content.
     ///
     /// # Errors
     /// [`SignError`], in which case no transaction has been released.
-    pub fn sign_attempt(&self, grant: AttemptGrant, parts: TransactionParts) -> Result<SignedTransaction, SignError> {
+    pub async fn sign_attempt(
+        &self,
+        grant: AttemptGrant,
+        parts: TransactionParts,
+        deadline: Instant,
+    ) -> Result<SignedTransaction, SignError> {
         let unsigned = transaction::build_bundle(self.target_rollup(), grant.attempt(), grant.bundle(), parts)?;
-        self.sign_transaction(grant.attempt(), unsigned)
+        self.sign_transaction(grant.attempt(), unsigned, deadline).await
     }
 
     /// Signs the L1 transaction of a recorded attempt with a proposer's calls, such as a bundle with votes. The same attempt
-    /// always gives the same bytes.
+    /// always gives the same content.
     ///
     /// # Errors
     /// [`SignError`], in which case no transaction has been released.
-    pub fn sign_calls(&self, grant: AttemptGrant, parts: &CallParts) -> Result<SignedTransaction, SignError> {
+    pub async fn sign_calls(
+        &self,
+        grant: AttemptGrant,
+        parts: &CallParts,
+        deadline: Instant,
+    ) -> Result<SignedTransaction, SignError> {
         let bound = (grant.bundle().map(Arc::as_ref), grant.votes());
         let unsigned = transaction::build_calls(self.target_rollup(), grant.attempt(), bound, parts)?;
-        self.sign_transaction(grant.attempt(), unsigned)
+        self.sign_transaction(grant.attempt(), unsigned, deadline).await
     }
 
     /// Signs the L1 transaction of a recorded cancellation, a zero-value transfer from the publisher to itself. It carries a blob
@@ -423,16 +452,35 @@ impl Keystore {
     ///
     /// # Errors
     /// [`SignError`], in which case no transaction has been released.
-    pub fn sign_cancellation(&self, grant: AttemptGrant) -> Result<SignedTransaction, SignError> {
+    pub async fn sign_cancellation(&self, grant: AttemptGrant, deadline: Instant) -> Result<SignedTransaction, SignError> {
         let unsigned = transaction::build_cancellation(self.target_rollup(), grant.attempt())?;
-        self.sign_transaction(grant.attempt(), unsigned)
+        self.sign_transaction(grant.attempt(), unsigned, deadline).await
     }
 
-    fn sign_transaction(&self, attempt: &RecordedAttempt, unsigned: UnsignedTransaction) -> Result<SignedTransaction, SignError> {
+    /// Signs the root of a transaction with a sender's key.
+    pub(crate) async fn sign_as_sender(
+        &self,
+        key: &SenderKey,
+        root: SigningRoot,
+        deadline: Instant,
+    ) -> Result<Signature, SignError> {
+        match key {
+            SenderKey::Local(key) => key.sign(&root).map_err(|error| local_sign_error(key, &error)),
+            SenderKey::InModule(address) => self.sign_transaction_in_module(*address, root, deadline).await,
+        }
+    }
+
+    async fn sign_transaction(
+        &self,
+        attempt: &RecordedAttempt,
+        unsigned: UnsignedTransaction,
+        deadline: Instant,
+    ) -> Result<SignedTransaction, SignError> {
         let request = &attempt.request;
         let keys = self.keys();
         let key = keys.publishers.get(&request.publisher).ok_or(SignError::NoKey { address: request.publisher })?;
-        let signature = key.sign(&unsigned.root()).map_err(|error| local_sign_error(key, &error))?;
+        let content = unsigned.root();
+        let signature = self.sign_as_sender(key, content, deadline).await?;
         let signed = unsigned.signed(&signature, attempt);
         let place = AttemptIdentity {
             publisher: request.publisher,
@@ -440,6 +488,7 @@ impl Keystore {
             attempt: attempt.number,
             slot: request.slot,
             root: attempt.root.as_ref(),
+            content: matches!(key, SenderKey::InModule(_)).then_some(content),
         };
         // Write to the outlet record first, so that no transaction leaves the keystore unrecorded.
         self.outlets.transaction(&place, signed.hash)?;

@@ -6,9 +6,9 @@
 //!
 //! 1. The caller claims the duty in the signing log and passes the resulting grant to [`Keystore::sign`].
 //! 2. The keystore recomputes the signing root from the payload and compares it with the granted root.
-//! 3. If the log already holds a signature for the duty, that signature is used. Otherwise a local `Key` or a `RemoteSigner`
-//!    signs, and the signer's address is recovered and checked.
-//! 4. A new signature from a remote signer is recorded in the log. If there are several, the first record wins.
+//! 3. If the log already holds a signature for the duty, that signature is used. Otherwise a local `Key`, a `RemoteSigner` or a
+//!    [`HardwareModule`] signs, and the signer's address is recovered and checked.
+//! 4. A new signature from a remote signer or a module is recorded in the log. If there are several, the first record wins.
 //! 5. A line is appended to the [`OutletRecord`], if one is configured, and the caller receives a [`SignedDuty`].
 //!
 //! Invariants:
@@ -18,8 +18,9 @@
 //! - An official node's L1 transaction needs no grant. [`Keystore::sign_for_node`] builds it from its fields, limits its target and
 //!   cost, and never uses the key of an attester or of a native publisher (R35).
 //! - The keystore recomputes the root before signing, and recovers the signer afterwards (R18).
-//! - The same grant always yields the same bytes. A local key signs deterministically (RFC 6979), and for a remote signer only
-//!   the first signature recorded in the log is ever returned (R18).
+//! - The same grant always yields the same bytes. A local key signs deterministically (RFC 6979), and for other keys only the
+//!   first signature recorded in the log is ever returned (R18). The exception is a module's signature of an L1 transaction, of
+//!   which L1 mines only one for each nonce.
 //! - The line in the outlet record is written before a signature or transaction is returned.
 //! - No key, password or mnemonic appears in an error, a log line or `Debug` output.
 //!
@@ -33,10 +34,12 @@ mod fault;
 mod file;
 #[cfg(test)]
 mod fuzz;
+mod hardware;
 mod json;
 mod key;
 mod key_set;
 mod keystore;
+mod module_keys;
 mod outlet;
 mod reload;
 mod remote;
@@ -47,7 +50,10 @@ mod typed_data;
 
 pub use attester::AttesterEntry;
 pub use fault::{KeystoreError, KeystoreFault};
-pub use file::{BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore, attester_addresses};
+pub use file::{
+    BareAddresses, BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore, attester_addresses,
+};
+pub use hardware::{HardwareModule, ModuleClient, ModuleError, ModuleSettings};
 pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};
 pub use reload::{KeystoreReloader, ReloadStatus};

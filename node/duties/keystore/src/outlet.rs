@@ -168,6 +168,8 @@ struct TransactionLine<'a> {
     slot: Slot,
     transaction: B256,
     root: Option<&'a SigningRoot>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    content: Option<SigningRoot>,
 }
 
 /// A line of the outlet record for an L1 transaction that is about to be returned to an official node.
@@ -189,6 +191,9 @@ pub(crate) struct AttemptIdentity<'a> {
     pub(crate) attempt: u32,
     pub(crate) slot: Slot,
     pub(crate) root: Option<&'a SigningRoot>,
+    /// The hash of the unsigned transaction, if a hardware module signs it. Unlike the transaction's hash, it is the same on every
+    /// replica.
+    pub(crate) content: Option<SigningRoot>,
 }
 
 impl OutletWriter {
@@ -252,6 +257,7 @@ impl OutletWriter {
             slot: place.slot,
             transaction,
             root: place.root,
+            content: place.content,
         })
     }
 }

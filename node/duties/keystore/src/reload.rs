@@ -12,7 +12,8 @@ use tokio::sync::oneshot;
 
 use crate::fault::KeystoreError;
 use crate::file::{
-    self, FileStamps, KeyCache, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, LoadDiagnostics, LoadMode, UnboundKeystore,
+    self, BareAddresses, FileStamps, KeyCache, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, LoadDiagnostics, LoadMode,
+    UnboundKeystore,
 };
 use crate::keystore::Keystore;
 
@@ -27,6 +28,7 @@ const RETRY_AFTER_POLLS: u32 = 60;
 #[derive(Debug)]
 pub struct KeystoreReloader {
     path: PathBuf,
+    bare_addresses: BareAddresses,
     /// The state of the files when they were last read, successfully or not.
     last_read: FileStamps,
     last_polled: FileStamps,
@@ -54,6 +56,7 @@ impl KeystoreReloader {
     pub(crate) fn new(path: &Path, first: LoadDiagnostics) -> Self {
         Self {
             path: path.to_owned(),
+            bare_addresses: first.bare_addresses,
             last_polled: first.stamps.clone(),
             last_read: first.stamps,
             polls_since_failure: (!first.skipped_files.is_empty()).then_some(0),
@@ -92,6 +95,7 @@ impl KeystoreReloader {
 
     fn reload(&mut self, keystore: &Keystore) {
         let mut reading = LoadDiagnostics::new(LoadMode::Reload, self.cache.take());
+        reading.bare_addresses = self.bare_addresses;
         reading.earlier_files.clone_from(&self.files_in_use);
         let outcome = file::open(&self.path, KeystorePurpose::Signing, &mut reading);
         self.cache = reading.cache;

@@ -6,6 +6,8 @@
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::fmt;
+use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
@@ -15,7 +17,7 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::signature::{Signature, SignatureError, eip191, recover};
 use ollin_protocol::units::SigningRoot;
 use reqwest::redirect::Policy;
-use reqwest::{Client, Url};
+use reqwest::{Client, ClientBuilder, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -30,10 +32,19 @@ const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const METHOD_NOT_FOUND: i64 = -32601;
 
 /// An account whose key is held by a remote signer. The URL may contain credentials, so it is never printed.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub(crate) struct RemoteSigner {
     pub(crate) address: Address,
     pub(crate) url: Url,
+    pub(crate) certified: Option<CertifiedClient>,
+}
+
+/// An HTTP client that presents a client certificate.
+#[derive(Clone)]
+pub(crate) struct CertifiedClient {
+    /// The certificate's file.
+    pub(crate) path: PathBuf,
+    pub(crate) client: Client,
 }
 
 /// A request to a remote signer. It holds the expected signing root, and the message hash or EIP-712 typed data from which the
@@ -78,18 +89,22 @@ struct RemoteSignerRpcError {
     message: String,
 }
 
-/// Builds the HTTP client that is used for all remote signers. Proxies and redirects are disabled so that requests go only to the
+/// Starts building an HTTP client for remote signers. Proxies and redirects are disabled so that requests go only to the
 /// configured URL.
-pub(crate) fn client() -> Client {
+pub(crate) fn client_builder() -> ClientBuilder {
     // The signer's addresses share the time to connect, so it must be short enough for a second address to get its turn.
-    ollin_http::direct_client()
-        .connect_timeout(HEALTH_CHECK_TIMEOUT)
-        .redirect(Policy::none())
-        .build()
-        .expect("a TLS provider is installed")
+    ollin_http::direct_client().connect_timeout(HEALTH_CHECK_TIMEOUT).redirect(Policy::none())
 }
 
 impl RemoteSigner {
+    /// Returns the client with this signer's certificate, or else the `shared` client, which is created on first use.
+    pub(crate) fn client<'a>(&'a self, shared: &'a OnceLock<Client>) -> &'a Client {
+        match &self.certified {
+            Some(certified) => &certified.client,
+            None => shared.get_or_init(|| client_builder().build().expect("a TLS provider is installed")),
+        }
+    }
+
     /// Requests a signature of the granted root from the remote signer, and verifies it. The result is a wrapper that reveals the
     /// signature only after it has been recorded in the signing log.
     pub(crate) async fn sign(

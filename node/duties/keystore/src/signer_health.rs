@@ -2,10 +2,12 @@
 //!
 //! Source: npm @aztec/node-keystore 4.1.2, `src/signer.ts`, which makes the same request once, at startup.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::path::Path;
 
 use alloy_primitives::Address;
 use futures::future::join_all;
+use reqwest::Url;
 
 use crate::key_set::KeySet;
 use crate::keystore::Keystore;
@@ -23,16 +25,12 @@ impl Keystore {
         }
         let keys = self.keys();
         let remotes: Vec<&RemoteSigner> = keys.remote_signers().collect();
-        let urls: BTreeSet<_> = remotes.iter().map(|remote| &remote.url).collect();
-        if urls.is_empty() {
-            // A reload may have removed the last remote signer.
-            self.unreachable.lock().clear();
-            return;
-        }
-        let client = self.client.get_or_init(remote::client);
-        let asked = urls.into_iter().map(|url| async move { (url, remote::accounts(client, url).await) });
+        let distinct: BTreeMap<_, _> = remotes.iter().map(|remote| (endpoint(remote), *remote)).collect();
+        let asked = distinct.into_iter().map(|(endpoint, remote)| async move {
+            (endpoint, remote::accounts(remote.client(&self.client), &remote.url).await)
+        });
         let answers: BTreeMap<_, _> = join_all(asked).await.into_iter().collect();
-        let fault = |remote: &RemoteSigner| match answers.get(&remote.url)? {
+        let fault = |remote| match answers.get(&endpoint(remote))? {
             Ok(Some(accounts)) if !accounts.contains(&remote.address) => {
                 Some("the remote signer does not hold its key".to_owned())
             }
@@ -49,11 +47,15 @@ impl Keystore {
         *unreachable = faults.collect();
     }
 
-    /// Returns the reason that signing for this attester would fail now, if any. Either the outlet record cannot be written, or
-    /// the attester's remote signer failed its last two health checks. A single failed check is ignored, as it may be transient.
+    /// Returns the reason that signing for this attester would fail now, if any. The outlet record cannot be written, or the
+    /// hardware module has a fault, or the attester's remote signer failed its last two health checks. A single failed check is
+    /// ignored, as it may be transient.
     pub fn signer_fault(&self, attester: &Address) -> Option<String> {
         if let Some(fault) = self.outlets.record.as_ref().and_then(OutletRecord::fault) {
             return Some(format!("the outlet record cannot be written: {fault}"));
+        }
+        if let Some(fault) = self.attester_module_fault(attester) {
+            return Some(fault);
         }
         self.unreachable.lock().get(attester).filter(|(looks, _)| *looks > 1).map(|(_, reason)| reason.clone())
     }
@@ -62,10 +64,15 @@ impl Keystore {
 impl KeySet {
     fn remote_signers(&self) -> impl Iterator<Item = &RemoteSigner> {
         self.attesters.values().filter_map(|(_, signer)| match signer {
-            Signer::Deterministic(_) => None,
-            Signer::Varying(remote) => Some(remote),
+            Signer::Deterministic(_) | Signer::InModule(_) => None,
+            Signer::Remote(remote) => Some(remote),
         })
     }
+}
+
+/// Returns a signer's URL and the path of its certificate. Accounts that share both need only one health check.
+fn endpoint(remote: &RemoteSigner) -> (&Url, Option<&Path>) {
+    (&remote.url, remote.certified.as_ref().map(|certified| certified.path.as_path()))
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ pub struct TransactionParts {
 }
 
 /// A signed L1 transaction. It holds only the hashes of its blobs, and the blobs are attached when it is encoded for sending.
-/// Signing the same attempt again always gives the same bytes.
+/// Signing the same attempt again gives the same bytes, except that a hardware module gives each process another signature.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SignedTransaction {
     envelope: SignedEnvelope,

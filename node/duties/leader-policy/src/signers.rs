@@ -1,5 +1,5 @@
 //! Finds the cluster's attesters that this replica cannot sign for. Either its keystore was not updated when an attester was
-//! added, or a remote signer does not respond.
+//! added, or a remote signer or the hardware module does not respond.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,7 +37,8 @@ pub struct SigningFaults {
     native: usize,
     native_faulty: usize,
     lacks_keys: bool,
-    /// The attesters that this replica cannot sign for, each with the reason.
+    /// The attesters that this replica cannot sign for, each with the reason. A fault of the hardware module is left out
+    /// while another attester signs. It has a warning of its own, and must not make the replica unready.
     pub of: Vec<(Address, String)>,
 }
 
@@ -49,6 +50,7 @@ impl SigningFaults {
         if chain.is_witness {
             return faults;
         }
+        let (mut in_module, mut signs_for_some) = (Vec::new(), false);
         for (attester, state) in log.attesters().into_iter().filter(|(_, state)| state.released.is_none()) {
             // A missing key is not a problem for a drop-in attester, whose key may stay on the official nodes.
             let lack = match state.usage {
@@ -58,13 +60,20 @@ impl SigningFaults {
                 Usage::Native if !chain.keystore.holds(&attester) => Some("its keystore holds no key of it"),
                 Usage::Native | Usage::DropIn => None,
             };
-            let fault = lack.map(str::to_owned).or_else(|| chain.keystore.signer_fault(&attester));
+            let publishers_fault = || (state.usage == Usage::Native).then(|| chain.keystore.publishers_fault(&attester))?;
+            let module_fault = chain.keystore.attester_module_fault(&attester).or_else(publishers_fault);
+            let fault = lack.map(str::to_owned).or_else(|| chain.keystore.signer_fault(&attester)).or(module_fault.clone());
             if state.usage == Usage::Native {
                 faults.native += 1;
                 faults.native_faulty += usize::from(fault.is_some());
-                faults.lacks_keys |= lack.is_some();
+                faults.lacks_keys |= lack.is_some() || module_fault.is_some();
             }
-            faults.of.extend(fault.map(|reason| (attester, reason)));
+            signs_for_some |= fault.is_none();
+            let list = if fault == module_fault { &mut in_module } else { &mut faults.of };
+            list.extend(fault.map(|reason| (attester, reason)));
+        }
+        if !signs_for_some {
+            faults.of.extend(in_module);
         }
         faults
     }

@@ -58,6 +58,8 @@ pub(crate) struct SpenderQuery<'a> {
     /// The attempts whose transaction hash is known, each with that hash. A hash is obtained by signing the attempt again, which
     /// is not allowed once, for example, its slot is closed.
     pub(crate) hashes: &'a [(RecordedAttempt, B256)],
+    /// True if an earlier leader may have sent the same attempts under other hashes, because a hardware module signs them.
+    pub(crate) signatures_vary: bool,
 }
 
 /// The sender of the transaction that spent a nonce.
@@ -105,10 +107,11 @@ impl SpenderQuery<'_> {
     }
 
     /// Finds the attempt that spent the nonce by searching L1 for the transaction with that nonce, rather than for known hashes.
-    /// This is needed only if an attempt's hash is unknown, because the attempt may no longer be signed again.
+    /// This is needed only if an attempt's hash is unknown, because the attempt may no longer be signed again, or if
+    /// signatures vary.
     pub(crate) async fn by_nonce(self, l1: &L1) -> Result<Option<(RecordedAttempt, L1Receipt)>, L1Error> {
-        let Self { publisher, nonce, open, hashes } = self;
-        if hashes.len() == open.len() {
+        let Self { publisher, nonce, open, hashes, signatures_vary } = self;
+        if hashes.len() == open.len() && !signatures_vary {
             return Ok(None);
         }
         let spent = match l1.spent_nonce(publisher, nonce).await {

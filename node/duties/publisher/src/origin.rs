@@ -1,8 +1,8 @@
 //! Matches a mined transaction to a recorded attempt by comparing their target, gas limit and fees.
 //!
 //! Normally an attempt is identified by its hash, which we get by signing it again. That is not allowed once its slot is closed,
-//! its attester is frozen or its records are dropped. Its nonce may still be spent, and the publisher sends nothing more until it
-//! knows which transaction spent it.
+//! its attester is frozen or its records are dropped, and a hardware module would give another hash. The nonce may still be
+//! spent, and the publisher sends nothing more until it knows which transaction spent it.
 
 use alloy::primitives::Address;
 use ollin_consensus::{AttemptContent, RecordedAttempt};

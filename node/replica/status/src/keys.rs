@@ -1,4 +1,4 @@
-//! The warnings about reloads of the keystore, keys that were not admitted, and other signers of our keys.
+//! The warnings about the hardware module, reloads of the keystore, keys that were not admitted, and other signers of our keys.
 
 use ollin_schema::view::{StatusWarning, WarningCode};
 
@@ -11,6 +11,8 @@ pub(crate) fn warnings(sources: &StatusSources) -> Vec<StatusWarning> {
         warnings.extend(chain.rollups.all().iter().filter_map(|rollup| chain.signers.warning(rollup.address(), now)));
     }
     warnings.extend(sources.admission_warnings.borrow().iter().cloned());
+    let module_warning = sources.chain.as_ref().and_then(|chain| chain.keystore.module_warning());
+    warnings.extend(module_warning.map(|message| StatusWarning { code: WarningCode::HardwareModule, message }));
     let reload = sources.chain.as_ref().map(|chain| chain.keystore.reload_status()).unwrap_or_default();
     if reload.has_failed {
         // The fault names files, and warnings are public.

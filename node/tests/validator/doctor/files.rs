@@ -41,6 +41,7 @@ pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .
             signs_only: false,
             ports: None,
             keystore: None,
+            hardware_module: None,
             network: None,
             network_warnings: vec!["p2p is off".to_owned()],
             rollup: None,

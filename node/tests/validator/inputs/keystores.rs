@@ -1,6 +1,12 @@
 //! Tests the commands with keystores as operators and other tools write them.
 
+use std::process::Stdio;
+use std::time::Duration;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::replica_shell;
 use crate::host::{OperatorShell, RECIPIENT};
@@ -177,4 +183,31 @@ async fn a_dangling_link_fails_keys_check_but_not_a_start_and_hidden_files_fail_
     for flags in ["--node", "--node --sequencer"] {
         start(&host, flags).await.assert_contains("linked.json").assert_contains(AFTER_THE_KEYSTORE);
     }
+}
+
+#[tokio::test]
+async fn an_empty_list_of_publishers_is_refused_only_in_sequencer_mode() {
+    for (validator, fields) in
+        [(json!({"attester": KEY, "publisher": []}), json!({})), (json!({"attester": KEY}), json!({"publisher": []}))]
+    {
+        let host = shell_with(validator, fields).await;
+        start(&host, "--node").await.assert_contains(AFTER_THE_KEYSTORE);
+        host.run("keys check").await.assert_exit(0).assert_contains("--sequencer refuses");
+        start(&host, "--node --sequencer").await.assert_contains("leave the field out");
+    }
+}
+
+#[tokio::test]
+async fn a_replica_that_decrypts_many_keys_logs_its_progress_and_stops_on_sigterm() {
+    // The changed cost makes the password fail, so each of the entries is decrypted anew.
+    let host = shell_with(json!({"attester": vec![json!({"path": "key", "password": "test"}); 10_000]}), json!({})).await;
+    host.write("key", include_str!("../../../duties/keystore/fixtures/v3.json").replace(r#""n":4,"#, r#""n":4096,"#));
+    let mut replica = host.command("start --node").stdout(Stdio::piped()).spawn().unwrap();
+    let mut log = BufReader::new(replica.stdout.take().unwrap()).lines();
+    let stop = async {
+        while !log.next_line().await.unwrap().unwrap().contains("still decrypting") {}
+        kill(Pid::from_raw(replica.id().unwrap().try_into().unwrap()), Signal::SIGTERM).unwrap();
+        replica.wait().await.unwrap()
+    };
+    assert!(tokio::time::timeout(Duration::from_secs(60), stop).await.unwrap().success());
 }

@@ -54,6 +54,15 @@ pub(crate) static SETTINGS: SettingsTable = &[
     )
     .flag("key-store-directory"),
     text(
+        "pkcs11.module",
+        "OLLIN_PKCS11_MODULE",
+        InstalledPath,
+        "The PKCS#11 library of a [hardware module](keys.md#keys-in-a-hardware-module). It signs for the accounts that the keystore \
+         gives only as addresses. The next two settings must be set with it.",
+    ),
+    text("pkcs11.token", "OLLIN_PKCS11_TOKEN", Portable, "The label of the module's token."),
+    text("pkcs11.pin_file", "OLLIN_PKCS11_PIN_FILE", InputFile, "A file with the user's PIN for that token."),
+    text(
         "log.level",
         "LOG_LEVEL",
         Portable,

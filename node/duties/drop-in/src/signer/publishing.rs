@@ -36,7 +36,7 @@ pub(super) async fn sign(
     } else {
         (TransactionContext::default(), Ok(()))
     };
-    let signed = keystore.sign_for_node(transaction, &context, &service.parts.log, &service.parts.spending);
+    let signed = keystore.sign_for_node(transaction, &context, &service.parts.log, &service.parts.spending).await;
     if let Err(NodeTransactionError::Spending(_)) = signed {
         // A refusal is final for the node, so it must not rest on a state that may lack the node's duty.
         caught_up.map_err(SignRequestError::from)?;

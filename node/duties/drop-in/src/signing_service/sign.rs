@@ -66,6 +66,7 @@ impl SignRequestError {
                     **error,
                     SignError::Signer { .. }
                         | SignError::NoAnswer { .. }
+                        | SignError::Module { .. }
                         | SignError::Unrecorded(_)
                         | SignError::Outlet(_)
                 )
@@ -104,7 +105,8 @@ impl SigningService {
         let Some(keystore) = &self.parts.keystore else { return false };
         let mut ours =
             keystore.attesters().map(|entry| entry.address).filter(|address| self.parts.log.is_drop_in(address)).peekable();
-        ours.peek().is_some()
+        !keystore.has_publisher_outside_module()
+            && ours.peek().is_some()
             && ours.all(|address| keystore.signer_fault(&address).is_some())
     }
 

@@ -3,20 +3,21 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use alloy_primitives::Address;
-use reqwest::Url;
 use zeroize::Zeroizing;
 
 use super::bls::BlsSource;
 use super::diagnostics::{LoadDiagnostics, LoadMode};
 use super::directory::{DirectoryListing, FileKind, UnreadableFile};
 use super::mnemonic::MnemonicAccount;
+use super::purpose::BareAddresses;
+use super::remote_signer::SignerSettings;
 use super::{v3, value};
 use crate::fault::{FieldLocation, KeystoreFault};
 use crate::json::Json;
 use crate::key::Key;
-use crate::remote::RemoteSigner;
 use crate::signer::Signer;
 
 /// The maximum number of accounts in one list.
@@ -31,11 +32,11 @@ pub(super) enum AccountEntry {
         password: Zeroizing<String>,
     },
     Mnemonic(MnemonicAccount),
-    /// A remote signer holds the key. If `url` is `None`, the `remoteSigner` of the enclosing validator or of the keystore
-    /// applies.
-    Remote {
+    /// The key is not on this host. If `signer` is `None`, the `remoteSigner` of the enclosing validator or of the keystore
+    /// applies, and without one the hardware module.
+    Address {
         address: Address,
-        url: Option<Url>,
+        signer: Option<Rc<SignerSettings>>,
     },
     /// The entry is valid in the official format, but Ollin cannot open it. The fault counts only if the account is used.
     Unsupported(KeystoreFault),
@@ -105,7 +106,7 @@ pub(super) fn read_one(
     }
     let outcome = match json {
         Json::Text(text) if value::is_address(text) => {
-            value::address(place, json).map(|address| AccountEntry::Remote { address, url: None })
+            value::address(place, json).map(|address| AccountEntry::Address { address, signer: None })
         }
         Json::Text(text) => value::private_key(place, text).map(AccountEntry::Key),
         Json::Object(_) if json.member("path").is_some() => return read_file(place, json, reading),
@@ -134,46 +135,15 @@ pub(super) fn read_one(
 /// Parses an account of the form `{address, remoteSignerUrl}`.
 fn read_remote(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<LocatedAccount> {
     super::document::reject_unknown_fields(place, json, &["address", "remoteSignerUrl", "certPath", "certPass"], reading);
-    let url = member_url(place, json, reading);
+    let signer = SignerSettings::read_members(place, json, reading);
     let place_of_address = place.key("address");
     let Some(address) = json.member("address") else {
         reading.fault(place_of_address.fault("is missing", "the address whose key the signer holds", ""));
         return None;
     };
     let address = reading.ok_or_record(value::address(&place_of_address, address))?;
-    let remote = AccountEntry::Remote { address, url: Some(url?) };
-    let account = client_certificate_fault(place, json, reading.mode).map_or(remote, AccountEntry::Unsupported);
+    let account = AccountEntry::Address { address, signer: Some(Rc::new(signer?)) };
     Some(LocatedAccount { place: place.clone(), bls: None, account })
-}
-
-/// Parses a `remoteSigner` field, which is a URL or `{remoteSignerUrl}`. This signer is the default for accounts that are given
-/// only as an address.
-pub(super) fn read_signer(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Url> {
-    if !matches!(json, Json::Object(_)) {
-        return reading.ok_or_record(value::signer_url(place, json));
-    }
-    super::document::reject_unknown_fields(place, json, &["remoteSignerUrl", "certPath", "certPass"], reading);
-    reading.faults.extend(client_certificate_fault(place, json, reading.mode));
-    member_url(place, json, reading)
-}
-
-/// Returns a fault if the settings of a remote signer name a client certificate.
-fn client_certificate_fault(place: &FieldLocation, json: &Json, mode: LoadMode) -> Option<KeystoreFault> {
-    if mode == LoadMode::Addresses {
-        return None;
-    }
-    let name = ["certPath", "certPass"].into_iter().find(|name| json.member(name).is_some())?;
-    let remedy = "client certificates are not supported: let the signer accept only this host, or use a proxy that presents the certificate";
-    Some(place.key(name).fault("is set", "a signer that asks for no certificate", remedy))
-}
-
-fn member_url(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Url> {
-    let place = place.key("remoteSignerUrl");
-    let Some(url) = json.member("remoteSignerUrl") else {
-        reading.fault(place.fault("is missing", "the URL of a remote signer", ""));
-        return None;
-    };
-    reading.ok_or_record(value::signer_url(&place, url))
 }
 
 /// Parses an attester of the form `{eth, bls}`, in which `bls` is optional.
@@ -204,9 +174,9 @@ fn read_file(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) 
 
 impl LocatedAccount {
     /// Sets `signer` as the remote signer of this account, if the account was given only as an address.
-    pub(super) fn with_default_signer(mut self, signer: Option<&Url>) -> Self {
-        if let AccountEntry::Remote { url: url @ None, .. } = &mut self.account {
-            *url = signer.cloned();
+    pub(super) fn with_default_signer(mut self, signer: Option<&Rc<SignerSettings>>) -> Self {
+        if let AccountEntry::Address { signer: own @ None, .. } = &mut self.account {
+            *own = signer.cloned();
         }
         self
     }
@@ -214,7 +184,7 @@ impl LocatedAccount {
     /// Returns the addresses of the entry's accounts. It opens only the keys whose address is not stated.
     pub(super) fn addresses(self, reading: &mut LoadDiagnostics) -> Vec<Address> {
         match &self.account {
-            AccountEntry::Remote { address, .. } => vec![*address],
+            AccountEntry::Address { address, .. } => vec![*address],
             AccountEntry::File { path, password } => {
                 let files = key_files(&self.place, path, reading);
                 let mut decrypted =
@@ -234,11 +204,15 @@ impl LocatedAccount {
             AccountEntry::Key(key) => vec![key],
             AccountEntry::Mnemonic(phrase) => phrase.keys(&place, reading),
             AccountEntry::File { path, password } => decrypt_key_files(&place, &path, &password, reading),
-            AccountEntry::Remote { address, url: Some(url) } => {
-                return vec![LocatedSigner { place, bls, signer: Signer::Varying(RemoteSigner { address, url }) }];
+            AccountEntry::Address { address, signer: Some(settings) } => {
+                let remote = settings.open(address, reading);
+                return Vec::from_iter(remote.map(|remote| LocatedSigner { place, bls, signer: Signer::Remote(remote) }));
             }
-            AccountEntry::Remote { url: None, .. } => {
-                let remedy = "name who holds its key in `remoteSigner`, or put the key itself here";
+            AccountEntry::Address { address, signer: None } if reading.bare_addresses == BareAddresses::InModule => {
+                return vec![LocatedSigner { place, bls, signer: Signer::InModule(address) }];
+            }
+            AccountEntry::Address { signer: None, .. } => {
+                let remedy = "name who holds its key in `remoteSigner` or in OLLIN_PKCS11_MODULE, or put the key itself here";
                 reading.fault(place.fault("is an address", "an account that can sign", remedy));
                 return Vec::new();
             }

@@ -7,14 +7,19 @@ use std::path::{Path, PathBuf};
 
 use nix::unistd::{Group, Uid, User};
 
-use super::{FileStamps, KeyCache, KeystorePurpose, KeystoreWarning, KeystoreWarningCode};
+use super::client_certificate::OpenedCertificates;
+use super::{BareAddresses, FileStamps, KeyCache, KeystorePurpose, KeystoreWarning, KeystoreWarningCode};
 use crate::fault::{FieldLocation, KeystoreError, KeystoreFault};
 
 /// The faults and warnings found so far while loading keystore files, with the records that the next reload needs.
 #[derive(Debug, Default)]
 pub(crate) struct LoadDiagnostics {
     pub(super) mode: LoadMode,
+    pub(crate) bare_addresses: BareAddresses,
+    pub(super) certificates: OpenedCertificates,
     pub(super) faults: Vec<KeystoreFault>,
+    /// The fields `"publisher": []`, which official nodes accept. They are faults only for a replica that publishes.
+    pub(super) empty_publisher_lists: Vec<KeystoreFault>,
     /// The reasons why keys of publishers and funding accounts were skipped. Each is also among the warnings.
     pub(crate) skipped_senders: Vec<KeystoreFault>,
     /// The files that a replica's start has left out because they cannot be read. On other occasions they are among the faults.

@@ -2,12 +2,14 @@
 //!
 //! Source: npm @aztec/node-keystore 4.1.2, `src/schemas.ts`.
 
+use std::rc::Rc;
+
 use alloy_primitives::Address;
 use ollin_protocol::field::Fr;
-use reqwest::Url;
 
 use super::account::{self, AccountRole, LocatedAccount};
 use super::diagnostics::LoadDiagnostics;
+use super::remote_signer::SignerSettings;
 use super::value;
 use crate::fault::FieldLocation;
 use crate::json::Json;
@@ -46,7 +48,7 @@ pub(super) struct ValidatorEntry {
     pub(super) attesters: Vec<LocatedAccount>,
     pub(super) coinbase: Option<Address>,
     /// The accounts that pay for the validator's L1 transactions, or `None` if the file omits them. With `None`, the keystore's
-    /// default publishers pay, and without those the attesters pay themselves. An empty list is rejected.
+    /// default publishers pay, and without those the attesters pay themselves.
     pub(super) publishers: Option<Vec<LocatedAccount>>,
     pub(super) fee_recipient: FeeRecipientField,
     /// The accounts that may send ether to this validator's publishers.
@@ -75,7 +77,7 @@ pub(super) struct Defaults {
 pub(super) fn read(
     place: &FieldLocation,
     json: &Json,
-    signer: Option<&Url>,
+    signer: Option<&Rc<SignerSettings>>,
     reading: &mut LoadDiagnostics,
 ) -> Option<KeystoreDocument> {
     if !matches!(json, Json::Object(_)) {
@@ -155,14 +157,14 @@ fn version(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) ->
 }
 
 /// Parses the optional `remoteSigner` field of a keystore file or of a single validator.
-pub(super) fn signer(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Url> {
-    account::read_signer(&place.key("remoteSigner"), json.member("remoteSigner")?, reading)
+pub(super) fn signer(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Rc<SignerSettings>> {
+    SignerSettings::read(&place.key("remoteSigner"), json.member("remoteSigner")?, reading).map(Rc::new)
 }
 
 fn read_validator(
     place: &FieldLocation,
     json: &Json,
-    signer: Option<&Url>,
+    signer: Option<&Rc<SignerSettings>>,
     reading: &mut LoadDiagnostics,
 ) -> Option<ValidatorEntry> {
     if !matches!(json, Json::Object(_)) {
@@ -185,18 +187,7 @@ fn read_validator(
             Vec::new()
         }
     };
-    let publisher_place = place.key("publisher");
-    let publishers = match json.member("publisher") {
-        Some(Json::List(items)) if items.is_empty() => {
-            let remedy = "leave the field out to let the attester pay, or name an account";
-            reading.fault(publisher_place.fault("is empty", "at least one publisher", remedy));
-            None
-        }
-        Some(json) => {
-            Some(account::read_all(&publisher_place, json, AccountRole::Other, reading).into_iter().map(signed).collect())
-        }
-        None => None,
-    };
+    let publishers = read_publishers(place, json, reading).map(|accounts| accounts.into_iter().map(signed).collect());
     let coinbase = json.member("coinbase").and_then(|json| reading.ok_or_record(value::address(&place.key("coinbase"), json)));
     let fee_recipient = match json.member("feeRecipient") {
         Some(json) => {
@@ -208,18 +199,13 @@ fn read_validator(
     Some(ValidatorEntry { place: place.clone(), attesters, coinbase, publishers, fee_recipient, funders })
 }
 
-fn read_defaults(place: &FieldLocation, json: &Json, signer: Option<&Url>, reading: &mut LoadDiagnostics) -> Defaults {
-    let publishers = json.member("publisher").map(|json| {
-        let place = place.key("publisher");
-        if matches!(json, Json::List(items) if items.is_empty()) {
-            reading.fault(place.fault(
-                "is empty",
-                "at least one publisher",
-                "leave the field out to let attesters pay, or name an account",
-            ));
-        }
-        account::read_all(&place, json, AccountRole::Other, reading)
-    });
+fn read_defaults(
+    place: &FieldLocation,
+    json: &Json,
+    signer: Option<&Rc<SignerSettings>>,
+    reading: &mut LoadDiagnostics,
+) -> Defaults {
+    let publishers = read_publishers(place, json, reading);
     let publishers = publishers.into_iter().flatten().map(|account| account.with_default_signer(signer)).collect();
     let coinbase = json.member("coinbase").and_then(|json| {
         let place = place.key("coinbase");
@@ -232,6 +218,16 @@ fn read_defaults(place: &FieldLocation, json: &Json, signer: Option<&Url>, readi
         Some((place, recipient))
     });
     Defaults { publishers, coinbase, fee_recipient }
+}
+
+/// Parses the optional `publisher` field of a keystore file or of a single validator.
+fn read_publishers(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Vec<LocatedAccount>> {
+    let (place, json) = (place.key("publisher"), json.member("publisher")?);
+    if matches!(json, Json::List(items) if items.is_empty()) {
+        let remedy = "leave the field out to let the attester pay, or name an account";
+        reading.empty_publisher_lists.push(place.fault("is empty", "at least one publisher", remedy));
+    }
+    Some(account::read_all(&place, json, AccountRole::Other, reading))
 }
 
 /// Parses the optional `fundingAccount` field of a keystore file or of a single validator.

@@ -2,21 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::{Duration, Instant};
 
 use alloy_primitives::{B256, Keccak256, keccak256};
 
 use crate::key::Key;
+
+/// The interval between the log lines of a reading that takes long.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The keys that have been opened, each under a hash of everything that it was computed from.
 #[derive(Default)]
 pub(crate) struct KeyCache {
     keys: BTreeMap<B256, Key>,
     used: BTreeSet<B256>,
+    /// The time of this reading's first key, or of its latest log line.
+    reported_at: Option<Instant>,
 }
 
 impl KeyCache {
     /// Returns the key for a password or phrase and a key file's text or derivation path. Calls `open` only if the key is new.
     pub(super) fn get_or_open(&mut self, secret: &str, source: &str, open: impl FnOnce() -> Option<Key>) -> Option<Key> {
+        self.report_progress();
         let mut hasher = Keccak256::new();
         hasher.update(keccak256(source));
         hasher.update(secret);
@@ -29,12 +36,19 @@ impl KeyCache {
 
     /// Returns all keys as the cache of another reading, which has used none of them yet.
     pub(crate) fn take(&mut self) -> Self {
-        Self { keys: std::mem::take(&mut self.keys), used: BTreeSet::new() }
+        Self { keys: std::mem::take(&mut self.keys), ..Self::default() }
     }
 
     /// Drops the keys that this reading has not asked for.
     pub(super) fn drop_unused(&mut self) {
         self.keys.retain(|hash, _| self.used.contains(hash));
+    }
+
+    fn report_progress(&mut self) {
+        if self.reported_at.get_or_insert_with(Instant::now).elapsed() >= PROGRESS_INTERVAL {
+            tracing::info!(opened = self.used.len(), "still decrypting or deriving the keystore's keys");
+            self.reported_at = Some(Instant::now());
+        }
     }
 }
 

@@ -5,21 +5,21 @@
 //! file's value.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use alloy_primitives::Address;
 use ollin_protocol::field::Fr;
-use reqwest::Url;
 
 use super::account::{LocatedAccount, LocatedSigner};
 use super::bls::BlsSource;
 use super::diagnostics::LoadDiagnostics;
 use super::document::{self, FeeRecipientField, KeystoreDocument, MOVE_TO_BACKUP, ValidatorEntry};
 use super::purpose::KeystorePurpose;
+use super::remote_signer::SignerSettings;
 use super::warning::KeystoreWarningCode;
 use crate::attester::AttesterEntry;
 use crate::fault::FieldLocation;
 use crate::json::Json;
-use crate::key::Key;
 use crate::key_set::KeySet;
 use crate::signer::Signer;
 
@@ -42,11 +42,11 @@ struct MergedDefaults {
 
 /// Returns the default remote signer for accounts that specify none. A top-level `remoteSigner` in one file applies to all files,
 /// so differing values are a fault.
-pub(super) fn default_signer(files: &[(FieldLocation, Json)], reading: &mut LoadDiagnostics) -> Option<Url> {
-    let mut known: Option<Url> = None;
+pub(super) fn default_signer(files: &[(FieldLocation, Json)], reading: &mut LoadDiagnostics) -> Option<Rc<SignerSettings>> {
+    let mut known: Option<Rc<SignerSettings>> = None;
     for (place, json) in files {
-        let Some(url) = document::signer(place, json, reading) else { continue };
-        if known.as_ref().is_some_and(|known| *known != url) {
+        let Some(signer) = document::signer(place, json, reading) else { continue };
+        if known.as_ref().is_some_and(|known| !known.is_same(&signer)) {
             // The fault omits the URL, because a URL may contain credentials.
             let fault = "differs from the value in another file";
             reading.fault(place.key("remoteSigner").fault(
@@ -55,7 +55,7 @@ pub(super) fn default_signer(files: &[(FieldLocation, Json)], reading: &mut Load
                 "set it per validator, or in one file only",
             ));
         }
-        known = Some(url);
+        known = Some(signer);
     }
     known
 }
@@ -67,6 +67,7 @@ pub(super) fn resolve(
     reading: &mut LoadDiagnostics,
 ) -> ResolvedKeys {
     check_versions(&documents, reading);
+    report_empty_publisher_lists(purpose, reading);
     let mut provers = documents.iter().filter(|document| document.has_prover);
     if let (Some(first), Some(second)) = (provers.next(), provers.next()) {
         let found = format!("is set, and in {} too", first.place.path().display());
@@ -81,7 +82,7 @@ pub(super) fn resolve(
         resolved.add(validator, &shared, purpose, reading);
     }
     let publishers = Vec::from_iter(resolved.keys.publishers.keys().copied());
-    for funder in open_local_keys(funders, reading) {
+    for funder in open_senders(funders, reading).iter().filter_map(Signer::sender_key) {
         resolved.keys.add_funder(funder, &publishers);
     }
     if let Some(place) = first.filter(|_| is_empty && reading.faults.is_empty()) {
@@ -89,6 +90,19 @@ pub(super) fn resolve(
         reading.fault(place.key("validators").fault("is empty here and in all other files", "at least one validator", remedy));
     }
     resolved
+}
+
+fn report_empty_publisher_lists(purpose: KeystorePurpose, reading: &mut LoadDiagnostics) {
+    for fault in std::mem::take(&mut reading.empty_publisher_lists) {
+        match purpose {
+            KeystorePurpose::Sequencing => reading.fault(fault),
+            KeystorePurpose::Validating => {
+                reading
+                    .warn(KeystoreWarningCode::Publisher, format!("a replica with --sequencer refuses this keystore: {fault}"));
+            }
+            KeystorePurpose::Signing | KeystorePurpose::Listing => {}
+        }
+    }
 }
 
 fn check_versions(documents: &[KeystoreDocument], reading: &mut LoadDiagnostics) {
@@ -126,7 +140,7 @@ fn merge_defaults(
 /// Opens the accounts that pay for L1 transactions.
 fn resolve_publishers(accounts: Vec<LocatedAccount>, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) -> Vec<Signer> {
     if purpose == KeystorePurpose::Signing {
-        return open_local_keys(accounts, reading).into_iter().map(Signer::Deterministic).collect();
+        return open_senders(accounts, reading);
     }
     let earlier_skipped = reading.skipped_files.len();
     let accounts: Vec<_> = accounts.into_iter().flat_map(|account| account.resolve(reading)).collect();
@@ -139,18 +153,20 @@ fn resolve_publishers(accounts: Vec<LocatedAccount>, purpose: KeystorePurpose, r
 
 /// Opens accounts that only official nodes use. A node may hold such a key itself, so an account that cannot be opened on this
 /// host is skipped with a warning.
-fn open_local_keys(accounts: Vec<LocatedAccount>, reading: &mut LoadDiagnostics) -> Vec<Key> {
+fn open_senders(accounts: Vec<LocatedAccount>, reading: &mut LoadDiagnostics) -> Vec<Signer> {
     let (mut keys, mut skipped) = (Vec::new(), Vec::new());
     for account in accounts {
         let (earlier_faults, earlier_skipped) = (reading.faults.len(), reading.skipped_files.len());
         for LocatedSigner { place, signer, .. } in account.resolve(reading) {
             match signer {
-                Signer::Deterministic(key) => keys.push(key),
-                Signer::Varying(_) => skipped.push(place.fault("has its key at a remote signer", "a key on this host", "")),
+                Signer::Deterministic(_) | Signer::InModule(_) => keys.push(signer),
+                Signer::Remote(_) => skipped.push(place.fault("has its key at a remote signer", "a key on this host", "")),
             }
         }
         reading.fail_for_files_skipped_after(earlier_skipped);
         skipped.extend(reading.faults.drain(earlier_faults..));
+        // An attester that uses the same certificate must not be left out without a fault.
+        reading.certificates.forget_faults();
     }
     for fault in skipped {
         reading.warn(KeystoreWarningCode::Publisher, format!("no transaction is signed for this account: {fault}"));
@@ -162,8 +178,8 @@ fn open_local_keys(accounts: Vec<LocatedAccount>, reading: &mut LoadDiagnostics)
 /// Reports the accounts that would pay for L1 transactions but are at a remote signer, which is not used for transactions.
 /// Returns all the accounts.
 fn check_publishers(accounts: Vec<LocatedSigner>, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) -> Vec<Signer> {
-    for LocatedSigner { place, .. } in accounts.iter().filter(|account| matches!(account.signer, Signer::Varying(_))) {
-        let remedy = "remote signers are not used for transactions: name an account under `publisher` whose key is on this host";
+    for LocatedSigner { place, .. } in accounts.iter().filter(|account| matches!(account.signer, Signer::Remote(_))) {
+        let remedy = "remote signers are not used for transactions: name an account under `publisher` whose key is on this host or in a hardware module";
         if purpose == KeystorePurpose::Sequencing {
             let expected = "a key on this host for the account that pays on L1";
             reading.fault(place.fault("has its key at a remote signer", expected, remedy));
@@ -236,11 +252,11 @@ impl ResolvedKeys {
             if !addresses.contains(&payer.address()) {
                 addresses.push(payer.address());
             }
-            if let Signer::Deterministic(key) = payer {
-                self.keys.publishers.entry(key.address()).or_insert_with(|| key.clone());
+            if let Some(key) = payer.sender_key() {
+                self.keys.publishers.entry(key.address()).or_insert(key);
             }
         }
-        for funder in open_local_keys(funders, reading) {
+        for funder in open_senders(funders, reading).iter().filter_map(Signer::sender_key) {
             self.keys.add_funder(funder, &addresses);
         }
         let coinbase_place = coinbase.map(|_| place.key("coinbase")).or_else(|| shared.coinbase_place.clone());

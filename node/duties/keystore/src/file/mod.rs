@@ -3,6 +3,7 @@
 mod account;
 mod addresses;
 mod bls;
+mod client_certificate;
 mod diagnostics;
 mod directory;
 mod document;
@@ -13,12 +14,13 @@ mod merge;
 mod mnemonic;
 mod non_keystore;
 mod purpose;
+mod remote_signer;
 mod stamps;
 mod v3;
 mod value;
 mod warning;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -28,6 +30,7 @@ use zeroize::Zeroizing;
 
 use crate::attester::AttesterEntry;
 use crate::fault::{FieldLocation, KeystoreError};
+use crate::hardware::ModuleClient;
 use crate::json::Json;
 use crate::key_set::KeySet;
 use crate::reload::KeystoreReloader;
@@ -39,7 +42,7 @@ use directory::{DirectoryListing, FileKind, UnreadableFile};
 use document::KeystoreDocument;
 pub(crate) use key_cache::KeyCache;
 use non_keystore::NonKeystoreFile;
-pub use purpose::KeystorePurpose;
+pub use purpose::{BareAddresses, KeystorePurpose};
 pub(crate) use stamps::FileStamps;
 pub use warning::{KeystoreWarning, KeystoreWarningCode};
 
@@ -50,6 +53,7 @@ const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 #[derive(Debug, Default)]
 pub struct UnboundKeystore {
     pub(crate) keys: KeySet,
+    pub(crate) module: Option<ModuleClient>,
     reloader: Option<KeystoreReloader>,
     bls: BTreeMap<Address, BlsSource>,
     warnings: Vec<KeystoreWarning>,
@@ -66,7 +70,18 @@ impl UnboundKeystore {
 
     /// Checks whether a remote signer holds the attester's key.
     pub fn is_remote(&self, attester: &Address) -> bool {
-        matches!(self.keys.attesters.get(attester), Some((_, Signer::Varying(_))))
+        matches!(self.keys.attesters.get(attester), Some((_, Signer::Remote(_))))
+    }
+
+    /// Returns the attesters, publishers and funding accounts whose keys are expected in the hardware module.
+    pub fn module_accounts(&self) -> BTreeSet<Address> {
+        self.keys.module_accounts()
+    }
+
+    /// Sets the hardware module that signs for the accounts that are given only as addresses.
+    #[must_use]
+    pub fn with_module(self, module: Option<ModuleClient>) -> Self {
+        Self { module, ..self }
     }
 
     /// Returns the attester's BLS key entry, if it has one. It is available only before `bind`, which discards all BLS keys.
@@ -97,8 +112,14 @@ impl UnboundKeystore {
 }
 
 /// Loads a keystore file, or every `*.json` file of a directory in name order. Subdirectories are not searched.
-pub(crate) fn load(path: &Path, purpose: KeystorePurpose, mode: LoadMode) -> Result<UnboundKeystore, KeystoreError> {
+pub(crate) fn load(
+    path: &Path,
+    purpose: KeystorePurpose,
+    mode: LoadMode,
+    bare_addresses: BareAddresses,
+) -> Result<UnboundKeystore, KeystoreError> {
     let mut reading = LoadDiagnostics::new(mode, KeyCache::default());
+    reading.bare_addresses = bare_addresses;
     let mut loaded = open(path, purpose, &mut reading)?;
     loaded.warnings.iter().for_each(KeystoreWarning::log);
     if purpose == KeystorePurpose::Signing {
@@ -122,7 +143,7 @@ pub(crate) fn open(
     reading.cache.drop_unused();
     let (warnings, notes) = (reading.warnings.clone(), std::mem::take(&mut reading.notes));
     let is_incomplete = !reading.skipped_files.is_empty();
-    Ok(UnboundKeystore { keys: resolved.keys, reloader: None, bls: resolved.bls, warnings, notes, is_incomplete })
+    Ok(UnboundKeystore { keys: resolved.keys, module: None, reloader: None, bls: resolved.bls, warnings, notes, is_incomplete })
 }
 
 fn read_documents(path: &Path, reading: &mut LoadDiagnostics) -> Result<Vec<KeystoreDocument>, KeystoreError> {

@@ -13,3 +13,20 @@ pub enum KeystorePurpose {
     /// Only the addresses are used.
     Listing,
 }
+
+/// The meaning of an account that is given only as an address, and for which the keystore names no remote signer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum BareAddresses {
+    /// Nothing could sign for the account, so it is a fault.
+    #[default]
+    Refused,
+    /// The account's key is expected in a hardware module.
+    InModule,
+}
+
+impl BareAddresses {
+    /// Returns the meaning for a replica that has these settings of a hardware module, or none.
+    pub const fn for_module<T>(module: Option<&T>) -> Self {
+        if module.is_some() { Self::InModule } else { Self::Refused }
+    }
+}

@@ -8,7 +8,6 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::fault::KeystoreFault;
-use crate::remote::RemoteSigner;
 
 /// Private keys from the publicly known development mnemonic.
 const KEY_0: &str = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80";
@@ -21,7 +20,7 @@ const ATTESTER_2: Address = address!("3C44CdDdB6a900fa2b585dd299e03d12FA4293BC")
 const RECIPIENT: &str = "0x0000000000000000000000000000000000000000000000000000000000000007";
 
 fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
-    super::load(path, KeystorePurpose::Sequencing, LoadMode::First)
+    super::load(path, KeystorePurpose::Sequencing, LoadMode::First, BareAddresses::Refused)
 }
 
 /// A temporary directory of keystore files.
@@ -257,8 +256,11 @@ fn an_attester_uses_the_most_specific_remote_signer_setting() {
     }
     let keystore = load_one(&document);
     for (address, url) in [(ATTESTER_0, whole), (ATTESTER_1, block), (ATTESTER_2, own)] {
-        let expected = RemoteSigner { address, url: url.parse().unwrap() };
-        assert!(matches!(&keystore.keys.attesters[&address].1, Signer::Varying(remote) if *remote == expected), "{address}");
+        let signer = &keystore.keys.attesters[&address].1;
+        assert!(
+            matches!(signer, Signer::Remote(remote) if (remote.address, &remote.url) == (address, &url.parse().unwrap())),
+            "{address}"
+        );
     }
     assert!(!format!("{keystore:?}").contains("hunter2"));
 }
@@ -282,7 +284,7 @@ fn an_unsupported_remote_signer_setup_is_rejected_with_the_field_and_the_fix() {
         (unnamed, "validators[0].attester", "name who holds its key in `remoteSigner`"),
         (unpaid, "validators[0].attester", "under `publisher`"),
         (with(&json!(KEY_0), &address, json!(url)), "validators[0].publisher", "under `publisher`"),
-        (with(&json!(KEY_0), &json!(KEY_1), certificate), "remoteSigner.certPath", "client certificates are not supported"),
+        (with(&address, &json!(KEY_1), certificate), "remoteSigner.certPath", "check path and owner"),
         (with(&json!(KEY_0), &json!(KEY_1), json!("ftp://user:hunter2@x")), "remoteSigner", "http://"),
     ] {
         let fault = only_fault(&document);
@@ -539,7 +541,7 @@ fn a_replica_that_only_signs_opens_the_publishers_and_funding_accounts_that_it_c
     document["validators"][0]["publisher"] = json!([{"path": "/on/the/node.json", "password": "x"}, KEY_1]);
     document["fundingAccount"] = json!(KEY_2);
     let folder = Folder::new(&[("keystore.json", &document)]);
-    let loaded = super::load(folder.0.path(), KeystorePurpose::Signing, LoadMode::Start).unwrap();
+    let loaded = super::load(folder.0.path(), KeystorePurpose::Signing, LoadMode::Start, BareAddresses::Refused).unwrap();
     assert!(!loaded.is_incomplete);
     assert_eq!(loaded.keys.funders[&ATTESTER_2].publishers, [ATTESTER_1].into());
     assert_eq!(Vec::from_iter(loaded.warnings().iter().map(|warning| warning.code)), [KeystoreWarningCode::Publisher]);
@@ -548,7 +550,8 @@ fn a_replica_that_only_signs_opens_the_publishers_and_funding_accounts_that_it_c
 #[test]
 fn a_start_fails_and_names_the_unreadable_file_if_no_attester_or_no_publisher_of_a_sequencer_remains() {
     let missing = json!({"path": "/nowhere/key.json", "password": "x"});
-    let start = |folder: &Folder| super::load(folder.0.path(), KeystorePurpose::Sequencing, LoadMode::Start);
+    let start =
+        |folder: &Folder| super::load(folder.0.path(), KeystorePurpose::Sequencing, LoadMode::Start, BareAddresses::Refused);
     let with = |attester: Value, publisher: Value| {
         let validator = json!({"attester": attester, "publisher": publisher, "feeRecipient": RECIPIENT});
         start(&Folder::new(&[("keystore.json", &keystore(json!([validator])))]))

@@ -16,7 +16,7 @@ struct Reloading {
 
 impl Reloading {
     fn start(path: &Path) -> Self {
-        let mut loaded = Keystore::load_at_start(path, KeystorePurpose::Signing).unwrap();
+        let mut loaded = Keystore::load_at_start(path, KeystorePurpose::Signing, BareAddresses::Refused).unwrap();
         Self { reloader: loaded.take_reloader().unwrap(), keystore: loaded.bind(ReplicaId::new(1), 1, Address::ZERO, None) }
     }
 
@@ -157,7 +157,7 @@ fn an_unreadable_entry_is_named_keeps_the_earlier_keys_and_does_not_prevent_a_st
             fs::remove_file(&second).unwrap();
             make_unreadable(&second);
             assert_eq!(running.poll(2), Err(2));
-            let error = Keystore::load_for(&keys, KeystorePurpose::Validating).unwrap_err().to_string();
+            let error = Keystore::load_for(&keys, KeystorePurpose::Validating, BareAddresses::Refused).unwrap_err().to_string();
             assert!(error.contains("second.json") && error.contains("cannot be read"), "{error}");
 
             let mut restarted = Reloading::start(&keys);

@@ -14,7 +14,7 @@ mod spending;
 #[cfg(test)]
 mod tests;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use alloy::consensus::{TxEip1559, TxEip4844};
 use alloy::eips::eip4844::DATA_GAS_PER_BLOB;
@@ -28,6 +28,9 @@ pub use self::spending::{SpendingLedger, SpendingLimits, SpendingRefusal};
 use super::{SignedEnvelope, UnsignedTransaction, encode};
 use crate::file::UnboundKeystore;
 use crate::keystore::Keystore;
+
+/// The time that a hardware module gets for a transaction. A companion waits a little longer for the answer.
+const MODULE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The fields of an L1 transaction that an official node wants signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,21 +71,21 @@ impl Keystore {
     }
 
     /// Signs an official node's transaction, and counts its cost in `ledger`. Returns it in the encoding of EIP-2718, without
-    /// blobs. Repeating a request gives the same bytes, and costs nothing more.
+    /// blobs. Repeating a request at this replica gives the same bytes, and costs nothing more.
     ///
     /// # Errors
     /// [`NodeTransactionError`], in which case no transaction has been released.
-    pub fn sign_for_node(
+    pub async fn sign_for_node(
         &self,
         transaction: &NodeTransaction,
         context: &TransactionContext,
         log: &SigningLog,
         ledger: &SpendingLedger,
     ) -> Result<Bytes, NodeTransactionError> {
-        self.sign_for_node_at((transaction, context), &LoggedAccounts::of(log), ledger, Instant::now())
+        self.sign_for_node_at((transaction, context), &LoggedAccounts::of(log), ledger, Instant::now()).await
     }
 
-    fn sign_for_node_at(
+    async fn sign_for_node_at(
         &self,
         (transaction, context): (&NodeTransaction, &TransactionContext),
         logged: &LoggedAccounts,
@@ -96,7 +99,8 @@ impl Keystore {
         let key = NodeSenders::new(&keys, logged).key_for(transaction)?;
         ledger.charge(transaction, context, &logged.rollups, now)?;
         let unsigned = transaction.build(chain_id);
-        let signature = key.sign(&unsigned.root()).map_err(|_| NodeTransactionError::KeyFailed(transaction.from))?;
+        let signed = self.sign_as_sender(key, unsigned.root(), now + MODULE_TIMEOUT).await;
+        let signature = signed.map_err(|error| NodeTransactionError::KeyFailed(Box::new(error)))?;
         let raw = match unsigned.into_envelope(&signature) {
             SignedEnvelope::Blob(signed) => encode(&signed),
             SignedEnvelope::Plain(signed) => encode(&signed),

@@ -32,7 +32,7 @@ fn attempt() -> RecordedAttempt {
 /// Otherwise it is the highest nonce that someone else's transactions have spent.
 async fn spender(urls: &[&String]) -> Result<Result<RecordedAttempt, u64>, Disagreement> {
     let (open, hashes) = ([attempt()], [(attempt(), TRANSACTION)]);
-    let sought = SpenderQuery { publisher: PUBLISHER, nonce: NONCE, open: &open, hashes: &hashes };
+    let sought = SpenderQuery { publisher: PUBLISHER, nonce: NONCE, open: &open, hashes: &hashes, signatures_vary: false };
     Ok(match sought.query_all(&l1(urls).await).await? {
         Spender::Ours(attempt, _) => Ok(*attempt),
         Spender::Others { up_to } => Err(up_to),

@@ -35,6 +35,8 @@ impl Publisher {
         if job.reverted > MAX_REVERTED {
             return Err(PublishStepError::Reverted { times: job.reverted });
         }
+        // An attempt that cannot be signed must not be recorded, because the next one would have to double its fees.
+        self.keystore.check_publisher(job.publisher)?;
         let (content, gas_limit) = self.simulate(job, head).await?;
         let market = self.l1.market_fees().await?;
         let market = L1GasPrices {
@@ -112,7 +114,7 @@ impl Publisher {
         if ollin_clock::now().as_secs() >= self.schedule.slot_end(job.slot) {
             return Err(PublishStepError::SlotOver);
         }
-        let transaction = self.sign(&parts, grant)?;
+        let transaction = self.sign(&parts, grant).await?;
         let since = waits_since(head.timestamp, ollin_clock::now().as_secs(), self.schedule.ethereum_slot_duration);
         match self.l1.send_raw(&transaction.raw(blobs).map_err(SignError::from)?).await {
             Ok(_) | Err(SendError::AlreadyKnown) => job.sent(nonce, number, since),
@@ -130,12 +132,16 @@ impl Publisher {
     }
 
     /// Signs a recorded attempt, and caches its transaction hash.
-    pub(super) fn sign(&mut self, parts: &CallParts, grant: AttemptGrant) -> Result<SignedTransaction, PublishStepError> {
-        let attempt = *grant.attempt();
+    pub(super) async fn sign(&mut self, parts: &CallParts, grant: AttemptGrant) -> Result<SignedTransaction, PublishStepError> {
+        let (attempt, deadline) = (*grant.attempt(), self.deadline());
         let signed = match (attempt.request.content, parts.bundle_signature) {
-            (AttemptContent::Bundle { .. }, Some(signature)) => self.keystore.sign_attempt(grant, self.parts(signature))?,
-            (AttemptContent::Calls(_), _) => self.keystore.sign_calls(grant, parts)?,
-            (AttemptContent::Bundle { .. } | AttemptContent::Cancellation, _) => self.keystore.sign_cancellation(grant)?,
+            (AttemptContent::Bundle { .. }, Some(signature)) => {
+                self.keystore.sign_attempt(grant, self.parts(signature), deadline).await?
+            }
+            (AttemptContent::Calls(_), _) => self.keystore.sign_calls(grant, parts, deadline).await?,
+            (AttemptContent::Bundle { .. } | AttemptContent::Cancellation, _) => {
+                self.keystore.sign_cancellation(grant, deadline).await?
+            }
         };
         self.hashes.insert(attempt, signed.hash);
         Ok(signed)
@@ -151,8 +157,8 @@ impl Publisher {
         }
     }
 
-    /// Sends an attempt that the log already holds. The transaction is byte for byte the same as any earlier send of that
-    /// attempt.
+    /// Sends an attempt that the log already holds. The transaction is the same as in any earlier send of that attempt. Only a
+    /// hardware module's signature can differ, and L1 then keeps the transaction that it saw first.
     pub(super) async fn resume(
         &mut self,
         job: &mut PublishJob,

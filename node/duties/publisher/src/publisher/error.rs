@@ -82,10 +82,10 @@ impl PublishStepError {
         )
     }
 
-    /// Checks whether another publisher account might succeed. That is the case if this account cannot pay, or if L1 and the log
-    /// disagree on its nonces.
+    /// Checks whether another publisher account might succeed. That is the case if this account cannot pay, if the hardware
+    /// module with its key fails, or if L1 and the log disagree on its nonces.
     pub(super) fn is_account_specific(&self) -> bool {
-        self.is_too_expensive() || matches!(self, Self::FirstNonce(_) | Self::Gap { .. })
+        self.is_too_expensive() || matches!(self, Self::FirstNonce(_) | Self::Gap { .. } | Self::Sign(SignError::Module { .. }))
     }
 
     /// Checks whether the bundle costs more than the publisher's balance or the operator's fee caps allow.

@@ -44,7 +44,8 @@ impl Publisher {
         let mut hashes = Vec::new();
         for attempt in open.iter().rev() {
             let hash = match self.hash_of(attempt).await {
-                Ok(hash) => hash,
+                Ok(Some(hash)) => hash,
+                Ok(None) => continue,
                 Err(error) if error.is_permanent() => {
                     tracing::debug!(%publisher, nonce, attempt = attempt.number, %error, "a spent attempt is not signed again");
                     continue;
@@ -56,7 +57,8 @@ impl Publisher {
             }
             hashes.push((*attempt, hash));
         }
-        let sought = SpenderQuery { publisher, nonce, open, hashes: &hashes };
+        let signatures_vary = self.keystore.is_module_publisher(&publisher);
+        let sought = SpenderQuery { publisher, nonce, open, hashes: &hashes, signatures_vary };
         if let Some((attempt, receipt)) = sought.by_nonce(&self.l1).await? {
             return self.mined(&attempt, receipt).await.map(Some);
         }
@@ -151,10 +153,11 @@ impl Publisher {
     }
 
     /// Returns the hash of a recorded attempt's transaction. If the hash is not cached from this term, the attempt is signed
-    /// again, which gives the same bytes.
-    async fn hash_of(&mut self, attempt: &RecordedAttempt) -> Result<B256, PublishStepError> {
-        if let Some(known) = self.hashes.get(attempt) {
-            return Ok(*known);
+    /// again, which gives the same bytes. A hardware module would give other bytes, so then the result is `None`.
+    async fn hash_of(&mut self, attempt: &RecordedAttempt) -> Result<Option<B256>, PublishStepError> {
+        let known = self.hashes.get(attempt).copied();
+        if known.is_some() || self.keystore.is_module_publisher(&attempt.request.publisher) {
+            return Ok(known);
         }
         let bundle = match attempt.request.bundle_duty() {
             Some(duty) => Some(self.sign_bundle(duty).await?),
@@ -162,7 +165,7 @@ impl Publisher {
         };
         let parts = self.call_parts(&attempt.request, bundle.as_ref()).await?;
         let grant = self.log.reissue_attempt(attempt.request.publisher, attempt.request.nonce, attempt.number).await?;
-        Ok(self.sign(&parts, grant)?.hash)
+        Ok(Some(self.sign(&parts, grant).await?.hash))
     }
 
     /// Records in the signing log that an attempt was mined, and returns the attempt with its receipt.

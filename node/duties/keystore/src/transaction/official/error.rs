@@ -4,6 +4,7 @@ use alloy_primitives::Address;
 use ollin_protocol::multicall::MULTICALL3;
 
 use super::spending::SpendingRefusal;
+use crate::keystore::SignError;
 use crate::outlet::OutletError;
 
 /// An error from signing an official node's L1 transaction.
@@ -37,8 +38,8 @@ pub enum NodeTransactionError {
     Recipient { from: Address, recipient: Address },
     #[error(transparent)]
     Spending(#[from] SpendingRefusal),
-    #[error("the key of {0} gave no valid signature")]
-    KeyFailed(Address),
+    #[error(transparent)]
+    KeyFailed(Box<SignError>),
     #[error(transparent)]
     Outlet(#[from] OutletError),
 }

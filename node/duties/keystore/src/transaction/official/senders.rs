@@ -8,8 +8,8 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::multicall::MULTICALL3;
 
 use super::{NodeTransaction, NodeTransactionError, funding};
-use crate::key::Key;
 use crate::key_set::{Funder, KeySet};
+use crate::signer::SenderKey;
 
 /// The keystore's accounts, in the roles that they have at one moment.
 pub(super) struct NodeSenders<'a> {
@@ -50,7 +50,7 @@ impl<'a> NodeSenders<'a> {
     }
 
     /// Returns the sender's key, if the sender may send `transaction`.
-    pub(super) fn key_for(&self, transaction: &NodeTransaction) -> Result<&'a Key, NodeTransactionError> {
+    pub(super) fn key_for(&self, transaction: &NodeTransaction) -> Result<&'a SenderKey, NodeTransactionError> {
         let key = self.key_of(transaction.from)?;
         if !planted(Fault::PublisherTargetUnchecked) {
             self.check_effect(transaction)?;
@@ -58,7 +58,7 @@ impl<'a> NodeSenders<'a> {
         Ok(key)
     }
 
-    fn key_of(&self, sender: Address) -> Result<&'a Key, NodeTransactionError> {
+    fn key_of(&self, sender: Address) -> Result<&'a SenderKey, NodeTransactionError> {
         let is_attester = self.keys.attesters.contains_key(&sender) || self.logged.attesters.contains_key(&sender);
         if is_attester && !planted(Fault::AttesterSendsTransaction) {
             return Err(NodeTransactionError::Attester(sender));

@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 
 use super::funding::abi::{Call3Value, aggregate3ValueCall};
 use super::*;
-use crate::KeystorePurpose;
 use crate::key::Key;
+use crate::{BareAddresses, KeystorePurpose};
 
 const CHAIN_ID: u64 = 31337;
 const LIMITS: SpendingLimits = SpendingLimits {
@@ -96,7 +96,12 @@ fn load(purpose: KeystorePurpose) -> (Keystore, LoggedAccounts) {
 fn open(document: &Value, purpose: KeystorePurpose) -> Keystore {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), document.to_string()).unwrap();
-    Keystore::load_for(file.path(), purpose).unwrap().bind(ReplicaId::new(1), CHAIN_ID, Address::ZERO, None)
+    Keystore::load_for(file.path(), purpose, BareAddresses::Refused).unwrap().bind(
+        ReplicaId::new(1),
+        CHAIN_ID,
+        Address::ZERO,
+        None,
+    )
 }
 
 fn pick<T: Copy>(random: &mut StdRng, choices: &[T]) -> T {
@@ -201,8 +206,8 @@ fn violation(request: &NodeTransaction, step: u32, signed: &[(u32, NodeTransacti
     parts.into_iter().find_map(|(part, is_broken)| is_broken.then_some(part))
 }
 
-#[test]
-fn a_nodes_transaction_is_signed_exactly_if_the_model_permits_it() {
+#[tokio::test]
+async fn a_nodes_transaction_is_signed_exactly_if_the_model_permits_it() {
     let mut outcomes = BTreeMap::<_, usize>::new();
     for (seed, purpose) in (0..4).zip([KeystorePurpose::Signing, KeystorePurpose::Sequencing].into_iter().cycle()) {
         let ((keystore, logged), ledger, start) = (load(purpose), SpendingLedger::new(LIMITS), Instant::now());
@@ -212,7 +217,7 @@ fn a_nodes_transaction_is_signed_exactly_if_the_model_permits_it() {
             let now = start + Duration::from_secs(86_400) * step / REQUESTS_PER_DAY;
             let broken = violation(&request, step, &signed);
             *outcomes.entry(broken).or_default() += 1;
-            match (keystore.sign_for_node_at((&request, &PROPOSING), &logged, &ledger, now), broken) {
+            match (keystore.sign_for_node_at((&request, &PROPOSING), &logged, &ledger, now).await, broken) {
                 (Ok(_), Some(part)) => panic!("signed despite {part}, with seed {seed}: {request:?}"),
                 (Err(error), None) => panic!("refused without cause, with seed {seed}: {error}"),
                 (Err(_), Some(_)) => {}
@@ -247,8 +252,8 @@ fn recorded_request(fields: &Value) -> NodeTransaction {
     }
 }
 
-#[test]
-fn the_recorded_calls_of_nodes_of_version_5_get_the_same_answers_as_from_earlier_releases() {
+#[tokio::test]
+async fn the_recorded_calls_of_nodes_of_version_5_get_the_same_answers_as_from_earlier_releases() {
     let accounts = |first: u32, count: u32| json!({"mnemonic": "test test test test test test test test test test test junk", "addressIndex": first, "addressCount": count});
     let document = json!({"schemaVersion": 2, "feeRecipient": B256::ZERO, "validators": [{
         "attester": DropInAttester.key(), "publisher": accounts(10, 2),
@@ -260,7 +265,7 @@ fn the_recorded_calls_of_nodes_of_version_5_get_the_same_answers_as_from_earlier
     for call in recorded["calls"].as_array().unwrap() {
         let request = recorded_request(&call["request"]);
         let context = TransactionContext { has_proposer_duty: request.value_wei == 0, ..TransactionContext::default() };
-        let signed = keystore.sign_for_node_at((&request, &context), &logged, &ledger, Instant::now());
+        let signed = keystore.sign_for_node_at((&request, &context), &logged, &ledger, Instant::now()).await;
         assert_eq!(json!(signed.as_ref().ok()), call["signed"], "{}: {signed:?}", call["name"]);
     }
 }

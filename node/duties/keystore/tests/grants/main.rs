@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
+mod client_certificate;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
@@ -245,12 +247,12 @@ async fn a_reissued_attempt_is_signed_to_the_same_transaction() {
     let content = AttemptContent::Bundle { duty: signed.duty };
     let deadline = Instant::now() + Duration::from_secs(20);
     let grant = world.log.record_attempt(attempt(content, 100), deadline).await.unwrap();
-    let first = world.keystore.sign_attempt(grant, parts(signed.signature)).unwrap();
+    let first = world.keystore.sign_attempt(grant, parts(signed.signature), deadline).await.unwrap();
     let grant = world.log.reissue_attempt(PUBLISHER, 4, 0).await.unwrap();
-    assert_eq!(world.keystore.sign_attempt(grant, parts(signed.signature)).unwrap(), first);
+    assert_eq!(world.keystore.sign_attempt(grant, parts(signed.signature), deadline).await.unwrap(), first);
 
     let grant = world.log.record_attempt(attempt(AttemptContent::Cancellation, 200), deadline).await.unwrap();
-    let cancelled = world.keystore.sign_cancellation(grant).unwrap();
+    let cancelled = world.keystore.sign_cancellation(grant, deadline).await.unwrap();
     assert!(cancelled.holds_blobs(), "a nonce that held blobs holds blobs");
 
     let lines = world.outlets();

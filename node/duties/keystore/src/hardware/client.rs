@@ -1,0 +1,96 @@
+//! The handle through which the keystore uses a hardware module. No method waits for a module that hangs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::mpsc::SyncSender;
+use std::time::{Duration, Instant};
+
+use alloy_primitives::Address;
+use ollin_protocol::signature::Signature;
+use ollin_protocol::units::SigningRoot;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use super::worker::{ModuleState, Request};
+use super::{ModuleError, probe_root};
+
+/// The time without an answer after which a module counts as hanging. Requests then fail at once, so that the other keys of a
+/// batch are not held up.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time without an answer after which a command stops waiting for its first listing. Logging in can take seconds.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval at which a waiting caller checks the module's state.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Debug)]
+pub struct ModuleClient {
+    pub(super) requests: SyncSender<Request>,
+    pub(super) state: Arc<Mutex<ModuleState>>,
+}
+
+impl ModuleClient {
+    pub(super) fn new(requests: SyncSender<Request>) -> Self {
+        let state = ModuleState { waiting_since: Some(Instant::now()), ..ModuleState::default() };
+        Self { requests, state: Arc::new(Mutex::new(state)) }
+    }
+
+    /// Blocks until the token's keys have been listed, and returns their addresses.
+    ///
+    /// # Errors
+    /// The module's fault.
+    pub fn wait_for_addresses(&self) -> Result<BTreeSet<Address>, Arc<ModuleError>> {
+        loop {
+            if let Some(keys) = &self.state.lock().keys {
+                return keys.clone();
+            }
+            self.require_answer_within(LISTING_TIMEOUT)?;
+            std::thread::sleep(CHECK_INTERVAL);
+        }
+    }
+
+    /// Returns the reason why no key of the module can sign now, if there is one.
+    pub fn fault(&self) -> Option<Arc<ModuleError>> {
+        self.require_answer_within(ANSWER_TIMEOUT).err().or_else(|| self.state.lock().keys.as_ref()?.as_ref().err().cloned())
+    }
+
+    /// Checks that the key of `address` signs. The signature is of no use to anyone, and is dropped.
+    ///
+    /// # Errors
+    /// The fault of the module or of the key.
+    pub async fn check_key(&self, address: Address) -> Result<(), Arc<ModuleError>> {
+        self.sign(address, probe_root(), Instant::now() + LISTING_TIMEOUT).await.map(drop)
+    }
+
+    /// Returns the reason why the key of `address` is known to be unable to sign, if there is one.
+    pub(crate) fn fault_of(&self, address: &Address) -> Option<Arc<ModuleError>> {
+        self.fault().or_else(|| {
+            let state = self.state.lock();
+            let is_lacking = matches!(&state.keys, Some(Ok(keys)) if !keys.contains(address));
+            if is_lacking { Some(Arc::new(ModuleError::NoKey)) } else { state.failed_keys.get(address).cloned() }
+        })
+    }
+
+    /// Signs `root`, and verifies the signature. Each call may give another signature.
+    pub(crate) async fn sign(
+        &self,
+        signer: Address,
+        root: SigningRoot,
+        deadline: Instant,
+    ) -> Result<Signature, Arc<ModuleError>> {
+        let (reply, mut answer) = oneshot::channel();
+        self.require_answer_within(ANSWER_TIMEOUT)?;
+        self.requests.try_send(Request::Sign { signer, root, reply }).map_err(|_| ModuleError::Timeout)?;
+        while Instant::now() < deadline {
+            match tokio::time::timeout(CHECK_INTERVAL, &mut answer).await {
+                Ok(answer) => return answer.map_err(|_| ModuleError::Timeout)?,
+                Err(_) => self.require_answer_within(ANSWER_TIMEOUT)?,
+            }
+        }
+        Err(Arc::new(ModuleError::Timeout))
+    }
+
+    fn require_answer_within(&self, timeout: Duration) -> Result<(), Arc<ModuleError>> {
+        let is_overdue = self.state.lock().waiting_since.is_some_and(|since| since.elapsed() > timeout);
+        if is_overdue { Err(Arc::new(ModuleError::Timeout)) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,56 @@
+//! The reasons why a hardware module does not sign.
+
+use std::io;
+
+use cryptoki::error::{Error as LibraryError, RvError};
+
+/// A fault of a hardware module, with its remedy. The status shows the message, so paths and labels appear only in the source.
+#[derive(Debug, thiserror::Error)]
+pub enum ModuleError {
+    #[error("OLLIN_PKCS11_MODULE cannot be loaded: name the PKCS#11 library of the module's vendor")]
+    Library(#[source] LibraryError),
+    #[error("the hardware module has {found} tokens with the label in OLLIN_PKCS11_TOKEN, expected one: check the label")]
+    Token {
+        found: usize,
+        #[source]
+        labels: TokenLabels,
+    },
+    #[error("OLLIN_PKCS11_PIN_FILE cannot be used: write the user's PIN into it as its only line, and let the replica read it")]
+    PinFile(#[source] io::Error),
+    #[error(
+        "the token has refused the PIN. Further tries could lock it, so the next is made only when OLLIN_PKCS11_PIN_FILE is \
+         written again: correct the PIN, or unlock the token"
+    )]
+    PinRefused,
+    #[error("one more wrong PIN would lock the token, so none is tried: log in once with the vendor's tool")]
+    FinalTry,
+    #[error("the hardware module has failed with {code} in {function}: check the module and the connection to it")]
+    Call { function: String, code: String },
+    #[error("the PKCS#11 library has given an answer that cannot be used: check the module and its library")]
+    Answer(#[source] LibraryError),
+    #[error("the hardware module does not answer in time: check the module and the connection to it")]
+    Timeout,
+    #[error("the token lacks the key: import it as a private and a public secp256k1 key, with an id that no other pair has")]
+    NoKey,
+    #[error("the token's signature does not match the public key: give each pair of keys in the token an id of its own")]
+    Signature,
+}
+
+/// The labels of the tokens that a module has.
+#[derive(Debug, thiserror::Error)]
+#[error("its tokens are: {}", ollin_text::comma_separated(.0))]
+pub struct TokenLabels(pub(super) Vec<String>);
+
+impl From<LibraryError> for ModuleError {
+    fn from(error: LibraryError) -> Self {
+        // The library describes a return value in a whole paragraph. Its name is what vendors' manuals list.
+        let LibraryError::Pkcs11(code, function) = error else { return Self::Answer(error) };
+        Self::Call { function: format!("C_{function:?}"), code: standard_name(code) }
+    }
+}
+
+/// Returns a return value's name as in the standard, such as `CKR_DEVICE_ERROR`.
+fn standard_name(code: RvError) -> String {
+    let separated = |letter: char| letter.is_uppercase().then_some('_').into_iter().chain([letter.to_ascii_uppercase()]);
+    "CKR".chars().chain(format!("{code:?}").chars().flat_map(separated)).collect()
+}

@@ -1,0 +1,106 @@
+//! The file with a token's PIN. A token locks itself after a few wrong PINs, so each version of the file is refused at most once.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use cryptoki::types::AuthPin;
+use zeroize::Zeroizing;
+
+use super::ModuleError;
+
+const FILE_BYTES_MAX: usize = 1024;
+/// The file in the data directory that holds the version of the PIN's file that the token has refused.
+const REFUSAL_RECORD: &str = "refused-pin";
+
+pub(super) struct PinFile {
+    path: PathBuf,
+    /// The file that tells later processes about a refusal.
+    record: Option<PathBuf>,
+    refused: Option<FileVersion>,
+}
+
+/// The modification time of the PIN's file. Unlike a hash, it reveals nothing about the PIN.
+#[derive(PartialEq, Eq)]
+pub(super) struct FileVersion(String);
+
+impl PinFile {
+    pub(super) fn new(path: PathBuf, data_directory: Option<&Path>) -> Self {
+        Self { path, record: data_directory.map(|directory| directory.join(REFUSAL_RECORD)), refused: None }
+    }
+
+    /// Returns the PIN, unless the token has refused this version of the file.
+    pub(super) fn read(&self) -> Result<(AuthPin, FileVersion), ModuleError> {
+        let (pin, version) = read(&self.path).map_err(ModuleError::PinFile)?;
+        let recorded = self.record.as_ref().and_then(|record| fs::read_to_string(record).ok()).map(FileVersion);
+        if [&self.refused, &recorded].into_iter().flatten().any(|refused| *refused == version) {
+            return Err(ModuleError::PinRefused);
+        }
+        Ok((pin, version))
+    }
+
+    pub(super) fn record_refusal(&mut self, version: FileVersion) {
+        if let Some(record) = &self.record {
+            // The record is removed first, because `ollin doctor` may have written it as another user.
+            drop(fs::remove_file(record));
+            if let Err(error) = fs::write(record, &version.0) {
+                tracing::warn!(file = %record.display(), %error, "the refused PIN cannot be noted, so the next start tries it again");
+            }
+        }
+        self.refused = Some(version);
+    }
+}
+
+fn read(path: &Path) -> io::Result<(AuthPin, FileVersion)> {
+    let metadata = fs::metadata(path)?;
+    if !metadata.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let bytes = Zeroizing::new(ollin_text::read_bytes(path, FILE_BYTES_MAX)?);
+    let pin = ollin_text::decode(&bytes)?.trim();
+    if pin.is_empty() || pin.contains(['\r', '\n']) {
+        return Err(io::Error::other(if pin.is_empty() { "it is empty" } else { "it has several lines" }));
+    }
+    Ok((AuthPin::from(pin), FileVersion(format!("{}.{:09}\n", metadata.mtime(), metadata.mtime_nsec()))))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use secrecy::ExposeSecret;
+
+    use super::*;
+
+    #[test]
+    fn a_refused_pin_is_withheld_also_after_a_restart_until_its_file_is_written_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("pin");
+        fs::write(&path, "1111").unwrap();
+        fs::File::open(&path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        let start = |data_directory: &Path| PinFile::new(path.clone(), Some(data_directory));
+        let (mut recorded, mut unrecorded) = (start(directory.path()), start(&directory.path().join("missing")));
+        unrecorded.record_refusal(unrecorded.read().unwrap().1);
+        recorded.record_refusal(recorded.read().unwrap().1);
+        let files = [recorded, unrecorded, start(directory.path())];
+        assert!(files.iter().all(|file| matches!(file.read(), Err(ModuleError::PinRefused))));
+        fs::write(&path, "2222").unwrap();
+        assert!(files.iter().all(|file| file.read().is_ok()));
+    }
+
+    #[test]
+    fn an_editors_additions_are_dropped_and_a_file_that_is_no_pin_costs_no_try() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let pin_in = |bytes: &[u8]| {
+            fs::write(file.path(), bytes).unwrap();
+            read(file.path()).ok().map(|(pin, _)| pin.expose_secret().to_owned())
+        };
+        for text in ["user:a b", "user:a b\n", "\u{feff}user:a b \r\n\r\n"] {
+            assert_eq!(pin_in(text.as_bytes()).as_deref(), Some("user:a b"));
+        }
+        for bytes in [&b""[..], b" \n", b"# the PIN\r1111", b"\xff\xfe1\x002\x00", &[b'1'; 2000]] {
+            assert_eq!(pin_in(bytes), None);
+        }
+    }
+}
