@@ -3,6 +3,7 @@
 mod avm;
 mod claims;
 mod failover;
+mod hardware_module;
 mod idle;
 mod many_keys;
 mod official_nodes;
@@ -34,6 +35,8 @@ pub(crate) enum Benchmark {
     Regions,
     /// The latency of a duty and the memory of a replica with 1,500 keys on three rollups, compared with one key.
     ManyKeys,
+    /// The latency of a duty whose key is in SoftHSM, compared with a key in the keystore.
+    HardwareModule,
     /// Throughput of transfers from `sendTx` to L1, compared with an official sequencer.
     Throughput,
 }
@@ -48,6 +51,7 @@ impl Benchmark {
             Self::Avm => avm::answer(setting),
             Self::OfficialNodes => official_nodes::answer(setting),
             Self::Regions => regions::answer(setting),
+            Self::HardwareModule => hardware_module::answer(setting),
             Self::ManyKeys => many_keys::answer(setting),
             Self::Throughput => throughput::answer(setting),
         }

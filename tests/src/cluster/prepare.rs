@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use ollin_dev_l1::{DevAccount, DevL1Info, FundedAccounts};
+use ollin_test_servers::soft_token::SoftToken;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -108,6 +109,14 @@ impl TestCluster {
     /// Replaces the replicas' keystore atomically.
     pub fn write_keystore(&self, keystore: &Value) -> Result<()> {
         self.write_file("keystore.json", &keystore.to_string()).map(drop)
+    }
+
+    /// Creates a token of SoftHSM with `keys`, which the replicas use from their next start on, for as long as the result lives.
+    pub fn use_hardware_module(&mut self, keys: &[DevAccount]) -> Result<SoftToken> {
+        let token = SoftToken::create()?;
+        keys.iter().zip(1..).try_for_each(|(key, id)| token.import(&key.private_key.to_string(), id))?;
+        token.environment().iter().for_each(|(name, value)| self.set_env(name, value));
+        Ok(token)
     }
 
     /// Writes a native keystore with the first `count` attesters of the development L1, and returns its path.

@@ -17,6 +17,7 @@ mod fee_spike;
 mod first_sync;
 mod follow;
 mod foreign_signer;
+mod hardware_module;
 mod health;
 mod hostile_checkpoints;
 mod hostile_wallets;
