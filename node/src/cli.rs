@@ -1,5 +1,7 @@
 //! Defines and parses the command line of `ollin`.
 
+#[cfg(test)]
+mod address;
 mod path;
 
 use std::any::TypeId;
@@ -142,6 +144,18 @@ mod tests {
             }
             commands.extend(command.get_subcommands().cloned());
         }
+    }
+
+    #[test]
+    fn every_command_that_asks_a_replica_takes_both_url_and_admin_url() {
+        let mut asking = 0;
+        for (name, argument) in path::tests::arguments(&Cli::command()) {
+            let mut flags = argument.get_long_and_visible_aliases().unwrap_or_default();
+            flags.retain(|flag| ["url", "admin-url"].contains(flag));
+            assert_ne!(flags.len(), 1, "{name}");
+            asking += flags.len() / 2;
+        }
+        assert!(asking > 10, "only {asking} commands were found");
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub(super) fn explain_missing_inputs(command: &Command, matches: &ArgMatches) {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::any::TypeId;
     use std::ffi::OsString;
     use std::path::PathBuf;
@@ -44,6 +44,7 @@ mod tests {
         "l1_rpc_urls",
         "name",
         "network",
+        "pkcs11_token",
         "reason",
         "registry_address",
         "rollup_version",
@@ -57,6 +58,8 @@ mod tests {
         "key_file",
         "key_store_directory",
         "keystore",
+        "pkcs11_module",
+        "pkcs11_pin_file",
         "attester add after",
         "cluster recover cluster_directory",
         "duties import file",
@@ -67,7 +70,7 @@ mod tests {
     ];
 
     /// Returns each argument that takes a value, with a name such as `ollin keys new out`.
-    fn arguments(command: &Command) -> Vec<(String, Arg)> {
+    pub(in crate::cli) fn arguments(command: &Command) -> Vec<(String, Arg)> {
         let own = command.get_arguments().filter(|argument| argument.get_action().takes_values());
         let all = own
             .map(|argument| (argument.get_id().to_string(), argument.clone()))
@@ -75,7 +78,7 @@ mod tests {
         all.map(|(name, argument)| (format!("{} {name}", command.get_name()), argument)).collect()
     }
 
-    fn accepts(argument: &Arg, text: &str) -> bool {
+    pub(in crate::cli) fn accepts(argument: &Arg, text: &str) -> bool {
         let alone = Arg::new("value").value_parser(argument.get_value_parser().clone());
         Command::new("ollin").arg(alone).try_get_matches_from(["ollin", text]).is_ok()
     }

@@ -6,8 +6,8 @@ mod members;
 pub(crate) mod node;
 mod recover;
 
-use alloy_primitives::Address;
 use clap::{Args, Subcommand};
+use ollin_console::address::AddressList;
 use ollin_console::path::PathArgument;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::ReplicaId;
@@ -49,7 +49,7 @@ pub enum OperatorCommand {
 #[derive(Debug, Args)]
 pub struct ClusterStatusArgs {
     /// URL of a replica's public port, or of its admin port if --api-key-file is given
-    #[arg(long, default_value = "http://127.0.0.1:8080", value_parser = parse_http_url)]
+    #[arg(long, visible_alias = "admin-url", default_value = "http://127.0.0.1:8080", value_parser = parse_http_url)]
     pub(crate) url: Url,
     /// File that holds the admin key
     #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
@@ -145,8 +145,8 @@ pub struct CreateArgs {
     pub(crate) accept: Vec<String>,
     /// Register these attesters as drop-in, so that official nodes perform their duties. Their keys need not be on the replicas.
     /// With --sequencer, the other attesters in the keystore become native
-    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
-    pub(crate) drop_in: Vec<Address>,
+    #[arg(long, value_name = "ADDRESS,...", num_args = 1..)]
+    pub(crate) drop_in: Vec<AddressList>,
     /// Release family of the official nodes, 4.x or 5/6. Needed if it cannot be detected from the rollup. It cannot be changed
     /// later
     #[arg(long)]

@@ -27,6 +27,7 @@ use std::process::ExitCode;
 
 use alloy_primitives::Address;
 use anyhow::{Context, anyhow};
+use ollin_console::address::{AddressArgument, AddressList};
 use ollin_console::path::sought_in;
 use ollin_console::{errln, out, outln};
 use ollin_guard::interchange::Interchange;
@@ -62,14 +63,14 @@ pub(crate) async fn attester(command: &AttesterCommand) -> ExitCode {
         AttesterCommand::Release(arguments) => exit(arguments.admin.json, attester::release(arguments).await),
         AttesterCommand::Unfreeze(UnfreezeArgs { attester, last_seen, reason, admin }) => {
             let last_seen = Slot::new(*last_seen);
-            let request = DutiesRequest::Unfreeze { attester: *attester, last_seen, reason: reason.clone() };
+            let request = DutiesRequest::Unfreeze { attester: attester.get(), last_seen, reason: reason.clone() };
             exit(admin.json, request_and_print(admin, request).await)
         }
     }
 }
 
 async fn list(ListDutiesArgs { source, attester, slot, limit }: &ListDutiesArgs) -> Result<ExitCode, CliError> {
-    let list = DutySource::open(source).await?.list(*attester, slot.map(Slot::new), *limit).await?;
+    let list = DutySource::open(source).await?.list(attester.map(AddressArgument::get), slot.map(Slot::new), *limit).await?;
     print_response(&source.admin, &DutiesResponse::List(list))
 }
 
@@ -79,7 +80,8 @@ async fn missed(MissedArgs { source }: &MissedArgs) -> Result<ExitCode, CliError
 
 async fn export(arguments: &ExportArgs) -> Result<ExitCode, CliError> {
     let ExportArgs { source: source @ SourceArgs { admin, .. }, attesters, out } = arguments;
-    let file = DutySource::open(source).await?.export(attesters).await?;
+    let attesters = AddressList::join(attesters)?;
+    let file = DutySource::open(source).await?.export(&attesters).await?;
     // Parse the exported file, to be sure that the importing cluster will be able to read it.
     let interchange = Interchange::parse(file.as_bytes()).context("the exported file")?;
     let unreleased: Vec<&Address> = interchange
@@ -173,7 +175,8 @@ async fn take_over_table(arguments: &ImportArgs, keystore: &BTreeSet<Address>) -
     };
     let may_lack_rows = !keystore.is_empty() && arguments.accept.iter().any(|word| word == "unheard");
     let choose = if may_lack_rows { RollupChoice::EvenWithoutRows } else { RollupChoice::WithRows };
-    let (mut table, schema_version) = postgres::preview(url, arguments.rollup.map_or(RollupChoice::Only, choose)).await?;
+    let rollup = arguments.rollup.map(AddressArgument::get).map_or(RollupChoice::Only, choose);
+    let (mut table, schema_version) = postgres::preview(url, rollup).await?;
     table.add_attesters(keystore);
     let rehearsed = validate_import(arguments, &table, chain_id, schema_version).await;
     rehearsed.map_err(|refusal| refusal.with_advice("Nothing was changed in the database"))?;
@@ -245,7 +248,7 @@ fn invalid_table_refusal(fault: OfficialTableError) -> CliError {
 
 fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
     let paths: Vec<_> = arguments.paths.iter().map(|path| path.to_path_buf()).collect();
-    let verified = verify(&paths, arguments.head.as_ref())?.requiring_files_of(&arguments.rollups);
+    let verified = verify(&paths, arguments.head.as_ref())?.requiring_files_of(&AddressList::join(&arguments.rollups)?);
     if arguments.json {
         outln!("{}", serde_json::to_string_pretty(&verified)?);
     } else {

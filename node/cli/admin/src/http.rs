@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
+use ollin_console::address::AddressList;
 use ollin_console::{errln, out, outln, output, secret};
 use ollin_schema::view::ClusterStatus;
 use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateRequest};
@@ -95,7 +96,7 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
     let order = CreateRequest {
         listen_slots: arguments.listen,
         accept: arguments.accept.clone(),
-        drop_in: arguments.drop_in.clone(),
+        drop_in: AddressList::join(&arguments.drop_in)?,
         family: arguments.family,
     };
     let request = post_admin_request(&arguments.admin, "/cluster/create", &order, "no cluster was created");
@@ -160,6 +161,10 @@ pub(crate) async fn post_admin_request<T: DeserializeOwned>(
     }
     match serde_json::from_str::<CommandRefused>(&text) {
         Ok(refused) => Err(CliError::new(refused.code, format!("{undone}: {}", refused.message))),
+        Err(_) if matches!(status, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED) => {
+            let remedy = "check that this is the admin port (8880 by default), and not the public port";
+            Err(anyhow!("{url} answered {status} ({}): {remedy}", quote(&text, &url)).into())
+        }
         Err(_) => Err(anyhow!("{url} answered {status}: {}", quote(&text, &url)).into()),
     }
 }

@@ -9,6 +9,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
 
+use ollin_console::address::AddressMistake;
 use ollin_console::sandbox::Restriction;
 use ollin_console::{errln, outln};
 use serde::Serialize;
@@ -74,6 +75,12 @@ impl CliError {
             outln!("{text}");
         }
         ExitCode::from(self.exit)
+    }
+}
+
+impl From<AddressMistake> for CliError {
+    fn from(mistake: AddressMistake) -> Self {
+        Self::new("address", mistake.to_string())
     }
 }
 

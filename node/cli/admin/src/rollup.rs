@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use alloy_primitives::Address;
 use clap::{Args, Subcommand};
+use ollin_console::address::AddressArgument;
 use ollin_schema::DutiesRequest;
 
 use crate::cli::AdminAccess;
@@ -22,7 +22,7 @@ pub enum RollupCommand {
 pub struct AddRollupArgs {
     /// The address of the rollup contract. The registry need not list it yet
     #[arg(value_name = "ADDRESS")]
-    rollup: Address,
+    rollup: AddressArgument,
     /// Confirm with `unheard` that no other cluster or database signs on that rollup with these keys
     #[arg(long, value_name = "WORD", value_parser = ["unheard"])]
     accept: Vec<String>,
@@ -31,7 +31,7 @@ pub struct AddRollupArgs {
 }
 
 pub(crate) async fn run(RollupCommand::Add(AddRollupArgs { rollup, accept, admin }): &RollupCommand) -> ExitCode {
-    let request = DutiesRequest::AddRollup { rollup: *rollup, accept: accept.clone() };
+    let request = DutiesRequest::AddRollup { rollup: rollup.get(), accept: accept.clone() };
     exit(admin.json, request_and_print(admin, request).await.map_err(explain_older_release))
 }
 

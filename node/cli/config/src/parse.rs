@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::SupportedRules;
+use ollin_console::address::{AddressArgument, AddressMistake};
 use ollin_console::path::PathArgument;
 use ollin_console::secret;
 use ollin_leader_policy::TimerProfile;
@@ -174,15 +175,13 @@ pub(crate) fn socket(text: &str) -> Result<SocketAddr, ExpectedValue> {
 
 /// Parses an L1 address. A mixed-case address must have a valid EIP-55 checksum.
 pub(crate) fn address(text: &str) -> Result<Address, ExpectedValue> {
-    let rule = || ExpectedValue::rule("0x and 40 hex digits");
-    let digits = text.strip_prefix("0x").ok_or_else(rule)?;
-    let address: Address = text.parse().map_err(|_| rule())?;
-    let is_one_case =
-        !digits.bytes().any(|byte| byte.is_ascii_uppercase()) || !digits.bytes().any(|byte| byte.is_ascii_lowercase());
-    if is_one_case || Address::parse_checksummed(text, None).is_ok() {
-        return Ok(address);
+    match text.parse::<AddressArgument>() {
+        Ok(address) if text.starts_with("0x") => Ok(address.get()),
+        Err(AddressMistake::Checksum(_)) => {
+            Err(ExpectedValue::rule("an address with a right checksum (EIP-55)").remedy("check it, or write it in lower case"))
+        }
+        Ok(_) | Err(_) => Err(ExpectedValue::rule("0x and 40 hex digits")),
     }
-    Err(ExpectedValue::rule("an address with a right checksum (EIP-55)").remedy("check it, or write it in lower case"))
 }
 
 /// Parses a comma-separated list of distinct `http` or `https` URLs.

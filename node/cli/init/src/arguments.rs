@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
-use alloy_primitives::Address;
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use ollin_config::{LIST_REMEDY, is_bracketed_list};
+use ollin_console::address::AddressArgument;
 use ollin_console::path::PathArgument;
 use ollin_keystore::KeystorePurpose;
 use rustls::pki_types::ServerName;
@@ -22,7 +22,7 @@ const MIN_HOSTS: usize = 3;
 const DEFAULT_NODES: [&str; 2] = ["node-1", "node-2"];
 
 /// The arguments of `ollin cluster init`.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct InitArgs {
     /// The purpose of the cluster
     #[arg(long = "use", value_name = "USE")]
@@ -30,7 +30,8 @@ pub struct InitArgs {
     /// The hosts' DNS names or IP addresses, at least three. Add :PORT if the replicas cannot use port 7000
     #[arg(long, value_name = "HOST,...", required = true, value_delimiter = ',', value_parser = Host::parse)]
     pub(crate) hosts: Vec<Host>,
-    /// A keystore file, or a folder of them. With --use signing, leave it out to keep the keys on the official nodes
+    /// A keystore file, or a folder of them. Files that list the same attesters are merged. With --use signing, leave it out to
+    /// keep the keys on the official nodes
     #[arg(long, value_name = "PATH", required_if_eq("usage", "sequencer"), value_parser = PathArgument::input())]
     pub(crate) keystore: Option<PathArgument>,
     /// Leave the publishers and funding accounts out of the replicas' copies of the keystore, so that the cluster signs no L1
@@ -48,7 +49,7 @@ pub struct InitArgs {
     pub(crate) network: String,
     /// The address of Aztec's registry contract on L1
     #[arg(long, value_name = "ADDRESS")]
-    pub(crate) registry_contract_address: Option<Address>,
+    pub(crate) registry_contract_address: Option<AddressArgument>,
     /// The names of the official nodes, with --use signing [default: node-1,node-2]
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = parse_node_name)]
     nodes: Vec<String>,

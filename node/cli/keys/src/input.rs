@@ -1,10 +1,10 @@
-//! Parsing of operator input. Addresses come from the command line, and secrets come from files.
+//! Reads the secrets that an operator gives in files.
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use alloy::primitives::{Address, hex};
+use alloy::primitives::hex;
 use alloy::signers::local::PrivateKeySigner;
 use zeroize::Zeroizing;
 
@@ -12,30 +12,6 @@ use crate::error::KeysError;
 
 /// The maximum size of an input file. A staker output for a thousand attesters fits within it.
 const FILE_BYTES_MAX: usize = 1 << 20;
-
-#[derive(Debug, thiserror::Error)]
-pub enum AddressFault {
-    #[error("expected an Ethereum address: 0x and 40 hex digits")]
-    Form,
-    /// The string has mixed case that does not match the EIP-55 checksum.
-    #[error("its checksum (EIP-55) is wrong: copy the address again")]
-    Checksum,
-    #[error("the zero address is not allowed, as nobody has its key")]
-    Zero,
-}
-
-/// Parses a non-zero Ethereum address. An address in mixed case must have a valid EIP-55 checksum.
-///
-/// # Errors
-/// [`AddressFault`] if the address is malformed, has a wrong checksum, or is zero.
-pub fn address(text: &str) -> Result<Address, AddressFault> {
-    let address: Address = text.parse().map_err(|_| AddressFault::Form)?;
-    let digits = text.trim_start_matches("0x");
-    if digits != digits.to_lowercase() && digits != digits.to_uppercase() && !address.to_string().ends_with(digits) {
-        return Err(AddressFault::Checksum);
-    }
-    if address.is_zero() { Err(AddressFault::Zero) } else { Ok(address) }
-}
 
 /// Reads a hex private key from the file at `path`. `flag` is the command-line flag to name in errors.
 ///

@@ -2,6 +2,7 @@
 
 use alloy::primitives::{Address, hex};
 use alloy::signers::local::PrivateKeySigner;
+use ollin_console::address::AddressArgument;
 use ollin_console::path::PathArgument;
 use ollin_protocol::field::Fr;
 use serde_json::{Value, json};
@@ -25,8 +26,8 @@ pub(crate) struct NewArgs {
     #[arg(long, value_name = "AZTEC_ADDRESS", value_parser = aztec_address)]
     fee_recipient: Fr,
     /// Address that receives the rewards on L1; defaults to each attester's own address
-    #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
-    coinbase: Option<Address>,
+    #[arg(long, value_name = "ADDRESS", value_parser = AddressArgument::non_zero)]
+    coinbase: Option<AddressArgument>,
     /// Directory to write keystore.json to
     #[arg(long, value_name = "DIRECTORY", default_value = "keys")]
     out: PathArgument,
@@ -76,7 +77,7 @@ pub(crate) fn run(arguments: &NewArgs, json: bool) -> Result<(), KeysError> {
         validators.push(json!({
             "attester": [identity],
             "publisher": [writer.account(publisher)?],
-            "coinbase": arguments.coinbase.unwrap_or(attester.address()).to_string(),
+            "coinbase": arguments.coinbase.map_or(attester.address(), AddressArgument::get).to_string(),
             "feeRecipient": arguments.fee_recipient,
         }));
         made.push((attester.address(), publisher.address()));

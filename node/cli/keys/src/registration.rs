@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use alloy::primitives::{Address, B256};
+use ollin_console::address::AddressArgument;
 use ollin_l1::staking::abi::{G1Point, G2Point};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -102,5 +103,5 @@ impl Serialize for Registration {
 /// Deserializes an address and validates its EIP-55 checksum. The proof of possession does not cover the address, so only the
 /// checksum can detect a typo.
 fn checked_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Address, D::Error> {
-    input::address(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+    AddressArgument::non_zero(&String::deserialize(deserializer)?).map(AddressArgument::get).map_err(serde::de::Error::custom)
 }

@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use alloy::primitives::{Address, address};
+use ollin_console::address::AddressArgument;
 use ollin_console::path::PathArgument;
-use ollin_keys::{KeysError, input};
+use ollin_keys::KeysError;
 use ollin_keystore::AttesterEntry;
 use ollin_l1::diagnostics::ExecutionEndpoint;
 use ollin_l1::staking::StakingTerms;
@@ -80,7 +81,7 @@ impl ConnectionArgs {
         let rpc_urls: Option<Vec<Url>> = non_empty(&self.l1_rpc_urls).and_then(|text| text.split(',').map(url).collect());
         let rpc_urls = rpc_urls.ok_or_else(|| invalid_setting(URLS, "expected L1 endpoints, each with http:// or https://"))?;
         let registry = non_empty(&self.registry_address)
-            .map(input::address)
+            .map(|text| AddressArgument::non_zero(text).map(AddressArgument::get))
             .transpose()
             .map_err(|fault| invalid_setting(REGISTRY, fault))?;
         let rollup_version = non_empty(&self.rollup_version).filter(|text| *text != "canonical").map(str::parse).transpose();

@@ -1,10 +1,11 @@
 //! The `ollin sequencer register` and `flush` commands. `register` puts attesters in the rollup's entry queue, and `flush` moves
 //! them from there to the validator set.
 
-use alloy::primitives::{Address, U256};
+use alloy::primitives::U256;
+use ollin_console::address::AddressArgument;
 use ollin_console::errln;
 use ollin_console::path::PathArgument;
-use ollin_keys::{Registration, input};
+use ollin_keys::Registration;
 use ollin_l1::staking::StakeState;
 use ollin_l1::staking::abi::{IErc20, IStaking};
 
@@ -24,11 +25,11 @@ pub(crate) struct RegisterArgs {
     #[arg(long, value_name = "FILE", default_value = Registration::FILE, value_parser = PathArgument::input())]
     staker_output: PathArgument,
     /// The only account that can withdraw the stake; keep its key off the replicas
-    #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
-    withdrawer: Address,
+    #[arg(long, value_name = "ADDRESS", value_parser = AddressArgument::non_zero)]
+    withdrawer: AddressArgument,
     /// Account that pays the stake when --print is used; defaults to the withdrawer
-    #[arg(long, value_name = "ADDRESS", value_parser = input::address, conflicts_with = "key_file")]
-    from: Option<Address>,
+    #[arg(long, value_name = "ADDRESS", value_parser = AddressArgument::non_zero, conflicts_with = "key_file")]
+    from: Option<AddressArgument>,
     /// Leave the stake with this rollup when governance moves to a newer one
     #[arg(long)]
     stay: bool,
@@ -39,7 +40,7 @@ pub(crate) struct RegisterArgs {
 pub(crate) async fn register(rollup: &StakeContext, arguments: &RegisterArgs) -> Result<StakePlan, StakeError> {
     let (StakeContext { l1, terms, .. }, spender) = (rollup, rollup.address());
     let wallet = StakeWallet::open(rollup, &arguments.wallet).await?;
-    let owner = wallet.address().or(arguments.from).unwrap_or(arguments.withdrawer);
+    let owner = wallet.address().unwrap_or(arguments.from.unwrap_or(arguments.withdrawer).get());
     let newcomers = filter_unregistered(rollup, Registration::read_all(&arguments.staker_output)?).await?;
     let amount = terms.activation_threshold.saturating_mul(U256::from(newcomers.len()));
     let held = l1.view(terms.asset, IErc20::balanceOfCall { owner }).await?;
@@ -93,6 +94,7 @@ async fn filter_unregistered(rollup: &StakeContext, all: Vec<Registration>) -> R
 
 fn deposit(rollup: &StakeContext, &RegisterArgs { withdrawer, stay, .. }: &RegisterArgs, newcomer: Registration) -> StakeCall {
     let Registration { attester, public_key_g1: g1, public_key_g2: g2, proof_of_possession: proof } = newcomer;
+    let withdrawer = withdrawer.get();
     let explanation = format!(
         "Stakes {} on attester {attester}.\nOnly {withdrawer} can take it out again. It {}.\n\
          Once admitted, an attester that misses its duties can be slashed.",

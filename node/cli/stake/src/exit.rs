@@ -1,7 +1,7 @@
 //! The `ollin sequencer exit` and `finalize` commands, which send the two transactions that withdraw a stake.
 
 use alloy::primitives::Address;
-use ollin_keys::input;
+use ollin_console::address::AddressArgument;
 use ollin_l1::staking::abi::IStaking;
 use ollin_l1::staking::{StakeExit, StakeState};
 
@@ -14,11 +14,11 @@ use crate::wallet::{StakeWallet, WalletArgs};
 #[derive(Debug, clap::Args)]
 pub(crate) struct ExitArgs {
     /// Address of the attester that leaves the validator set
-    #[arg(value_parser = input::address)]
-    attester: Address,
+    #[arg(value_parser = AddressArgument::non_zero)]
+    attester: AddressArgument,
     /// Address that receives the stake; defaults to the withdrawer
-    #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
-    recipient: Option<Address>,
+    #[arg(long, value_name = "ADDRESS", value_parser = AddressArgument::non_zero)]
+    recipient: Option<AddressArgument>,
     #[command(flatten)]
     pub(crate) wallet: WalletArgs,
 }
@@ -26,14 +26,14 @@ pub(crate) struct ExitArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct FinalizeArgs {
     /// Address of the attester whose exit to complete
-    #[arg(value_parser = input::address)]
-    attester: Address,
+    #[arg(value_parser = AddressArgument::non_zero)]
+    attester: AddressArgument,
     #[command(flatten)]
     pub(crate) wallet: WalletArgs,
 }
 
 pub(crate) async fn initiate(rollup: &StakeContext, arguments: &ExitArgs) -> Result<StakePlan, StakeError> {
-    let (StakeContext { l1, terms, .. }, attester) = (rollup, arguments.attester);
+    let (StakeContext { l1, terms, .. }, attester) = (rollup, arguments.attester.get());
     let wallet = StakeWallet::open(rollup, &arguments.wallet).await?;
     let stake_status = l1.stake_status(terms, attester).await?;
     let (StakeState::Validating | StakeState::Zombie, Some(withdrawer)) = (stake_status.state, stake_status.withdrawer) else {
@@ -43,7 +43,7 @@ pub(crate) async fn initiate(rollup: &StakeContext, arguments: &ExitArgs) -> Res
         let message = format!("the key is that of {sender}, and the withdrawer is {withdrawer}: give its key, or --print");
         return Err(StakeError::refused("not_withdrawer", message));
     }
-    let recipient = arguments.recipient.unwrap_or(withdrawer);
+    let recipient = arguments.recipient.map_or(withdrawer, AddressArgument::get);
     let (amount, when, consequence) = match stake_status.exit {
         Some(exit) => (
             exit.amount,
@@ -68,7 +68,7 @@ pub(crate) async fn initiate(rollup: &StakeContext, arguments: &ExitArgs) -> Res
 }
 
 pub(crate) async fn finalize(rollup: &StakeContext, arguments: &FinalizeArgs) -> Result<StakePlan, StakeError> {
-    let (StakeContext { l1, terms, .. }, attester) = (rollup, arguments.attester);
+    let (StakeContext { l1, terms, .. }, attester) = (rollup, arguments.attester.get());
     let wallet = StakeWallet::open(rollup, &arguments.wallet).await?;
     let stake_status = l1.stake_status(terms, attester).await?;
     let Some(StakeExit { amount, recipient: Some(recipient), finalizable_at }) = stake_status.exit else {

@@ -8,7 +8,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use alloy::primitives::{Address, U256, uint};
-use ollin_keys::input;
+use ollin_console::address::AddressArgument;
 use ollin_l1::L1Error;
 use ollin_l1::staking::{StakeState, StakingTerms};
 use ollin_protocol::units::{CheckpointNumber, L1BlockNumber};
@@ -25,8 +25,8 @@ pub const PUBLISHER_BALANCE_MIN_WEI: U256 = uint!(100_000_000_000_000_000_U256);
 #[derive(Debug, clap::Args)]
 pub(crate) struct StakeStatusArgs {
     /// Address of the attester to show; defaults to all attesters in the keystore
-    #[arg(value_parser = input::address)]
-    pub(crate) address: Option<Address>,
+    #[arg(value_parser = AddressArgument::non_zero)]
+    pub(crate) address: Option<AddressArgument>,
     /// Number of complete epochs before the current one to include in the attestation and proposal rates
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u64).range(..=256))]
     epochs: u64,
@@ -91,7 +91,7 @@ pub(crate) async fn read(rollup: &StakeContext, arguments: &StakeStatusArgs) -> 
     let performance = Performance::read(l1, &head, arguments.epochs).await;
     let ours = || rollup.ours.iter().map(|entry| entry.address).collect();
     let (queue, mut attesters, mut balances) = (l1.entry_queue().await?, Vec::new(), BTreeMap::new());
-    for address in arguments.address.map_or_else(ours, |address| vec![address]) {
+    for address in arguments.address.map_or_else(ours, |address| vec![address.get()]) {
         let publishers = publishers(rollup, address, performance.as_ref().ok(), &mut balances).await?;
         attesters.push(AttesterReport { publishers, ..attester(rollup, address, &queue, performance.as_ref().ok()).await? });
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
+use alloy_primitives::Address;
 use ollin_consensus::{Binding, ClusterView, CreateError, RulesVersion, SetupPhase, Usage, format_error_chain};
 use ollin_doppelganger::check::{DoppelgangerCheck, SigningHistory, UNHEARD};
 use ollin_drop_in::database_name;
@@ -57,7 +58,10 @@ impl AdminContext {
         let family = match (binding.attesters.values().any(|usage| *usage == Usage::DropIn), order.family) {
             (true, family) => Some(self.family_to_create(family)?),
             (false, Some(_)) => {
-                return Err(refused("family", "--family is given, and no attester is drop-in: add --drop-in".to_owned()));
+                return Err(refused(
+                    "family",
+                    "--family is given, and no attester is drop-in: add --drop-in ADDRESS,...".to_owned(),
+                ));
             }
             (false, None) => None,
         };
@@ -132,7 +136,10 @@ impl AdminContext {
                     Err(refused("rejected", format!("the attesters are bound already, and {attester} not as drop-in: {remedy}")))
                 }
             },
-            None if order.drop_in.is_empty() => self.native_binding(),
+            None if order.drop_in.is_empty() => {
+                let (keystore, native) = (&self.chain()?.keystore, self.native_binding());
+                native.map_err(|refusal| with_addresses(refusal, keystore.attesters().map(|entry| entry.address)))
+            }
             None => {
                 let native = self.native_binding().into_iter().flat_map(|native| native.attesters);
                 self.binding(native.chain(order.drop_in.iter().map(|attester| (*attester, Usage::DropIn))))
@@ -244,5 +251,28 @@ impl ValidatedImport {
             unlisted: self.binding.attesters.keys().copied().filter(|attester| !listed.contains_key(attester)).collect(),
             stop_line: self.file.stop_line(),
         }
+    }
+}
+
+/// Completes a refusal that ends with the advice to add `--drop-in`. For a creation, that flag needs the attesters' addresses.
+fn with_addresses(refusal: CommandRefused, in_keystore: impl Iterator<Item = Address>) -> CommandRefused {
+    let addresses = match in_keystore.map(|address| address.to_string()).collect::<Vec<_>>().join(",") {
+        list if list.is_empty() => "ADDRESS,... with the attesters of the nodes' keystores".to_owned(),
+        list => format!("{list} (the attesters of this replica's keystore)"),
+    };
+    CommandRefused { message: format!("{} {addresses}", refusal.message), ..refusal }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_to_add_drop_in_has_the_keystores_addresses_or_says_where_to_find_them() {
+        let advice =
+            |keys: &[Address]| with_addresses(refused("native", "add --drop-in".to_owned()), keys.iter().copied()).message;
+        let [one, two] = [1, 2].map(Address::repeat_byte);
+        assert!(advice(&[one, two]).starts_with(&format!("add --drop-in {one},{two} ")));
+        assert!(advice(&[]).starts_with("add --drop-in ADDRESS,... with the attesters of the nodes"));
     }
 }

@@ -1,5 +1,6 @@
 //! Tests the commands with the kinds of input that operators bring. These tests need no L1.
 
+mod addresses;
 mod closed_output;
 mod endpoints;
 mod key_files;

@@ -41,6 +41,9 @@ pub(super) async fn migrate_family_4(stage: &mut AdoptionFixture<'_>) -> Result<
     ] {
         stage.check_refused(&cluster, &line, code, what).await?;
     }
+    let advice = ollin(&cluster, "cluster create").await?.text;
+    let has_addresses = advice.contains("add --drop-in 0x") || advice.contains("add --drop-in ADDRESS,...");
+    stage.outcome.check("a creation is advised to add --drop-in with addresses", has_addresses);
     let (behind, import_behind) = stage.old_node("behind", Family::V4).await?;
     let (validator, line) = (&stage.site.l1_info().validators[0], format!("{import_behind} --drop-in"));
     stays_unlocked(stage, &cluster, (behind, validator), (&line, "at_work")).await?;

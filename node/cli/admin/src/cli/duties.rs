@@ -1,7 +1,7 @@
 //! The command-line arguments of `ollin duties` and `ollin attester`.
 
-use alloy_primitives::Address;
 use clap::{Args, Subcommand};
+use ollin_console::address::{AddressArgument, AddressList};
 use ollin_console::path::PathArgument;
 use ollin_protocol::official::Family;
 
@@ -45,7 +45,7 @@ pub(crate) struct SourceArgs {
     pub(crate) data_directory: Option<PathArgument>,
     /// The rollup whose duties are meant, if the cluster serves several. Defaults to the cluster's first rollup
     #[arg(long, value_name = "ADDRESS")]
-    pub(crate) rollup: Option<Address>,
+    pub(crate) rollup: Option<AddressArgument>,
 }
 
 /// The arguments of `ollin duties list`.
@@ -55,7 +55,7 @@ pub struct ListDutiesArgs {
     pub(crate) source: SourceArgs,
     /// Show only the duties of this attester
     #[arg(long, value_name = "ADDRESS")]
-    pub(crate) attester: Option<Address>,
+    pub(crate) attester: Option<AddressArgument>,
     /// Show only the duties in this slot
     #[arg(long)]
     pub(crate) slot: Option<u64>,
@@ -70,8 +70,8 @@ pub struct ExportArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
     /// Export only the duties of these attesters, separated by commas. Repeatable
-    #[arg(long = "attester", value_name = "ADDRESS", value_delimiter = ',')]
-    pub(crate) attesters: Vec<Address>,
+    #[arg(long = "attester", value_name = "ADDRESS", num_args = 1..)]
+    pub(crate) attesters: Vec<AddressList>,
     /// File to write instead of standard output. An existing file is not overwritten
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathArgument>,
@@ -94,7 +94,7 @@ pub struct ImportArgs {
     pub(crate) l1_chain_id: Option<u64>,
     /// The rollup whose duties to import, if the PostgreSQL table holds duties of several rollups
     #[arg(long, value_name = "ADDRESS", requires = "from_postgres")]
-    pub(crate) rollup: Option<Address>,
+    pub(crate) rollup: Option<AddressArgument>,
     /// Write the duties from PostgreSQL to this interchange file instead of sending them to a replica. An existing file is not
     /// overwritten
     #[arg(long, value_name = "FILE", requires = "from_postgres")]
@@ -138,7 +138,7 @@ pub struct VerifyArgs {
     pub(crate) head: Option<[u8; 32]>,
     /// A rollup for which one of the paths must be an interchange file. Repeatable. An audit always covers every rollup
     #[arg(long = "rollup", value_name = "ADDRESS")]
-    pub(crate) rollups: Vec<Address>,
+    pub(crate) rollups: Vec<AddressList>,
     /// Print the findings as JSON
     #[arg(long)]
     pub(crate) json: bool,
@@ -155,8 +155,8 @@ pub struct MissedArgs {
 #[derive(Debug, Args)]
 pub struct AddAttesterArgs {
     /// The attesters' addresses. Every replica's keystore must hold their keys, unless --drop-in is given
-    #[arg(value_name = "ATTESTER", value_delimiter = ',', required_unless_present = "keystore")]
-    pub(crate) attesters: Vec<Address>,
+    #[arg(value_name = "ATTESTER", required_unless_present = "keystore")]
+    pub(crate) attesters: Vec<AddressList>,
     /// Add the attesters of this keystore file or folder that the cluster does not know yet. Only their addresses are sent
     #[arg(long, value_name = "PATH")]
     pub(crate) keystore: Option<PathArgument>,
@@ -183,8 +183,8 @@ pub struct AddAttesterArgs {
 #[derive(Debug, Args)]
 pub struct ReleaseArgs {
     /// The addresses of the attesters to release
-    #[arg(value_name = "ATTESTER", value_delimiter = ',', required = true)]
-    pub(crate) attesters: Vec<Address>,
+    #[arg(value_name = "ATTESTER", required = true)]
+    pub(crate) attesters: Vec<AddressList>,
     /// The last slot in which this cluster may still sign for the attesters, as a slot of the cluster's first rollup. Defaults to
     /// the latest slot that may already have begun
     #[arg(long, value_name = "SLOT")]
@@ -197,7 +197,7 @@ pub struct ReleaseArgs {
 #[derive(Debug, Args)]
 pub struct UnfreezeArgs {
     /// The address of the frozen attester
-    pub(crate) attester: Address,
+    pub(crate) attester: AddressArgument,
     /// The slot in which the key last signed outside this cluster, as `ollin status` shows it. The command is refused if that
     /// slot has changed since
     #[arg(long, value_name = "SLOT")]

@@ -10,7 +10,7 @@ use reqwest::Url;
 pub(crate) struct AdminAccess {
     /// URL of a replica's admin port. Use the leader for `attester` and `duties import`, the recovering replica for
     /// `proceed-without`, and any replica otherwise
-    #[arg(long, default_value = "http://127.0.0.1:8880", value_parser = super::parse_http_url)]
+    #[arg(long, visible_alias = "url", default_value = "http://127.0.0.1:8880", value_parser = super::parse_http_url)]
     pub(crate) admin_url: Url,
     /// File that holds the admin key
     #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 use alloy_primitives::Address;
 use ollin_consensus::format_error_chain;
+use ollin_console::address::AddressList;
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
 use ollin_schema::view::AttestersChanged;
@@ -20,6 +21,7 @@ use crate::refusal::CliError;
 
 pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliError> {
     let AddAttesterArgs { attesters, keystore, after, drop_in, family, accept, admin } = arguments;
+    let attesters = AddressList::join(attesters)?;
     let mut request = AddAttestersRequest {
         attesters: attesters.iter().copied().collect(),
         keystore: keystore.as_deref().map(read_keystore).transpose()?.unwrap_or_default(),
@@ -38,7 +40,7 @@ pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliErro
 }
 
 pub(super) async fn release(ReleaseArgs { attesters, last_slot, admin }: &ReleaseArgs) -> Result<ExitCode, CliError> {
-    let last_slot = last_slot.map(Slot::new);
+    let (attesters, last_slot) = (AddressList::join(attesters)?, last_slot.map(Slot::new));
     if let [attester] = attesters[..] {
         return request_and_print(admin, DutiesRequest::ReleaseAttester { attester, last_slot }).await;
     }

@@ -55,9 +55,9 @@ async fn rollups_to_replay(table: &LiveTable<'_>, arguments: &ImportArgs) -> Res
         return Err(CliError::new("family", fault));
     }
     let mut rollups = table.rollups().await?;
-    rollups.retain(|found| arguments.rollup.is_none_or(|named| format!("{named:#x}") == *found));
+    rollups.retain(|found| arguments.rollup.is_none_or(|named| format!("{:#x}", named.get()) == *found));
     if rollups.is_empty() {
-        let of_rollup = arguments.rollup.map(|named| format!(" of rollup {named}")).unwrap_or_default();
+        let of_rollup = arguments.rollup.map(|named| format!(" of rollup {}", named.get())).unwrap_or_default();
         let remedy = "check that this is the nodes' database, and try again after their next duty";
         return Err(CliError::new("postgres", format!("the table validator_duties has no duty{of_rollup} to replay: {remedy}")));
     }

@@ -2,6 +2,7 @@
 
 use alloy_primitives::Address;
 use anyhow::anyhow;
+use ollin_console::address::AddressArgument;
 use ollin_console::errln;
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{DutyList, MissedDuties};
@@ -37,7 +38,7 @@ impl<'a> DutySource<'a> {
     }
 
     pub(super) async fn list(&self, attester: Option<Address>, slot: Option<Slot>, limit: usize) -> Result<DutyList, CliError> {
-        let rollup = self.arguments.rollup;
+        let rollup = self.arguments.rollup.map(AddressArgument::get);
         if let Some(stopped) = &self.stopped {
             return stopped.list(rollup, (attester, slot, limit));
         }
@@ -47,7 +48,7 @@ impl<'a> DutySource<'a> {
 
     /// Returns the text of an interchange file.
     pub(super) async fn export(&self, attesters: &[Address]) -> Result<String, CliError> {
-        let rollup = self.arguments.rollup;
+        let rollup = self.arguments.rollup.map(AddressArgument::get);
         if let Some(stopped) = &self.stopped {
             return stopped.export(rollup, attesters);
         }
@@ -56,7 +57,7 @@ impl<'a> DutySource<'a> {
     }
 
     pub(super) async fn missed(&self) -> Result<MissedDuties, CliError> {
-        let rollup = self.arguments.rollup;
+        let rollup = self.arguments.rollup.map(AddressArgument::get);
         if let Some(stopped) = &self.stopped {
             return stopped.missed(rollup);
         }
