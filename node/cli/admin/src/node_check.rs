@@ -1,26 +1,24 @@
 //! Implements `ollin node check`, which tells whether the database port understands a release of the official node.
 
-use std::fs::File;
-use std::io::Read;
+mod release_file;
+
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use clap::Args;
-use ollin_console::outln;
 use ollin_console::path::{PathArgument, sought_in};
+use ollin_console::{errln, outln};
 use ollin_drop_in::{ReleaseCheck, StatementMeaning};
 
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
-
-/// The size limit of the checked file. A release's file has about 7 KiB.
-const MAX_FILE_BYTES: u64 = 1 << 20;
-const FILE_IN_RELEASE: &str = "validator-ha-signer/dest/db/schema.js";
+use release_file::FILE_IN_RELEASE;
 
 /// The arguments of `ollin node check`.
 #[derive(Debug, Args)]
 pub struct NodeCheckArgs {
-    /// The release's file validator-ha-signer/dest/db/schema.js. It is read as text, and is not run
+    /// The release's file validator-ha-signer/dest/db/schema.js, or a folder that holds the release. The file is read as
+    /// text, and is not run
     file: PathArgument,
     /// Print the findings as JSON
     #[arg(long)]
@@ -32,18 +30,22 @@ pub(crate) fn check(arguments: &NodeCheckArgs) -> ExitCode {
 }
 
 fn check_and_print(NodeCheckArgs { file, json }: &NodeCheckArgs) -> anyhow::Result<ExitCode> {
-    let source = read(file)
-        .with_context(|| format!("{} cannot be read{} as a release's {FILE_IN_RELEASE}", file.display(), sought_in(file)))?;
+    let source = read(file).with_context(|| {
+        let place = if file.exists() { String::new() } else { sought_in(file) };
+        format!("{} cannot be read{place} as a release's {FILE_IN_RELEASE}", file.display())
+    })?;
     let check = ReleaseCheck::of(&source);
     outln!("{}", if *json { serde_json::to_string_pretty(&check)? } else { lines(&check).join("\n") });
     Ok(if check.supported { ExitCode::SUCCESS } else { ExitCode::from(EXIT_REFUSED) })
 }
 
-fn read(file: &Path) -> anyhow::Result<String> {
-    let (mut reader, mut bytes) = (File::open(file)?.take(MAX_FILE_BYTES), Vec::new());
-    reader.read_to_end(&mut bytes)?;
-    ensure!(reader.limit() > 0, "it has {MAX_FILE_BYTES} bytes or more");
-    Ok(ollin_text::decode(&bytes)?.to_owned())
+fn read(path: &Path) -> anyhow::Result<String> {
+    if !path.is_dir() {
+        return release_file::read(path);
+    }
+    let file = release_file::find_in(path)?;
+    errln!("ollin: checking {}", file.display());
+    release_file::read(&file)
 }
 
 fn lines(check: &ReleaseCheck) -> Vec<String> {

@@ -6,6 +6,7 @@ mod endpoints;
 mod key_files;
 mod keystores;
 mod paths;
+mod release_file;
 mod sandbox;
 mod secrets;
 mod suggestions;
