@@ -1,6 +1,7 @@
 //! Implements `ollin cluster init`, which writes a ready folder for each host of a new cluster, and for each official node.
 //!
-//! 1. `checks` loads the keystore, and asks the L1 endpoints for their chain id.
+//! 1. `merge` combines keystores that list the same attesters. `checks` loads the keystore, and asks the L1 endpoints for their
+//!    chain id.
 //! 2. `settings` derives each host's variables, by the nature that each setting declares. `folders` writes all files into a
 //!    temporary folder.
 //! 3. `validation` reads those files as the replicas and the companions will. `publishers` then gives the nodes fee ceilings
@@ -13,6 +14,7 @@ mod assignment;
 mod checks;
 mod file;
 mod folders;
+mod merge;
 mod publishers;
 mod report;
 mod runtime;
@@ -23,8 +25,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 pub use arguments::InitArgs;
+use merge::MergedKeystores;
 pub use report::InitReport;
 
 /// Writes the folders that `arguments` describe.
@@ -33,6 +36,14 @@ pub use report::InitReport;
 /// If an argument, the keystore or a setting is invalid, or if a file that would be written exists already.
 pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
     arguments.check()?;
+    let merged = arguments.keystore.as_deref().map(|source| MergedKeystores::write(source, &arguments.out));
+    let Some(merged) = merged.transpose()?.flatten() else { return write_cluster(arguments, None).await };
+    let mut arguments = arguments.clone();
+    arguments.keystore = Some(merged.path().to_owned().try_into()?);
+    write_cluster(&arguments, Some(&merged)).await.map_err(|error| anyhow!(merged.name_source(&format!("{error:#}"))))
+}
+
+async fn write_cluster(arguments: &InitArgs, merged: Option<&MergedKeystores>) -> Result<InitReport> {
     let mut warnings = Vec::new();
     let senders = checks::keystore(arguments, &mut warnings)?;
     warnings.extend(checks::compose(arguments));
@@ -49,6 +60,9 @@ pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
     let transaction_fee_wei = validation::hosts(staging.path(), arguments, &cluster.settings, &mut warnings).await?;
     if !senders.is_empty() {
         publishers::append_fee_ceilings(staging.path(), arguments, transaction_fee_wei)?;
+    }
+    if let Some(merged) = merged {
+        warnings = warnings.iter().map(|warning| merged.name_source(warning)).chain([merged.warning()]).collect();
     }
     let mut seen = BTreeSet::new();
     warnings.retain(|warning| seen.insert(warning.clone()));

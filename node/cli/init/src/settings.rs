@@ -91,7 +91,7 @@ fn decided(arguments: &InitArgs, shared: &SharedValues, id: u64, host: &Host) ->
     set("L1_CHAIN_ID", &shared.chain_id);
     set(L1_ENDPOINTS, &arguments.l1_rpc_urls.iter().map(Url::as_str).collect::<Vec<_>>().join(","));
     if let Some(registry) = arguments.registry_contract_address {
-        set("REGISTRY_CONTRACT_ADDRESS", &registry);
+        set("REGISTRY_CONTRACT_ADDRESS", &registry.get());
     }
     if host.port != DEFAULT_CLUSTER_PORT && !arguments.systemd {
         set("OLLIN_CLUSTER_PORT", &host.port);
