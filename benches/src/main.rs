@@ -20,6 +20,7 @@ mod plot;
 mod process;
 mod question;
 mod report;
+mod revision;
 mod rounds;
 mod sample;
 mod setting;
@@ -70,11 +71,13 @@ fn run_benchmarks(run: BenchCli) -> Result<()> {
     let peers = run.official.map(|modules| OfficialPaths { modules, driver: run.driver });
     let setting = BenchSettings { directory: run.directory, peers, smoke: run.smoke };
     let questions = if run.questions.is_empty() { Benchmark::value_variants().to_vec() } else { run.questions };
+    let revision = revision::describe();
     for question in questions {
         setting.prepare()?;
         let before = load_average();
         let mut section = question.run(&setting).with_context(|| format!("{question:?}"))?;
         section.line("");
+        section.line(format!("{revision}."));
         section.line(format!("{}; load average {before} before, {} after.", machine(&setting.directory), load_average()));
         println!("== {question:?}\n\n{}", section.text());
         if let Some(docs) = &run.docs {
