@@ -1,4 +1,5 @@
-//! Measures the time from the leader's failure to the next grant that a node gets from a follower's database port.
+//! Measures the time from the leader's failure to the next grant that a node gets from a follower's database port, with the default
+//! timers.
 //!
 //! The leader fails in two ways. After `SIGKILL` its connections are reset, so the followers start an election at once (see
 //! "Leadership" in `docs/ARCHITECTURE.md`). After `SIGSTOP` the connections stay open but silent, as when a host is lost, so the
@@ -31,7 +32,7 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     // Each failover has an attester of its own, so that no two claim the same duty.
     let (site, keys) = (TestChain::start(RollupProfile::Demo, &setting.path("ours")).await?, attesters(0..2 * times));
     let mut cluster = drop_in::prepare(&site, "cluster", &keys).await?;
-    cluster.use_timer_profile("one-region");
+    cluster.use_timer_profile("shared-hosts");
     cluster.start().await?;
     site.wait_for_slot(cluster.create(Family::V4, &keys).await? + 1).await?;
     let (mut killed, mut silent) = (Vec::new(), Vec::new());
@@ -54,7 +55,7 @@ async fn time_failover(
     let [leader, follower, _] = TestCluster::ids_starting_with(cluster.wait_until_settled(STEP_TIMEOUT).await?);
     let mut client = drop_in::connect(site, cluster, follower).await?;
     // The address serves as a random number, which spreads the failures over two heartbeat intervals.
-    tokio::time::sleep(Duration::from_millis(60) * u32::from(attester.address[0]) / 256).await;
+    tokio::time::sleep(Duration::from_millis(200) * u32::from(attester.address[0]) / 256).await;
     if cluster.leader().await? != leader {
         return Ok(None);
     }
