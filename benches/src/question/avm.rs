@@ -39,6 +39,22 @@ const LANES: u16 = 75;
 const INTEGERS: u16 = 100;
 const OUT: u16 = 200;
 
+/// The processor time of one call, less that of an empty call.
+struct ExecutionTime {
+    name: String,
+    own_us: u64,
+    /// The official simulator's time, if it ran and took long enough to be measured.
+    official_us: Option<u64>,
+}
+
+impl ExecutionTime {
+    fn cells(&self) -> [String; 4] {
+        let compared = self.official_us.map(|official| [ms(official), ratio(official, self.own_us)]);
+        let [official, factor] = compared.unwrap_or_else(|| ["-".to_owned(), "-".to_owned()]);
+        [self.name.clone(), ms(self.own_us), official, factor]
+    }
+}
+
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     let mut workload = Workload::default();
     let empty = deploy(&mut workload.contracts, &returning(|code| code));
@@ -76,25 +92,39 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
         section.row([name.to_owned(), ms(own), theirs]);
     }
     let net = |runs: &[TxRun], row| spent(runs, row).saturating_sub(spent(runs, 0));
-    let compared = |name: String, row: usize| {
-        let (own, theirs) = (net(&ours, row), official.as_deref().map(|runs| net(runs, row)));
-        let beside = |show: &dyn Fn(u64) -> String| theirs.map_or_else(|| "-".to_owned(), show);
-        if theirs.is_some_and(|theirs| theirs < MIN_MEASURABLE_US) {
-            return [name, ms(own), "not measurable".to_owned(), "-".to_owned()];
-        }
-        [name, ms(own), beside(&ms), beside(&|theirs| ratio(theirs, own))]
+    let execution_time = |name: String, row| ExecutionTime {
+        name,
+        own_us: net(&ours, row),
+        official_us: official.as_deref().map(|runs| net(runs, row)).filter(|time| *time >= MIN_MEASURABLE_US),
     };
     section.head(["a call of", "Ollin, ms", "official, ms", "times faster"]);
     for (row, name) in (names.len()..).zip(HASH_FUNCTIONS) {
-        section.row(compared(name.to_owned(), row));
+        section.row(execution_time(name.to_owned(), row).cells());
     }
-    section.line("\n<details><summary>Each opcode</summary>");
-    section.head(["6 million gas of", "Ollin, ms", "official, ms", "times faster"]);
-    for (row, opcode) in (compiled..).zip(Opcode::all()) {
-        section.row(compared(format!("{opcode:?}"), row));
-    }
-    section.line("\n</details>");
+    let opcodes = (compiled..).zip(Opcode::all()).map(|(row, opcode)| execution_time(format!("{opcode:?}"), row));
+    summarize_opcodes(&opcodes.collect::<Vec<_>>(), &mut section);
     Ok(section)
+}
+
+/// Prints the times of all opcodes, and reports only those that characterize the comparison.
+fn summarize_opcodes(opcodes: &[ExecutionTime], section: &mut ReportSection) {
+    for opcode in opcodes {
+        println!("{}", opcode.cells().join("\t"));
+    }
+    section.head(["opcode", "6 million gas of", "Ollin, ms", "official, ms", "times faster"]);
+    let mut compared: Vec<_> = opcodes.iter().filter(|opcode| opcode.official_us.is_some()).collect();
+    compared.sort_by_key(|opcode| opcode.official_us.map(|official| official.saturating_mul(1000) / opcode.own_us.max(1)));
+    let rows = [
+        ("slowest in Ollin", opcodes.iter().max_by_key(|opcode| opcode.own_us)),
+        ("lowest ratio", compared.first().copied()),
+        ("median ratio", compared.get(compared.len() / 2).copied()),
+        ("highest ratio", compared.last().copied()),
+    ];
+    for (label, opcode) in rows {
+        let Some([name, own, official, factor]) = opcode.map(ExecutionTime::cells) else { continue };
+        section.row([label.to_owned(), name, own, official, factor]);
+    }
+    section.line(format!("\n{} of {} opcodes could be compared.", compared.len(), opcodes.len()));
 }
 
 /// Deploys the first contract in `vectors`, the JSON text of a golden vector file. Returns the call that the file records for

@@ -23,6 +23,7 @@ use crate::setting::BenchSettings;
 const BURST: usize = 48;
 
 const POSTGRES: &str = "PostgreSQL";
+const WITH_STANDBY: &str = "PostgreSQL, one synchronous standby";
 const KEPT: &str = "direct, connections kept";
 const IDLE: &str = "direct, idle timeout of 1 ms";
 const COMPANION: &str = "companion";
@@ -86,7 +87,7 @@ async fn measure(setting: &BenchSettings, official: &mut OfficialSignerProcess, 
 fn subjects(official: &mut OfficialSignerProcess, direct: &NodeAccess, companion: &NodeAccess) -> Result<Vec<Subject>> {
     let mut subjects = vec![
         Subject { keys: Keys::Node, connection: POSTGRES, database: SignerInstance::Alone },
-        Subject { keys: Keys::Node, connection: "PostgreSQL, one synchronous standby", database: SignerInstance::WithStandby },
+        Subject { keys: Keys::Node, connection: WITH_STANDBY, database: SignerInstance::WithStandby },
     ];
     for keys in [Keys::Node, Keys::SignerPort] {
         for (connection, access, idle_timeout_ms) in [(KEPT, direct, 600_000), (IDLE, direct, 1), (COMPANION, companion, 10_000)]
@@ -111,25 +112,25 @@ fn tables(subjects: &[Subject], rounds: &Rounds, section: &mut ReportSection) ->
         rounds.median(&name, callers).with_context(|| format!("{name} was not measured"))
     };
     let p50_us = |keys, connection| figures(keys, connection, 1).map(|figures| figures.latency.p50_us);
-    section.head(["keys", "database", "a duty: p50, ms", "p99", "p50 over PostgreSQL's", "48 callers: duties a second"]);
+    section.head([
+        "keys",
+        "database",
+        "a duty: p50, ms",
+        "p99",
+        "p50 over PostgreSQL's",
+        "over that with a standby",
+        "48 callers: duties a second",
+    ]);
     for Subject { keys, connection, .. } in subjects {
         let (one, burst) = (figures(*keys, connection, 1)?.latency, figures(*keys, connection, BURST)?.per_second);
-        let over_postgres = ratio(one.p50_us, p50_us(Keys::Node, POSTGRES)?);
         section.row([
             keys.name().to_owned(),
             (*connection).to_owned(),
             ms(one.p50_us),
             ms(one.p99_us),
-            over_postgres,
+            ratio(one.p50_us, p50_us(Keys::Node, POSTGRES)?),
+            ratio(one.p50_us, p50_us(Keys::Node, WITH_STANDBY)?),
             burst.to_string(),
-        ]);
-    }
-    section.head(["keys", "p50 of the companion minus that of kept direct connections, ms"]);
-    for keys in [Keys::Node, Keys::SignerPort] {
-        let (companion, kept) = (p50_us(keys, COMPANION)?, p50_us(keys, KEPT)?);
-        section.row([
-            keys.name().to_owned(),
-            format!("{}{}", if companion < kept { "-" } else { "" }, ms(companion.abs_diff(kept))),
         ]);
     }
     Ok(())
