@@ -62,7 +62,7 @@ fn main() -> Result<ExitCode> {
     let options = ScenarioOptions { form: form.unwrap_or(RunLength::Push), seed: seed()? };
     let tests = scenario::tests(options).chain(chaos::tests(options)?).chain(script::tests());
     let trials = tests.map(|test| if form.is_some() { test.into_trial() } else { test.into_ignored_trial(&arguments) });
-    Ok(libtest_mimic::run(&arguments, trials.chain([scenario::manual_test()]).collect()).exit_code())
+    Ok(libtest_mimic::run(&arguments, trials.collect()).exit_code())
 }
 
 /// Returns the form in which nextest's profile runs the system tests, or `None` if it does not ask for them.

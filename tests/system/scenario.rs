@@ -1,7 +1,6 @@
 //! Makes a test of each scenario.
 
 use anyhow::{Result, ensure};
-use libtest_mimic::Trial;
 use ollin_tests::program::cache_directory;
 use ollin_tests::scenario::{SCENARIOS, Scenario, ScenarioOptions};
 
@@ -27,13 +26,4 @@ async fn run(scenario: &Scenario, options: ScenarioOptions) -> Result<()> {
         println!("removing {}: {fault}", directory.display());
     }
     Ok(())
-}
-
-/// Returns the test of the manual's table of scenarios. As a unit test, it would make the compiler build every scenario twice.
-pub(crate) fn manual_test() -> Trial {
-    Trial::test("manual::scenarios::the_manual_lists_every_scenario", || {
-        let rows: String = SCENARIOS.iter().map(|scenario| format!("| `{}` | {}. |\n", scenario.name, scenario.shows)).collect();
-        ollin_manual::assert_current("docs/testing.md", "scenarios", &format!("| Name | What it shows |\n|---|---|\n{rows}"));
-        Ok(())
-    })
 }

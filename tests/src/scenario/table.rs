@@ -9,7 +9,8 @@ use super::providers_year::OllinRelease;
 use super::*;
 use crate::failpoint::Failpoint;
 
-/// All scenarios. `tests/run` reads the first line of each entry as text, so that it can refuse a wrong name before the build.
+/// All scenarios. `tests/run` reads the first two lines of each entry as text, so that it can list them and refuse a wrong name
+/// before the build.
 #[rustfmt::skip]
 pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "slots", rollup: Failover, needs_official_node: false,
