@@ -1,5 +1,5 @@
 // Drives the official HA signer: node official.mjs NODE_MODULES DATABASE_URL...
-// Reads orders {database, callers, millis, pause}, one JSON a line; answers {spent_us, elapsed_us}, the time of every signWithProtection.
+// Reads orders {database, millis, pause}, one JSON a line; answers {spent_us, elapsed_us}, the time of every signWithProtection.
 // {chain} makes the duties fit a running chain, and must come before the first load. {settings} adds a database.
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -24,9 +24,6 @@ let rollup = `0x${'cc'.repeat(20)}`;
 // The duty of each attester in a round.
 let contextOf;
 let next = 0;
-// A cluster grants one login 2,048 duties in a slot. Each burst therefore gets its own slot, and ends at this count.
-const DUTIES_PER_BURST = 2000;
-let millisToNextSlot;
 const signers = [];
 
 async function add({ signerUrl, ...settings }) {
@@ -51,7 +48,6 @@ function useChain(chain) {
   rollup = chain.rollup;
   setDefaultCACertificates([readFileSync(chain.authority, 'utf8')]);
   const firstRounds = {};
-  millisToNextSlot = () => 1000 * (chain.seconds - ((Date.now() / 1000 - chain.genesis) % chain.seconds));
   contextOf = round => {
     const slot = Math.floor((Date.now() / 1000 - chain.genesis) / chain.seconds);
     firstRounds[slot] ??= round;
@@ -60,26 +56,20 @@ function useChain(chain) {
   return null;
 }
 
-async function call({ signer, sign }, until, last, pause, spent) {
-  while (performance.now() < until && next < last) {
+async function load({ database, millis, pause }) {
+  const { signer, sign } = signers[database];
+  const spent_us = [];
+  const started = performance.now();
+  while (performance.now() < started + millis) {
     const number = next++;
     const attester = attesters[number % attesters.length];
     const message = Buffer32.fromBigInt(BigInt(number + 1));
     const context = contextOf(Math.floor(number / attesters.length));
-    const started = performance.now();
+    const called = performance.now();
     await signer.signWithProtection(attester.address, message, context, hash => sign(attester, hash));
-    spent.push(Math.round((performance.now() - started) * 1000));
-    if (pause > 0) await sleep(pause);
+    spent_us.push(Math.round((performance.now() - called) * 1000));
+    await sleep(pause);
   }
-}
-
-async function load({ database, callers, millis, pause }) {
-  const spent_us = [];
-  const isBurst = callers > 1;
-  if (isBurst) await sleep(millisToNextSlot() + 10);
-  const last = isBurst ? next + DUTIES_PER_BURST : Infinity;
-  const started = performance.now();
-  await Promise.all(Array.from({ length: callers }, () => call(signers[database], started + millis, last, pause, spent_us)));
   return { spent_us, elapsed_us: Math.round((performance.now() - started) * 1000) };
 }
 

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::ServerProcess;
-use crate::load::{CallLatencies, Load};
+use crate::load::CallLatencies;
 
 /// The instance of the official signer that a load test uses. Each instance has its own database connection.
 #[derive(Clone, Copy, Debug)]
@@ -68,16 +68,15 @@ impl OfficialSignerProcess {
         Ok(SignerInstance::Added(self.line()?.trim().parse()?))
     }
 
-    /// Runs a load test of the official signer's `signWithProtection` method, which claims a duty in the database and signs it.
-    /// All concurrent callers are in one process, as they are in the official node.
-    /// Each caller waits for `pause` after every duty, which does not count towards the duty's latency.
-    pub(crate) fn load_with_pauses(&mut self, database: SignerInstance, load: Load, pause: Duration) -> Result<CallLatencies> {
+    /// Times the official signer's `signWithProtection` method, which claims a duty in the database and signs it, for `millis`
+    /// milliseconds. The caller waits for `pause` after every duty, which does not count towards the duty's latency.
+    pub(crate) fn load_with_pauses(&mut self, database: SignerInstance, millis: u64, pause: Duration) -> Result<CallLatencies> {
         let at = match database {
             SignerInstance::Alone => 0,
             SignerInstance::WithStandby => 1,
             SignerInstance::Added(at) => at,
         };
-        let order = json!({ "database": at, "callers": load.callers, "millis": load.millis, "pause": pause.as_millis() });
+        let order = json!({ "database": at, "millis": millis, "pause": pause.as_millis() });
         writeln!(self.requests, "{order}")?;
         serde_json::from_str(&self.line()?).context("the official signer's answer")
     }

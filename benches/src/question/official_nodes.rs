@@ -1,8 +1,6 @@
 //! Measures the official signer's latency with three replicas as its database, both directly and through a companion, and
 //! compares it with PostgreSQL.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result};
 use ollin_dev_l1::RollupProfile;
 use ollin_protocol::official::Family;
@@ -12,15 +10,10 @@ use ollin_tests::test_chain::TestChain;
 use serde_json::json;
 
 use crate::drop_in::{self, PAUSE};
-use crate::load::Load;
 use crate::peer::{OfficialSignerProcess, SignerInstance};
 use crate::report::{ReportSection, ms, ratio};
 use crate::rounds::Rounds;
 use crate::setting::BenchSettings;
-
-/// The number of concurrent callers in the burst test. They sign without a pause, like a node that holds the keys of a whole
-/// committee.
-const BURST: usize = 48;
 
 const POSTGRES: &str = "PostgreSQL";
 const WITH_STANDBY: &str = "PostgreSQL, one synchronous standby";
@@ -66,22 +59,14 @@ async fn measure(setting: &BenchSettings, official: &mut OfficialSignerProcess, 
     official.use_chain(&drop_in::describe_chain(&site, &cluster, &attesters))?;
     let subjects = subjects(official, &direct, &companion.access)?;
 
-    let mut rounds = Rounds::default();
-    // The bursts run last, because a burst can make the companion switch away from the replica that the direct connections
-    // use.
-    for (callers, pause) in [(1, PAUSE), (BURST, Duration::ZERO)] {
-        let load = setting.load(callers);
-        let load = Load { millis: load.millis * 2, ..load };
-        for subject in (0..setting.rounds()).flat_map(|_| &subjects) {
-            rounds.add(&subject.name(), callers, official.load_with_pauses(subject.database, load, pause)?)?;
-        }
-        if callers == 1 {
-            let is_at_leader =
-                companion.preferred().await? == direct.hosts[0] && cluster.host(cluster.leader().await?) == direct.hosts[0];
-            anyhow::ensure!(is_at_leader, "the leader or the companion has moved while it was measured: use an idle machine");
-        }
+    let (mut rounds, load) = (Rounds::default(), setting.load(1));
+    for subject in (0..setting.rounds()).flat_map(|_| &subjects) {
+        rounds.add(&subject.name(), 1, official.load_with_pauses(subject.database, load.millis * 2, PAUSE)?)?;
     }
-    tables(&subjects, &rounds, section)
+    let is_at_leader =
+        companion.preferred().await? == direct.hosts[0] && cluster.host(cluster.leader().await?) == direct.hosts[0];
+    anyhow::ensure!(is_at_leader, "the leader or the companion has moved while it was measured: use an idle machine");
+    table(&subjects, &rounds, section)
 }
 
 fn subjects(official: &mut OfficialSignerProcess, direct: &NodeAccess, companion: &NodeAccess) -> Result<Vec<Subject>> {
@@ -106,31 +91,22 @@ fn subjects(official: &mut OfficialSignerProcess, direct: &NodeAccess, companion
     Ok(subjects)
 }
 
-fn tables(subjects: &[Subject], rounds: &Rounds, section: &mut ReportSection) -> Result<()> {
-    let figures = |keys: Keys, connection, callers| {
+fn table(subjects: &[Subject], rounds: &Rounds, section: &mut ReportSection) -> Result<()> {
+    let latency = |keys: Keys, connection| {
         let name = keys.with(connection);
-        rounds.median(&name, callers).with_context(|| format!("{name} was not measured"))
+        rounds.median(&name, 1).map(|figures| figures.latency).with_context(|| format!("{name} was not measured"))
     };
-    let p50_us = |keys, connection| figures(keys, connection, 1).map(|figures| figures.latency.p50_us);
-    section.head([
-        "keys",
-        "database",
-        "a duty: p50, ms",
-        "p99",
-        "p50 over PostgreSQL's",
-        "over that with a standby",
-        "48 callers: duties a second",
-    ]);
+    let (alone, with_standby) = (latency(Keys::Node, POSTGRES)?, latency(Keys::Node, WITH_STANDBY)?);
+    section.head(["keys", "database", "a duty: p50, ms", "p99", "p50 over PostgreSQL's", "over that with a standby"]);
     for Subject { keys, connection, .. } in subjects {
-        let (one, burst) = (figures(*keys, connection, 1)?.latency, figures(*keys, connection, BURST)?.per_second);
+        let own = latency(*keys, connection)?;
         section.row([
             keys.name().to_owned(),
             (*connection).to_owned(),
-            ms(one.p50_us),
-            ms(one.p99_us),
-            ratio(one.p50_us, p50_us(Keys::Node, POSTGRES)?),
-            ratio(one.p50_us, p50_us(Keys::Node, WITH_STANDBY)?),
-            burst.to_string(),
+            ms(own.p50_us),
+            ms(own.p99_us),
+            ratio(own.p50_us, alone.p50_us),
+            ratio(own.p50_us, with_standby.p50_us),
         ]);
     }
     Ok(())

@@ -16,7 +16,6 @@ use ollin_tests::test_chain::TestChain;
 use serde_json::json;
 
 use crate::drop_in::{self, PAUSE};
-use crate::load::Load;
 use crate::peer::{OfficialSignerProcess, SignerDatabase, SignerInstance};
 use crate::report::{ReportSection, ms, ratio};
 use crate::rounds::Rounds;
@@ -81,7 +80,7 @@ async fn measure(setting: &BenchSettings, mut official: OfficialSignerProcess, p
     }
     let (mut rounds, load) = (Rounds::default(), setting.load(1));
     for (name, signer) in (0..setting.rounds()).flat_map(|_| &subjects) {
-        rounds.add(name, 1, official.load_with_pauses(*signer, Load { millis: load.millis * 3, ..load }, PAUSE)?)?;
+        rounds.add(name, 1, official.load_with_pauses(*signer, load.millis * 3, PAUSE)?)?;
     }
     ensure!(cluster.leader().await? == leader, "the leader has moved while it was measured: use an idle machine");
     Ok(rounds)
