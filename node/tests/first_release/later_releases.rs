@@ -1,4 +1,4 @@
-//! Tests that the stores of clusters under rules versions 2 and 4, with transactions and a drop-in attester, open with all
+//! Tests that the stores of clusters under rules versions 2, 4 and 6, with transactions and a drop-in attester, open with all
 //! their contents.
 //!
 //! An unreadable archive or pool is silently replaced by an empty one. The tests therefore compare both with the responses that
@@ -31,53 +31,84 @@ use crate::cluster::{LoopbackCluster, WAIT_TIMEOUT};
 use crate::fixture::{REPLICAS, UnpackedFixture};
 use crate::{ATTESTER, PUBLISHER, duties, l1, ollin};
 
-/// The replicas whose archive and pool the fixture holds: the last leader and a follower.
-const WITH_CHAIN: [ReplicaId; 2] = [REPLICAS[0], REPLICAS[1]];
 const DROP_IN_ATTESTER: Address = address!("00000000000000000000000000000000000000a1");
-const DUTIES: usize = 20;
-const AUDIT_RECORDS: u64 = 25;
 
 /// A fixture, with the facts in which it differs from the other fixtures.
 struct StoredCluster {
     file: &'static str,
     rules: RulesVersion,
     floor: Slot,
-    /// The index of the last entry in the log that every replica knew to be committed. That entry claims the first block of the
-    /// slot after the last published checkpoint.
+    watermark: Slot,
+    /// The number of checkpoints on L1. They fill the slots that follow the floor.
+    checkpoints: u64,
+    duties: usize,
+    /// The highest slot with a bound duty.
+    last_claimed: Slot,
+    /// The index of the last entry in the log that every replica knew to be committed.
     last_index: u64,
+    audit_records: u64,
     audit_head: &'static str,
     /// The first and the last slot that replicas 2 and 3 had judged for missed duties.
     judged: [[u64; 2]; 2],
-    /// The number of mined transactions whose bodies are in the pool, for each replica in [`WITH_CHAIN`]. Of the 18 mined
-    /// transactions, replica 1 had stored only a part.
-    mined_bodies: [usize; 2],
+    /// For each replica whose archive and pool the fixture holds, the number of mined transactions whose bodies are in the pool.
+    /// Of the 18 mined transactions, replica 1 may have stored only a part.
+    mined_bodies: &'static [usize],
 }
 
-const FIXTURES: [StoredCluster; 2] = [
+const FIXTURES: [StoredCluster; 3] = [
     StoredCluster {
         file: "rules-2.tar.gz",
         rules: RulesVersion::DROP_IN,
         floor: Slot::new(441),
+        watermark: Slot::new(381),
+        checkpoints: 4,
+        duties: 20,
+        last_claimed: Slot::new(446),
         last_index: 62,
+        audit_records: 25,
         audit_head: "057b9b124cf82d7dda2a73b5f1e0d3fffe1aa7d80d1f92cfb8bd255d3fd1bad2",
         judged: [[441, 444], [441, 444]],
-        mined_bodies: [15, 18],
+        mined_bodies: &[15, 18],
     },
     StoredCluster {
         file: "rules-4.tar.gz",
         rules: RulesVersion::VOTES,
         floor: Slot::new(1633),
+        watermark: Slot::new(1573),
+        checkpoints: 4,
+        duties: 20,
+        last_claimed: Slot::new(1638),
         last_index: 64,
+        audit_records: 25,
         audit_head: "72ba2a67a5e46c408d36687225be7cdfcb4ddf0c5119b3803fe61785f606e341",
         judged: [[1634, 1636], [1634, 1637]],
-        mined_bodies: [16, 18],
+        mined_bodies: &[16, 18],
+    },
+    StoredCluster {
+        file: "rules-6.tar.gz",
+        rules: RulesVersion::ROLLUPS,
+        floor: Slot::new(521),
+        watermark: Slot::new(462),
+        checkpoints: 6,
+        duties: 31,
+        last_claimed: Slot::new(527),
+        last_index: 83,
+        audit_records: 36,
+        audit_head: "1cb83950c4e1da2dc27d3cf3ab9320d9fabcb934a93ece26b416ceabeb8b9d60",
+        judged: [[522, 526], [522, 526]],
+        mined_bodies: &[12, 18, 18],
     },
 ];
 
 impl StoredCluster {
-    /// Returns the slot of the last checkpoint that the cluster published to L1. Each of the four slots above the floor has one.
+    /// Returns the slot of the last checkpoint that the cluster published to L1.
     fn last_landed(&self) -> Slot {
-        self.floor.saturating_add(4)
+        self.floor.saturating_add(self.checkpoints)
+    }
+
+    /// Returns the replicas whose archive and pool the fixture holds.
+    fn with_chain(&self) -> impl Iterator<Item = ReplicaId> + use<> {
+        REPLICAS.into_iter().take(self.mined_bodies.len())
     }
 }
 
@@ -96,23 +127,24 @@ fn signing_logs_of_past_releases_keep_their_rules_attesters_and_duties() {
         // A running replica exported this file. An export from a stopped replica raises every stop line to the highest slot in its
         // log, so do the same here.
         let mut exported = kept.exported();
-        exported.raise_stop_lines(stored.last_landed().saturating_add(1));
+        exported.raise_stop_lines(stored.last_claimed);
         for replica in REPLICAS {
             let directory = kept.data(replica);
             let list: DutyList = serde_json::from_str(&duties("list", &directory, &["--json"])).unwrap();
-            assert_eq!((list.replica, list.total, list.phase.as_str()), (replica, DUTIES, "open"));
-            assert_eq!(
-                (list.floor, list.watermark, list.closed),
-                (Some(stored.floor), Some(stored.floor.saturating_sub(60)), None)
-            );
-            assert_eq!((list.audit.records, list.audit.hash.as_str()), (AUDIT_RECORDS, stored.audit_head));
+            assert_eq!((list.replica, list.total, list.phase.as_str()), (replica, stored.duties, "open"));
+            assert_eq!((list.floor, list.watermark, list.closed), (Some(stored.floor), Some(stored.watermark), None));
+            assert_eq!((list.audit.records, list.audit.hash.as_str()), (stored.audit_records, stored.audit_head));
             let attesters: Vec<_> = list.attesters.iter().map(|attester| (attester.address, attester.drop_in)).collect();
             assert_eq!(attesters, [(DROP_IN_ATTESTER, true), (ATTESTER, false)]);
             assert_eq!(Interchange::parse(duties("export", &directory, &[]).as_bytes()).unwrap(), exported);
 
             let log = OfflineLog::read(&directory.join("consensus")).unwrap();
             assert_eq!(log.state().rules(), stored.rules);
-            assert_eq!(log.state().attempts().publisher(PUBLISHER).next_nonce, Some(4), "each checkpoint spent one nonce");
+            assert_eq!(
+                log.state().attempts().publisher(PUBLISHER).next_nonce,
+                Some(stored.checkpoints),
+                "each checkpoint spent one nonce"
+            );
         }
     }
 }
@@ -124,7 +156,7 @@ fn audit_logs_of_past_releases_verify_against_the_expected_head_hash() {
         let mut arguments = ["duties", "verify", "--json", "--head", stored.audit_head].map(OsStr::new).to_vec();
         arguments.extend(directories.iter().map(|directory| directory.as_os_str()));
         let verified: Value = serde_json::from_str(&ollin(&arguments)).unwrap();
-        let is_whole = |report: &&Value| report["records"] == AUDIT_RECORDS && report["duties"] == DUTIES;
+        let is_whole = |report: &&Value| report["records"] == stored.audit_records && report["duties"] == stored.duties;
         assert_eq!(verified["reports"].as_array().unwrap().iter().filter(is_whole).count(), REPLICAS.len(), "{verified}");
     }
 }
@@ -177,12 +209,12 @@ async fn replicas_of_past_releases_restart_and_refuse_equivocation_after_a_rules
 async fn archives_of_past_releases_keep_every_checkpoint_block_and_transaction() {
     for (stored, kept) in fixtures() {
         let answers: Vec<Value> = read_json(&kept, "blocks.json");
-        for replica in WITH_CHAIN {
+        for replica in stored.with_chain() {
             let (_, archive) = open_archive(&kept, replica).await;
             let tip = archive.view().borrow().tip.clone();
             assert_eq!(
                 (tip.checkpoint, tip.slot),
-                (CheckpointNumber::new(4), Some(stored.last_landed())),
+                (CheckpointNumber::new(stored.checkpoints), Some(stored.last_landed())),
                 "the archive was begun anew"
             );
 
@@ -216,10 +248,11 @@ async fn archives_of_past_releases_keep_every_checkpoint_block_and_transaction()
 /// are intact.
 #[tokio::test]
 async fn world_states_of_past_releases_keep_the_trees_of_every_block() {
-    for (_, kept) in fixtures() {
-        for replica in WITH_CHAIN {
+    for (fixture, kept) in fixtures() {
+        let last_block = BlockNumber::new(read_json::<Vec<Value>>(&kept, "blocks.json").len().try_into().unwrap());
+        for replica in fixture.with_chain() {
             let (_, archive) = open_archive(&kept, replica).await;
-            assert_eq!(archive.state().tip().unwrap().block(), BlockNumber::new(7), "the world state was begun anew");
+            assert_eq!(archive.state().tip().unwrap().block(), last_block, "the world state was begun anew");
             for (parent, (block, effects)) in (0..).map(BlockNumber::new).zip(blocks(&archive)) {
                 let mut fork = archive.state_at(parent).unwrap().fork();
                 if block.index.get() == 0 {
@@ -245,7 +278,7 @@ async fn world_states_of_past_releases_keep_the_trees_of_every_block() {
 async fn mempools_of_past_releases_keep_their_pending_and_mined_transactions() {
     for (stored, kept) in fixtures() {
         let pending: Vec<Tx> = read_json(&kept, "pending.json");
-        for (replica, mined_bodies) in WITH_CHAIN.into_iter().zip(stored.mined_bodies) {
+        for (replica, &mined_bodies) in stored.with_chain().zip(stored.mined_bodies) {
             let (l1, archive) = open_archive(&kept, replica).await;
             let pool = Pool::open(&kept.data(replica).join("pool"), l1, archive.clone(), PoolConfig::default(), None).unwrap();
             assert_eq!((pool.summary().pending, pool.summary().bytes), (3, 301_545), "the pool was begun anew");
