@@ -169,7 +169,9 @@ impl Project {
 fn read_result<T: DeserializeOwned>(output: &Output) -> Result<T, String> {
     let stdout = String::from_utf8_lossy(&output.stdout);
     if !output.status.success() {
-        return Err(format!("forge ended ({}): {}", output.status, tail(&String::from_utf8_lossy(&output.stderr), 12)));
+        // The trace of a call that has reverted is on standard output.
+        let (error, trace) = (tail(&String::from_utf8_lossy(&output.stderr), 12), tail(&stdout, 12));
+        return Err(format!("forge ended ({}): {error}\n{trace}", output.status));
     }
     let line = stdout.lines().find_map(|line| line.trim().strip_prefix(RESULT_PREFIX));
     let json = line.ok_or_else(|| format!("forge printed no '{RESULT_PREFIX}' line: {}", tail(&stdout, 5)))?;
@@ -198,9 +200,9 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_deployment_reports_the_exit_status_and_stderr_of_forge() {
-        let reason = read_result::<Deployment>(&output(1, "", "noise\nError: out of gas\n")).unwrap_err();
-        assert!(reason.contains("out of gas") && reason.contains("exit status: 1"), "{reason}");
+    fn a_failed_deployment_reports_the_exit_status_the_error_and_the_trace_of_forge() {
+        let reason = read_result::<Deployment>(&output(1, "[Revert] NotOwner()\n", "noise\nError: out of gas\n")).unwrap_err();
+        assert!(["out of gas", "exit status: 1", "NotOwner()"].iter().all(|part| reason.contains(part)), "{reason}");
         assert!(read_result::<Deployment>(&output(0, "nothing\n", "")).is_err());
         assert!(read_result::<Deployment>(&output(0, "JSON DEPLOY RESULT: {}", "")).is_err());
     }
