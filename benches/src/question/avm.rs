@@ -39,7 +39,7 @@ const LANES: u16 = 75;
 const INTEGERS: u16 = 100;
 const OUT: u16 = 200;
 
-/// The processor time of one call, less that of an empty call.
+/// The processor time of one call, minus the time of an empty call.
 struct ExecutionTime {
     name: String,
     own_us: u64,

@@ -50,8 +50,8 @@ struct StoredCluster {
     audit_head: &'static str,
     /// The first and the last slot that replicas 2 and 3 had judged for missed duties.
     judged: [[u64; 2]; 2],
-    /// For each replica whose archive and pool the fixture holds, the number of mined transactions whose bodies are in the pool.
-    /// Of the 18 mined transactions, replica 1 may have stored only a part.
+    /// The number of mined transactions whose bodies are in each replica's pool, starting with replica 1. That replica had stored
+    /// only a part of the 18. A replica without an entry has no archive or pool in the fixture.
     mined_bodies: &'static [usize],
 }
 
