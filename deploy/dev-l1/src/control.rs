@@ -20,7 +20,7 @@ use crate::profile::RollupProfile;
 
 /// The longest wait for a transaction's receipt. A transaction is mined in the next block unless its fee is too low or mining is
 /// paused.
-const RECEIPT_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const RECEIPT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The state of automatic block production.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,10 +4,13 @@
 //! `src/periphery/RegisterNewRollupVersionPayload.sol`.
 
 use alloy::primitives::utils::Unit;
-use alloy::primitives::{Address, B256};
+use alloy::primitives::{Address, B256, U64};
 use serde::Deserialize;
 
+use crate::account::DevAccount;
+use crate::clock::poll_until;
 use crate::contracts::{IRollup, IRollupList};
+use crate::control::RECEIPT_TIMEOUT;
 use crate::deployment::{Project, Sending};
 use crate::dev_l1::{DevL1, DevL1Info, saturate_to_u64};
 use crate::error::DevL1Error;
@@ -47,7 +50,8 @@ impl DevL1 {
     /// registry does not list the rollup yet. Calls must not overlap, because they send from the same account.
     ///
     /// # Errors
-    /// [`DevL1Error::Forge`] if the upgrade script fails.
+    /// [`DevL1Error::Forge`] if the upgrade script fails, [`DevL1Error::Timeout`] if an earlier transaction of that account is
+    /// not mined in time, for example because mining is paused.
     pub async fn deploy_rollup(&self, next: NextRollup) -> Result<DevL1Info, DevL1Error> {
         let first = self.info();
         let slot_duration = next.slot_duration_s.unwrap_or(first.slot_duration);
@@ -64,6 +68,7 @@ impl DevL1 {
             parameters.variables.insert("VK_TREE_ROOT", B256::repeat_byte(5).to_string());
         }
         let project = Project::copy(&Packages::install(self.cache()).await?, &self.cache().join("dev-l1")).await?;
+        self.wait_for_deployer_transactions().await?;
         let deployed: DeployedRollup =
             project.run_script("DeployRollupForUpgrade", &parameters, &first.rpc_url, Sending::Together).await?;
         let genesis_time = IRollup::new(deployed.rollup_address, self.rpc().provider()).getGenesisTime().call().await;
@@ -75,6 +80,17 @@ impl DevL1 {
             slot_duration,
             ..first.clone()
         })
+    }
+
+    /// Waits until the deployer has no pending transaction, such as the blob that it sends at startup. forge takes its first nonce
+    /// from the latest block, and fails if another transaction then uses that nonce.
+    async fn wait_for_deployer_transactions(&self) -> Result<(), DevL1Error> {
+        let deployer = DevAccount::at(DevAccount::DEPLOYER)?.address;
+        let next_nonce = |block: &'static str| self.rpc().request::<_, U64>("eth_getTransactionCount", (deployer, block));
+        poll_until(RECEIPT_TIMEOUT, "the deployer's pending transactions to be mined", || async {
+            Ok((next_nonce("pending").await? == next_nonce("latest").await?).then_some(()))
+        })
+        .await
     }
 
     /// Moves the validators' stake to `rollup` and makes it the registry's canonical rollup, by impersonating governance.

@@ -29,6 +29,7 @@ sol! {
 
 const LIMIT: Duration = Duration::from_secs(60);
 const ATTESTER: Address = address!("70997970C51812dc3A010C7d01b50e0d17dc79C8");
+const DEPLOYER: Address = address!("f39Fd6e51aad88F6F4ce6aB8827279cffFb92266");
 const MULTICALL: Address = address!("cA11bde05977b3631167028862bE2a173976CA11");
 
 fn unix_now_s() -> u64 {
@@ -68,6 +69,21 @@ async fn further_rollups_become_canonical_on_request_and_take_over_the_validator
         assert_eq!(registry.getCanonicalRollup().call().await.unwrap(), next.rollup);
         assert_eq!(rollup.getActiveAttesterCount().call().await.unwrap(), U256::ONE);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs anvil and the contracts from npm"]
+async fn a_further_rollup_is_deployed_only_after_the_pending_transactions_of_the_deployer() {
+    let l1 = start(Options::new(RollupProfile::Demo)).await.unwrap();
+    let provider: RootProvider = RootProvider::new_http(l1.info().rpc_url.clone());
+    l1.pause_mining().await.unwrap();
+    let transfer = serde_json::json!({ "from": DEPLOYER, "to": DEPLOYER });
+    provider.raw_request::<_, B256>("eth_sendTransaction".into(), (transfer,)).await.unwrap();
+    let error = l1.deploy_rollup(NextRollup::default()).await.unwrap_err();
+    assert!(matches!(error, DevL1Error::Timeout { .. }), "{error}");
+
+    l1.resume_mining().await.unwrap();
+    l1.deploy_rollup(NextRollup::default()).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
