@@ -76,7 +76,8 @@ fn a_fuzzed_directory_marker_matches_only_the_same_machine_file_system_and_inode
         assert!(here.compare(bytes).is_err(), "noise with a checksum of its own");
         if let Ok(None) = here.compare(&with_checksum(bytes)) {
             let (machine, file_system, inode) = checksummed::from_bytes::<Fields>(bytes).unwrap();
-            assert!((file_system, inode) == place && ["here", ""].contains(&machine.as_str()));
+            // A marker stores an unknown machine id as empty, and an unknown file system id as 0. Each matches any other id.
+            assert!(["here", ""].contains(&machine.as_str()) && [place.0, 0].contains(&file_system) && inode == place.1);
         }
     });
 }

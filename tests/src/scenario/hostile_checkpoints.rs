@@ -26,6 +26,10 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
     let mut outcome = ScenarioOutcome::new("hostile-checkpoints", &[]);
     let keystore = world.keystore_of(OUR_KEYS)?;
     world.set_env("KEY_STORE_DIRECTORY", &keystore);
+    // The long form lasts several slashing rounds. If the cluster slashed the hostile member, too few validators would be left
+    // for a committee.
+    let hostile_member = world.l1_info().validators[OUR_KEYS].address.to_string();
+    world.set_env("SLASH_VALIDATORS_NEVER", &hostile_member);
     world.create_cluster().await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     world.wait_for_first_checkpoint().await?;

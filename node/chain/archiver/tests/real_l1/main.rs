@@ -162,11 +162,15 @@ async fn the_archiver_syncs_checkpoints_and_inbox_messages_across_a_reorg_and_a_
     assert_eq!(view.tip.chain, again.built.state);
     // The chain is as long as it was before this proposal, but the slot must not count as missed.
     let rollup = RollupBasics::connect(l1_config(&dev), None).await.unwrap();
-    let slot_end = rollup.schedule().slot_end(again.slot);
+    let (slot_before, slot_after) = (again.slot.previous().unwrap(), again.slot.saturating_add(1));
+    let slot_end = rollup.schedule().slot_end(slot_after);
     let head =
-        until("the slot's end", MAX_WAIT, async || rollup.head().await.ok().filter(|head| head.timestamp >= slot_end)).await;
+        until("the next slot's end", 2 * MAX_WAIT, async || rollup.head().await.ok().filter(|head| head.timestamp >= slot_end))
+            .await;
     assert!(rollup.has_checkpoint_in(again.slot, &head).await.unwrap());
-    assert!(!rollup.has_checkpoint_in(again.slot.previous().unwrap(), &head).await.unwrap());
+    assert!(!rollup.has_checkpoint_in(slot_after, &head).await.unwrap());
+    // On a fast machine, the reorg and both proposals around it fit into the slot after the first checkpoint.
+    assert_eq!(rollup.has_checkpoint_in(slot_before, &head).await.unwrap(), slot_before == first.slot);
     assert_eq!(archiver.handle.checkpoint(second).unwrap().unwrap().header, again.built.header);
 
     // A restarted archiver resumes from its store, and an archiver with an empty store reaches the same state.
