@@ -70,8 +70,9 @@ RUN apt-get update \
 WORKDIR /source
 COPY . .
 RUN ROCKSDB_OPTIMIZE=2 deploy/setup/rocksdb > /tmp/rocksdb \
-    && ROCKSDB_LIB_DIR=$(cat /tmp/rocksdb) ROCKSDB_STATIC=1 cargo build --profile dist --locked --package ollin \
-    && install -D -t /out target/dist/ollin
+    && ROCKSDB_LIB_DIR=$(cat /tmp/rocksdb) ROCKSDB_STATIC=1 cargo build --release --locked --package ollin \
+    && install -D -t /out target/release/ollin \
+    && strip --strip-debug /out/ollin
 
 FROM base AS runtime
 COPY --from=bb /out/ /usr/lib/ollin/
