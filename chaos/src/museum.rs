@@ -37,8 +37,8 @@ pub(crate) struct Museum {
     /// Plants only this fault. May be repeated.
     #[arg(long, value_parser = parse_fault_name)]
     only: Vec<&'static str>,
-    /// Plants only a tenth of the faults. The value, 0 to 9, selects which tenth.
-    #[arg(long, value_parser = clap::value_parser!(u8).range(..10))]
+    /// Has no effect. It is accepted for the scripts that were written for earlier releases.
+    #[arg(long, hide = true, value_parser = clap::value_parser!(u8).range(..10))]
     sample: Option<u8>,
     /// A file with the output of `cargo test --no-run --message-format=json`. By default, that command is run now for the whole
     /// workspace.
@@ -68,11 +68,11 @@ impl Museum {
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
         let exhibits = CATALOGUE.iter().filter(|exhibit| self.only.is_empty() || self.only.contains(&exhibit.fault.name()));
         let mut exhibits: Vec<_> = exhibits.filter(|exhibit| self.catchers(exhibit).next().is_some()).collect();
-        if self.quick || self.sample.is_some() {
+        if self.quick {
             exhibits.retain(|exhibit| !patch::needs_long_build(exhibit));
         }
-        if let Some(sample) = self.sample {
-            exhibits = exhibits.into_iter().skip(sample.into()).step_by(10).collect();
+        if self.sample.is_some() {
+            eprintln!("chaos: --sample has no effect, so it leaves out no fault");
         }
         if self.list {
             println!("| Rule | Scripted histories | Planted faults |\n|---|---|---|");

@@ -47,6 +47,7 @@ pub mod replica;
 pub mod report;
 pub mod rpc;
 pub mod scenario;
+pub mod suite;
 pub mod test_chain;
 pub mod traffic;
 pub mod wait;

@@ -101,7 +101,7 @@ impl std::fmt::Display for ScenarioOutcome {
             writeln!(f, "  {what}: {value}")?;
         }
         for goal in &self.goals {
-            writeln!(f, "  {} {} (required by --full)", if goal.passed { "ok    " } else { "missed" }, goal.what)?;
+            writeln!(f, "  {} {} (required in the long form)", if goal.passed { "ok    " } else { "missed" }, goal.what)?;
         }
         for check in &self.checks {
             writeln!(f, "  {} {}", if check.passed { "ok    " } else { "FAILED" }, check.what)?;

@@ -1,12 +1,11 @@
 //! The system tests, which are the tests that run whole programs: scenarios, drills, planted faults, simulations and scripts.
 //!
 //! This target only lists and starts them. Nextest selects, schedules, times out and reports them, as `.config/nextest.toml` says.
-//! A test is called `KIND::NAME::what_it_shows`.
 
-mod chaos;
+mod command;
 mod process;
 mod scenario;
-mod script;
+mod table;
 
 use std::process::ExitCode;
 
@@ -14,23 +13,22 @@ use anyhow::{Context, Result};
 use futures::future::LocalBoxFuture;
 use libtest_mimic::{Arguments, Completion, Trial};
 use ollin_tests::scenario::{RunLength, ScenarioOptions};
+use ollin_tests::suite::{Prerequisite, TestSuite, TestWeight};
 
 /// A system test that has not started yet.
 struct SystemTest {
     name: String,
     /// The test's prerequisites, which `cargo test` shows as the reason for ignoring it.
-    needs: &'static str,
+    needs: Vec<Prerequisite>,
     start: Box<dyn FnOnce() -> LocalBoxFuture<'static, Result<()>> + Send>,
 }
 
 impl SystemTest {
-    /// Creates a test whose name consists of `path`, which is `KIND::NAME`, and the sentence `shows` in snake case.
-    fn new<F>(path: &str, shows: &str, needs: &'static str, start: impl FnOnce() -> F + Send + 'static) -> Self
+    fn new<F>(name: String, needs: &[Prerequisite], start: impl FnOnce() -> F + Send + 'static) -> Self
     where
         F: Future<Output = Result<()>> + 'static,
     {
-        let name = format!("{path}::{}", shows.to_lowercase().replace(',', "").replace([' ', '-'], "_"));
-        Self { name, needs, start: Box::new(|| Box::pin(start())) }
+        Self { name, needs: needs.to_vec(), start: Box::new(|| Box::pin(start())) }
     }
 
     fn into_trial(self) -> Trial {
@@ -47,8 +45,15 @@ impl SystemTest {
             return self.into_trial().with_ignored_flag(true);
         }
         // libtest-mimic prints a reason only for a trial that starts and then reports itself as ignored.
-        Trial::ignorable_test(self.name, move || Ok(Completion::ignored_with(format!("needs {}", self.needs))))
+        let needs: String = self.needs.iter().map(|need| format!(", {need:?}")).collect();
+        Trial::ignorable_test(self.name, move || Ok(Completion::ignored_with(format!("needs the build of tests/run{needs}"))))
     }
+}
+
+/// Returns the name `KIND::NAME::SUITE::WEIGHT::what_it_shows`, by which nextest selects and schedules a test. `path` is
+/// `KIND::NAME`.
+fn test_name(path: &str, suite: TestSuite, weight: TestWeight, shows: &str) -> String {
+    format!("{path}::{suite:?}::{weight:?}::{}", shows.replace(',', "").replace([' ', '-'], "_")).to_lowercase()
 }
 
 fn main() -> Result<ExitCode> {
@@ -60,7 +65,7 @@ fn main() -> Result<ExitCode> {
 
     let form = form_of_profile();
     let options = ScenarioOptions { form: form.unwrap_or(RunLength::Push), seed: seed()? };
-    let tests = scenario::tests(options).chain(chaos::tests(options)?).chain(script::tests());
+    let tests = scenario::tests(options).chain(command::tests(options));
     let trials = tests.map(|test| if form.is_some() { test.into_trial() } else { test.into_ignored_trial(&arguments) });
     Ok(libtest_mimic::run(&arguments, trials.collect()).exit_code())
 }
@@ -68,8 +73,8 @@ fn main() -> Result<ExitCode> {
 /// Returns the form in which nextest's profile runs the system tests, or `None` if it does not ask for them.
 fn form_of_profile() -> Option<RunLength> {
     match std::env::var("NEXTEST_PROFILE").ok()?.as_str() {
-        "quick" | "ci" | "rotation" => Some(RunLength::Push),
-        "full" | "full-only" => Some(RunLength::Full),
+        "quick" | "ci" | "clusters" | "release" | "named" => Some(RunLength::Push),
+        "full" => Some(RunLength::Full),
         _ => None,
     }
 }

@@ -3,13 +3,14 @@
 use anyhow::{Result, ensure};
 use ollin_tests::program::cache_directory;
 use ollin_tests::scenario::{SCENARIOS, Scenario, ScenarioOptions};
+use ollin_tests::suite::Prerequisite;
 
-use crate::SystemTest;
+use crate::{SystemTest, test_name};
 
 pub(crate) fn tests(options: ScenarioOptions) -> impl Iterator<Item = SystemTest> {
     SCENARIOS.iter().map(move |scenario| {
-        let needs = if scenario.needs_official_node { "the development L1 and the official node" } else { "the development L1" };
-        SystemTest::new(&format!("scenario::{}", scenario.name), scenario.shows, needs, move || run(scenario, options))
+        let name = test_name(&format!("scenario::{}", scenario.name), scenario.suite, scenario.weight, scenario.shows);
+        SystemTest::new(name, &[&[Prerequisite::DevelopmentL1], scenario.needs].concat(), move || run(scenario, options))
     })
 }
 

@@ -83,7 +83,7 @@ impl PatchedWorkspace {
 }
 
 /// Returns true if the fault is a patch of `ollin-consensus`, whose first build takes minutes. `chaos museum` skips these faults
-/// with `--quick` or `--sample`.
+/// with `--quick`.
 pub(crate) fn needs_long_build(exhibit: &Exhibit) -> bool {
     matches!(exhibit.fault, Planting::Patch(..)) && exhibit.place.starts_with("consensus/")
 }

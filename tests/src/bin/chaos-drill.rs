@@ -61,8 +61,8 @@ enum DrillCommand {
         /// Skips this drill. May be repeated.
         #[arg(long)]
         without: Vec<DrillName>,
-        /// Runs only a tenth of the drills. The value, 0 to 9, selects which tenth.
-        #[arg(long, value_parser = clap::value_parser!(u8).range(..10))]
+        /// Has no effect. It is accepted for the scripts that were written for earlier releases.
+        #[arg(long, hide = true, value_parser = clap::value_parser!(u8).range(..10))]
         sample: Option<u8>,
         #[command(flatten)]
         common: CommonDrillArgs,
@@ -93,9 +93,11 @@ async fn main() -> ExitCode {
     let result = match ScenarioCli::parse().command {
         DrillCommand::Drill { names, times, mode, common } => drill(&names, mode, |_| times, &common).await,
         DrillCommand::Gate { form, mode, without, sample, common } => {
-            let (first, step) = sample.map_or((0, 1), |tenth| (tenth.into(), 10));
-            let drawn = DrillName::value_variants().iter().copied().skip(first).step_by(step);
-            let names: Vec<DrillName> = drawn.filter(|name| name.runs_in(mode) && !without.contains(name)).collect();
+            if sample.is_some() {
+                eprintln!("chaos: --sample has no effect, so all drills run");
+            }
+            let all = DrillName::value_variants().iter().copied();
+            let names: Vec<DrillName> = all.filter(|name| name.runs_in(mode) && !without.contains(name)).collect();
             drill(&names, mode, |name| name.rounds(form), &common).await
         }
         DrillCommand::Companion { plan, common } => companion(&plan, &common).await,

@@ -88,6 +88,7 @@ use ollin_dev_l1::{FundedAccounts, Options, Prover, RollupProfile};
 
 use crate::judge::Verdict;
 use crate::report::ScenarioOutcome;
+use crate::suite::{Prerequisite, TestSuite, TestWeight};
 use crate::test_chain::TestChain;
 use crate::world::World;
 
@@ -97,7 +98,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The length of a run: the short form or the full form of each scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunLength {
-    /// The short form, which runs for every push.
+    /// The short form, which the suites run.
     Push,
     /// The long form, which has more rounds and also enforces the timing goals.
     Full,
@@ -123,11 +124,13 @@ pub struct ScenarioOptions {
 /// A scenario and the setup that it needs.
 #[derive(Debug)]
 pub struct Scenario {
-    /// The name that `tests/run --scenario` takes.
+    /// The name that `tests/run --test` takes.
     pub name: &'static str,
     /// The sentence that holds if the scenario passes, without a full stop.
     pub shows: &'static str,
-    pub needs_official_node: bool,
+    pub suite: TestSuite,
+    pub weight: TestWeight,
+    pub needs: &'static [Prerequisite],
     rollup: RollupProfile,
     body: Body,
 }

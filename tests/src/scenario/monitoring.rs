@@ -1,6 +1,5 @@
 //! The scenario that tests the alert rules of `deploy/monitoring` with a real Prometheus.
 
-use std::path::Path;
 use std::time::Duration;
 
 use alloy::primitives::U256;
@@ -8,9 +7,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::SETTLE_TIMEOUT;
-use crate::child::{ProcessSpec, run};
-use crate::network::which;
-use crate::prometheus::{MONITORING_DIRECTORY, Prometheus};
+use crate::prometheus::Prometheus;
 use crate::report::ScenarioOutcome;
 use crate::wait::until_every;
 use crate::world::World;
@@ -23,7 +20,6 @@ const PAGES: &str = r#"ALERTS{severity="critical", alertstate="firing"}"#;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("monitoring", &[]);
-    test_rules(world, &mut outcome).await?;
     let prometheus = Prometheus::start(world.directory(), world.replicas()).await?;
     wait_for(&prometheus, "count(ollin_health == 0) == 3").await?;
 
@@ -55,19 +51,6 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let expiring = prometheus.query(r#"ALERTS{alertname="OllinCertificateExpires"}"#).await?;
     outcome.check("new certificates raise no alert", expiring.is_empty());
     Ok(outcome)
-}
-
-async fn test_rules(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let promtool = ProcessSpec {
-        name: "promtool".into(),
-        program: which("promtool")?,
-        arguments: vec!["test".into(), "rules".into(), Path::new(MONITORING_DIRECTORY).join("alerts.test.yml").into()],
-        environment: [].into(),
-        log: world.directory().join("promtool.log"),
-    };
-    let (status, output) = run(promtool, QUERY_TIMEOUT).await?;
-    outcome.check(format!("promtool test rules: {}", output.split_whitespace().collect::<Vec<_>>().join(" ")), status.success());
-    Ok(())
 }
 
 /// Waits until `expression` returns at least one series.

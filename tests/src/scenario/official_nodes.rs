@@ -81,15 +81,13 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
     };
     tokio::try_join!(kill, committee.watch("our leader is killed", 3))?;
     committee.both_sign(&companions[0].access).await?;
-    if form == RunLength::Full {
-        cluster.start().await?;
-        committee.no_offences().await;
-        committee.nodes.pop();
-        committee.watch("one node of the pair is killed", 4).await?;
-        for id in TestCluster::ids_starting_with(cluster.wait_until_serving().await?) {
-            let what = format!("replica {id} is exchanged");
-            tokio::try_join!(cluster.restart_gracefully(id), committee.watch(&what, 2))?;
-        }
+    cluster.start().await?;
+    committee.no_offences().await;
+    committee.nodes.pop();
+    committee.watch("one node of the pair is killed", 4).await?;
+    for id in TestCluster::ids_starting_with(cluster.wait_until_serving().await?) {
+        let what = format!("replica {id} is exchanged");
+        tokio::try_join!(cluster.restart_gracefully(id), committee.watch(&what, 2))?;
     }
     committee.pair_publishes(first_slot_on_ollin).await?;
     committee.transactions_landed().await?;

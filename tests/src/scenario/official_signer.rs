@@ -19,7 +19,6 @@ use serde_json::json;
 use self::case::{AT_STAKE, DIFFERENT_BLOCKS, SIDE_BY_SIDE, SignerStep};
 use self::case_run::{SignerCaseResult, SignerFixture};
 use self::server::{BackendUnderTest, Servers};
-use super::RunLength;
 use crate::cluster::TestCluster;
 use crate::drop_in::manual::ManualSection;
 use crate::drop_in::{attester, statement};
@@ -30,10 +29,8 @@ use crate::test_chain::TestChain;
 /// the 2 s after which a duty's silent holder is replaced or the 3 s allowed for an SQL statement.
 const TRIES: usize = 3;
 
-pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<ScenarioOutcome> {
-    let sides = &BackendUnderTest::ALL[..form.pick(2, 3)];
-    let mut outcome =
-        ScenarioOutcome::new("official-signer", &["case", "PostgreSQL", "Ollin, direct", "Ollin, companion"][..=sides.len()]);
+pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("official-signer", &["case", "PostgreSQL", "Ollin, direct", "Ollin, companion"]);
     let keys: Vec<_> = (0..96).map(attester).collect();
     let mut cluster = TestCluster::prepare(site, "4", &keys).await?;
     cluster.start().await?;
@@ -47,7 +44,7 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
     for (name, steps, postgres, ollin) in SIDE_BY_SIDE {
         let ollin = ollin.unwrap_or(postgres);
         SignerCase { name, steps, expected: [postgres, ollin, ollin], told: SignerCaseResult::answers }
-            .play(&mut ring, sides, &mut outcome)
+            .play(&mut ring, &mut outcome)
             .await?;
     }
     for (heading, hazards) in [("A duty is at stake", AT_STAKE), ("Two nodes want different blocks", DIFFERENT_BLOCKS)] {
@@ -56,7 +53,7 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
         for (name, steps) in hazards {
             let row = rows.iter().find(|row| row[0] == *name).with_context(|| format!("the manual has no row '{name}'"))?;
             SignerCase { name, steps, expected: [&row[1], &row[2], &row[3]], told: SignerCaseResult::duty_outcome }
-                .play(&mut ring, sides, &mut outcome)
+                .play(&mut ring, &mut outcome)
                 .await?;
         }
     }
@@ -75,9 +72,9 @@ struct SignerCase<'a> {
 }
 
 impl SignerCase<'_> {
-    async fn play(&self, ring: &mut SignerFixture<'_>, sides: &[BackendUnderTest], outcome: &mut ScenarioOutcome) -> Result<()> {
+    async fn play(&self, ring: &mut SignerFixture<'_>, outcome: &mut ScenarioOutcome) -> Result<()> {
         let mut row = vec![self.name.to_owned()];
-        for (side, expected) in sides.iter().copied().zip(self.expected) {
+        for (side, expected) in BackendUnderTest::ALL.into_iter().zip(self.expected) {
             for left in (0..TRIES).rev() {
                 let played = ring.run_scenario(side, self.steps).await.with_context(|| format!("{}, {side:?}", self.name))?;
                 let told = (self.told)(&played);
@@ -92,7 +89,7 @@ impl SignerCase<'_> {
                 }
             }
         }
-        outcome.check(self.name, row[1..] == self.expected[..sides.len()]);
+        outcome.check(self.name, row[1..] == self.expected);
         outcome.table.row(row);
         Ok(())
     }

@@ -73,9 +73,7 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
         hostile::exceed_limits(&mut stage).await?;
     }
     check_peer_status(&mut stage).await?;
-    if request.form == RunLength::Full {
-        hostile::equivocate(&mut stage).await?;
-    }
+    hostile::equivocate(&mut stage).await?;
     Ok(stage.outcome)
 }
 

@@ -10,6 +10,7 @@ mod rules;
 mod statements;
 mod tools;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -28,10 +29,12 @@ use crate::test_chain::{STEP_TIMEOUT, TestChain};
 
 const PROTECTION_SETTINGS: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICATE", "OLLIN_PORTS_KEY"];
 
-pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
+/// Runs the scenario. One replica begins on `earlier_release`, which must not know the login keys.
+pub(super) async fn run_scenario(site: &TestChain, earlier_release: Option<PathBuf>) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("ports", &[]);
-    login_keys::run_scenario(site, &mut outcome).await?;
+    login_keys::run_scenario(site, earlier_release, &mut outcome).await?;
     rules::check_late_replica(site, &mut outcome).await?;
+    rules::check_second_rollup(site, &mut outcome).await?;
     let keys = [0, 1, 2, 4].map(attester);
     let (mut earlier, mut later) = (TestCluster::prepare(site, "4", &keys).await?, TestCluster::prepare(site, "5", &keys).await?);
     unprotected_start(&earlier, &mut outcome).await?;

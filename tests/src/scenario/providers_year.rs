@@ -15,6 +15,7 @@ mod stream;
 mod supervisor;
 
 use std::ops::Range;
+use std::path::PathBuf;
 
 use anyhow::Result;
 use futures::future::join_all;
@@ -25,8 +26,10 @@ use self::provider::{Provider, YearFixture};
 use self::stream::DutyStream;
 use self::supervisor::Supervisor;
 use super::ScenarioOptions;
+use super::rolling::previous_release;
 use crate::cluster::TestCluster;
 use crate::drop_in::{OfficialSignerScript, SigningSetup, TestRollup, attesters};
+use crate::program::program;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
 
@@ -43,8 +46,17 @@ const SLOT_DURATIONS_S: [u64; 3] = [6, 6, 8];
 /// A release of Ollin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OllinRelease {
-    Third,
+    Previous,
     Current,
+}
+
+impl OllinRelease {
+    fn program(self) -> Result<PathBuf> {
+        match self {
+            Self::Previous => previous_release(),
+            Self::Current => program("ollin"),
+        }
+    }
 }
 
 /// Plays the year on a cluster that the release `creator` creates.
@@ -86,7 +98,7 @@ pub(super) async fn run_scenario(site: &TestChain, creator: OllinRelease, option
 async fn play_year(provider: &mut Provider<'_, '_>, creator: OllinRelease, rollups: &[TestRollup]) -> Result<()> {
     provider.play("the move from PostgreSQL", async |provider| provider.move_from_postgres(creator).await).await?;
     if creator != OllinRelease::Current {
-        provider.play("the rolling upgrade", async |provider| provider.upgrade_replicas(&rollups[1]).await).await?;
+        provider.play("the rolling upgrade", async |provider| provider.upgrade_replicas().await).await?;
     }
     provider.play("the second rollup", async |provider| provider.change_rollup(rollups[1]).await).await?;
     provider.play("500 new keys", async |provider| provider.gain_keys().await).await?;

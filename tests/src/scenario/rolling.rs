@@ -1,15 +1,15 @@
 //! The scenarios that upgrade a running cluster from an earlier release to the current build, one replica at a time.
 
-mod fourth;
 mod leader_change;
+mod mixed;
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use ollin_schema::view::ProtectionName;
 
-pub(super) use self::fourth::run_fourth;
 use self::leader_change::LeaderChange;
+pub(super) use self::mixed::{run_fourth, run_previous};
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
 use super::members::{COMMAND_TIMEOUT, status};
@@ -33,8 +33,16 @@ pub(super) fn second_release() -> Result<PathBuf> {
     earlier_program("OLLIN_SECOND_RELEASE", "de9c2c3")
 }
 
-pub(super) fn third_release() -> Result<PathBuf> {
+fn third_release() -> Result<PathBuf> {
     earlier_program("OLLIN_THIRD_RELEASE", "528c11ac")
+}
+
+pub(super) fn fourth_release() -> Result<PathBuf> {
+    earlier_program("OLLIN_FOURTH_RELEASE", "dae77951")
+}
+
+pub(super) fn previous_release() -> Result<PathBuf> {
+    earlier_program("OLLIN_PREVIOUS_RELEASE", "25963c06")
 }
 
 fn earlier_program(variable: &str, commit: &str) -> Result<PathBuf> {

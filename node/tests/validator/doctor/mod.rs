@@ -12,7 +12,7 @@ use ollin_doctor::Diagnosis;
 use fixture::DoctorFixture;
 
 #[tokio::test]
-#[ignore = "needs the development L1"]
+#[ignore = "needs the development L1 and SoftHSM"]
 async fn the_doctor_command_detects_every_known_problem_and_suggests_a_fix() {
     let patient = DoctorFixture::new().await;
     let running = replicas::before_the_first_checkpoint(&patient).await;

@@ -1,6 +1,8 @@
 //! Checks that a login keys file keeps two customers apart at both ports. `node-1` and `node-2` each have an attester and a
 //! publisher, and `node-3` is not listed.
 
+use std::path::PathBuf;
+
 use alloy::primitives::{Address, B256};
 use anyhow::{Context, Result, ensure};
 use ollin_protocol::multicall::MULTICALL3;
@@ -25,7 +27,11 @@ const FILE: &str = "login-keys";
 const PUBLISHER: usize = 10;
 const MAX_CONNECTIONS_PER_LOGIN: usize = 64;
 
-pub(super) async fn run_scenario(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {
+pub(super) async fn run_scenario(
+    site: &TestChain,
+    earlier_release: Option<PathBuf>,
+    outcome: &mut ScenarioOutcome,
+) -> Result<()> {
     let keys = [0, 1].map(attester);
     let mut cluster = TestCluster::prepare(site, "customers", &keys).await?;
     let mut shared = keystore(&[]);
@@ -43,10 +49,10 @@ pub(super) async fn run_scenario(site: &TestChain, outcome: &mut ScenarioOutcome
         format!("\u{feff}# Customers\r\nnode-1 {first}\rnode-2 {second}\nnode-1 {}\n", site.l1_info().validators[0].address);
     cluster.write_file(FILE, &text)?;
 
-    // Replica 3 begins without the setting, and on the last release if that is at hand.
+    // Replica 3 begins without the setting, and in the scenario `rolling-ports` on a release that does not know it.
     cluster.replica_mut(3).unset_env(SETTING);
-    if let Some(earlier) = std::env::var_os("OLLIN_FOURTH_RELEASE") {
-        cluster.replica_mut(3).set_program(earlier.into());
+    if let Some(earlier) = earlier_release {
+        cluster.replica_mut(3).set_program(earlier);
     }
     cluster.start().await?;
     let floor = cluster.create(Family::V5, &keys).await?;

@@ -1,8 +1,9 @@
-//! Checks the rules version of a new cluster, and what a cluster refuses until it is raised from version 1.
+//! Checks the rules version of a new cluster, and what a cluster refuses while its version is too low.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
+use ollin_dev_l1::{DevAccount, NextRollup};
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::probe::PortProbe;
 use crate::cluster::TestCluster;
-use crate::drop_in::{attester, statement};
+use crate::drop_in::{attester, retry, statement};
 use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
@@ -87,10 +88,44 @@ async fn create_with_a_member_down(site: &TestChain, outcome: &mut ScenarioOutco
         replica.set_env("TEST_ACCOUNTS", "true");
     }
     cluster.start().await?;
-    let stop_lines = l1.validators.iter().map(|validator| (validator.address, Slot::new(1))).collect();
+    let file = write_history(site, &cluster, &l1.validators, 1)?;
+    cluster.ollin(1, &["duties", "import", &file]).await?.ensure_success()?;
+    kill_replica_3(&mut cluster).await?;
+    let said = cluster.ollin(1, &["cluster", "create"]).await?.ensure_success()?;
+    let warns =
+        ["only with rules version 1", "replica 3", "ollin cluster upgrade --all"].iter().all(|words| said.text.contains(words));
+    outcome.check(format!("a creation with a member down warns about the rules: {}", said.text.trim()), warns);
+    Ok(cluster)
+}
+
+/// Checks that a drop-in cluster on version 2 refuses a second rollup. It stays on that version because replica 3 is down.
+pub(super) async fn check_second_rollup(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let keys = [attester(6)];
+    let next = site.deploy_rollup(NextRollup::default()).await?.address().to_string();
+    let mut cluster = TestCluster::prepare(site, "second-version", &keys).await?;
+    cluster.start().await?;
+    retry("the first `cluster upgrade`", async || cluster.ollin(1, &["cluster", "upgrade"]).await?.ensure_success()).await?;
+    cluster.wait_for_status(1, "an answer from L1", |status| status["l1"]["head"].is_u64()).await?;
+    let file = write_history(site, &cluster, &keys, site.clock.slot_now())?;
+    cluster.ollin(1, &["duties", "import", &file, "--drop-in", "--family", "5/6"]).await?.ensure_success()?;
+    kill_replica_3(&mut cluster).await?;
+    cluster.ollin(1, &["cluster", "create", "--accept", "unheard"]).await?.ensure_success()?;
+    let said = cluster.ollin(1, &["rollup", "add", &next, "--accept", "unheard", "--json"]).await?;
+    outcome.check(format!("a second rollup waits for `cluster upgrade`: {}", said.json), said.json["error"]["code"] == "rules");
+    Ok(())
+}
+
+/// Writes an interchange file without duties, and returns its path.
+fn write_history(site: &TestChain, cluster: &TestCluster, keys: &[DevAccount], stop_line: u64) -> Result<String> {
+    let l1 = site.l1_info();
+    let stop_lines = keys.iter().map(|key| (key.address, Slot::new(stop_line))).collect();
     let file = cluster.directory.join("history.json").display().to_string();
     std::fs::write(&file, Interchange::handed_over(l1.chain_id, l1.rollup, &stop_lines, BTreeMap::new())?.to_json())?;
-    cluster.ollin(1, &["duties", "import", &file]).await?.ensure_success()?;
+    Ok(file)
+}
+
+/// Kills replica 3, and waits until the others no longer know which rules it supports.
+async fn kill_replica_3(cluster: &mut TestCluster) -> Result<()> {
     cluster.wait_for_status(1, "the report of replica 3", knows_rules_of_replica_3).await?;
     cluster.replica_mut(3).kill()?;
     for id in [1, 2] {
@@ -98,11 +133,7 @@ async fn create_with_a_member_down(site: &TestChain, outcome: &mut ScenarioOutco
             .wait_for_status(id, "the silence of replica 3", |status| status.is_object() && !knows_rules_of_replica_3(status))
             .await?;
     }
-    let said = cluster.ollin(1, &["cluster", "create"]).await?.ensure_success()?;
-    let warns =
-        ["only with rules version 1", "replica 3", "ollin cluster upgrade --all"].iter().all(|words| said.text.contains(words));
-    outcome.check(format!("a creation with a member down warns about the rules: {}", said.text.trim()), warns);
-    Ok(cluster)
+    Ok(())
 }
 
 fn knows_rules_of_replica_3(status: &Value) -> bool {

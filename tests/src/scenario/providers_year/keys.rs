@@ -27,7 +27,7 @@ impl Provider<'_, '_> {
 
     /// Starts the stopped first node with keys that the cluster could admit since `asked_ms`, and gives the keys duties. Then
     /// restarts the second node, so that it loads them too.
-    pub(super) async fn use_new_keys(&mut self, numbers: Range<usize>, asked_ms: u64) -> Result<()> {
+    async fn use_new_keys(&mut self, numbers: Range<usize>, asked_ms: u64) -> Result<()> {
         let new = attesters(numbers);
         self.keys.extend(new.clone());
         self.start_node(self.settings(NODES[0])).await?;

@@ -9,7 +9,6 @@ use super::{FIRST_KEYS, KEYS_WITH_ROWS, OllinRelease};
 use crate::clock::now_ms;
 use crate::drop_in::wire::PgTestClient;
 use crate::drop_in::{NodeAccess, NodeSettings, TestDuty, TestDutyKind, attesters, retry, statement};
-use crate::scenario::rolling::third_release;
 
 impl Provider<'_, '_> {
     /// Moves the running nodes to the cluster with the commands of the release `creator`.
@@ -20,17 +19,12 @@ impl Provider<'_, '_> {
         self.sign_on_postgres(&database).await?;
         let (url, chain_id) = (database.url(), self.rollup.contracts.chain_id.to_string());
         let keystore = cluster.keystore_path().display().to_string();
-        let mut import =
-            vec!["duties", "import", "--from-postgres", &url, "--l1-chain-id", &chain_id, "--drop-in", "--family", "5/6"];
-        if creator == OllinRelease::Current {
-            let dry_run = cluster.ollin(1, &["duties", "import", "--from-postgres", &url, "--dry-run"]).await?;
-            self.outcome.check(format!("a dry run on the live table passes: {}", dry_run.text.trim()), dry_run.code == Some(0));
-            import.extend(["--keystore", &keystore]);
-        } else {
-            // That release imports only the keys with rows. The others are admitted after the upgrade.
-            (self.operator.program, self.keys) = (third_release()?, attesters(KEYS_WITH_ROWS));
-        }
-        self.run_until_phase(&import, "imported").await?;
+        self.operator.program = creator.program()?;
+        let import = ["duties", "import", "--from-postgres", &url];
+        let dry_run = cluster.run_program(&self.operator.program, 1, &[&import[..], &["--dry-run"]].concat()).await?;
+        self.outcome.check(format!("a dry run on the live table passes: {}", dry_run.text.trim()), dry_run.code == Some(0));
+        let flags = ["--l1-chain-id", &chain_id, "--drop-in", "--family", "5/6", "--keystore", &keystore];
+        self.run_until_phase(&[&import[..], &flags].concat(), "imported").await?;
         self.stop_nodes(&self.rollup).await?;
         stream.keys.replace(self.keys.clone());
 

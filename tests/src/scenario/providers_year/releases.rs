@@ -1,14 +1,12 @@
 //! The installation of new releases, of the nodes and of Ollin.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use serde_json::json;
 
 use super::provider::{NODES, Provider, YearFixture};
-use super::{FIRST_KEYS, KEYS_WITH_ROWS};
-use crate::clock::now_ms;
 use crate::cluster::run_ollin;
+use crate::drop_in::LaterRelease;
 use crate::drop_in::statement::Schema;
-use crate::drop_in::{LaterRelease, TestRollup, retry};
 use crate::program::program;
 
 impl Provider<'_, '_> {
@@ -33,25 +31,14 @@ impl Provider<'_, '_> {
         Ok(())
     }
 
-    /// Upgrades one replica after the other to the current build, and then the rules. The cluster then has the keys that the
-    /// earlier release did not import.
-    pub(super) async fn upgrade_replicas(&mut self, next: &TestRollup) -> Result<()> {
-        let asked_ms = now_ms();
+    /// Upgrades one replica after the other to the current build, and then the rules.
+    pub(super) async fn upgrade_replicas(&mut self) -> Result<()> {
         self.fixture.supervisor.upgrade().await?;
         self.operator.program = program("ollin")?;
-        retry("the refusal of a second rollup under the old rules", async || {
-            let output = self.operator.try_run(&["rollup", "add", &next.address().to_string(), "--accept", "unheard"]).await?;
-            ensure!(output.json["error"]["code"] == "rules", "{}", output.text);
-            Ok(())
-        })
-        .await?;
         let version = self.operator.run(&["cluster", "upgrade", "--all"]).await?["version"].take();
         let is_newest = version == self.operator.status().await?["rules"]["supported"][1];
-        self.outcome
-            .check(format!("a second rollup waits for `cluster upgrade`, which brings rules version {version}"), is_newest);
-
-        self.fixture.stream.stop_node(&self.rollup, NODES[0]).await?;
-        self.use_new_keys(KEYS_WITH_ROWS.end..FIRST_KEYS.end, asked_ms).await
+        self.outcome.check(format!("the upgraded cluster has the newest rules, version {version}"), is_newest);
+        Ok(())
     }
 
     /// Runs `ollin node check` on the official `schema.js`, changed to the new schema.

@@ -14,9 +14,7 @@ use super::OllinRelease;
 use crate::child::Child;
 use crate::cluster::TestCluster;
 use crate::drop_in::{Operator, retry};
-use crate::program::program;
 use crate::report::ScenarioOutcome;
-use crate::scenario::rolling::third_release;
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::{until, until_every};
 
@@ -47,10 +45,8 @@ impl<'a> Supervisor<'a> {
     /// Starts all replicas, and raises the rules as the manual does before an import. That command causes the first election.
     pub(super) async fn start(&self) -> Result<Replicas> {
         let mut replicas = (1..=3).map(|id| Ok((id, self.launch(id, self.release.get())?))).collect::<Result<_>>()?;
-        let (ollin, words): (_, &[&str]) = match self.release.get() {
-            OllinRelease::Third => (third_release()?, &["cluster", "upgrade"]),
-            OllinRelease::Current => (program("ollin")?, &["cluster", "upgrade", "--all"]),
-        };
+        let ollin = self.release.get().program()?;
+        let words = &["cluster", "upgrade", "--all"];
         retry("the first `cluster upgrade`", async || self.cluster.run_program(&ollin, 1, words).await?.ensure_success()).await?;
         self.wait_until_whole(&mut replicas).await?;
         Ok(replicas)
@@ -105,10 +101,8 @@ impl<'a> Supervisor<'a> {
 
     fn launch(&self, id: u64, release: OllinRelease) -> Result<(Child, OllinRelease)> {
         let mut spec = self.cluster.replica(id).process_spec("log");
-        match release {
-            OllinRelease::Third => spec.program = third_release()?,
-            OllinRelease::Current => spec.environment.extend([("OLLIN_AUTO_ADMIT".into(), "true".into())]),
-        }
+        spec.program = release.program()?;
+        spec.environment.insert("OLLIN_AUTO_ADMIT".into(), "true".into());
         Ok((Child::start(spec)?, release))
     }
 

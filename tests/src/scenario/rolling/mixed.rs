@@ -1,9 +1,11 @@
-//! The scenario that mixes release 0.3.0 with the current build. The two use different versions of openraft.
+//! The scenarios that mix an earlier release with the current build.
+
+use std::path::Path;
 
 use anyhow::{Context, Result};
 
 use super::leader_change::LeaderChange;
-use super::{CHANGES, check_nothing_lost, create_cluster, earlier_program, protected_slot, transfer};
+use super::{CHANGES, check_nothing_lost, create_cluster, fourth_release, previous_release, protected_slot, transfer};
 use crate::program::program;
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
@@ -11,11 +13,20 @@ use crate::scenario::members::{healed, run, status, voters};
 use crate::scenario::restored_stores::delete_anchor;
 use crate::world::World;
 
+/// Mixes the current build with release 0.3.0, which uses another version of openraft.
+pub(in crate::scenario) async fn run_fourth(world: &mut World) -> Result<ScenarioOutcome> {
+    run_mixed(world, "rolling-fourth", &fourth_release()?).await
+}
+
+pub(in crate::scenario) async fn run_previous(world: &mut World) -> Result<ScenarioOutcome> {
+    run_mixed(world, "rolling-previous", &previous_release()?).await
+}
+
 /// Lets each release take over from the other, and then lead the other through a recovery and through changes of members. This is
 /// done first while the old release has the majority, and then while the current build has it.
-pub(in crate::scenario) async fn run_fourth(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("rolling-fourth", &[]);
-    create_cluster(world, &earlier_program("OLLIN_FOURTH_RELEASE", "dae77951")?).await?;
+async fn run_mixed(world: &mut World, name: &'static str, earlier: &Path) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new(name, &[]);
+    create_cluster(world, earlier).await?;
     world.repeat_until_done(1, &["upgrade", "--all"], SETTLE_TIMEOUT).await?;
     let first_slot = world.wait_for_first_checkpoint().await?.slot();
     for (upgraded, majority) in [(1, "old"), (2, "new")] {
