@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use ollin_l1::{CheckpointProposed, L1Head};
 use ollin_protocol::units::{CheckpointNumber, L1BlockNumber};
@@ -24,6 +25,11 @@ use crate::record::SyncPoint;
 const BLOB_BATCH_CHECKPOINTS: usize = 16;
 /// The number of batches whose blobs are downloaded concurrently.
 const CONCURRENT_BLOB_BATCHES: usize = 2;
+/// The maximum number of ranges of logs whose checkpoints are processed together. Nothing is stored while the first of these
+/// checkpoints is fetched, so short ranges would leave the processors idle for much of a long sync.
+const MAX_JOINED_RANGES: usize = 5;
+/// The time after which no further range is joined, so that an endpoint that is slow with logs does not hold up the progress.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before a missing transaction trace is requested again.
 const TRACE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
@@ -53,8 +59,9 @@ impl Synchronizer {
         let mut from = skipped.iter().map(|invalid| invalid.l1_block).fold(self.scan_start().await?, Ord::min);
         let (mut obstacle, began_at) = (None::<FaultyCheckpoint>, self.tip.checkpoint);
         while from <= head.number {
-            let to = self.batch_end(from, head.number);
-            let mut events = not_replaced(self.l1.checkpoints_proposed(from, to, self.scrutiny).await?.events);
+            let is_advancing = obstacle.is_none() && self.tip.checkpoint > began_at;
+            let (mut events, to) =
+                self.read_proposals(from, head.number, if is_advancing { MAX_JOINED_RANGES } else { 1 }).await?;
             from = to.saturating_add(1);
             // The scan continues past a faulty checkpoint, because a later proposal may have replaced it.
             if let Some(stopped_at) = obstacle.as_ref().map(|obstacle| obstacle.event.checkpoint) {
@@ -83,6 +90,28 @@ impl Synchronizer {
         }
         self.faulty_checkpoint = obstacle;
         Ok(self.faulty_checkpoint.as_ref().map(|obstacle| obstacle.reason.clone()))
+    }
+
+    /// Reads the logs of up to `ranges` ranges of blocks. Returns the proposals that no later one among them has replaced, and the
+    /// last block that was read.
+    async fn read_proposals(
+        &self,
+        from: L1BlockNumber,
+        head: L1BlockNumber,
+        ranges: usize,
+    ) -> Result<(Vec<CheckpointProposed>, L1BlockNumber), SyncError> {
+        let started = Instant::now();
+        let mut to = self.batch_end(from, head);
+        let mut events = self.l1.checkpoints_proposed(from, to, self.scrutiny).await?.events;
+        for _ in 1..ranges {
+            if to == head || started.elapsed() >= JOIN_TIMEOUT {
+                break;
+            }
+            let next = to.saturating_add(1);
+            to = self.batch_end(next, head);
+            events.extend(self.l1.checkpoints_proposed(next, to, self.scrutiny).await?.events);
+        }
+        Ok((not_replaced(events), to))
     }
 
     /// Returns the L1 block from which to read `CheckpointProposed` logs. Reading resumes after the last block read, if that
@@ -156,14 +185,14 @@ impl Synchronizer {
                 checkpoint_fetch::download_blobs(l1, group.iter_mut().filter_map(attested).collect(), concurrency).await;
                 group
             };
-            let groups = stream::iter(events).map(fetch).buffered(concurrency).chunks(BLOB_BATCH_CHECKPOINTS);
-            let mut groups = groups.map(download).buffered(CONCURRENT_BLOB_BATCHES);
-            while let Some(group) = groups.next().await {
-                for next in group {
-                    // The send result can be ignored, because the receiver lives as long as this future is polled.
-                    drop(send.send(next).await);
-                }
-            }
+            // A buffered stream advances only while it is polled. With this channel, the next checkpoints are fetched while the
+            // downloads wait.
+            let (send_group, mut groups) = mpsc::channel(CONCURRENT_BLOB_BATCHES);
+            let downloaded = stream::poll_fn(move |context| groups.poll_recv(context)).map(download);
+            tokio::join!(
+                forward(stream::iter(events).map(fetch).buffered(concurrency).chunks(BLOB_BATCH_CHECKPOINTS).boxed(), send_group),
+                forward(downloaded.buffered(CONCURRENT_BLOB_BATCHES).flat_map(stream::iter).boxed(), send),
+            );
         };
         let mut judging = pin!(async move {
             while let Some((published, event)) = fetched.recv().await {
@@ -183,6 +212,15 @@ impl Synchronizer {
         tokio::select! {
             judged = &mut judging => judged,
             () = fetching => judging.await,
+        }
+    }
+}
+
+/// Sends each item of a stream, until the stream ends or the receiver is dropped.
+async fn forward<T>(mut items: BoxStream<'_, T>, sender: mpsc::Sender<T>) {
+    while let Some(item) = items.next().await {
+        if sender.send(item).await.is_err() {
+            return;
         }
     }
 }
