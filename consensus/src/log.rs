@@ -49,7 +49,6 @@ use crate::config::ConsensusConfig;
 use crate::leadership::Leadership;
 use crate::log::writer::CommandWriter;
 use crate::log_error::CommandError;
-#[cfg(any(test, feature = "simulation"))]
 use crate::primitives::incarnation::RaftId;
 use crate::primitives::role::{LogIndex, Role, Term};
 use crate::raft::Raft;
@@ -138,14 +137,14 @@ impl SigningLog {
     pub fn set_slot_horizon(&self, next_block: impl Into<NextL1Block>) {
         let next_block = next_block.into();
         self.inner.horizon.set(next_block, crate::runtime::now());
-        self.inner.shared.recovery.demands().record_begun_slot(next_block.slot);
+        self.inner.shared.recovery.demands().record_horizon(next_block.slot);
     }
 
     /// Sets the horizon like [`Self::set_slot_horizon`], from a time that may lag behind the true time. Claims are accepted, but
     /// there is no slot limit, because a closing or a floor by such a time could miss slots that have begun.
     pub fn set_slot_horizon_for_claims_only(&self, next_block: NextL1Block) {
         self.inner.horizon.set_for_claims_only(next_block);
-        self.inner.shared.recovery.demands().record_begun_slot(next_block.slot);
+        self.inner.shared.recovery.demands().record_horizon(next_block.slot);
     }
 
     /// Returns the lowest horizon under which every duty in this replica's applied state could have been claimed. A clock that
@@ -397,6 +396,15 @@ impl SigningLog {
         let applied = self.inner.state.read().membership().membership.configurations.clone();
         let in_log = self.inner.raft.metrics().borrow_watched().membership_config.membership().get_joint_config().clone();
         [applied, in_log]
+    }
+
+    /// Checks whether `replicas` include a majority of the voters. During a joint change, that must hold for both sets of voters.
+    pub fn is_quorum(&self, replicas: &BTreeSet<ReplicaId>) -> bool {
+        let membership = Arc::clone(&self.inner.raft.metrics().borrow_watched().membership_config);
+        let membership = membership.membership();
+        let is_included = |id: &&RaftId| membership.get_node(id).is_some_and(|member| replicas.contains(&member.name));
+        let sets = membership.get_joint_config();
+        !sets.is_empty() && sets.iter().all(|voters| voters.iter().filter(is_included).count() * 2 > voters.len())
     }
 
     /// Hands over leadership if possible, stops Raft and the listener, and closes the store. Finishes in bounded time.

@@ -43,7 +43,7 @@ pub fn now() -> Instant {
 pub(crate) fn uptime() -> Duration {
     #[cfg(any(test, feature = "simulation"))]
     if let Some(world) = SimulatedWorld::current() {
-        return world.elapsed();
+        return world.uptime();
     }
     Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
 }
@@ -75,7 +75,7 @@ pub(crate) fn sleep_until(deadline: Instant) -> Sleep {
     #[cfg(any(test, feature = "simulation"))]
     {
         if let Some(world) = SimulatedWorld::current() {
-            return futures::future::Either::Right(world.sleep_until(deadline));
+            return futures::future::Either::Right(world.sleep(deadline.saturating_duration_since(now())));
         }
         futures::future::Either::Left(tokio::time::sleep_until(deadline.into()))
     }

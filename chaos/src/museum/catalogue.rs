@@ -313,6 +313,15 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::LimitsNotShared), rule: "R36", place: "consensus/src/log/slot_limit.rs", catchers: &[
         DropInSeeds(40..46, "S3:"),
     ] },
+    Exhibit { fault: Switch(Fault::LimitsUncheckedWithoutL1), rule: "R36", place: "node/chain/clock/src/lagging_limit.rs", catchers: &[
+        Test(Chaos, "simulation::drop_in::scripts::a_floor_from_a_lagging_leader_is_corrected_while_l1_is_late_for_the_right_clocks", "no slot is closed"),
+    ] },
+    Exhibit { fault: Switch(Fault::OutvotedTimeKept), rule: "R36", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
+        Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1", "no claim was lost"),
+    ] },
+    Exhibit { fault: Switch(Fault::LimitMadeYounger), rule: "R36", place: "consensus/src/recovery/recent_limits.rs", catchers: &[
+        Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_machine_is_paused_after_a_floor_costs_no_slot", "no claim was lost"),
+    ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_members_new_process_is_trusted_only_once_confirmed_at_the_members_address", "right: Other"),
     ] },

@@ -56,6 +56,7 @@ pub(super) enum ScheduledStep {
     Start(HostId),
     Inject(SimulatedFault),
     Resume(HostId, ProcessId),
+    MoveClocks { host: HostId, by_ms: i64 },
     EndOutage(u64),
     RestoreNetwork,
     RestoreDiskSpeed(HostId),
@@ -161,6 +162,7 @@ impl SimulatedCluster {
                     self.world.resume(process);
                 }
             }
+            ScheduledStep::MoveClocks { host, by_ms } => self.move_clocks(host, by_ms),
             ScheduledStep::EndOutage(number) => self.network.end_outage(number),
             ScheduledStep::RestoreNetwork => self.network.set_conditions(self.latency, 0),
             ScheduledStep::RestoreDiskSpeed(host) => self.set_sync(host, self.sync),
@@ -191,6 +193,7 @@ impl SimulatedCluster {
         let world = self.world.clone();
         let Some(host) = self.hosts.get_mut(&id).filter(|host| host.process.is_none()) else { return };
         let process = world.process();
+        world.set_clock_offset(process, host.uptime_offset_ms);
         host.process = Some(process);
         host.halted = false;
         host.log = SharedLogCell::default();

@@ -147,7 +147,7 @@ impl ProcessContext {
     async fn claim(&self, log: &SigningLog, wanted: Vec<(Duty, DutyPayload)>) -> bool {
         let duties: Vec<Duty> = wanted.iter().map(|(duty, _)| *duty).collect();
         let requests = wanted.into_iter().map(|(duty, payload)| ClaimRequest { duties: vec![duty], payload }).collect();
-        let (asked_at, deadline) = (world().elapsed(), world().now() + CLAIM_TIMEOUT);
+        let (asked_at, deadline) = (world().elapsed(), ollin_consensus::runtime::now() + CLAIM_TIMEOUT);
         let answers = match log.claim(requests, deadline).await {
             Ok(answers) => answers,
             Err(ClaimError::NotLeader { .. }) => return false,

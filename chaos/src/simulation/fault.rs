@@ -20,6 +20,10 @@ pub enum SimulatedFault {
     Crash { host: HostId, kept: usize, down: Duration },
     /// A process is paused and resumes after `down`. Its clock keeps advancing meanwhile.
     Pause { host: HostId, down: Duration },
+    /// A hypervisor pauses a machine for `down`. None of its clocks counts the pause.
+    MachinePause { host: HostId, down: Duration },
+    /// All clocks of a machine run at twice the speed, until they have gained `by`.
+    Drift { host: HostId, by: Duration },
     /// The network drops all frames between the machines that `outage` selects.
     Cut { outage: Outage, down: Duration },
     /// The network drops `lost_percent` percent of all frames, delays others by up to `late`, and duplicates some.
@@ -72,6 +76,7 @@ impl SimulatedFault {
             | Self::KillLeader { down }
             | Self::Crash { down, .. }
             | Self::Pause { down, .. }
+            | Self::MachinePause { down, .. }
             | Self::Cut { down, .. }
             | Self::Weather { down, .. }
             | Self::PowerCut { down, .. }
@@ -80,6 +85,7 @@ impl SimulatedFault {
             | Self::SlowDisk { down, .. } => Some(down),
             Self::FailingDisk { .. } | Self::Wiped { .. } | Self::Cloned { .. } | Self::Members(_) => Some(Duration::MAX),
             Self::WrongClock { .. }
+            | Self::Drift { .. }
             | Self::Transfer { .. }
             | Self::L1 { .. }
             | Self::L1Drops { .. }

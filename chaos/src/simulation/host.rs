@@ -70,6 +70,8 @@ pub(super) struct SimulatedHost {
     pub(super) is_member: bool,
     /// The time at which the replica was first seen to be outside the membership.
     pub(super) out_since: Option<Duration>,
+    /// The milliseconds that the machine's monotonic clock and uptime have gained through drift, or lost in pauses.
+    pub(super) uptime_offset_ms: i64,
 }
 
 /// The effect of replacing a disk's contents on the votes and entries that its replica had acknowledged.
@@ -122,6 +124,7 @@ impl SimulatedHost {
             refused: Arc::default(),
             is_member: false,
             out_since: None,
+            uptime_offset_ms: 0,
         }
     }
 
@@ -205,6 +208,10 @@ impl TrueTime {
 impl HostClock {
     pub(super) fn set_wrong_by(&self, ms: i64) {
         self.wrong_by_ms.store(ms, Ordering::Relaxed);
+    }
+
+    pub(super) fn move_by(&self, ms: i64) {
+        self.wrong_by_ms.fetch_add(ms, Ordering::Relaxed);
     }
 
     /// Returns the time since the start of the run as this clock shows it, including its error.

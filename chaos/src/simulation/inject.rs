@@ -9,6 +9,9 @@ use super::fault::{Power, SimulatedFault};
 use super::host::{DiskReplacement, SimulatedHost};
 use super::trace::{HostId, SimulationEvent};
 
+/// The interval at which a drifting clock is moved, and the amount by which it is moved.
+const DRIFT_STEP_MS: u32 = 20;
+
 /// The disk contents with which a machine restarts after a fault.
 enum ReplacementContents {
     /// The disk is rolled back in time by this duration.
@@ -38,6 +41,17 @@ impl SimulatedCluster {
                 }
             }
             SimulatedFault::Pause { host, down } => self.pause(host, down),
+            SimulatedFault::MachinePause { host, down } => {
+                let by_ms = -i64::try_from(down.as_millis()).unwrap_or(i64::MAX);
+                self.after(down, ScheduledStep::MoveClocks { host, by_ms });
+                self.pause(host, down);
+            }
+            SimulatedFault::Drift { host, by } => {
+                let moments = (1..).map(|step| Duration::from_millis(DRIFT_STEP_MS.into()) * step);
+                for wait in moments.take_while(|wait| *wait <= by) {
+                    self.after(wait, ScheduledStep::MoveClocks { host, by_ms: DRIFT_STEP_MS.into() });
+                }
+            }
             SimulatedFault::Cut { outage, down } => {
                 let number = self.next;
                 self.network.cut(number, outage);
@@ -118,6 +132,16 @@ impl SimulatedCluster {
             }
             DiskReplacement::RestoredData => self.record(SimulationEvent::DiskRestored { host: id, replica }),
             DiskReplacement::Unchanged => {}
+        }
+    }
+
+    /// Moves the wall clock, the monotonic clock and the uptime of a machine.
+    pub(super) fn move_clocks(&mut self, id: HostId, by_ms: i64) {
+        let Some(host) = self.hosts.get_mut(&id) else { return };
+        host.clock.move_by(by_ms);
+        host.uptime_offset_ms += by_ms;
+        if let Some(process) = host.process {
+            self.world.set_clock_offset(process, host.uptime_offset_ms);
         }
     }
 

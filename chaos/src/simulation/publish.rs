@@ -239,5 +239,5 @@ impl SimulatedPublisher {
 }
 
 fn deadline() -> Instant {
-    world().now() + COMMAND_TIMEOUT
+    ollin_consensus::runtime::now() + COMMAND_TIMEOUT
 }

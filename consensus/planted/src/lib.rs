@@ -179,6 +179,12 @@ faults! {
     LimitsLostAtRestart = "limits-lost-at-restart",
     /// a replica ignores the times by which other replicas have computed closings and floors
     LimitsNotShared = "limits-not-shared",
+    /// a time that L1 has not confirmed lately admits claims, but is not compared with the recent closings and floors
+    LimitsUncheckedWithoutL1 = "limits-unchecked-without-l1",
+    /// a replica keeps a time that L1 does not confirm and that a quorum contradicts
+    OutvotedTimeKept = "outvoted-time-kept",
+    /// a replica whose machine was paused makes a recent closing or floor younger at the other replicas
+    LimitMadeYounger = "limit-made-younger",
 
     /// a second process with the same Raft id is accepted while the first process is still running
     SecondProcessServed = "second-process-served",

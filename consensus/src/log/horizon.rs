@@ -9,6 +9,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::LimitError;
 use crate::recovery::{RecentLimit, Recovery};
+use crate::runtime;
 use crate::state::rollup_state::RollupKey;
 
 /// The maximum age of a horizon that may be used for a slot limit. An older horizon may no longer reflect the current slot.
@@ -113,7 +114,8 @@ impl UndisputedTime {
 
     /// Records that a limit was computed from this time, so that a later time can show that this one lagged (safety rule R36).
     pub(super) fn record_use(self, recovery: &Recovery) {
-        recovery.add_limits(&[RecentLimit { next_block_time: self.next_block.time, age: Duration::ZERO }], self.verified_at);
+        let limit = RecentLimit { next_block_time: self.next_block.time, id: Some(runtime::random()), age: Duration::ZERO };
+        recovery.update_limits(self.verified_at, |known, uptime| known.add_computed(limit, uptime));
     }
 }
 

@@ -42,7 +42,7 @@ impl SigningLog {
         Ok(self.inner.state.read().with_lookahead(begun, usage))
     }
 
-    /// Returns the limits that were computed within `max_age` in the order of their times, and forgets the older ones.
+    /// Returns the limits that were computed within `max_age` in the order of their times, and lets the older ones expire.
     pub fn recent_limits(&self, max_age: Duration) -> Vec<RecentLimit> {
         let mut recent = Vec::new();
         self.inner.shared.recovery.limits().send_if_modified(|limits| {
@@ -60,22 +60,47 @@ impl SigningLog {
     /// Adds the recent limits of another replica, which were requested at `requested_at`.
     pub fn adopt_limits(&self, limits: &[RecentLimit], requested_at: Instant) {
         if !planted(Fault::LimitsNotShared) {
-            self.inner.shared.recovery.add_limits(limits, requested_at);
+            self.inner.shared.recovery.update_limits(requested_at, |known, uptime| known.add(limits, uptime));
         }
+    }
+
+    /// Returns the limits that have this time, including those that have expired.
+    pub fn limits_with_time(&self, next_block_time: u64) -> Vec<RecentLimit> {
+        self.inner.shared.recovery.limits().borrow().with_time(next_block_time, runtime::uptime())
+    }
+
+    /// Replaces the ages of known limits with those that a quorum gave them at the moment `aged_at`.
+    pub fn correct_limit_ages(&self, limits: &[RecentLimit], aged_at: Instant) {
+        self.inner.shared.recovery.update_limits(aged_at, |known, uptime| known.set_ages(limits, uptime));
+    }
+
+    /// Records that a new L1 block has confirmed a horizon of `slot`. No later limit of this process ignores that slot.
+    pub fn confirm_begun_slot(&self, slot: Slot) {
+        self.inner.shared.recovery.demands().record_begun_slot(slot);
+    }
+
+    /// Forgets the slots that have begun only by this replica's own clock, because a quorum has contradicted that clock. They would
+    /// otherwise be sent with any demand, and keep the leader from closing slots.
+    pub fn forget_unconfirmed_slots(&self) {
+        self.inner.shared.recovery.demands().forget_horizons();
+    }
+
+    /// Checks whether a closing of `slot`, which does not include the look-ahead, would close anything. Before the cluster is
+    /// open, it would not.
+    pub fn needs_closing(&self, slot: Slot) -> bool {
+        let state = self.inner.state.read();
+        state.guard().phase() == SetupPhase::Open && state.guard().closed() < Some(state.with_lookahead(slot, Usage::Native))
     }
 
     /// Demands a closing, unless `slot` is closed already. `slot` is the last slot, without the look-ahead, that a limit should
     /// have covered. No replica that knows of the demand grants anything until a leader has closed that slot.
     pub fn demand_closing_of(&self, slot: Slot) {
-        let (shared, state) = (&self.inner.shared, self.inner.state.read());
+        let shared = &self.inner.shared;
         // The demand is identified by its slot, so repeating this call causes no second closing.
         let demand = Incarnation { raft_id: shared.me.raft_id, boot: slot.get() };
-        let is_closed = state.guard().closed() >= Some(state.with_lookahead(slot, Usage::Native));
-        // A closing before the cluster is open would satisfy the demand without closing anything.
-        if is_closed || state.guard().phase() != SetupPhase::Open || shared.recovery.demands().all().contains(&demand) {
+        if !self.needs_closing(slot) || shared.recovery.demands().all().contains(&demand) {
             return;
         }
-        drop(state);
         tracing::warn!(%slot, "a closing or floor was computed by a clock that lagged: nothing is granted until this slot is closed");
         // A closing ends one slot after the latest begun slot that is sent with the demand.
         shared.recovery.demands().record_begun_slot(slot.saturating_sub(1));

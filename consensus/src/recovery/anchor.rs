@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use ollin_planted::{Fault, planted};
 use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{DurableState, MemberBootHistories, RecentLimits, StoreBootHistory};
@@ -81,6 +82,8 @@ pub(crate) struct AnchorFile {
     scratch: PathBuf,
     /// The file with the recent limits. They have a file of their own, so that earlier releases can still read the anchor.
     limits: PathBuf,
+    /// The file with the same limits in the format of release 0.4.0, which may run before or after this process.
+    limits_without_ids: PathBuf,
     /// The open anchor file that this process created. If it has been unlinked, for example because another process replaced it,
     /// the next write creates a new file.
     file: Mutex<Option<File>>,
@@ -131,7 +134,26 @@ impl AnchorFile {
     pub(crate) fn new(directory: &Path, name: &str) -> io::Result<Self> {
         let machine_boot = fs::read_to_string(BOOT_ID)?.trim().to_owned();
         let at = |ending: &str| directory.join(format!("{name}.{ending}"));
-        Ok(Self { path: at("anchor"), scratch: at("anchor.new"), limits: at("limits"), file: Mutex::default(), machine_boot })
+        Ok(Self {
+            path: at("anchor"),
+            scratch: at("anchor.new"),
+            limits: at("limits-2"),
+            limits_without_ids: at("limits"),
+            file: Mutex::default(),
+            machine_boot,
+        })
+    }
+
+    /// Reads a value that [`Self::write_for_this_boot`] has written since the machine booted.
+    fn read_of_this_boot<T: DeserializeOwned>(&self, path: &Path) -> Option<T> {
+        let (machine_boot, value): (String, T) = checksummed::decode(&fs::read(path).ok()?).ok()?;
+        (machine_boot == self.machine_boot).then_some(value)
+    }
+
+    fn write_for_this_boot(&self, path: &Path, value: &impl Serialize) -> io::Result<()> {
+        let scratch = path.with_added_extension("new");
+        fs::write(&scratch, checksummed::encode(&(&self.machine_boot, value)))?;
+        fs::rename(scratch, path)
     }
 
     pub(super) fn encode(&self, raft_id: RaftId, word: &AnchorRecord) -> Vec<u8> {
@@ -179,14 +201,16 @@ impl Anchor for AnchorFile {
     }
 
     fn read_limits(&self) -> Option<RecentLimits> {
-        let (machine_boot, limits): (String, RecentLimits) = checksummed::decode(&fs::read(&self.limits).ok()?).ok()?;
-        (machine_boot == self.machine_boot).then_some(limits)
+        let mut limits: Option<RecentLimits> = self.read_of_this_boot(&self.limits);
+        if let Some(without_ids) = self.read_of_this_boot(&self.limits_without_ids) {
+            limits.get_or_insert_default().add_without_ids(without_ids);
+        }
+        limits
     }
 
     fn write_limits(&self, limits: &RecentLimits) -> io::Result<()> {
-        let scratch = self.limits.with_added_extension("new");
-        fs::write(&scratch, checksummed::encode(&(&self.machine_boot, limits)))?;
-        fs::rename(scratch, &self.limits)
+        self.write_for_this_boot(&self.limits, limits)?;
+        self.write_for_this_boot(&self.limits_without_ids, &limits.without_ids())
     }
 }
 
@@ -363,7 +387,7 @@ mod tests {
     #[test]
     fn recent_limits_outlast_the_process_and_the_anchor_but_not_a_reboot() {
         let (directory, mut limits) = (tempfile::tempdir().unwrap(), RecentLimits::default());
-        limits.add(&[RecentLimit { next_block_time: 1000, age: Duration::ZERO }], Duration::from_secs(7));
+        limits.add(&[RecentLimit { next_block_time: 1000, id: Some(1), age: Duration::ZERO }], Duration::from_secs(7));
         let anchor = AnchorFile::new(directory.path(), "1").unwrap();
         anchor.write_limits(&limits).unwrap();
         anchor.remove().unwrap();
@@ -371,6 +395,19 @@ mod tests {
         assert_eq!(of_next_process.read_limits(), Some(limits));
         of_next_process.machine_boot = "another".to_owned();
         assert_eq!(of_next_process.read_limits(), None, "uptimes of different boots cannot be compared");
+    }
+
+    #[test]
+    fn limits_pass_in_both_directions_between_this_release_and_one_that_stores_no_ids() {
+        let directory = tempfile::tempdir().unwrap();
+        let anchor = AnchorFile::new(directory.path(), "1").unwrap();
+        let earlier_file = |limits: &[(u64, i64)]| checksummed::encode(&(&anchor.machine_boot, limits));
+        fs::write(&anchor.limits_without_ids, earlier_file(&[(900, 2_000)])).unwrap();
+        let mut limits = anchor.read_limits().unwrap();
+        limits.add(&[RecentLimit { next_block_time: 1000, id: Some(1), age: Duration::ZERO }], Duration::from_secs(7));
+        anchor.write_limits(&limits).unwrap();
+        assert_eq!(fs::read(&anchor.limits_without_ids).unwrap(), earlier_file(&[(900, 2_000), (1000, 7_000)]));
+        assert_eq!(anchor.read_limits(), Some(limits));
     }
 
     #[test]

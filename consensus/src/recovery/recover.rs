@@ -17,10 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::member_boot_history::{KnownProcess, MemberBootHistories, SenderCheck};
-use super::{
-    Anchor, AnchorRecord, CloseDemands, DurableState, RecentLimit, RecentLimits, RecoveryStatus, RollCallResponse,
-    write_or_remove,
-};
+use super::{Anchor, AnchorRecord, CloseDemands, DurableState, RecentLimits, RecoveryStatus, RollCallResponse, write_or_remove};
 use crate::primitives::chain::TermIndex;
 use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::raft::{Raft, Vote, log_id, vote_despite_lease};
@@ -207,12 +204,13 @@ impl Recovery {
         &self.inner.limits
     }
 
-    /// Adds recent limits, whose ages are those at the moment `aged_at`, and writes them beside the anchor for the next process.
-    pub(crate) fn add_limits(&self, limits: &[RecentLimit], aged_at: Instant) {
+    /// Changes the recent limits, and writes them beside the anchor for the next process. `change` gets the uptime at the moment
+    /// `aged_at`, and returns whether it has changed anything.
+    pub(crate) fn update_limits(&self, aged_at: Instant, change: impl FnOnce(&mut RecentLimits, Duration) -> bool) {
         // The uptime is read first, so that a pause between the two readings makes a limit older. A limit that seemed younger
         // would cause a needless closing.
         let uptime = runtime::uptime().saturating_sub(runtime::elapsed(aged_at));
-        if !self.inner.limits.send_if_modified(|known| known.add(limits, uptime)) {
+        if !self.inner.limits.send_if_modified(|known| change(known, uptime)) {
             return;
         }
         if let Some(Anchored { anchor, .. }) = self.inner.anchor.lock().as_ref()

@@ -35,6 +35,8 @@ pub(crate) struct CloseDemands {
     /// The latest slot that this process or any peer knows to have begun. The leader takes it into account when closing slots,
     /// because a machine that was suspended may have an outdated clock and L1 head.
     begun: Arc<AtomicU64>,
+    /// The highest horizon of this process. It counts as begun too, until a quorum contradicts this host's clock.
+    highest_horizon: Arc<AtomicU64>,
 }
 
 #[derive(Debug, Default)]
@@ -59,9 +61,17 @@ impl CloseDemands {
         self.begun.fetch_max(slot.get(), Ordering::Relaxed);
     }
 
+    pub(crate) fn record_horizon(&self, slot: Slot) {
+        self.highest_horizon.fetch_max(slot.get(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn forget_horizons(&self) {
+        self.highest_horizon.store(0, Ordering::Relaxed);
+    }
+
     /// Returns the latest slot known to have begun. It is sent in frames and used when closing slots.
     pub(crate) fn begun(&self) -> Slot {
-        Slot::new(self.begun.load(Ordering::Relaxed))
+        Slot::new(self.begun.load(Ordering::Relaxed).max(self.highest_horizon.load(Ordering::Relaxed)))
     }
 
     /// Removes the `settled` demands. Returns true if any of them was still open.
@@ -97,6 +107,16 @@ impl CloseDemands {
 mod tests {
     use super::*;
     use crate::primitives::incarnation::tests::incarnation;
+
+    #[test]
+    fn a_confirmed_slot_stays_begun_when_the_horizons_are_forgotten() {
+        let demands = CloseDemands::default();
+        demands.record_begun_slot(Slot::new(10));
+        demands.record_horizon(Slot::new(15));
+        assert_eq!(demands.begun(), Slot::new(15));
+        demands.forget_horizons();
+        assert_eq!(demands.begun(), Slot::new(10));
+    }
 
     #[test]
     fn a_demand_to_close_slots_stays_open_until_it_is_settled_for_the_same_process() {

@@ -43,6 +43,8 @@ struct Inner {
     living: Cell<usize>,
     /// The paused processes, each with its tasks that became ready during the pause.
     paused: RefCell<BTreeMap<ProcessId, Vec<usize>>>,
+    /// The milliseconds by which the monotonic clock and the uptime of a process are ahead of the simulated time.
+    clock_offsets_ms: RefCell<BTreeMap<ProcessId, i64>>,
     /// The processes that called `abort_current`. They are killed after the current poll.
     doomed: RefCell<Vec<ProcessId>>,
     dead: RefCell<BTreeSet<ProcessId>>,
@@ -80,6 +82,7 @@ impl SimulatedWorld {
             tasks: RefCell::default(),
             living: Cell::default(),
             paused: RefCell::default(),
+            clock_offsets_ms: RefCell::default(),
             doomed: RefCell::default(),
             dead: RefCell::default(),
             panics: RefCell::default(),
@@ -95,9 +98,9 @@ impl SimulatedWorld {
         CURRENT.with_borrow(Option::clone)
     }
 
-    /// Returns the simulated time, if a simulation is running on this thread.
+    /// Returns the monotonic clock of the current process, if a simulation is running on this thread.
     pub(crate) fn time() -> Option<Instant> {
-        CURRENT.with_borrow(|world| world.as_ref().map(Self::now))
+        CURRENT.with_borrow(|world| world.as_ref().map(|world| world.inner.started + world.uptime()))
     }
 
     pub fn now(&self) -> Instant {
@@ -107,6 +110,18 @@ impl SimulatedWorld {
     /// Returns the simulated time elapsed since the simulation was created.
     pub fn elapsed(&self) -> Duration {
         self.now().saturating_duration_since(self.inner.started)
+    }
+
+    /// Returns the time since the simulation was created, by the clock of the current process.
+    pub(crate) fn uptime(&self) -> Duration {
+        let offset_ms = self.inner.clock_offsets_ms.borrow().get(&self.current_process()).copied().unwrap_or_default();
+        let offset = Duration::from_millis(offset_ms.unsigned_abs());
+        if offset_ms < 0 { self.elapsed().saturating_sub(offset) } else { self.elapsed() + offset }
+    }
+
+    /// Sets how far the monotonic clock and the uptime of `process` are ahead. Timers that are running are not moved.
+    pub fn set_clock_offset(&self, process: ProcessId, offset_ms: i64) {
+        self.inner.clock_offsets_ms.borrow_mut().insert(process, offset_ms);
     }
 
     /// Returns the next number from the seeded generator.

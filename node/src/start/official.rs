@@ -31,6 +31,7 @@ impl OfficialPortsHandle {
 impl Engines<'_> {
     pub(super) fn serve(&mut self, ports: Ports, chain: &ChainHandles, leading: &LeaderPolicyHandle) -> OfficialPortsHandle {
         let (horizon, rollups, leadership) = (chain.horizon.clone(), chain.rollups.clone(), leading.view());
+        let clock = horizon.clone();
         let parts = PortsContext {
             log: self.log.clone(),
             timers: self.config.cluster.timers,
@@ -44,6 +45,7 @@ impl Engines<'_> {
             },
             vote_contracts: Box::new(move |address| rollups.get(address).map(|rollup| rollup.votes).unwrap_or_default()),
             current_time: Box::new(move || horizon.advance()),
+            is_time_confirmed: Box::new(move || clock.read().is_confirmed()),
             draining: Box::new(move || leadership.borrow().draining),
         };
         let (shutdown, stop, (done, drained)) = (self.shutdown.clone(), self.shutdown.child_token(), oneshot::channel());

@@ -123,7 +123,7 @@ impl SigningReplica {
         let (Ok(()), Some(now)) = (self.log.drop_in().ready(), self.horizon.advance()) else { return ClaimAnswer::Unavailable };
         let Some(log) = self.log.drop_in().on_rollup(rollup) else { return ClaimAnswer::Refused };
         if Some(hold.duty.slot.saturating_add(1)) < schedule(rollup).slot_at(now.as_secs()) {
-            return ClaimAnswer::Refused;
+            return if self.horizon.read().is_confirmed() { ClaimAnswer::Refused } else { ClaimAnswer::Unavailable };
         }
         let record = log.record(&hold.duty).filter(|_| log.allows_take_over(hold.duty.kind));
         hold.replaces = record.as_ref().and_then(DutyRecord::held_by).map(|holder| holder.token.clone());
@@ -144,5 +144,5 @@ impl SigningReplica {
 
 /// Returns the deadline of a claim or a command that is sent now.
 pub(super) fn deadline() -> Instant {
-    world().now() + REQUEST_TIMEOUT
+    ollin_consensus::runtime::now() + REQUEST_TIMEOUT
 }

@@ -10,10 +10,14 @@ use super::{EndpointFault, EndpointSelection, LEAVING_KEY, NEW_KEYS, OperatorCom
 use crate::simulation::plan::founding_hosts;
 use crate::simulation::verdict::one_root;
 use crate::simulation::{
-    HostId, SimulatedFault, SimulatedMode, SimulationEvent, SimulationOptions, SimulationPlan, SimulationTrace, run_plan,
+    HostId, SimulatedFault, SimulatedMode, SimulationEvent, SimulationOptions, SimulationPlan, SimulationTrace, TimedEvent,
+    run_plan,
 };
 
 const SEEDS: Range<u64> = 0..3;
+/// A host that does not lead at first, because host 1 creates the cluster.
+const FOLLOWER: HostId = HostId(3);
+const ADD_KEY: SimulatedFault = SimulatedFault::Command(OperatorCommand::AddKey(NEW_KEYS[0]));
 
 /// Runs the faults, each at its second, and returns the trace of each seed. No oracle may object, and no lagging time excuses a
 /// second root.
@@ -44,6 +48,13 @@ fn restore(second: u64, by_seconds: u64) -> impl Iterator<Item = (u64, Simulated
 
 fn signs_during(story: &SimulationTrace, seconds: Range<u64>) -> bool {
     story.events.iter().any(|told| seconds.contains(&told.at.as_secs()) && matches!(told.event, SimulationEvent::Signed { .. }))
+}
+
+fn assert_key_added_without_closing(story: &SimulationTrace) {
+    assert!(story.events.iter().any(|told| matches!(told.event, SimulationEvent::CommandDone(_))));
+    let being_built = slot_being_built(FIRST, START + Duration::from_secs(8));
+    assert!(story.final_limits(FIRST).closed < Some(being_built), "slots are closed although no claim was lost");
+    assert!(signs_during(story, 20..26));
 }
 
 #[test]
@@ -81,12 +92,40 @@ fn the_slots_that_had_begun_when_a_key_was_added_by_a_lagging_clock_are_closed()
 }
 
 #[test]
-fn right_clocks_cause_no_closing_after_a_floor_and_restarts() {
-    let add_key = (8, SimulatedFault::Command(OperatorCommand::AddKey(NEW_KEYS[0])));
-    for story in play(rolling_restart().chain([add_key])) {
-        assert!(story.events.iter().any(|told| matches!(told.event, SimulationEvent::CommandDone(_))));
-        assert!(story.final_limits(FIRST).closed < Some(slot_being_built(FIRST, START + Duration::from_secs(8))));
+fn a_floor_from_a_lagging_leader_is_corrected_while_l1_is_late_for_the_right_clocks() {
+    let lagging = SimulatedFault::WrongClock { host: HostId(1), by_ms: -4_000 };
+    let late = endpoints(None, ENDPOINT_COUNT, EndpointFault::Lags(4), 18);
+    for story in play([(8, lagging), (8, late), (15, ADD_KEY)]) {
+        let is_refused = |told: &TimedEvent| {
+            matches!(&told.event, SimulationEvent::NotGranted { why, .. } if why.contains("closed"))
+                && (16..26).contains(&told.at.as_secs())
+        };
+        assert!(story.events.iter().any(is_refused), "no slot is closed while L1 is late");
     }
+}
+
+#[test]
+fn a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1() {
+    let drift = (8, SimulatedFault::Drift { host: FOLLOWER, by: Duration::from_secs(8) });
+    for (second, host) in [(8, Some(FOLLOWER)), (18, None)] {
+        let outage = (second, endpoints(host, ENDPOINT_COUNT, EndpointFault::Down, 20));
+        play([drift.clone(), (17, ADD_KEY), outage]).iter().for_each(assert_key_added_without_closing);
+    }
+}
+
+#[test]
+fn a_follower_whose_machine_is_paused_after_a_floor_costs_no_slot() {
+    // The floor of the cluster's creation expires at the other replicas during the longer pause.
+    for seconds in [4, 12] {
+        let pause = (10, SimulatedFault::MachinePause { host: FOLLOWER, down: Duration::from_secs(seconds) });
+        let correction = (11 + seconds, SimulatedFault::WrongClock { host: FOLLOWER, by_ms: 0 });
+        play([(8, ADD_KEY), pause, correction]).iter().for_each(assert_key_added_without_closing);
+    }
+}
+
+#[test]
+fn right_clocks_cause_no_closing_after_a_floor_and_restarts() {
+    play(rolling_restart().chain([(8, ADD_KEY)])).iter().for_each(assert_key_added_without_closing);
 }
 
 #[test]

@@ -39,9 +39,9 @@ pub fn slot_limits(story: &SimulationTrace) -> Vec<SimulationViolation> {
 
 /// Checks whether a clock or an endpoint has been ahead before `now`, by so little that it may pass for the true time.
 fn has_time_ahead(story: &SimulationTrace, now: Duration) -> bool {
-    use SimulatedFault::{Endpoints, WrongClock};
+    use SimulatedFault::{Drift, Endpoints, WrongClock};
     let is_ahead = |fault: &SimulatedFault| {
-        matches!(fault, WrongClock { by_ms: 1.., .. } | Endpoints { fault: EndpointFault::Ahead(..60), .. })
+        matches!(fault, Drift { .. } | WrongClock { by_ms: 1.., .. } | Endpoints { fault: EndpointFault::Ahead(..60), .. })
     };
     story.faults().any(|(at, fault)| at <= now && is_ahead(fault))
 }

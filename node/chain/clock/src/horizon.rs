@@ -3,7 +3,7 @@
 //! The task uses the monotonic clock and the timers of the signing log's runtime, so that the simulation can run it.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ollin_consensus::{LimitError, SigningLog, Usage, runtime};
 use ollin_protocol::units::Slot;
@@ -11,10 +11,12 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::lending::exchange_time;
+use crate::comparison::{ReportedDuration, TimeComparison, compare_times};
+use crate::lagging_limit::LimitCheck;
+use crate::lending::{TimeResponse, exchange_time};
 use crate::limit_exchange::exchange_limits;
 use crate::time_sources::TimeSources;
-use crate::verified_clock::{ClockReading, TimeSource, VerifiedClock};
+use crate::verified_clock::{ClockReading, TimeSource, TimeSupport, VerifiedClock};
 
 /// The interval at which the signing log's horizon is recomputed while the time is known.
 const UPDATE_INTERVAL_MS: u32 = 250;
@@ -29,12 +31,19 @@ pub struct HorizonUpdater {
     /// The verified clock. The lock is held while the time is read and the horizon is set, so that an older reading never
     /// overwrites a newer one.
     clock: Arc<Mutex<VerifiedClock>>,
+    /// The state of the check of recent limits. Whoever needs both locks takes that of `clock` first.
+    limit_check: Arc<Mutex<LimitCheck>>,
 }
 
 impl HorizonUpdater {
     /// Creates the task that sets the horizon of `log` from this host's clocks and the heads of the L1 endpoints.
     pub fn new(log: SigningLog, sources: impl TimeSources) -> Self {
-        Self { log, clock: Arc::new(Mutex::new(VerifiedClock::new(sources.schedule()))), sources: Arc::new(sources) }
+        Self {
+            log,
+            clock: Arc::new(Mutex::new(VerifiedClock::new(sources.schedule()))),
+            limit_check: Arc::default(),
+            sources: Arc::new(sources),
+        }
     }
 
     /// Creates the task for a replica that has taken the rollup's schedule from the signing log. It can only borrow another
@@ -43,6 +52,7 @@ impl HorizonUpdater {
         Self {
             log,
             clock: Arc::new(Mutex::new(VerifiedClock::with_stored_schedule(sources.schedule()))),
+            limit_check: Arc::default(),
             sources: Arc::new(sources),
         }
     }
@@ -64,14 +74,14 @@ impl HorizonUpdater {
     /// This is a task of its own, so slow work on a slot cannot delay it. It also runs on followers, because a newly elected
     /// leader may need the horizon to close the slots that have begun.
     pub async fn run(self, shutdown: CancellationToken) {
-        let lacks_time = Notify::new();
+        let lacks_confirmation = Notify::new();
         let updating = async {
             let mut before = ClockReading::default();
             while !shutdown.is_cancelled() {
                 let reading = self.read();
                 self.log_changes(&before, &reading);
-                if reading.time.is_none() {
-                    lacks_time.notify_one();
+                if reading.support != TimeSupport::L1 {
+                    lacks_confirmation.notify_one();
                 }
                 runtime::sleep(reading.time.map_or(RETRY_INTERVAL, time_until_update)).await;
                 before = reading;
@@ -81,8 +91,8 @@ impl HorizonUpdater {
         tokio::select! {
             biased;
             () = updating => {}
-            never = exchange_limits(&self.log, &schedule) => match never {},
-            never = exchange_time(&self, &lacks_time) => match never {},
+            never = exchange_limits(&self, &schedule) => match never {},
+            never = exchange_time(&self, &lacks_confirmation) => match never {},
         }
     }
 
@@ -94,9 +104,16 @@ impl HorizonUpdater {
     /// Reads the clock and updates the log's horizon. If the time holds although some L1 endpoints are ahead of it, requests pass
     /// those endpoints over.
     pub fn read(&self) -> ClockReading {
+        let schedule = self.sources.schedule();
         let mut clock = self.clock.lock();
-        let reading = clock.read(self.sources.wall_clock(), runtime::now(), &self.sources.head_times());
-        reading.set_horizon(&self.log, &self.sources.schedule());
+        let mut reading = clock.read(self.sources.wall_clock(), runtime::now(), &self.sources.head_times());
+        if let Some(next_block) = reading.next_block(&schedule).filter(|_| reading.support == TimeSupport::L1) {
+            self.log.confirm_begun_slot(next_block.slot);
+        }
+        if !self.limit_check.lock().admits_claims(&self.log, &schedule, &reading) {
+            reading = ClockReading { time: None, doubts_limit: true, ..reading };
+        }
+        reading.set_horizon(&self.log, &schedule);
         self.sources.pass_over(if reading.time.is_some() { &reading.endpoints_ahead } else { &[] });
         reading
     }
@@ -115,10 +132,38 @@ impl HorizonUpdater {
         self.clock.lock().borrow(lent, (self.sources.wall_clock(), runtime::now()), required_horizon);
     }
 
+    /// Compares this replica's time with the times in `responses`, and gives it up if it is outvoted (safety rule R36).
+    pub(crate) fn compare_time(&self, responses: &[TimeResponse]) {
+        let mut clock = self.clock.lock();
+        let now = runtime::now();
+        let Some(time) = clock.read(self.sources.wall_clock(), now, &self.sources.head_times()).time else { return };
+        let own = ReportedDuration { replica: self.log.replica(), least: time, most: time };
+        let others: Vec<_> = responses.iter().filter_map(|response| response.time_at(now)).collect();
+        let slot = Duration::from_secs(self.sources.schedule().slot_duration);
+        let comparison = compare_times(own, &others, slot, &|replicas| self.log.is_quorum(replicas));
+        // A replica that is cut off has compared nothing. The only voter of a cluster needs no response.
+        let has_compared = !responses.is_empty() || comparison == TimeComparison::Agreed;
+        if has_compared && clock.record_comparison(comparison) {
+            self.log.forget_slot_horizon();
+            self.log.forget_unconfirmed_slots();
+        }
+    }
+
+    /// Records that a quorum has answered requests for the limits' ages that were sent at `sent` or later.
+    pub(crate) fn record_age_comparison(&self, sent: Instant) {
+        self.limit_check.lock().ages_compared_at = Some(sent);
+    }
+
     fn log_changes(&self, before: &ClockReading, now: &ClockReading) {
         let source = |reading: &ClockReading| reading.time.map(|_| reading.source);
         match source(now) {
             unchanged if unchanged == source(before) => {}
+            None if now.is_outvoted => {
+                tracing::warn!("this host's clock is more than a slot from a quorum's: no claims until it is set")
+            }
+            None if now.doubts_limit => {
+                tracing::warn!("a recent closing or floor seems too low: no claims until that is checked")
+            }
             None => tracing::warn!("clock and L1 are more than a slot apart: no claims until they agree again"),
             Some(TimeSource::Borrowed) => tracing::info!("L1 does not confirm the time, so it is taken from another replica"),
             Some(TimeSource::OldBlock) => tracing::warn!("the clock agrees only with an old L1 block: check the clock and L1"),
@@ -138,8 +183,6 @@ fn time_until_update(now: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use ollin_consensus::certificates::{self, NewReplica};
     use ollin_consensus::{ClaimError, ClaimRejection, ClaimRequest, ConsensusConfig, DutyKind};
     use ollin_l1::{L1ClientConfig, RollupBasics, RollupId};

@@ -2,24 +2,61 @@
 //!
 //! Hosts that are restored with their clocks and their own L1 nodes agree on a time in the past, and close too few slots. Once a
 //! replica has the right time, a limit's age shows when the limit was really computed.
+//!
+//! A right limit also seems to have lagged to a host whose clock has drifted ahead, or whose machine was paused. A closing costs
+//! all keys some slots, so a replica compares its time and the limit's age with the other replicas before it demands one. It
+//! admits no claim meanwhile.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use ollin_consensus::{RecentLimit, SigningLog};
+use ollin_consensus::{RecentLimit, SigningLog, runtime};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 
+use crate::verified_clock::{ClockReading, TimeSupport};
+
 /// The number of slots for which a limit is checked. A right limit ends up to five slots after it is computed, official nodes may
 /// claim a slot for one more slot, and a clock may be a slot behind.
 const CHECKED_SLOTS: u32 = 8;
+/// The time after which a replica demands a closing although too few others have told it their ages of the limits.
+const AGE_COMPARISON_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Demands a closing if a recent limit is too low, given that the next L1 block has the Unix time `next_block_time`.
-pub(crate) fn close_after_lagging_limits(log: &SigningLog, schedule: &Schedule, next_block_time: u64) {
-    let limits = recent_limits(log, schedule);
-    let needed = limits.iter().filter_map(|limit| corrected_slot(limit, schedule, next_block_time)).max();
-    if let Some(slot) = needed.filter(|_| !planted(Fault::LaggingLimitKept)) {
-        log.demand_closing_of(slot);
+/// The comparison of each reading of the clock with the recent limits.
+#[derive(Debug, Default)]
+pub(crate) struct LimitCheck {
+    /// The moment since which a limit has seemed too low.
+    too_low_since: Option<Instant>,
+    /// The moment of the last requests for the limits' ages that a quorum has answered.
+    pub(crate) ages_compared_at: Option<Instant>,
+}
+
+impl LimitCheck {
+    /// Checks whether claims may be admitted by the time of `reading`. They may if no recent limit is too low by that time, or if
+    /// this call has demanded a closing, which holds back all grants.
+    pub(crate) fn admits_claims(&mut self, log: &SigningLog, schedule: &Schedule, reading: &ClockReading) -> bool {
+        let Some(next_block) = reading.next_block(schedule) else { return true };
+        if planted(Fault::LaggingLimitKept) || planted(Fault::LimitsUncheckedWithoutL1) && reading.support != TimeSupport::L1 {
+            return true;
+        }
+        let needed =
+            recent_limits(log, schedule).iter().filter_map(|limit| corrected_slot(limit, schedule, next_block.time)).max();
+        let Some(slot) = needed.filter(|slot| log.needs_closing(*slot)) else {
+            self.too_low_since = None;
+            return true;
+        };
+        let may_demand = self.may_demand(reading.support, runtime::now());
+        if may_demand {
+            log.demand_closing_of(slot);
+        }
+        may_demand
+    }
+
+    /// Records that a limit seems too low, and checks whether the other replicas have had the chance to contradict that.
+    fn may_demand(&mut self, support: TimeSupport, now: Instant) -> bool {
+        let since = *self.too_low_since.get_or_insert(now);
+        let trusts_ages = self.ages_compared_at >= Some(since) || now.saturating_duration_since(since) >= AGE_COMPARISON_TIMEOUT;
+        trusts_ages && support > TimeSupport::NotCompared
     }
 }
 
@@ -46,9 +83,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_demand_waits_for_a_new_comparison_of_the_ages_but_not_for_ever() {
+        let start = Instant::now();
+        let after = |ms| start + Duration::from_millis(ms);
+        let mut check = LimitCheck { ages_compared_at: Some(start), too_low_since: None };
+        assert_eq!([10, 2_009, 2_010].map(|ms| check.may_demand(TimeSupport::L1, after(ms))), [false, false, true]);
+        check.ages_compared_at = Some(after(20));
+        assert!(check.may_demand(TimeSupport::Undecided, after(30)));
+        assert!(!check.may_demand(TimeSupport::NotCompared, after(9_000)), "nobody has checked this time");
+    }
+
+    #[test]
     fn a_limit_is_corrected_only_if_its_time_lagged_by_more_than_a_slot() {
         let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
-        let limit = RecentLimit { next_block_time: 720, age: Duration::from_secs(100) };
+        let limit = RecentLimit { next_block_time: 720, id: None, age: Duration::from_secs(100) };
         let corrected = |next_block_time| corrected_slot(&limit, &schedule, next_block_time).map(Slot::get);
         assert_eq!([0, 820, 892, 893, 7_300].map(corrected), [None, None, None, Some(12), Some(101)]);
     }

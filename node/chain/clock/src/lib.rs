@@ -7,8 +7,10 @@
 //! 2. [`HorizonUpdater`] compares every endpoint's head with the wall clock, through a `VerifiedClock`. If they agree, it updates
 //!    the horizon, the latest slot for which the log admits claims (rule R7). Without L1 it borrows another replica's time.
 //!    If the time shows that a recent closing or floor was too low, it first demands a closing (rule R36).
+//!    It gives up a time that L1 no longer confirms if a quorum agrees on another.
 //! 3. [`Retention`] raises the watermark, below which the log drops its records, once old slots are final on L1.
 
+mod comparison;
 mod head;
 mod horizon;
 mod lagging_limit;

@@ -1,24 +1,27 @@
 //! Tells the other replicas by which times the recent closings and floors were computed (safety rule R36).
 //!
 //! The replica that gets the right time first need not be the one that computed a limit. It may also have been rebooted since, and
-//! it may be the next leader.
+//! it may be the next leader. The responses also correct the ages at a replica whose machine was paused.
 
+mod message;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use ollin_consensus::{RecentLimit, ServiceLink, SigningLog, runtime};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_link::ServiceRequest;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::ReplicaId;
 use tokio::sync::{Notify, mpsc};
 
+use self::message::{LIMITS, LimitsRequest};
+use crate::comparison::{ReportedDuration, corrected_age};
+use crate::horizon::HorizonUpdater;
 use crate::lagging_limit::{max_limit_age, recent_limits};
 
-/// The service between replicas. Both the request and the response list the sender's recent limits. Only a response is adopted,
-/// because the delay of a request is unknown, and would falsify the ages. A request with an unknown limit makes the receiver ask.
-const LIMITS: Service = Service { number: 10, version: 1, audience: Audience::FullMembers, queue: 16 };
 /// The time after which a response is discarded. It bounds the error in the ages.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between requests while this replica knows a recent limit. They reach a replica that was down or cut off.
@@ -27,32 +30,55 @@ const REPEAT_INTERVAL: Duration = Duration::from_millis(250);
 /// the other's limit would otherwise multiply their requests without bound.
 const MIN_ROUND_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Another replica's limits, which had their ages at some moment between `sent` and `received`.
+struct LimitsResponse {
+    replica: ReplicaId,
+    limits: Vec<RecentLimit>,
+    sent: Instant,
+    received: Instant,
+}
+
 /// Exchanges the recent limits with the other replicas, forever. It sends nothing while there are none, except at the start
 /// and when this replica's role changes.
-pub(crate) async fn exchange_limits(log: &SigningLog, schedule: &Schedule) -> Infallible {
-    let ((link, requests), is_behind) = (log.link(LIMITS), Notify::new());
-    tokio::join!(ask(log, schedule, &link, &is_behind), answer(log, schedule, requests, &is_behind)).0
+///
+/// Only a response is adopted, because the delay of a request is unknown, and would falsify the ages. A request with an unknown
+/// limit makes the receiver ask.
+pub(crate) async fn exchange_limits(horizon: &HorizonUpdater, schedule: &Schedule) -> Infallible {
+    let ((link, requests), is_behind) = (horizon.log.link(LIMITS), Notify::new());
+    tokio::join!(ask(horizon, schedule, &link, &is_behind), answer(&horizon.log, schedule, requests, &is_behind)).0
 }
 
 async fn answer(log: &SigningLog, schedule: &Schedule, mut requests: mpsc::Receiver<ServiceRequest>, is_behind: &Notify) {
     while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
-        let (Some(theirs), own) = (decode(log, schedule, &bytes), recent_limits(log, schedule)) else { continue };
-        if theirs.iter().any(|limit| own.binary_search_by_key(&limit.next_block_time, |own| own.next_block_time).is_err()) {
+        let Some(request) = LimitsRequest::decode(&bytes) else { continue };
+        let mut own = recent_limits(log, schedule);
+        let own_times: BTreeSet<u64> = own.iter().map(|limit| limit.next_block_time).collect();
+        let max_age = max_adopted_age(log, schedule);
+        let not_recent = request.limits.iter().filter(|limit| !own_times.contains(&limit.next_block_time));
+        if not_recent.clone().any(|limit| limit.age <= max_age) {
             is_behind.notify_one();
         }
+        // The sender may have been paused while these limits expired here.
+        own.extend(not_recent.flat_map(|limit| log.limits_with_time(limit.next_block_time)));
         // An error only means that the other replica has stopped waiting.
-        drop(reply.send(LIMITS.encode(&own)));
+        drop(reply.send(request.encode_response(&own)));
     }
 }
 
 /// Asks all other replicas in rounds. A replica that is silent delays no round.
-async fn ask(log: &SigningLog, schedule: &Schedule, link: &ServiceLink, is_behind: &Notify) -> Infallible {
+async fn ask(horizon: &HorizonUpdater, schedule: &Schedule, link: &ServiceLink, is_behind: &Notify) -> Infallible {
+    let log = &horizon.log;
     let (mut new_limits, mut role, mut in_flight) = (log.new_limits(), log.role(), FuturesUnordered::new());
+    let mut responses = BTreeMap::new();
     loop {
         let has_limits = !recent_limits(log, schedule).is_empty();
         in_flight.extend(link.replicas().into_iter().map(|replica| ask_one(log, schedule, link, replica)));
         let send_all = async {
-            while in_flight.next().await.is_some() {}
+            while let Some(response) = in_flight.next().await {
+                responses.extend(response.map(|response| (response.replica, response)));
+                responses.retain(|_, response| runtime::elapsed(response.received) <= RESPONSE_TIMEOUT);
+                compare_ages(horizon, &responses);
+            }
             std::future::pending::<Infallible>().await
         };
         let must_catch_up = async {
@@ -70,20 +96,43 @@ async fn ask(log: &SigningLog, schedule: &Schedule, link: &ServiceLink, is_behin
     }
 }
 
-async fn ask_one(log: &SigningLog, schedule: &Schedule, link: &ServiceLink, replica: ReplicaId) {
+/// Asks one replica for its limits, and adopts those that are new.
+async fn ask_one(log: &SigningLog, schedule: &Schedule, link: &ServiceLink, replica: ReplicaId) -> Option<LimitsResponse> {
     let sent = runtime::now();
-    let response = link.ask(replica, &LIMITS.encode(&recent_limits(log, schedule)), RESPONSE_TIMEOUT).await.ok();
+    let response = link.ask(replica, &LimitsRequest::encode(&recent_limits(log, schedule)), RESPONSE_TIMEOUT).await.ok();
     // A timeout does not fire if the response arrives while this process is paused, so the delay is checked again.
-    let timely = response.filter(|_| runtime::elapsed(sent) <= RESPONSE_TIMEOUT);
-    if let Some(limits) = timely.and_then(|response| decode(log, schedule, &response)) {
-        log.adopt_limits(&limits, sent);
+    let limits = message::decode_response(&response.filter(|_| runtime::elapsed(sent) <= RESPONSE_TIMEOUT)?)?;
+    let max_age = max_adopted_age(log, schedule);
+    log.adopt_limits(&Vec::from_iter(limits.iter().copied().filter(|limit| limit.age <= max_age)), sent);
+    Some(LimitsResponse { replica, limits, sent, received: runtime::now() })
+}
+
+/// Corrects the ages that a quorum contradicts, given the latest response of each replica.
+fn compare_ages(horizon: &HorizonUpdater, responses: &BTreeMap<ReplicaId, LimitsResponse>) {
+    let log = &horizon.log;
+    if !log.is_quorum(&responses.keys().copied().collect()) {
+        return;
+    }
+    let now = runtime::now();
+    let mut reported: BTreeMap<_, Vec<ReportedDuration>> = BTreeMap::new();
+    for response in responses.values() {
+        for limit in response.limits.iter().filter(|limit| limit.id.is_some()) {
+            let [least, most] =
+                [response.received, response.sent].map(|at| limit.age.saturating_add(now.saturating_duration_since(at)));
+            reported.entry(limit.key()).or_default().push(ReportedDuration { replica: response.replica, least, most });
+        }
+    }
+    let corrected = reported.iter().filter_map(|(&(time, id), ages)| {
+        let own = log.limits_with_time(time).into_iter().find(|own| own.id == id)?;
+        Some(RecentLimit { age: corrected_age(own.age, ages, &|replicas| log.is_quorum(replicas))?, ..own })
+    });
+    log.correct_limit_ages(&Vec::from_iter(corrected), now);
+    if let Some(sent) = responses.values().map(|response| response.sent).min() {
+        horizon.record_age_comparison(sent);
     }
 }
 
-/// Decodes another replica's limits, without those that are about to expire.
-fn decode(log: &SigningLog, schedule: &Schedule, message: &[u8]) -> Option<Vec<RecentLimit>> {
-    let max_age = max_limit_age(log, schedule).saturating_sub(RESPONSE_TIMEOUT * 2);
-    let mut limits: Vec<RecentLimit> = LIMITS.decode(message)?;
-    limits.retain(|limit| limit.age <= max_age);
-    Some(limits)
+/// Returns the age above which another replica's limit is about to expire, and is not adopted.
+fn max_adopted_age(log: &SigningLog, schedule: &Schedule) -> Duration {
+    max_limit_age(log, schedule).saturating_sub(RESPONSE_TIMEOUT * 2)
 }

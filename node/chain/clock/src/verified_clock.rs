@@ -2,7 +2,7 @@
 //! L1 or with another replica, and advances it with the monotonic clock. This module does no IO.
 //!
 //! The time stays valid while L1 does not respond. Official nodes use their own L1 endpoints, so an outage of ours must not stop
-//! their signing.
+//! their signing. A clock that drifts ahead looks like such an outage, so the time is then compared with the other replicas' times.
 //!
 //! A time that lags only refuses more claims, but it would close too few slots after a restore. Three kinds of time therefore admit
 //! claims and do nothing else:
@@ -21,7 +21,10 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 
-use crate::lagging_limit::close_after_lagging_limits;
+use crate::comparison::TimeComparison;
+
+/// The time for which a comparison with the other replicas' times holds. It outlasts the next one, even if a replica is silent.
+const COMPARISON_LIFETIME: Duration = Duration::from_secs(3);
 
 /// A clock that reports the time only while the wall clock, the monotonic clock and L1 are consistent.
 #[derive(Debug)]
@@ -35,6 +38,8 @@ pub(crate) struct VerifiedClock {
     /// was once wrong about the future has no lasting effect.
     latest_agreed_head: Option<u64>,
     known: Option<KnownTime>,
+    /// True if this clock has given up its time because of a quorum, and has had none since.
+    is_outvoted: bool,
 }
 
 /// The evidence on which a time rests.
@@ -49,6 +54,20 @@ pub enum TimeSource {
     Borrowed,
 }
 
+/// The recent evidence that this host's clocks have not drifted since the time was verified. The weakest comes first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TimeSupport {
+    /// L1 does not confirm the time, and no other replica has answered lately.
+    #[default]
+    NotCompared,
+    /// Another replica has answered, but no quorum agrees on any time.
+    Undecided,
+    /// A quorum agrees with the time.
+    Quorum,
+    /// The time is less than a slot after the new L1 block that has verified it.
+    L1,
+}
+
 /// The result of reading the verified clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClockReading {
@@ -57,8 +76,11 @@ pub struct ClockReading {
     pub source: TimeSource,
     /// The positions of the L1 endpoints whose newest block is more than a slot ahead of the clock.
     pub endpoints_ahead: Vec<usize>,
-    /// The timestamp of the newest block of all endpoints, if its endpoint has delivered a new block within the last slot.
-    live_head: Option<u64>,
+    /// True if the time is unknown because a quorum agrees on another.
+    pub is_outvoted: bool,
+    /// True if the time is held back because a recent limit is too low by it, and no closing has been demanded yet.
+    pub(crate) doubts_limit: bool,
+    pub(crate) support: TimeSupport,
 }
 
 /// The newest block of one L1 endpoint at the last reading.
@@ -76,18 +98,34 @@ struct KnownTime {
     time: Duration,
     at: Instant,
     source: TimeSource,
+    /// The last comparison with the other replicas' times, and its moment.
+    compared: Option<(TimeComparison, Instant)>,
 }
 
 impl VerifiedClock {
     /// Creates a clock for a schedule that was read from L1.
     pub(crate) const fn new(schedule: Schedule) -> Self {
-        Self { schedule, is_schedule_confirmed: true, endpoints: Vec::new(), latest_agreed_head: None, known: None }
+        Self {
+            schedule,
+            is_schedule_confirmed: true,
+            endpoints: Vec::new(),
+            latest_agreed_head: None,
+            known: None,
+            is_outvoted: false,
+        }
     }
 
     /// Creates a clock for a schedule that was read from the signing log. It can only borrow a time until
     /// [`Self::confirm_schedule`] is called.
     pub(crate) const fn with_stored_schedule(schedule: Schedule) -> Self {
-        Self { schedule, is_schedule_confirmed: false, endpoints: Vec::new(), latest_agreed_head: None, known: None }
+        Self {
+            schedule,
+            is_schedule_confirmed: false,
+            endpoints: Vec::new(),
+            latest_agreed_head: None,
+            known: None,
+            is_outvoted: false,
+        }
     }
 
     /// Records that L1 has confirmed the schedule. The heads of the next reading count as new.
@@ -115,9 +153,39 @@ impl VerifiedClock {
         let is_contradicted = contradicting > 0 && self.count_agreeing(reference, now) <= contradicting;
         self.known = known.filter(|_| !is_contradicted);
         let source = self.known.map(|known| known.source).unwrap_or_default();
-        let newest = self.endpoints.iter().max_by_key(|endpoint| endpoint.timestamp);
-        let live_head = newest.filter(|endpoint| endpoint.has_advanced_within(slot, now)).and_then(|endpoint| endpoint.timestamp);
-        ClockReading { time: self.known.map(|known| known.time), source, endpoints_ahead, live_head }
+        self.is_outvoted &= self.known.is_none();
+        let time = self.known.map(|known| known.time);
+        ClockReading {
+            time,
+            source,
+            endpoints_ahead,
+            is_outvoted: self.is_outvoted,
+            doubts_limit: false,
+            support: self.support(),
+        }
+    }
+
+    /// Records how the time of the last reading compares with the other replicas' times. If it is outvoted and L1 does not confirm
+    /// it, the clock gives it up and returns true.
+    pub(crate) fn record_comparison(&mut self, comparison: TimeComparison) -> bool {
+        let gives_up =
+            comparison == TimeComparison::Outvoted && self.support() != TimeSupport::L1 && !planted(Fault::OutvotedTimeKept);
+        self.known = self.known.filter(|_| !gives_up).map(|known| KnownTime { compared: Some((comparison, known.at)), ..known });
+        self.is_outvoted |= gives_up;
+        gives_up
+    }
+
+    fn support(&self) -> TimeSupport {
+        let Some(known) = self.known else { return TimeSupport::NotCompared };
+        let is_recent = |head: u64| known.time.as_secs() < head.saturating_add(self.schedule.slot_duration);
+        if known.source == TimeSource::NewBlock && self.latest_agreed_head.is_some_and(is_recent) {
+            return TimeSupport::L1;
+        }
+        match known.compared.filter(|(_, at)| known.at.saturating_duration_since(*at) <= COMPARISON_LIFETIME) {
+            Some((TimeComparison::Agreed, _)) => TimeSupport::Quorum,
+            Some((TimeComparison::Outvoted | TimeComparison::Undecided, _)) => TimeSupport::Undecided,
+            None => TimeSupport::NotCompared,
+        }
     }
 
     /// Returns the time if an endpoint has changed its head to one that agrees with the wall clock. An unchanged head confirms
@@ -129,7 +197,12 @@ impl VerifiedClock {
         let time = heads.iter().filter_map(|head| agreed(head.timestamp.as_ref()?)).max()?;
         let is_new = Some(head) > self.latest_agreed_head || planted(Fault::OldHeadVerifies);
         self.latest_agreed_head = self.latest_agreed_head.max(Some(head));
-        Some(KnownTime { time, at: now, source: if is_new { TimeSource::NewBlock } else { TimeSource::OldBlock } })
+        Some(KnownTime {
+            time,
+            at: now,
+            source: if is_new { TimeSource::NewBlock } else { TimeSource::OldBlock },
+            compared: None,
+        })
     }
 
     /// Continues from the time `lent` of another replica, if this clock has no time of its own. `required_horizon` is
@@ -141,7 +214,7 @@ impl VerifiedClock {
         let covers_bound_duties =
             self.schedule.slot_of_next_block(lent.as_secs()) >= required_horizon || planted(Fault::BorrowsPastTime);
         if self.known.is_none() && agrees_with_clock && covers_bound_duties {
-            self.known = Some(KnownTime { time: lent, at: now, source: TimeSource::Borrowed });
+            self.known = Some(KnownTime { time: lent, at: now, source: TimeSource::Borrowed, compared: None });
         }
     }
 
@@ -187,12 +260,9 @@ impl EndpointHead {
 }
 
 impl ClockReading {
-    /// Returns the Unix time with which the times of recent limits are compared. It does not exceed the time of a running L1,
-    /// because one host whose clock has drifted ahead would otherwise demand a closing that no other replica can make.
-    fn time_for_checking_limits(&self, schedule: &Schedule) -> Option<u64> {
-        let head = self.live_head.filter(|_| self.source != TimeSource::Borrowed);
-        let latest = head.map_or(u64::MAX, |head| head.saturating_add(schedule.ethereum_slot_duration));
-        Some(self.time?.as_secs().min(latest))
+    /// Checks whether L1 or a quorum has lately confirmed the time. A refusal that rests on any other time must not be final.
+    pub fn is_confirmed(&self) -> bool {
+        self.time.is_some() && self.support >= TimeSupport::Quorum
     }
 
     /// Returns the time if it may also be used for a closing, a floor or a release. That needs a time that this process has
@@ -203,16 +273,16 @@ impl ClockReading {
         self.time.filter(|_| is_own && is_undisputed)
     }
 
+    /// Returns the next L1 block by this time. It both admits claims and checks the recent limits (safety rule R36).
+    pub(crate) fn next_block(&self, schedule: &Schedule) -> Option<NextL1Block> {
+        let time = self.time?.as_secs().saturating_add(schedule.ethereum_slot_duration);
+        Some(NextL1Block { slot: schedule.slot_at(time)?, time })
+    }
+
     /// Sets the horizon of `log` to the slot of the next L1 block, or clears it if the time is unknown. No other code admits
     /// claims based on a clock.
-    ///
-    /// Before that, it demands a closing if this time shows that a recent closing or floor was too low (safety rule R36).
     pub(crate) fn set_horizon(&self, log: &SigningLog, schedule: &Schedule) {
-        if let Some(time) = self.time_for_checking_limits(schedule) {
-            close_after_lagging_limits(log, schedule, time.saturating_add(schedule.ethereum_slot_duration));
-        }
-        let time = self.time.map(|time| time.as_secs().saturating_add(schedule.ethereum_slot_duration));
-        match time.and_then(|time| Some(NextL1Block { slot: schedule.slot_at(time)?, time })) {
+        match self.next_block(schedule) {
             Some(next_block) if self.undisputed_time().is_some() => log.set_slot_horizon(next_block),
             Some(next_block) => log.set_slot_horizon_for_claims_only(next_block),
             None => log.forget_slot_horizon(),

@@ -34,7 +34,7 @@ use crate::activity::PortActivity;
 use crate::drain::LastUse;
 use crate::standby::{NodeTimetable, Sightings};
 use expiring_map::ExpiringMap;
-pub(crate) use insert::{InsertOutcome, InsertRequest};
+pub(crate) use insert::{InsertError, InsertOutcome, InsertRequest};
 use recorder::SignatureRecorder;
 use refusal::FinalRefusal;
 pub(crate) use rollup::{SelectedRollup, UnknownRollup};
@@ -70,6 +70,8 @@ pub struct PortsContext {
     /// A function that returns the current time since the Unix epoch, from the clock that also determines the horizon and
     /// closings (safety rule R7). It returns `None` while the local clock and L1 disagree.
     pub current_time: Box<dyn Fn() -> Option<Duration> + Send + Sync>,
+    /// A function that returns true if L1 or a quorum has lately confirmed that time.
+    pub is_time_confirmed: Box<dyn Fn() -> bool + Send + Sync>,
     /// A function that returns true while this replica is draining, so that nodes should move to other replicas.
     pub draining: Box<dyn Fn() -> bool + Send + Sync>,
 }
@@ -123,6 +125,8 @@ pub(crate) enum ReplicaUnavailable {
     NoLeader,
     #[error("this replica does not know the present: its clock and L1 do not agree")]
     TimeUnknown,
+    #[error("this replica cannot judge the request, because neither L1 nor a quorum confirms its time: check its clock")]
+    TimeUnconfirmed,
     #[error("this replica is draining")]
     Draining,
 }
@@ -278,12 +282,17 @@ impl SigningService {
         }
     }
 
-    /// Refuses a duty whose slot is more than one slot before the current slot (safety rule R26).
-    fn require_timely(&self, rollup: &SelectedRollup, duty: &Duty) -> Result<(), FinalRefusal> {
+    /// Returns the refusal of a duty whose slot is more than one slot before the current slot (safety rule R26).
+    fn refusal_if_late(&self, rollup: &SelectedRollup, duty: &Duty) -> Result<Option<FinalRefusal>, ReplicaUnavailable> {
         let current = (self.parts.current_time)().and_then(|now| rollup.schedule.slot_at(now.as_secs()));
-        current
-            .filter(|current| duty.slot.saturating_add(1) < *current)
-            .map_or(Ok(()), |current| Err(FinalRefusal::slot_over(duty.slot, current)))
+        let Some(current) = current.filter(|current| duty.slot.saturating_add(1) < *current) else { return Ok(None) };
+        self.require_confirmed_time()?;
+        Ok(Some(FinalRefusal::slot_over(duty.slot, current)))
+    }
+
+    /// Checks that this replica may give a final refusal that rests on its time. Otherwise a companion must ask another replica.
+    pub(crate) fn require_confirmed_time(&self) -> Result<(), ReplicaUnavailable> {
+        if (self.parts.is_time_confirmed)() { Ok(()) } else { Err(ReplicaUnavailable::TimeUnconfirmed) }
     }
 }
 

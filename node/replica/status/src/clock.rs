@@ -17,6 +17,10 @@ pub(crate) fn warnings(chain: &ChainHandles) -> Vec<StatusWarning> {
             WarningCode::L1Missing,
             format!("L1 has not been usable since the start: this replica {effect}. See the log for the reason"),
         );
+    } else if reading.is_outvoted {
+        let message = "this host's clock is more than a slot from the time on which the other replicas agree, so this replica grants \
+                       nothing. Set the clock, and check NTP";
+        warn(WarningCode::ClockSkew, message.to_owned());
     } else if reading.source == TimeSource::Borrowed {
         let message = "L1 has not confirmed this host's clock: this replica signs with another replica's time, and cannot close \
                        slots or change attesters. Check that the L1 endpoints deliver new blocks";

@@ -136,17 +136,29 @@ fn an_endpoint_that_alternates_between_old_blocks_gives_no_undisputed_time_to_a_
 }
 
 #[test]
-fn a_clock_that_drifts_ahead_of_a_running_l1_checks_limits_by_the_time_of_l1() {
+fn a_quorum_overrules_a_time_only_while_l1_does_not_confirm_it() {
     let mut clock = TestClock::new();
-    let mut times = |wall: u64, head| {
+    clock.read(1071, &[1000]);
+    assert!(!clock.0.record_comparison(TimeComparison::Outvoted), "a minority whose time L1 confirms may be right");
+    assert_eq!(clock.read(1090, &[1012]), [Some(1090); 2]);
+    assert!(!clock.0.record_comparison(TimeComparison::Undecided));
+    assert!(clock.0.record_comparison(TimeComparison::Outvoted));
+    assert_eq!(clock.read(1102, &[1024]), [None; 2]);
+    assert_eq!(clock.read(1103, &[1100]), [Some(1103); 2]);
+}
+
+#[test]
+fn without_l1_a_time_is_confirmed_only_while_a_quorum_keeps_agreeing() {
+    let mut clock = TestClock::new();
+    let is_confirmed = |clock: &mut TestClock, wall| {
         let (wall, now) = clock.clocks(wall);
-        let reading = clock.0.read(wall, now, &[answering(head)]);
-        (reading.time.map(|time| time.as_secs()), reading.time_for_checking_limits(&SCHEDULE))
+        clock.0.read(wall, now, &[answering(1000)]).is_confirmed()
     };
-    let drifted = (1000..=2000).map(|wall| times(wall, 500 + wall / 2)).reduce(|_, later| later);
-    assert_eq!(drifted, Some((Some(2000), Some(1512))));
-    let after_outage = (2001..=2100).map(|wall| times(wall, 1500)).reduce(|_, later| later);
-    assert_eq!(after_outage, Some((Some(2100), Some(2100))), "an L1 that has stalled says nothing about the time");
+    assert_eq!([1071, 1072].map(|wall| is_confirmed(&mut clock, wall)), [true, false]);
+    clock.0.record_comparison(TimeComparison::Agreed);
+    assert_eq!([1075, 1076].map(|wall| is_confirmed(&mut clock, wall)), [true, false]);
+    clock.0.record_comparison(TimeComparison::Undecided);
+    assert!(!is_confirmed(&mut clock, 1076));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use super::classifier::StatementFault;
 use crate::client_kind::ClientKind;
 use crate::listener::{MAX_CONNECTIONS, MAX_CONNECTIONS_PER_LOGIN};
 use crate::login_keys::KeyRefusal;
-use crate::signing_service::{ReplicaUnavailable, UnknownRollup, is_unavailability};
+use crate::signing_service::{InsertError, ReplicaUnavailable, UnknownRollup, is_unavailability};
 
 /// The SQLSTATE that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: &str = "57P03";
@@ -75,6 +75,15 @@ pub(crate) enum SqlError {
     NoReplicaAnswers(String),
     #[error("{0}")]
     Protocol(&'static str),
+}
+
+impl From<InsertError> for SqlError {
+    fn from(error: InsertError) -> Self {
+        match error {
+            InsertError::Log(error) => error.into(),
+            InsertError::Unavailable(reason) => reason.into(),
+        }
+    }
 }
 
 impl SqlError {

@@ -38,8 +38,9 @@ pub(super) async fn sign(
     };
     let signed = keystore.sign_for_node(transaction, &context, &service.parts.log, &service.parts.spending).await;
     if let Err(NodeTransactionError::Spending(_)) = signed {
-        // A refusal is final for the node, so it must not rest on a state that may lack the node's duty.
+        // A refusal is final for the node, so it must not rest on a state that may lack the node's duty, or on a wrong clock.
         caught_up.map_err(SignRequestError::from)?;
+        service.require_confirmed_time().map_err(SignRequestError::from)?;
     }
     let signed = signed?;
     caller.login.iter().for_each(Login::mark_transaction_signed);

@@ -10,7 +10,7 @@ use ollin_protocol::units::SigningRoot;
 use tokio::time::sleep;
 
 use super::refusal::FinalRefusal;
-use super::{SelectedRollup, SigningService};
+use super::{ReplicaUnavailable, SelectedRollup, SigningService};
 use crate::login_keys::KeyRefusal;
 use crate::standby::{ClaimDelay, DelayStep};
 
@@ -48,6 +48,15 @@ pub(crate) enum InsertOutcome {
     Refused(FinalRefusal),
 }
 
+/// The reason why an official node's `INSERT` has no outcome.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InsertError {
+    #[error(transparent)]
+    Log(#[from] HoldError),
+    #[error(transparent)]
+    Unavailable(#[from] ReplicaUnavailable),
+}
+
 impl SigningService {
     /// Handles a node's `INSERT`, and counts the outcome. The `delay` is part of the time that the request may take.
     ///
@@ -58,7 +67,7 @@ impl SigningService {
         rollup: &SelectedRollup,
         insert: &InsertRequest,
         delay: ClaimDelay,
-    ) -> Result<InsertOutcome, HoldError> {
+    ) -> Result<InsertOutcome, InsertError> {
         self.record_insert(rollup, insert);
         self.activity.record_stated_id(insert.login.as_ref(), &insert.node);
         let inserted = self.decide(rollup, insert, delay).await?;
@@ -98,9 +107,10 @@ impl SigningService {
         rollup: &SelectedRollup,
         insert: &InsertRequest,
         delay: ClaimDelay,
-    ) -> Result<InsertOutcome, HoldError> {
+    ) -> Result<InsertOutcome, InsertError> {
         let (started, duty) = (Instant::now(), insert.duty);
-        let root = rollup.log.require_family().map_err(HoldRefusal::from)?.form(duty.kind).root(insert.hash);
+        let root =
+            rollup.log.require_family().map_err(|refusal| HoldError::Refused(refusal.into()))?.form(duty.kind).root(insert.hash);
         loop {
             let record = rollup.log.record(&duty);
             match delay.step(record.as_ref(), &insert.token, started.elapsed()) {
@@ -114,7 +124,7 @@ impl SigningService {
             let present_holder = record.as_ref().and_then(DutyRecord::held_by);
             let joins_holder = present_holder.is_some() && allows_concurrent_signers(duty.kind);
             let replaces = present_holder.filter(|_| rollup.log.allows_take_over(duty.kind)).map(|holder| holder.token.clone());
-            if let Some(inserted) = self.decide_locally(rollup, insert, root, record) {
+            if let Some(inserted) = self.decide_locally(rollup, insert, root, record)? {
                 return Ok(inserted);
             }
             let hold = if joins_holder {
@@ -140,9 +150,9 @@ impl SigningService {
                     sleep(EARLY_CLAIM_BACKOFF).await
                 }
                 Err(LogError::Refused(refusal)) => {
-                    return FinalRefusal::of(&refusal).map(InsertOutcome::Refused).ok_or(refusal.into());
+                    return FinalRefusal::of(&refusal).map(InsertOutcome::Refused).ok_or(HoldError::Refused(refusal).into());
                 }
-                Err(error) => return Err(error),
+                Err(error) => return Err(error.into()),
             }
         }
     }
@@ -158,15 +168,15 @@ impl SigningService {
         insert: &InsertRequest,
         root: SigningRoot,
         record: Option<DutyRecord>,
-    ) -> Option<InsertOutcome> {
+    ) -> Result<Option<InsertOutcome>, ReplicaUnavailable> {
         if record.as_ref().is_some_and(|record| record.root != root) {
-            return record.map(InsertOutcome::OtherRoot);
+            return Ok(record.map(InsertOutcome::OtherRoot));
         }
-        if let Err(over) = self.require_timely(rollup, &insert.duty) {
-            return Some(InsertOutcome::Refused(over));
+        if let Some(refusal) = self.refusal_if_late(rollup, &insert.duty)? {
+            return Ok(Some(InsertOutcome::Refused(refusal)));
         }
-        let record = record.filter(|_| rollup.log.refusal(&insert.duty, &root).is_none())?;
-        match record.held_by() {
+        let Some(record) = record.filter(|_| rollup.log.refusal(&insert.duty, &root).is_none()) else { return Ok(None) };
+        Ok(match record.held_by() {
             // The holder is retrying because the response to its first `INSERT` was lost.
             Some(holder) if holder.token == insert.token => None,
             _ if allows_concurrent_signers(insert.duty.kind) => None,
@@ -174,7 +184,7 @@ impl SigningService {
             Some(holder) if rollup.log.allows_take_over(insert.duty.kind) && self.is_silent(rollup, holder) => None,
             Some(_) => Some(InsertOutcome::Held(record)),
             None => None,
-        }
+        })
     }
 
     /// Returns a refusal if the official node in `hold` may not claim the duty because the slot has no room for it, or because

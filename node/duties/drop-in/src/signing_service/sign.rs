@@ -154,7 +154,9 @@ impl SigningService {
         if !message.matches_duty(&duty, self.log.require_family()?) {
             return Err(SignRequestError::OtherDuty(duty));
         }
-        self.require_timely(rollup, &duty)?;
+        if let Some(refusal) = self.refusal_if_late(rollup, &duty)? {
+            return Err(refusal.into());
+        }
         match self.grants.take(&(rollup.address, duty)).filter(|grant| rollup.log.may_return_signature(&duty, grant.root())) {
             Some(grant) => Ok(grant),
             None => Ok(rollup.log.hold(HoldRequest { duty, hash, holder: None, replaces: None }, deadline).await?),
