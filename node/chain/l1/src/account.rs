@@ -11,7 +11,7 @@ use crate::rollup_basics::RollupBasics;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionCount {
     pub count: u64,
-    /// The time of the endpoint's newest block, in Unix seconds. It shows how far the endpoint lags.
+    /// The time of the block at which the count was read, in Unix seconds. It shows how far the endpoint lags.
     pub timestamp: u64,
 }
 
@@ -21,9 +21,10 @@ impl RollupBasics {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn transaction_count(&self, account: Address) -> Result<TransactionCount, L1Error> {
-        let count =
-            async { name_call_error("eth_getTransactionCount", self.reader.provider().get_transaction_count(account).await) };
-        let (head, count) = futures::try_join!(self.head(), count)?;
+        let head = self.head().await?;
+        // Another endpoint may answer this request, and its newest block may be much older.
+        let count = self.reader.provider().get_transaction_count(account).number(head.number.get()).await;
+        let count = name_call_error("eth_getTransactionCount", count)?;
         Ok(TransactionCount { count, timestamp: head.timestamp })
     }
 
