@@ -3,6 +3,7 @@
 //! A report holds raw measurements. The receiver rates all reports by the same rule, relative to the best replica in the cluster.
 //! An L1 stall that affects every replica therefore causes no hand-over, while all replicas notice if one replica's L1 lags.
 
+mod clock;
 mod debounce;
 mod decide;
 #[cfg(test)]
@@ -28,16 +29,6 @@ const LAG_UNABLE: (u64, u64) = (4, 12_000);
 /// The free disk space, in bytes, below which a replica is degraded. Below `FREE_BYTES_UNABLE` it is unable to lead.
 const FREE_BYTES_DEGRADED: u64 = 1 << 30;
 const FREE_BYTES_UNABLE: u64 = 128 << 20;
-/// The offset from the other replicas' clocks above which a replica counts as degraded. Official peers tolerate only half a
-/// second. The limit here is higher because the offset is estimated from when each replica first sees an L1 block, which is
-/// imprecise.
-const CLOCK_DEGRADED_MS: u64 = 2_000;
-/// The lowest plausible delay between an L1 block's timestamp and the time at which a replica first sees the block. A replica
-/// that measures less has a clock that is behind.
-const TOO_EARLY_MS: i64 = -500;
-/// The offset from the other replicas' clocks above which a replica counts as unable to lead. If an L1 slot is longer than this,
-/// its length is the limit instead.
-const CLOCK_UNABLE_MS: u64 = 6_000;
 
 /// The health measurements that a replica sends to the other replicas. They contain no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +68,10 @@ pub struct HealthReport {
     /// after them in version 2 of the report message.
     #[serde(skip)]
     pub peers: Option<u16>,
+    /// The milliseconds by which the replica's clock is ahead of the receiver's. The receiver measures it, so it is not sent. It
+    /// is `None` if the measurement has failed, as it does for releases up to 0.4.0.
+    #[serde(skip)]
+    pub clock_offset_ms: Option<i64>,
 }
 
 impl HealthReport {
@@ -161,6 +156,9 @@ pub enum FitnessProblem {
     /// The replica's latest L1 block is older than another replica's.
     #[error("its L1 head is {blocks} blocks behind another replica's")]
     L1Behind { blocks: u64 },
+    /// The replica's clock is right, and it sees L1's blocks later than most replicas do.
+    #[error("its L1 blocks arrive {late_ms} ms later than the other replicas'")]
+    L1Late { late_ms: u64 },
     /// The replica's archiver has stopped because of a fault.
     #[error("its archiver is stuck")]
     ArchiverFault,
@@ -195,10 +193,11 @@ pub enum FitnessProblem {
 pub struct ClusterBaseline {
     /// The newest L1 block that any replica has seen.
     pub l1_head: Option<u64>,
-    /// The median, over all replicas, of the delay between an L1 block's timestamp and the time the replica first saw it. A
-    /// replica's deviation from this value is taken as its clock offset. It is `None` unless at least two replicas report a
-    /// delay.
+    /// The median, over all replicas, of the delay between an L1 block's timestamp and the time the replica first saw it. It is
+    /// `None` unless at least two replicas report a delay.
     pub l1_head_delay_ms: Option<i64>,
+    /// The offset of a right clock, or `None` if the measured offsets do not show which clocks are right.
+    pub clock_offset_ms: Option<i64>,
     /// The length of an L1 slot in milliseconds.
     pub l1_slot_ms: u64,
     /// The median fsync time, in milliseconds, above which a replica is degraded.
@@ -212,20 +211,15 @@ pub struct ClusterBaseline {
 impl ClusterBaseline {
     /// Computes the baseline from all available reports.
     pub fn of<'a>(reports: impl Iterator<Item = &'a HealthReport> + Clone, l1_slot_ms: u64, sync_limit_ms: u32) -> Self {
-        let mut delays: Vec<i64> = reports.clone().filter_map(|report| report.l1_head_delay_ms).collect();
-        delays.sort_unstable();
-        let middle = match delays[..] {
-            [] | [_] => None,
-            // A block cannot be seen before its timestamp. The replica with the `early` delay has a clock that is behind, so use
-            // the other replica's delay.
-            [early, late] if early < TOO_EARLY_MS && late >= TOO_EARLY_MS => Some(late),
-            // With an even count, take the lower median. Seeing a block late is more likely than having a clock that is behind.
-            _ => delays.get((delays.len() - 1) / 2).copied(),
-        };
         Self {
             has_peers: reports.clone().any(|report| report.peers > Some(0)),
+            l1_head_delay_ms: clock::usual_delay_ms(reports.clone().filter_map(|report| report.l1_head_delay_ms).collect()),
+            clock_offset_ms: reports
+                .clone()
+                .map(|report| report.clock_offset_ms)
+                .collect::<Option<_>>()
+                .and_then(clock::right_offset_ms),
             l1_head: reports.filter_map(|report| report.l1_head).max(),
-            l1_head_delay_ms: middle,
             l1_slot_ms,
             sync_limit_ms,
             only_signs: false,
@@ -250,10 +244,10 @@ impl Assessment {
         // A replica that has never read L1 can still sign with a borrowed time. One that only votes reports no endpoints.
         let has_time = report.l1_head.is_some() || (report.can_grant && report.l1_endpoints > 0);
         let worst = if reference.only_signs && has_time { FitnessClass::Degraded } else { FitnessClass::Unable };
-        let of_l1 = l1(report, reference).into_iter().chain(archiver(report, reference));
+        let of_l1 = l1(report, reference).into_iter().chain(archiver(report, reference)).chain(clock::late_l1(report, reference));
         found.extend(of_l1.map(|(class, reason)| (class.max(worst), reason)));
         found.extend(disk(report, reference));
-        found.extend(clock(report, reference));
+        found.extend(clock::wrong_clock(report, reference));
         found.extend(
             (report.peers == Some(0) && reference.has_peers).then_some((FitnessClass::Degraded, FitnessProblem::NoPeers)),
         );
@@ -333,15 +327,4 @@ fn disk(report: &HealthReport, reference: &ClusterBaseline) -> Vec<(FitnessClass
         found.push((FitnessClass::Degraded, FitnessProblem::DiskSlow { sync_ms }));
     }
     found
-}
-
-fn clock(report: &HealthReport, reference: &ClusterBaseline) -> Option<(FitnessClass, FitnessProblem)> {
-    let offset_ms = report.l1_head_delay_ms?.saturating_sub(reference.l1_head_delay_ms?);
-    let off = offset_ms.unsigned_abs();
-    let class = match off {
-        _ if off > CLOCK_UNABLE_MS.max(reference.l1_slot_ms) => FitnessClass::Unable,
-        _ if off > CLOCK_DEGRADED_MS => FitnessClass::Degraded,
-        _ => return None,
-    };
-    Some((class, FitnessProblem::Clock { offset_ms }))
 }

@@ -12,6 +12,7 @@
 //! [`check_timers`] check that Raft's timers suit the network and the disk.
 
 mod chain_handles;
+mod clock_offset;
 mod cluster_fitness;
 pub mod fitness;
 #[cfg(test)]

@@ -19,6 +19,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use crate::chain_handles::ChainHandles;
+use crate::clock_offset::exchange_wall_clocks;
 use crate::cluster_fitness::{ClusterFitness, reasons};
 use crate::fitness::{
     Assessment, ClusterBaseline, DebounceDelays, DebouncedClass, FitnessClass, HandOverDecision, HandOverHistory, HandOverInputs,
@@ -133,6 +134,7 @@ impl LeaderPolicy {
         let Some((handle, asks)) = self.remote_requests.take() else { return };
         tokio::select! {
             () = handle.serve(asks) => {}
+            () = exchange_wall_clocks(self.parts.log.clone(), self.parts.reports.clone()) => {}
             () = self.poll_until(shutdown) => {}
         }
     }

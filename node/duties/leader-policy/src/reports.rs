@@ -39,6 +39,8 @@ pub struct HealthReports {
 struct LatestReports {
     readings: HealthReport,
     others: BTreeMap<ReplicaId, (HealthReport, Instant)>,
+    /// The milliseconds by which each member's clock was ahead of this replica's in the last measurement, if it has answered.
+    clock_offsets_ms: BTreeMap<ReplicaId, i64>,
     /// The time at which another member last sent its report as a request, over a connection that it had opened to this replica.
     last_request: Option<Instant>,
 }
@@ -62,7 +64,7 @@ impl HealthReports {
     /// Creates an empty set of reports. This replica reports itself as unable to lead until `set_readings` is called.
     pub fn new(log: SigningLog) -> Self {
         let readings = HealthReport { rules: log.view().supported, ..HealthReport::default() };
-        let known = LatestReports { readings, others: BTreeMap::new(), last_request: None };
+        let known = LatestReports { readings, others: BTreeMap::new(), clock_offsets_ms: BTreeMap::new(), last_request: None };
         Self { log, known: Arc::new(Mutex::new(known)), urgent_change: Arc::default() }
     }
 
@@ -97,6 +99,12 @@ impl HealthReports {
         self.order_voters();
     }
 
+    pub(crate) fn set_clock_offsets(&self, offsets_ms: BTreeMap<ReplicaId, i64>) {
+        let mut known = self.known.lock();
+        known.others.iter_mut().for_each(|(id, (report, _))| report.clock_offset_ms = offsets_ms.get(id).copied());
+        known.clock_offsets_ms = offsets_ms;
+    }
+
     /// Returns this replica's report, as it is sent to the other members.
     pub fn own(&self) -> HealthReport {
         let LogFitness { can_grant, disk_stalled, sync, hand_overs } = self.log.leadership().condition();
@@ -104,6 +112,7 @@ impl HealthReports {
         HealthReport {
             can_grant: can_grant && readings.can_grant,
             disk_stalled,
+            clock_offset_ms: Some(0),
             sync_ms: sync.map(|sync| u32::try_from(sync.as_millis()).unwrap_or(u32::MAX)),
             hand_overs_ms: hand_overs.into_iter().map(millis).collect(),
             ..readings
@@ -167,6 +176,7 @@ impl HealthReports {
             return tracing::debug!(%from, "cannot decode a health report");
         };
         report.hand_overs_ms.truncate(HealthReport::MAX_HAND_OVERS);
+        report.clock_offset_ms = self.known.lock().clock_offsets_ms.get(&from).copied();
         self.known.lock().others.insert(from, (report, runtime::now()));
         self.order_voters();
     }

@@ -15,6 +15,7 @@ fn well() -> HealthReport {
         l1_endpoints_up: 2,
         l1_head: Some(100),
         l1_head_delay_ms: Some(300),
+        clock_offset_ms: None,
         archiver_block: Some(100),
         disk_free: Some(50 << 30),
         sync_ms: Some(3),
@@ -26,6 +27,7 @@ fn reference() -> ClusterBaseline {
     ClusterBaseline {
         l1_head: Some(100),
         l1_head_delay_ms: Some(300),
+        clock_offset_ms: None,
         l1_slot_ms: 12_000,
         sync_limit_ms: 100,
         only_signs: false,
