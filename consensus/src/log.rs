@@ -32,6 +32,7 @@ pub(crate) mod writer;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
@@ -103,6 +104,8 @@ struct Inner {
     role: channel::Receiver<Role>,
     writer: Arc<CommandWriter>,
     horizon: Arc<ClaimHorizon>,
+    /// True while a recent limit seems too low, and no closing has been demanded yet (safety rule R36).
+    has_suspect_limit: AtomicBool,
     unknown_attesters: UnknownAttesterQueue,
     enlistment: Enlistment,
     /// The queue of membership changes and other requests that only the leader executes. One task handles them, one at a time.

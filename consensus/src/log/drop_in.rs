@@ -1,6 +1,7 @@
 //! The signing log's interface for official nodes. It works on any full replica, and relays writes to the leader.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
@@ -65,6 +66,9 @@ pub enum NotReadyReason {
     /// The replica is still in its roll call, and does not know yet whether it has lost log entries (safety rule R6).
     #[error("this replica is recovering")]
     Recovering,
+    /// Slots that are open may have to be closed (safety rule R36).
+    #[error("a recent closing or floor seems too low by this replica's clock: compare the replicas' clocks")]
+    SuspectLimit,
     /// The cluster has not been created yet.
     #[error("the cluster is not created")]
     Sealed,
@@ -125,7 +129,7 @@ impl DropIn {
     /// Checks that this replica may answer official nodes from its own state.
     ///
     /// # Errors
-    /// [`NotReadyReason`] if the replica is halted or recovering, or if the cluster is not created.
+    /// [`NotReadyReason`].
     pub fn ready(&self) -> Result<(), NotReadyReason> {
         let inner = &self.log.inner;
         if inner.shared.halt.is_halted() {
@@ -133,6 +137,9 @@ impl DropIn {
         }
         if inner.shared.recovery.status() == RecoveryStatus::Recovering {
             return Err(NotReadyReason::Recovering);
+        }
+        if inner.has_suspect_limit.load(Ordering::SeqCst) {
+            return Err(NotReadyReason::SuspectLimit);
         }
         if inner.state.read().guard().phase() == SetupPhase::Open { Ok(()) } else { Err(NotReadyReason::Sealed) }
     }

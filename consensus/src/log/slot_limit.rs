@@ -1,6 +1,7 @@
 //! The one source of the slot of every closing, floor and release (safety rule R7), and the record by which a limit that was
 //! computed from a lagging time is made again (safety rule R36).
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use ollin_guard::{SetupPhase, Usage};
@@ -83,6 +84,11 @@ impl SigningLog {
     /// otherwise be sent with any demand, and keep the leader from closing slots.
     pub fn forget_unconfirmed_slots(&self) {
         self.inner.shared.recovery.demands().forget_horizons();
+    }
+
+    /// Records whether a recent limit seems too low while no closing is demanded yet. This replica serves no official node then.
+    pub fn set_has_suspect_limit(&self, has_suspect_limit: bool) {
+        self.inner.has_suspect_limit.store(has_suspect_limit, Ordering::SeqCst);
     }
 
     /// Checks whether a closing of `slot`, which does not include the look-ahead, would close anything. Before the cluster is

@@ -313,6 +313,7 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         role: role_seen,
         writer: Arc::new(writer),
         horizon,
+        has_suspect_limit: AtomicBool::new(false),
         unknown_attesters: UnknownAttesterQueue::default(),
         enlistment,
         leader_requests: orders,

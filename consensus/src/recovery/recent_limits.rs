@@ -59,7 +59,7 @@ impl RecentLimits {
         !self.covers(limit.next_block_time, limit.computed_at_ms(uptime)) && self.add(&[limit], uptime)
     }
 
-    /// Replaces the ages of known limits, and returns true if there were any.
+    /// Stores `limits` with the given ages, even if they had expired. Returns true unless `limits` is empty.
     pub(crate) fn set_ages(&mut self, limits: &[RecentLimit], uptime: Duration) -> bool {
         for limit in limits {
             self.expired.remove(&limit.key());

@@ -65,6 +65,7 @@ impl CloseDemands {
         self.highest_horizon.fetch_max(slot.get(), Ordering::Relaxed);
     }
 
+    /// Forgets the slots that have begun only by this replica's own clock.
     pub(crate) fn forget_horizons(&self) {
         self.highest_horizon.store(0, Ordering::Relaxed);
     }

@@ -1,5 +1,5 @@
 //! Compares this replica's time, and the age of a limit, with what the other replicas report (safety rule R36). Only a quorum
-//! overrules a replica, so one host with wrong clocks changes nothing at the others. This module does no IO.
+//! overrules a replica. This module does no IO.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,8 +23,10 @@ pub(crate) struct ReportedDuration {
 /// The result of comparing this replica's time with those of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimeComparison {
-    /// This replica forms a quorum with those whose times are within a slot of its own.
+    /// This replica forms a quorum with those whose times are within half a slot of its own.
     Agreed,
+    /// A quorum agrees on a time that is more than half a slot from this replica's.
+    Disputed,
     /// A quorum agrees on a time that is more than a slot from this replica's.
     Outvoted,
     /// No quorum has agreed on any time.
@@ -44,15 +46,18 @@ pub(crate) fn compare_times(
     slot: Duration,
     is_quorum: IsQuorum<'_>,
 ) -> TimeComparison {
-    let (near, far): (Vec<ReportedDuration>, Vec<ReportedDuration>) =
-        others.iter().chain([&own]).partition(|other| own.distance(other) <= slot);
-    let has_quorum = |one: &ReportedDuration| is_quorum(&replicas(far.iter().filter(|other| one.distance(other) <= slot)));
-    if is_quorum(&replicas(near.iter())) {
-        TimeComparison::Agreed
-    } else if far.iter().any(has_quorum) {
-        TimeComparison::Outvoted
-    } else {
-        TimeComparison::Undecided
+    let has_quorum = |one: &ReportedDuration, among: &[ReportedDuration]| {
+        is_quorum(&replicas(among.iter().filter(|other| one.distance(other) <= slot / 2).chain([one])))
+    };
+    let has_quorum_beyond = |distance: Duration| {
+        let far: Vec<_> = others.iter().copied().filter(|other| own.distance(other) > distance).collect();
+        far.iter().any(|one| has_quorum(one, &far))
+    };
+    match () {
+        () if has_quorum(&own, others) => TimeComparison::Agreed,
+        () if has_quorum_beyond(slot) => TimeComparison::Outvoted,
+        () if has_quorum_beyond(slot / 2) => TimeComparison::Disputed,
+        () => TimeComparison::Undecided,
     }
 }
 
@@ -71,7 +76,7 @@ fn replicas<'a>(reports: impl Iterator<Item = &'a ReportedDuration>) -> BTreeSet
 
 #[cfg(test)]
 mod tests {
-    use super::TimeComparison::{Agreed, Outvoted, Undecided};
+    use super::TimeComparison::{Agreed, Disputed, Outvoted, Undecided};
     use super::*;
 
     /// Returns the reports of the replicas 2, 3 and so on, whose requests have taken a second.
@@ -91,7 +96,8 @@ mod tests {
         let compare =
             |others: &[u64], quorum| compare_times(own, &reports(others), Duration::from_secs(72), &|set| set.len() >= quorum);
         assert_eq!([compare(&[926, 900], 2), compare(&[1073, 1100], 2)], [Outvoted; 2]);
-        assert_eq!([compare(&[927, 900], 2), compare(&[1072], 2), compare(&[], 1)], [Agreed; 3]);
+        assert_eq!([compare(&[927, 900], 2), compare(&[1037, 1040], 2)], [Disputed; 2]);
+        assert_eq!([compare(&[963, 900], 2), compare(&[1036], 2), compare(&[], 1)], [Agreed; 3]);
         assert_eq!([compare(&[900], 2), compare(&[900, 1100], 2), compare(&[900, 900, 1000], 3)], [Undecided; 3]);
     }
 

@@ -110,8 +110,10 @@ impl HorizonUpdater {
         if let Some(next_block) = reading.next_block(&schedule).filter(|_| reading.support == TimeSupport::L1) {
             self.log.confirm_begun_slot(next_block.slot);
         }
-        if !self.limit_check.lock().admits_claims(&self.log, &schedule, &reading) {
-            reading = ClockReading { time: None, doubts_limit: true, ..reading };
+        let has_suspect_limit = !self.limit_check.lock().check_and_demand(&self.log, &schedule, &reading);
+        self.log.set_has_suspect_limit(has_suspect_limit);
+        if has_suspect_limit {
+            reading.withheld_time = reading.time.take();
         }
         reading.set_horizon(&self.log, &schedule);
         self.sources.pass_over(if reading.time.is_some() { &reading.endpoints_ahead } else { &[] });
@@ -161,7 +163,7 @@ impl HorizonUpdater {
             None if now.is_outvoted => {
                 tracing::warn!("this host's clock is more than a slot from a quorum's: no claims until it is set")
             }
-            None if now.doubts_limit => {
+            None if now.withheld_time.is_some() => {
                 tracing::warn!("a recent closing or floor seems too low: no claims until that is checked")
             }
             None => tracing::warn!("clock and L1 are more than a slot apart: no claims until they agree again"),

@@ -5,11 +5,11 @@
 //!
 //! A right limit also seems to have lagged to a host whose clock has drifted ahead, or whose machine was paused. A closing costs
 //! all keys some slots, so a replica compares its time and the limit's age with the other replicas before it demands one. It
-//! admits no claim meanwhile.
+//! neither admits a claim nor signs meanwhile.
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{RecentLimit, SigningLog, runtime};
+use ollin_consensus::{MemberKind, RecentLimit, SigningLog, runtime};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
@@ -27,37 +27,57 @@ const AGE_COMPARISON_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct LimitCheck {
     /// The moment since which a limit has seemed too low.
     too_low_since: Option<Instant>,
+    /// The time that L1 has confirmed and by which a limit seems too low, with its moment. It outlasts the confirmation, so that
+    /// the other replicas cannot outvote it before the closing is demanded.
+    confirmed_time: Option<(Duration, Instant)>,
     /// The moment of the last requests for the limits' ages that a quorum has answered.
     pub(crate) ages_compared_at: Option<Instant>,
 }
 
 impl LimitCheck {
-    /// Checks whether claims may be admitted by the time of `reading`. They may if no recent limit is too low by that time, or if
-    /// this call has demanded a closing, which holds back all grants.
-    pub(crate) fn admits_claims(&mut self, log: &SigningLog, schedule: &Schedule, reading: &ClockReading) -> bool {
-        let Some(next_block) = reading.next_block(schedule) else { return true };
+    /// Demands a closing if a recent limit is too low by the time of `reading`. Returns false while that demand has to wait.
+    /// Otherwise claims may be admitted by that time, because a demand holds back all grants.
+    pub(crate) fn check_and_demand(&mut self, log: &SigningLog, schedule: &Schedule, reading: &ClockReading) -> bool {
         if planted(Fault::LaggingLimitKept) || planted(Fault::LimitsUncheckedWithoutL1) && reading.support != TimeSupport::L1 {
             return true;
         }
-        let needed =
-            recent_limits(log, schedule).iter().filter_map(|limit| corrected_slot(limit, schedule, next_block.time)).max();
-        let Some(slot) = needed.filter(|slot| log.needs_closing(*slot)) else {
+        let now = runtime::now();
+        let limits = recent_limits(log, schedule);
+        let slot_to_close = |time: Duration| {
+            limits.iter().filter_map(|limit| corrected_slot(limit, schedule, time)).max().filter(|slot| log.needs_closing(*slot))
+        };
+        let confirmed_earlier = self.confirmed_time.map(|(time, at)| time.saturating_add(now.saturating_duration_since(at)));
+        let confirmed = reading.time.filter(|_| reading.support == TimeSupport::L1).max(confirmed_earlier);
+        let by_confirmed = confirmed.and_then(slot_to_close).map(|slot| (slot, TimeSupport::L1));
+        self.confirmed_time = by_confirmed.and(confirmed).map(|time| (time, now));
+        let by_reading = reading.time.and_then(slot_to_close).map(|slot| (slot, reading.support));
+        let Some((needed, _)) = by_confirmed.max(by_reading) else {
             self.too_low_since = None;
             return true;
         };
-        let may_demand = self.may_demand(reading.support, runtime::now());
-        if may_demand {
-            log.demand_closing_of(slot);
+        if self.awaits_ages(now) && can_be_overruled(log) {
+            return false;
         }
-        may_demand
+        let Some((slot, _)) = by_confirmed.max(by_reading.filter(|(_, support)| *support > TimeSupport::Unsupported)) else {
+            return false;
+        };
+        log.demand_closing_of(slot);
+        slot == needed
     }
 
-    /// Records that a limit seems too low, and checks whether the other replicas have had the chance to contradict that.
-    fn may_demand(&mut self, support: TimeSupport, now: Instant) -> bool {
+    /// Records that a limit seems too low, and checks whether the other replicas still have time to correct its age.
+    fn awaits_ages(&mut self, now: Instant) -> bool {
         let since = *self.too_low_since.get_or_insert(now);
-        let trusts_ages = self.ages_compared_at >= Some(since) || now.saturating_duration_since(since) >= AGE_COMPARISON_TIMEOUT;
-        trusts_ages && support > TimeSupport::NotCompared
+        self.ages_compared_at < Some(since) && now.saturating_duration_since(since) < AGE_COMPARISON_TIMEOUT
     }
+}
+
+/// Checks whether the other full replicas form a quorum. A witness knows no limits.
+fn can_be_overruled(log: &SigningLog) -> bool {
+    let members = log.leadership().members().into_iter();
+    log.is_quorum(
+        &members.filter(|member| member.kind == MemberKind::Full && member.id != log.replica()).map(|member| member.id).collect(),
+    )
 }
 
 /// Returns the limits whose slots may still be claimed on any rollup. `schedule` is that of the cluster's first rollup.
@@ -72,8 +92,8 @@ pub(crate) fn max_limit_age(log: &SigningLog, schedule: &Schedule) -> Duration {
 }
 
 /// Returns the slot that `limit` should have had, or `None` if its time lagged by at most the one slot that every limit adds.
-fn corrected_slot(limit: &RecentLimit, schedule: &Schedule, next_block_time: u64) -> Option<Slot> {
-    let corrected_time = next_block_time.saturating_sub(limit.age.as_secs());
+fn corrected_slot(limit: &RecentLimit, schedule: &Schedule, now: Duration) -> Option<Slot> {
+    let corrected_time = now.saturating_sub(limit.age).as_secs().saturating_add(schedule.ethereum_slot_duration);
     let has_lagged = corrected_time > limit.next_block_time.saturating_add(schedule.slot_duration);
     Some(schedule.slot_at(corrected_time).filter(|_| has_lagged)?.saturating_add(1))
 }
@@ -86,18 +106,17 @@ mod tests {
     fn a_demand_waits_for_a_new_comparison_of_the_ages_but_not_for_ever() {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
-        let mut check = LimitCheck { ages_compared_at: Some(start), too_low_since: None };
-        assert_eq!([10, 2_009, 2_010].map(|ms| check.may_demand(TimeSupport::L1, after(ms))), [false, false, true]);
+        let mut check = LimitCheck { ages_compared_at: Some(start), ..LimitCheck::default() };
+        assert_eq!([10, 2_009, 2_010].map(|ms| check.awaits_ages(after(ms))), [true, true, false]);
         check.ages_compared_at = Some(after(20));
-        assert!(check.may_demand(TimeSupport::Undecided, after(30)));
-        assert!(!check.may_demand(TimeSupport::NotCompared, after(9_000)), "nobody has checked this time");
+        assert!(!check.awaits_ages(after(30)));
     }
 
     #[test]
     fn a_limit_is_corrected_only_if_its_time_lagged_by_more_than_a_slot() {
         let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
         let limit = RecentLimit { next_block_time: 720, id: None, age: Duration::from_secs(100) };
-        let corrected = |next_block_time| corrected_slot(&limit, &schedule, next_block_time).map(Slot::get);
-        assert_eq!([0, 820, 892, 893, 7_300].map(corrected), [None, None, None, Some(12), Some(101)]);
+        let corrected = |now| corrected_slot(&limit, &schedule, Duration::from_secs(now)).map(Slot::get);
+        assert_eq!([0, 808, 880, 881, 7_288].map(corrected), [None, None, None, Some(12), Some(101)]);
     }
 }

@@ -16,7 +16,7 @@ use crate::comparison::ReportedDuration;
 use crate::horizon::HorizonUpdater;
 
 /// The service between replicas. A request is a random number. The response repeats it, and adds the time since the Unix epoch if
-/// the replica has a time that admits claims. That time may itself be borrowed.
+/// the replica has a time. That time may itself be borrowed.
 const TIME: Service = Service { number: 8, version: 1, audience: Audience::FullMembers, queue: 16 };
 /// The time after which a response is discarded, because the time in it would be too old.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -48,8 +48,10 @@ pub(crate) async fn exchange_time(horizon: &HorizonUpdater, lacks_confirmation: 
 async fn lend(horizon: &HorizonUpdater, mut requests: mpsc::Receiver<ServiceRequest>) {
     while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
         if let Some(nonce) = TIME.decode::<u64>(&bytes) {
+            // Replicas that all doubt a limit must still find that their times agree. A borrower checks the limits itself.
+            let reading = horizon.read();
             // An error only means that the other replica has stopped waiting.
-            drop(reply.send(TIME.encode(&(nonce, horizon.advance()))));
+            drop(reply.send(TIME.encode(&(nonce, reading.time.or(reading.withheld_time)))));
         }
     }
 }

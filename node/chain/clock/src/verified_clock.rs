@@ -57,9 +57,9 @@ pub enum TimeSource {
 /// The recent evidence that this host's clocks have not drifted since the time was verified. The weakest comes first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TimeSupport {
-    /// L1 does not confirm the time, and no other replica has answered lately.
+    /// Nothing confirms the time. Either no other replica has answered lately, or a quorum disputes it.
     #[default]
-    NotCompared,
+    Unsupported,
     /// Another replica has answered, but no quorum agrees on any time.
     Undecided,
     /// A quorum agrees with the time.
@@ -78,8 +78,8 @@ pub struct ClockReading {
     pub endpoints_ahead: Vec<usize>,
     /// True if the time is unknown because a quorum agrees on another.
     pub is_outvoted: bool,
-    /// True if the time is held back because a recent limit is too low by it, and no closing has been demanded yet.
-    pub(crate) doubts_limit: bool,
+    /// The clock's time while it admits no claims, because a recent limit seems too low and no closing has been demanded yet.
+    pub(crate) withheld_time: Option<Duration>,
     pub(crate) support: TimeSupport,
 }
 
@@ -160,7 +160,7 @@ impl VerifiedClock {
             source,
             endpoints_ahead,
             is_outvoted: self.is_outvoted,
-            doubts_limit: false,
+            withheld_time: None,
             support: self.support(),
         }
     }
@@ -176,15 +176,16 @@ impl VerifiedClock {
     }
 
     fn support(&self) -> TimeSupport {
-        let Some(known) = self.known else { return TimeSupport::NotCompared };
+        let Some(known) = self.known else { return TimeSupport::Unsupported };
         let is_recent = |head: u64| known.time.as_secs() < head.saturating_add(self.schedule.slot_duration);
         if known.source == TimeSource::NewBlock && self.latest_agreed_head.is_some_and(is_recent) {
             return TimeSupport::L1;
         }
         match known.compared.filter(|(_, at)| known.at.saturating_duration_since(*at) <= COMPARISON_LIFETIME) {
             Some((TimeComparison::Agreed, _)) => TimeSupport::Quorum,
-            Some((TimeComparison::Outvoted | TimeComparison::Undecided, _)) => TimeSupport::Undecided,
-            None => TimeSupport::NotCompared,
+            Some((TimeComparison::Undecided, _)) => TimeSupport::Undecided,
+            Some(_) if planted(Fault::OutvotedTimeKept) => TimeSupport::Undecided,
+            Some(_) | None => TimeSupport::Unsupported,
         }
     }
 
@@ -265,6 +266,11 @@ impl ClockReading {
         self.time.is_some() && self.support >= TimeSupport::Quorum
     }
 
+    /// Checks whether a leader with this reading could grant claims. While a closing is pending, it must close the slots first.
+    pub fn allows_grants(&self, log: &SigningLog) -> bool {
+        if log.awaits_closing() { self.undisputed_time().is_some() } else { self.time.is_some() }
+    }
+
     /// Returns the time if it may also be used for a closing, a floor or a release. That needs a time that this process has
     /// verified with a new L1 block, and that no endpoint is ahead of.
     pub fn undisputed_time(&self) -> Option<Duration> {
@@ -273,7 +279,6 @@ impl ClockReading {
         self.time.filter(|_| is_own && is_undisputed)
     }
 
-    /// Returns the next L1 block by this time. It both admits claims and checks the recent limits (safety rule R36).
     pub(crate) fn next_block(&self, schedule: &Schedule) -> Option<NextL1Block> {
         let time = self.time?.as_secs().saturating_add(schedule.ethereum_slot_duration);
         Some(NextL1Block { slot: schedule.slot_at(time)?, time })

@@ -123,7 +123,7 @@ pub(crate) enum ReplicaUnavailable {
     Log(#[from] NotReadyReason),
     #[error("this replica hears no leader")]
     NoLeader,
-    #[error("this replica does not know the present: its clock and L1 do not agree")]
+    #[error("this replica does not know the present: its clock disagrees with L1 or with a quorum")]
     TimeUnknown,
     #[error("this replica cannot judge the request, because neither L1 nor a quorum confirms its time: check its clock")]
     TimeUnconfirmed,

@@ -218,7 +218,7 @@ impl ClusterBaseline {
                 .clone()
                 .map(|report| report.clock_offset_ms)
                 .collect::<Option<_>>()
-                .and_then(clock::right_offset_ms),
+                .and_then(clock::majority_offset_ms),
             l1_head: reports.filter_map(|report| report.l1_head).max(),
             l1_slot_ms,
             sync_limit_ms,

@@ -63,12 +63,9 @@ impl HealthCollector {
         }
         let (endpoints, l1_head) = (chain.rollup.endpoints(), head.map(|head| head.number.get()));
         let count = |number: usize| u16::try_from(number).unwrap_or(u16::MAX);
-        // While a closing is pending, a leader can grant only if its time is undisputed, because it must close the slots first.
-        let clock = chain.horizon.read();
-        let needed_time = if self.log.awaits_closing() { clock.undisputed_time() } else { clock.time };
         HealthReport {
             // For a replica that builds blocks, a missing L1 head is reported as a separate problem, so it does not count here.
-            can_grant: (head.is_none() && view.is_some()) || needed_time.is_some(),
+            can_grant: (head.is_none() && view.is_some()) || chain.horizon.read().allows_grants(&self.log),
             signs: SigningFaults::of(&self.log, chain).signs(),
             l1_endpoints: count(endpoints.len()),
             l1_endpoints_up: count(endpoints.iter().filter(|endpoint| endpoint.healthy).count()),

@@ -29,7 +29,7 @@ pub(super) fn usual_delay_ms(mut delays: Vec<i64>) -> Option<i64> {
 }
 
 /// Returns the median of the clocks' offsets, if most clocks agree with it.
-pub(super) fn right_offset_ms(mut offsets: Vec<i64>) -> Option<i64> {
+pub(super) fn majority_offset_ms(mut offsets: Vec<i64>) -> Option<i64> {
     offsets.sort_unstable();
     let median = *offsets.get(offsets.len() / 2)?;
     let agreeing = offsets.iter().filter(|offset| offset.abs_diff(median) <= CLOCK_DEGRADED_MS).count();
