@@ -12,10 +12,11 @@ mod watchdog;
 mod witness;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ollin_link::Lane;
+use ollin_link::{Lane, transfer_timeout};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, watch};
@@ -145,6 +146,29 @@ impl Leadership {
     /// that a fitter replica can win.
     pub fn set_campaigns(&self, campaigns: bool) {
         self.inner.shared.recovery.set_campaigns(&self.inner.raft, campaigns);
+    }
+
+    /// Returns the indexes of the entries in this replica's log that are not known to be committed.
+    pub fn uncommitted_entries(&self) -> Range<u64> {
+        let metrics = self.metrics();
+        let next = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
+        next(metrics.cluster_committed.map(|id| id.index))..next(metrics.last_log_index)
+    }
+
+    /// Returns the time that the latest entries may need to reach a voter, which grows with their size.
+    pub fn append_timeout(&self) -> Duration {
+        let voters = self.metrics().membership_config.voter_ids().collect::<Vec<_>>();
+        voters
+            .into_iter()
+            .filter_map(|voter| self.inner.shared.contacts.append_timeout(voter))
+            .min()
+            .unwrap_or_else(|| transfer_timeout(0))
+    }
+
+    /// Returns the leader if this replica has relayed requests to it for `timeout` without any response.
+    pub fn unresponsive_leader(&self, timeout: Duration) -> Option<ReplicaId> {
+        let shared = &self.inner.shared;
+        shared.name(self.metrics().current_leader.filter(|leader| shared.contacts.relay_wait(*leader) >= Some(timeout))?)
     }
 
     /// Returns the time since the last frame from the leader, or `None` if this replica leads. Returns `Duration::MAX` if no

@@ -185,6 +185,12 @@ faults! {
     OutvotedTimeKept = "outvoted-time-kept",
     /// a replica whose machine was paused makes a recent closing or floor younger at the other replicas
     LimitMadeYounger = "limit-made-younger",
+    /// a replica refuses a claim for good by a time that neither L1 nor a quorum confirms
+    RefusesByUnconfirmedTime = "refuses-by-unconfirmed-time",
+    /// a leader stays although its followers cannot reach it
+    UnreachedLeaderStays = "unreached-leader-stays",
+    /// a leader stays although its entries do not commit
+    StuckLeaderStays = "stuck-leader-stays",
 
     /// a second process with the same Raft id is accepted while the first process is still running
     SecondProcessServed = "second-process-served",

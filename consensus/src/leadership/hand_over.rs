@@ -20,6 +20,10 @@ const MIN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time to wait for a new leader to be elected after a failed hand-over.
 const REELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The number of leases for which a leader that has given way does not campaign. It must campaign in the end, because it may hold
+/// the only log that can win.
+const ABSTENTION_LEASES: u32 = 6;
+
 /// The result of a successful hand-over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HandedOver {
@@ -63,6 +67,16 @@ impl Leadership {
         self.hand_over(to).await
     }
 
+    /// Gives up leadership because this replica's work does not get done, and records the time as [`Self::hand_over_by_fitness`]
+    /// does. The transfer to `to` may need the path that is broken. If it fails, the others elect a leader among themselves.
+    ///
+    /// # Errors
+    /// `HandOverError`, as from [`Self::hand_over`].
+    pub async fn give_way(&self, to: ReplicaId) -> Result<HandedOver, HandOverError> {
+        self.note_hand_over();
+        self.transfer(to, Some(REELECTION_TIMEOUT.max(self.inner.lease * ABSTENTION_LEASES))).await
+    }
+
     /// Hands leadership over to `to`, and waits a bounded time until another replica leads.
     ///
     /// Once a transfer is triggered, openraft's leader stops proposing and sending heartbeats for the rest of its term. A failed
@@ -72,6 +86,11 @@ impl Leadership {
     /// # Errors
     /// [`HandOverError`].
     pub async fn hand_over(&self, to: ReplicaId) -> Result<HandedOver, HandOverError> {
+        self.transfer(to, None).await
+    }
+
+    /// Transfers leadership. After a failed transfer, this replica waits for another leader for `abstention` before it campaigns.
+    async fn transfer(&self, to: ReplicaId, abstention: Option<Duration>) -> Result<HandedOver, HandOverError> {
         let _turn = self.turn.lock().await;
         let started = runtime::now();
         let metrics = self.metrics();
@@ -91,7 +110,15 @@ impl Leadership {
         let pause = self.inner.shared.recovery.pause_campaigns(&self.inner.raft);
         self.inner.raft.trigger().transfer_leader(id).await.map_err(|error| halted(&error))?;
         let wait = MIN_TRANSFER_TIMEOUT.max(self.inner.lease * 2);
-        if let Some(leader) = self.another_leader(wait).await {
+        let mut successor = self.another_leader(wait).await;
+        if successor.is_none() {
+            tracing::warn!(%to, "leadership was not taken over in time: an election is held");
+            self.step_down(id, metrics.current_term).await;
+            if let Some(abstention) = abstention {
+                successor = self.another_leader(abstention).await;
+            }
+        }
+        if let Some(leader) = successor {
             // This replica's published role is updated a moment later. Wait for that, so that callers do not see it as the active
             // leader after this returns.
             let mut role = self.inner.role.clone();
@@ -103,8 +130,6 @@ impl Leadership {
             tracing::info!(%to, took_ms = took.as_millis(), "leadership handed over");
             return Ok(HandedOver { to, took });
         }
-        tracing::warn!(%to, "leadership was not taken over in time: an election is held");
-        self.step_down(id, metrics.current_term).await;
         drop(pause);
         let leader = self.any_leader(REELECTION_TIMEOUT, metrics.current_term).await.and_then(|id| self.name(id));
         Err(HandOverRefusal::NotTaken { to, waited_ms: runtime::elapsed_ms(started), leader }.into())

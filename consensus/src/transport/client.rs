@@ -65,14 +65,13 @@ impl TransportClient {
     }
 
     /// Sends a service's envelope to a member and returns the response bytes. Unlike a frame of the signing log, the response
-    /// does not report the member's log position, and so does not count as contact with that member.
-    pub(crate) async fn send_envelope(&self, name: ReplicaId, frame: Bytes, wait: Duration) -> Result<Bytes, WireError> {
+    /// does not report the member's log position, and so does not count as contact with that member. The caller must apply a
+    /// timeout.
+    pub(crate) async fn send_envelope(&self, name: ReplicaId, lane: Option<Lane>, frame: Bytes) -> Result<Bytes, WireError> {
         let member = self.shared.id(name).and_then(|id| self.shared.member(id));
         let Member { address, fingerprint, .. } =
             member.ok_or_else(|| WireError::Unreachable { reason: "not a member".to_owned() })?;
-        let outgoing = WireRequest { name, address, fingerprint, lane: Some(Lane::Link), route: WireRoute::Envelope, frame };
-        let late = |_| WireError::Broken { reason: format!("none within {} ms", wait.as_millis()) };
-        timeout(wait, self.wire.carry(outgoing)).await.map_err(late)?
+        self.wire.carry(WireRequest { name, address, fingerprint, lane, route: WireRoute::Envelope, frame }).await
     }
 
     /// Sends `Hello` over a new connection to whichever process listens at a member's address.

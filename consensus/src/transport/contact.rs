@@ -2,6 +2,7 @@
 //! incoming frames, because a port may be blocked in one direction only.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,6 +13,9 @@ use crate::primitives::release_info::ReleaseInfo;
 use crate::primitives::sample::Samples;
 use crate::runtime;
 
+/// The gap between relayed requests up to which they count as one wait.
+const MAX_RELAY_GAP: Duration = Duration::from_secs(1);
+
 /// The contact statistics for each member. The lock is held for one lookup or update.
 #[derive(Clone, Default)]
 pub(crate) struct Contacts(Arc<Mutex<BTreeMap<RaftId, Contact>>>);
@@ -20,6 +24,10 @@ pub(crate) struct Contacts(Arc<Mutex<BTreeMap<RaftId, Contact>>>);
 struct Contact {
     answered: Option<Instant>,
     appended: Option<Instant>,
+    /// The time since which relayed requests have waited without any response, up to the deadline of the latest one.
+    unanswered_relays: Option<Range<Instant>>,
+    /// The timeout of the latest append with entries, which grows with their size.
+    append_timeout: Option<Duration>,
     round_trips: Samples,
     /// The Ollin release that the member runs, with the boot nonce of the process that reported it. The nonce is kept because the
     /// member may run a different release after a restart.
@@ -38,6 +46,32 @@ impl Contacts {
     /// Returns the time since this replica last accepted entries or a heartbeat from `member`.
     pub(crate) fn last_append(&self, member: RaftId) -> Option<Duration> {
         self.0.lock().get(&member)?.appended.map(runtime::elapsed)
+    }
+
+    pub(super) fn note_append_timeout(&self, member: RaftId, timeout: Duration) {
+        self.0.lock().entry(member).or_default().append_timeout = Some(timeout);
+    }
+
+    pub(crate) fn append_timeout(&self, member: RaftId) -> Option<Duration> {
+        self.0.lock().get(&member)?.append_timeout
+    }
+
+    pub(crate) fn note_relay_sent(&self, leader: RaftId, deadline: Instant) {
+        let now = runtime::now();
+        let mut contacts = self.0.lock();
+        let relays = &mut contacts.entry(leader).or_default().unanswered_relays;
+        let earlier = relays.take().filter(|relays| now < relays.end + MAX_RELAY_GAP).unwrap_or(now..deadline);
+        *relays = Some(earlier.start..earlier.end.max(deadline));
+    }
+
+    pub(crate) fn end_relay_wait(&self, leader: RaftId) {
+        self.0.lock().entry(leader).or_default().unanswered_relays = None;
+    }
+
+    /// Returns for how long requests have been relayed to `leader` without any response.
+    pub(crate) fn relay_wait(&self, leader: RaftId) -> Option<Duration> {
+        let relays = self.0.lock().get(&leader)?.unanswered_relays.clone()?;
+        (runtime::now() < relays.end + MAX_RELAY_GAP).then(|| runtime::elapsed(relays.start))
     }
 
     pub(super) fn note_round_trip(&self, member: RaftId, took: Duration) {

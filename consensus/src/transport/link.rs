@@ -11,6 +11,7 @@ use super::client::{TransportCallError, TransportClient};
 use super::frame::{FrameRefusal, FrameRequest, FrameResponse};
 use super::inline::{ASKS, DRAFTS, InlineMessage, REPORTS};
 use super::peers::TransportState;
+use crate::runtime::timeout;
 
 /// The time without contact after which a replica is left out of `ServiceLink::replicas`, because a request to it would probably
 /// time out.
@@ -59,9 +60,10 @@ impl ServiceLink {
     /// [`LinkError`], at the latest after `wait`.
     pub async fn ask(&self, replica: ReplicaId, message: &[u8], wait: Duration) -> Result<Bytes, LinkError> {
         let Some(request) = self.in_frame(message) else {
-            let (cluster, message) = (self.shared.me.cluster, Bytes::copy_from_slice(message));
-            let envelope = ServiceEnvelope { cluster, service: self.service.number, message };
-            return Ok(self.client.send_envelope(replica, envelope.encode(), wait).await?);
+            return self
+                .ask_on(Some(Lane::Link), replica, message, wait)
+                .await
+                .unwrap_or_else(|| Err(LinkError::Unknown { reason: format!("none within {} ms", wait.as_millis()) }));
         };
         let id = self
             .shared
@@ -73,6 +75,20 @@ impl ServiceLink {
             | (DRAFTS, FrameResponse::Ready(answer)) => Ok(answer.message()),
             _ => Err(LinkError::Unknown { reason: "an answer of another kind".to_owned() }),
         }
+    }
+
+    /// Sends `message` on the connection of `lane`, or without one on a connection that is opened for it alone. Returns `None` if
+    /// no response arrives within `wait`.
+    pub async fn ask_on(
+        &self,
+        lane: Option<Lane>,
+        replica: ReplicaId,
+        message: &[u8],
+        wait: Duration,
+    ) -> Option<Result<Bytes, LinkError>> {
+        let message = Bytes::copy_from_slice(message);
+        let envelope = ServiceEnvelope { cluster: self.shared.me.cluster, service: self.service.number, message };
+        Some(timeout(wait, self.client.send_envelope(replica, lane, envelope.encode())).await.ok()?.map_err(LinkError::from))
     }
 
     fn in_frame(&self, message: &[u8]) -> Option<FrameRequest> {

@@ -188,6 +188,9 @@ impl RaftClient {
             Lane::Replication => self.heartbeat_timeout.max(transfer_timeout(bytes)),
             Lane::Heartbeat | Lane::Snapshot | Lane::Link | Lane::Relay => self.heartbeat_timeout,
         };
+        if bytes > 0 {
+            self.shared.contacts.note_append_timeout(self.target, wait);
+        }
         let FrameResponse::Append(appended) = self.call(request, RPCTypes::AppendEntries, wait).await? else {
             return Err(unexpected(RPCTypes::AppendEntries));
         };

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -84,9 +85,10 @@ async fn serve_connection(tls: TlsStream<TcpStream>, handler: Arc<dyn Handler>) 
         return;
     };
     let sender = fingerprint(certificate);
-    let answering = handler.clone();
-    let service = service_fn(move |request| {
-        let handler = answering.clone();
+    let has_carried_frames = AtomicBool::new(false);
+    let service = service_fn(|request: hyper::Request<Incoming>| {
+        has_carried_frames.fetch_or(request.uri().path() != "/link", Ordering::Relaxed);
+        let handler = handler.clone();
         async move { Ok::<_, Infallible>(answer(handler.as_ref(), sender, request).await) }
     });
     let mut builder = Builder::new(TokioExecutor::new());
@@ -107,7 +109,10 @@ async fn serve_connection(tls: TlsStream<TcpStream>, handler: Arc<dyn Handler>) 
     if let Err(error) = ended {
         tracing::debug!(%error, "connection of a replica ended");
     }
-    handler.connection_ended(&sender);
+    // A service may open a connection for a single request, so its end says nothing about the sender's process.
+    if has_carried_frames.load(Ordering::Relaxed) {
+        handler.connection_ended(&sender);
+    }
 }
 
 async fn answer(handler: &dyn Handler, sender: Fingerprint, request: hyper::Request<Incoming>) -> hyper::Response<Full<Bytes>> {

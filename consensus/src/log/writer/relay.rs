@@ -43,18 +43,21 @@ impl CommandWriter {
         if leader == self.shared.me.raft_id {
             return relayed.submit_locally(&self.relay_queue).await;
         }
+        self.shared.contacts.note_relay_sent(leader, deadline);
         let asked = self.client.call(
             leader,
             Lane::Relay,
             FrameRequest::Relay(relayed),
             deadline.saturating_duration_since(runtime::now()),
         );
-        tokio::select! {
+        let answer = tokio::select! {
             biased;
-            answer = asked => if let Ok(FrameResponse::Receipt(receipt)) = answer { Some(receipt) } else { None },
+            answer = asked => Some(answer.ok()?),
             // Stop waiting when the term changes. If the leader's host has disappeared, the connection may never report an error.
             _ = term.changed() => None,
-        }
+        };
+        self.shared.contacts.end_relay_wait(leader);
+        if let Some(FrameResponse::Receipt(receipt)) = answer { Some(receipt) } else { None }
     }
 
     /// Waits until this process has applied the log up to `position`, and checks that its own entry there has the same term and

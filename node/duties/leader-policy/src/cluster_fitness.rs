@@ -8,13 +8,14 @@ use crate::request::{LeaderChangeResponse, refuse};
 use crate::timers::millis;
 
 /// The current fitness classes of this replica and all other members.
-pub(crate) struct ClusterFitness {
-    pub(crate) own: (FitnessClass, Assessment),
+pub struct ClusterFitness {
+    /// This replica's debounced class, and the rating of its current report.
+    pub own: (FitnessClass, Assessment),
     /// True if this replica is healthy enough to finish the work that it has started. Being drained or stopping does not count
     /// against this.
     pub(crate) works: bool,
     /// The other members, each with its debounced class and the rating of its latest report.
-    pub(crate) others: Vec<(MemberHealth, FitnessClass, Option<Assessment>)>,
+    pub others: Vec<(MemberHealth, FitnessClass, Option<Assessment>)>,
 }
 
 impl ClusterFitness {

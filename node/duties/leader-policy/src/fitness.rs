@@ -6,6 +6,7 @@
 mod clock;
 mod debounce;
 mod decide;
+mod network;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,8 @@ pub use decide::{
     HandOverDecision, HandOverHistory, HandOverInputs, HandOverRules, StayReason, SuccessorCandidate, decide,
     should_skip_election,
 };
+pub(crate) use network::NetworkReport;
+pub use network::{NetworkProblem, NetworkView};
 
 /// The lag of a replica's L1 head or archiver at which the replica counts as degraded. The values are a number of L1 blocks and
 /// milliseconds of L1 time, and the lag must reach both.
@@ -72,6 +75,9 @@ pub struct HealthReport {
     /// is `None` if the measurement has failed, as it does for releases up to 0.4.0.
     #[serde(skip)]
     pub clock_offset_ms: Option<i64>,
+    /// The fault of the replica's network. The receiver derives it from all members' network reports, so it is not sent.
+    #[serde(skip)]
+    pub network_problem: Option<NetworkProblem>,
 }
 
 impl HealthReport {
@@ -140,6 +146,8 @@ pub enum FitnessProblem {
     /// The replica's keystore lacks some keys, typically because it was not updated when an attester was added.
     #[error("its keystore lacks keys of the cluster's attesters")]
     KeysMissing,
+    #[error(transparent)]
+    Network(NetworkProblem),
     #[error("it is stopping")]
     Stopping,
     #[error("an operator drained it")]
@@ -241,6 +249,7 @@ impl Assessment {
     pub fn of(report: &HealthReport, reference: &ClusterBaseline) -> Self {
         let mut found: Vec<(FitnessClass, FitnessProblem)> = Vec::new();
         found.extend(service(report));
+        found.extend(report.network_problem.map(|problem| (FitnessClass::Unable, FitnessProblem::Network(problem))));
         // A replica that has never read L1 can still sign with a borrowed time. One that only votes reports no endpoints.
         let has_time = report.l1_head.is_some() || (report.can_grant && report.l1_endpoints > 0);
         let worst = if reference.only_signs && has_time { FitnessClass::Degraded } else { FitnessClass::Unable };
@@ -259,7 +268,7 @@ impl Assessment {
 
 fn service(report: &HealthReport) -> Vec<(FitnessClass, FitnessProblem)> {
     let mut found = Vec::new();
-    if !report.can_grant {
+    if !report.can_grant && report.network_problem.is_none() {
         found.push((FitnessClass::Unable, FitnessProblem::NoGrants));
     }
     match report.signs {

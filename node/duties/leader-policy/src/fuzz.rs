@@ -1,9 +1,12 @@
 //! Fuzzes the leadership messages that other replicas can send.
 
+use std::time::Duration;
+
 use ollin_fuzz::Fuzz;
 use ollin_protocol::units::ReplicaId;
 
-use crate::fitness::{Assessment, ClusterBaseline, HealthReport};
+use crate::fitness::{Assessment, ClusterBaseline, HealthReport, NetworkReport, NetworkView};
+use crate::network_reports::NETWORK_SERVICE;
 use crate::reports::REPORT_SERVICE;
 use crate::request::{LeaderChangeRequest, LeaderChangeResponse, REQUEST_SERVICE};
 
@@ -19,7 +22,13 @@ fn leader_policy_messages_keep_their_encoding_and_fuzzed_reports_cause_no_panic(
     assert_eq!(report, [1, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 6][..]);
     let ask = REQUEST_SERVICE.encode(&LeaderChangeRequest::Transfer { to: Some(ReplicaId::new(2)) });
     assert_eq!(ask, [1, 0, 1, 2][..]);
-    Fuzz::new("lead-message").seeds([report, ask].map(Vec::from)).run(|bytes| {
+    let failing = NetworkReport { failing_paths: [2, 3].map(ReplicaId::new).into(), ..NetworkReport::default() };
+    let network = NETWORK_SERVICE.encode(&(Duration::from_secs(9), failing));
+    assert_eq!(network, [1, 9, 0, 2, 2, 3, 0, 0, 0, 0, 0][..]);
+    Fuzz::new("lead-message").seeds([report, ask, network].map(Vec::from)).run(|bytes| {
+        if let Some((_, report)) = NETWORK_SERVICE.decode::<(Duration, NetworkReport)>(bytes) {
+            let _ = NetworkView([(ReplicaId::new(1), report)].into()).faulty_host();
+        }
         let _ = (REQUEST_SERVICE.decode::<LeaderChangeRequest>(bytes), REQUEST_SERVICE.decode::<LeaderChangeResponse>(bytes));
         let Some(report) = REPORT_SERVICE.decode::<HealthReport>(bytes) else { return };
         drop(Assessment::of(&report, &ClusterBaseline::of([&report, &report].into_iter(), 12_000, 100)));

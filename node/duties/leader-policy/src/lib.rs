@@ -5,14 +5,14 @@
 //!
 //! 1. Each replica measures its own health and sends it to the others. [`HealthReports`] collects these reports and gives the
 //!    signing log a ranking of the voters.
-//! 2. [`fitness`] turns each report into a fitness class, and the classes into a decision to stay or to hand over. It is pure.
+//! 2. [`LeaderSelector`] adds whether the leader's work gets done, and which network paths work. By the pure rules in [`fitness`],
+//!    it turns each report into a fitness class, and the classes into a decision to stay or to hand over.
 //! 3. [`LeaderPolicy`], the main loop, waits for a safe moment in the slot and then starts the transfer.
 //!
 //! An operator's request to transfer or drain reaches the same loop through a [`LeaderPolicyHandle`]. [`TimerProfile`] and
 //! [`check_timers`] check that Raft's timers suit the network and the disk.
 
 mod chain_handles;
-mod clock_offset;
 mod cluster_fitness;
 pub mod fitness;
 #[cfg(test)]
@@ -20,21 +20,27 @@ mod fuzz;
 mod handle;
 mod health_collector;
 mod leader_history;
+mod leader_progress;
 mod measure;
+mod network_reports;
+mod path_check;
 mod policy;
 mod reports;
 mod request;
 mod safe_point;
+mod selector;
 pub mod signers;
 mod stragglers;
 mod timers;
 
 pub use chain_handles::ChainHandles;
+pub use cluster_fitness::ClusterFitness;
 pub use handle::LeaderPolicyHandle;
 pub use leader_history::LeaderHistory;
 pub use measure::{TimersTooShort, check_timers};
 pub use policy::{LeaderPolicy, LeaderPolicyParts};
 pub use reports::{HealthReports, MemberHealth};
 pub use request::{LeaderChangeRequest, LeaderChangeResponse};
+pub use selector::{HandOverCause, LeaderSelector, SelectorSettings};
 pub use stragglers::{StragglerProblem, Stragglers};
 pub use timers::TimerProfile;

@@ -1,16 +1,14 @@
 //! Runs the loop that hands leadership over when another replica is fitter, when an operator requests it, or when the process
 //! shuts down.
 //!
-//! The decision rules are in [`crate::fitness`]. This loop collects their inputs and carries out their decision. It first waits
+//! A [`LeaderSelector`] decides. This loop gives it the host's readings and carries out its decision. It first waits
 //! for a moment in the slot at which no step is half done. A hand-over is safe at any moment, because the successor finds
 //! everything in the log. Waiting only saves the few hundred milliseconds of a re-execution.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ollin_consensus::{HandOverError, HandOverRefusal, HandedOver, RaftTimers, Role, SigningLog};
-use ollin_guard::{AttesterState, Usage};
+use ollin_consensus::{RaftTimers, SigningLog};
 use ollin_link::ServiceRequest;
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::view::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};
@@ -19,30 +17,22 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use crate::chain_handles::ChainHandles;
-use crate::clock_offset::exchange_wall_clocks;
 use crate::cluster_fitness::{ClusterFitness, reasons};
-use crate::fitness::{
-    Assessment, ClusterBaseline, DebounceDelays, DebouncedClass, FitnessClass, HandOverDecision, HandOverHistory, HandOverInputs,
-    HandOverRules, HealthReport, LeaveIntent, StayReason, decide, should_skip_election,
-};
+use crate::fitness::{FitnessClass, HandOverDecision, LeaveIntent, StayReason};
 use crate::handle::{LeaderPolicyHandle, PolicyMessage};
 use crate::health_collector::HealthCollector;
-use crate::reports::{HealthReports, MemberHealth};
+use crate::reports::HealthReports;
 use crate::request::{LeaderChangeRequest, LeaderChangeResponse, REQUEST_SERVICE, refuse};
 use crate::safe_point;
+use crate::selector::{HandOverCause, LeaderSelector, SelectorSettings};
 use crate::timers::{MeasuredLatency, TimerProfile, millis};
 
-/// The interval at which the loop re-evaluates who should lead.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The polling interval while a hand-over waits for a moment in the slot at which it interrupts no work.
 const SAFE_POINT_POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// The times for which a change of a replica's fitness class must last before it takes effect. Becoming unable to lead takes
-/// effect sooner than any other change.
-const DEBOUNCE_DELAYS: DebounceDelays = DebounceDelays { unable_ms: 3_000, other_ms: 10_000 };
 
 /// The slot length assumed by a witness that does not read L1. The exact value matters little, because a witness hands over as
 /// soon as it can, without backoff.
-const WITNESS_SLOT_MS: u64 = 72_000;
+const WITNESS_SLOT: Duration = Duration::from_secs(72);
 
 /// The dependencies and settings of the leadership loop.
 pub struct LeaderPolicyParts {
@@ -75,26 +65,13 @@ struct PendingHandOver {
     stops: Vec<oneshot::Sender<()>>,
 }
 
-/// The cause of a hand-over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum HandOverCause {
-    /// Another voter is fitter. Such a hand-over counts towards the backoff that prevents flapping.
-    Fitness,
-    /// An operator requested the hand-over, or the process is shutting down.
-    Requested,
-}
-
 /// The loop that rates every replica's fitness and hands leadership over when another replica should lead.
 pub struct LeaderPolicy {
     parts: LeaderPolicyParts,
-    rules: HandOverRules,
+    selector: LeaderSelector,
     readings: HealthCollector,
-    debounced: BTreeMap<ReplicaId, DebouncedClass>,
     leaving: LeaveIntent,
     pending: Option<PendingHandOver>,
-    /// The replicas that failed to take over, each with the time until which it is not chosen again.
-    declined: BTreeMap<ReplicaId, Instant>,
-    started: Instant,
     requests: mpsc::Receiver<PolicyMessage>,
     /// The queue of leadership requests from other replicas, and the handle that forwards them to this loop. It is `None` once
     /// the loop has started.
@@ -110,17 +87,16 @@ impl LeaderPolicy {
         let (view, seen) = watch::channel(LeadershipSection::default());
         let wait = parts.safe_point_timeout + Duration::from_secs(10);
         let handle = LeaderPolicyHandle { log: parts.log.clone(), link, requests: send, view: seen, timeout: wait };
-        let slot_ms =
-            parts.chain.as_ref().map_or(WITNESS_SLOT_MS, |chain| chain.rollup.schedule().slot_duration.saturating_mul(1000));
+        let schedule = parts.chain.as_ref().map(|chain| chain.rollup.schedule());
+        let slot = schedule.map_or(WITNESS_SLOT, |schedule| Duration::from_secs(schedule.slot_duration));
+        let l1_slot = schedule.map(|schedule| Duration::from_secs(schedule.ethereum_slot_duration));
+        let settings = SelectorSettings { is_witness: parts.is_witness, ..SelectorSettings::new(slot, l1_slot, parts.timers) };
         let readings = HealthCollector::new(&parts.log, parts.chain.as_ref(), parts.data_directory.clone());
         let leadership = Self {
-            rules: HandOverRules::for_slots(slot_ms),
+            selector: LeaderSelector::new(parts.log.clone(), parts.reports.clone(), settings),
             readings,
-            debounced: BTreeMap::new(),
             leaving: LeaveIntent::No,
             pending: None,
-            declined: BTreeMap::new(),
-            started: Instant::now(),
             requests: orders,
             remote_requests: Some((handle.clone(), asks)),
             view,
@@ -134,13 +110,13 @@ impl LeaderPolicy {
         let Some((handle, asks)) = self.remote_requests.take() else { return };
         tokio::select! {
             () = handle.serve(asks) => {}
-            () = exchange_wall_clocks(self.parts.log.clone(), self.parts.reports.clone()) => {}
+            () = self.selector.observe_network(ollin_clock::now) => {}
             () = self.poll_until(shutdown) => {}
         }
     }
 
     async fn poll_until(&mut self, shutdown: CancellationToken) {
-        let mut tick = tokio::time::interval(POLL_INTERVAL);
+        let mut tick = tokio::time::interval(LeaderSelector::POLL_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             let waiting = async {
@@ -180,7 +156,7 @@ impl LeaderPolicy {
     /// Handles an operator's request to transfer leadership. Unlike an automatic hand-over, it need not wait for the backoff
     /// after the previous hand-over. A successor that the operator names must still be able to lead.
     fn transfer(&mut self, to: Option<ReplicaId>, reply: oneshot::Sender<LeaderChangeResponse>) {
-        let classes = self.classes();
+        let classes = self.selector.classes();
         let leadership = self.parts.log.leadership();
         let successor = match to {
             _ if leadership.time_since_leader_contact().is_some() => {
@@ -190,7 +166,7 @@ impl LeaderPolicy {
                 let message = format!("replica {to} leads already");
                 Err(LeaderChangeResponse::Done { leader: Some(to), still_leads: false, message })
             }
-            Some(to) => classes.refusal(to, &self.rules).map_or(Ok(to), Err),
+            Some(to) => classes.refusal(to, &self.selector.rules).map_or(Ok(to), Err),
             None => self.successor(&classes),
         };
         match successor {
@@ -202,8 +178,10 @@ impl LeaderPolicy {
     /// Chooses the successor for a hand-over that names none.
     fn successor(&self, classes: &ClusterFitness) -> Result<ReplicaId, LeaderChangeResponse> {
         let best = self.parts.log.leadership().best_successor();
-        classes
-            .successor(best.ok_or_else(|| refuse("no_voter", "there is no other voter: add one first".to_owned()))?, &self.rules)
+        classes.successor(
+            best.ok_or_else(|| refuse("no_voter", "there is no other voter: add one first".to_owned()))?,
+            &self.selector.rules,
+        )
     }
 
     fn drain(&mut self, undo: bool, reply: oneshot::Sender<LeaderChangeResponse>) {
@@ -226,8 +204,8 @@ impl LeaderPolicy {
             let _ = reply.send(done(self.parts.log.view().leader, false, message));
             return;
         }
-        let classes = self.classes();
-        match self.decision(&classes) {
+        let classes = self.selector.classes();
+        match self.selector.decision(&classes, self.leaving) {
             HandOverDecision::HandOver { to, .. } => self
                 .schedule_hand_over(Some(to), HandOverCause::Requested, "an operator drained it".to_owned())
                 .replies
@@ -268,14 +246,7 @@ impl LeaderPolicy {
     }
 
     async fn poll(&mut self) {
-        let report = self.readings.report(self.leaving);
-        self.parts.reports.set_readings(report);
-        let classes = self.classes();
-        // Include a leader that is not active yet because it must close slots first. It needs L1 for that, so it may have to hand
-        // over too.
-        let leads = self.parts.log.leadership().time_since_leader_contact().is_none()
-            || matches!(*self.parts.log.role().borrow(), Role::Active { .. } | Role::CatchingUp { .. });
-        let decision = leads.then(|| self.decision(&classes));
+        let (classes, decision) = self.selector.poll(self.readings.report(self.leaving));
         if self.pending.is_none()
             && let Some(HandOverDecision::HandOver { to, class }) = decision
         {
@@ -283,14 +254,6 @@ impl LeaderPolicy {
             let is_ordered = classes.own.0 == FitnessClass::Draining || self.parts.chain.is_none();
             let cause = if is_ordered { HandOverCause::Requested } else { HandOverCause::Fitness };
             self.schedule_hand_over(Some(to), cause, format!("it is {} ({reasons}) and replica {to} is {class}", classes.own.0));
-        }
-        if !leads {
-            let leaderless_ms = self.parts.log.leadership().time_since_leader_contact().map_or(0, millis);
-            // A witness without L1 always campaigns. It may be the only replica with the whole log, and it hands over right after
-            // winning.
-            let back = !(self.parts.is_witness && self.parts.chain.is_none())
-                && should_skip_election(classes.own.0, &classes.candidates(), leaderless_ms, &self.rules);
-            self.parts.log.leadership().set_campaigns(!back);
         }
         self.view.send_replace(self.section(&classes, decision));
         let is_time = |pending: &PendingHandOver| {
@@ -305,20 +268,13 @@ impl LeaderPolicy {
         let Some(pending) = self.pending.take() else { return };
         let log = &self.parts.log;
         let answer = match pending.to.map_or_else(|| self.successor(classes), Ok) {
-            Ok(to) => match hand_over(log, to, pending.cause).await {
+            Ok(to) => match self.selector.hand_over(to, pending.cause).await {
                 Ok(handed) => {
                     let message = format!("replica {} leads, after {} ms", handed.to, handed.took.as_millis());
                     tracing::info!(to = %handed.to, because = pending.because, "leadership handed over");
                     LeaderChangeResponse::Done { leader: Some(handed.to), still_leads: false, message }
                 }
                 Err(error) => {
-                    if matches!(error, HandOverError::Refused(HandOverRefusal::NotTaken { .. })) {
-                        // The failed transfer cost an election, so do not try this replica again for a slot. A leader without L1
-                        // performs no duties that an election could disturb, so it retries sooner.
-                        let pause_ms =
-                            if self.parts.chain.is_some() { self.rules.backoff_ms } else { self.rules.max_report_age_ms };
-                        self.declined.insert(to, Instant::now() + Duration::from_millis(pause_ms));
-                    }
                     tracing::warn!(%to, because = pending.because, %error, "leadership not handed over");
                     LeaderChangeResponse::Refused { code: "not_taken".to_owned(), message: error.to_string() }
                 }
@@ -332,62 +288,6 @@ impl LeaderPolicy {
         for stop in pending.stops {
             let _ = stop.send(());
         }
-    }
-
-    fn decision(&self, classes: &ClusterFitness) -> HandOverDecision {
-        let now_ms = millis(self.started.elapsed()).saturating_add(self.rules.window_ms);
-        let own = self.parts.reports.own().hand_overs_ms.into_iter();
-        let theirs = classes.others.iter().filter_map(|(peer, _, _)| peer.report.as_ref()).flat_map(|(report, age)| {
-            let age_ms = millis(*age);
-            report.hand_overs_ms.iter().map(move |at| at.saturating_add(age_ms))
-        });
-        let mut history = HandOverHistory::new(own.chain(theirs).map(|ago| now_ms.saturating_sub(ago)).collect());
-        if self.parts.chain.is_none() {
-            // Skip the backoff on a replica without L1. It can be elected but is never handed leadership, so it cannot cause
-            // flapping.
-            history = HandOverHistory::default();
-        }
-        // Apply a drain immediately, without waiting for the next report to show it.
-        let own = if self.leaving == LeaveIntent::Draining { classes.own.0.min(FitnessClass::Draining) } else { classes.own.0 };
-        let mut others = classes.candidates();
-        others.retain(|other| self.declined.get(&other.id).is_none_or(|until| Instant::now() >= *until));
-        decide(&HandOverInputs { now_ms, own, others: &others, history: &history }, &self.rules)
-    }
-
-    fn classes(&mut self) -> ClusterFitness {
-        let now_ms = millis(self.started.elapsed());
-        let own = self.parts.reports.own();
-        let peers = self.parts.reports.peers();
-        let fresh =
-            |peer: &&MemberHealth| peer.report.as_ref().is_some_and(|(_, age)| millis(*age) <= self.rules.max_report_age_ms);
-        let reports = peers.iter().filter(fresh).filter_map(|peer| peer.report.as_ref().map(|(report, _)| report));
-        let schedule = self.parts.chain.as_ref().map(|chain| chain.rollup.schedule());
-        let l1_slot_ms = schedule.map_or(0, |schedule| schedule.ethereum_slot_duration.saturating_mul(1000));
-        let sync_limit_ms = u32::try_from(self.parts.timers.election_timeout_min.as_millis()).unwrap_or(u32::MAX);
-        let log = &self.parts.log;
-        let is_native = |state: &AttesterState| state.usage == Usage::Native && state.released.is_none();
-        let only_signs = log.drop_in().family().is_some() && !log.attesters().iter().any(|(_, state)| is_native(state));
-        let reference = ClusterBaseline { only_signs, ..ClusterBaseline::of(reports.chain([&own]), l1_slot_ms, sync_limit_ms) };
-        let assessment = Assessment::of(&own, &reference);
-        let id = self.parts.log.replica();
-        let works = Assessment::of(&HealthReport { leaving: LeaveIntent::No, ..own }, &reference).class > FitnessClass::Unable;
-        // Take the better of our debounced and current class, so that we hand over only for a lasting problem that still exists.
-        // For other replicas take the worse, so that a successor must be healthy both lately and now.
-        let class = self.debounced.entry(id).or_default().observe(now_ms, &assessment, DEBOUNCE_DELAYS).max(assessment.class);
-        let mut others = Vec::new();
-        for peer in peers {
-            let assessment = peer.report.as_ref().map(|(report, _)| Assessment::of(report, &reference));
-            let class = match &assessment {
-                // A witness holds no keys, so it may not lead.
-                Some(_) if peer.witness => FitnessClass::Unable,
-                Some(assessment) => {
-                    self.debounced.entry(peer.id).or_default().observe(now_ms, assessment, DEBOUNCE_DELAYS).min(assessment.class)
-                }
-                None => FitnessClass::Unable,
-            };
-            others.push((peer, class, assessment));
-        }
-        ClusterFitness { own: (class, assessment), works, others }
     }
 
     fn section(&self, classes: &ClusterFitness, decision: Option<HandOverDecision>) -> LeadershipSection {
@@ -438,13 +338,6 @@ impl LeaderPolicy {
             round_trip_us: farthest.map(micros),
             misfits: misfits.iter().map(ToString::to_string).collect(),
         }
-    }
-}
-
-async fn hand_over(log: &SigningLog, to: ReplicaId, cause: HandOverCause) -> Result<HandedOver, HandOverError> {
-    match cause {
-        HandOverCause::Fitness => log.leadership().hand_over_by_fitness(to).await,
-        HandOverCause::Requested => log.leadership().hand_over(to).await,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Exchanges health reports between replicas. It uses the clock and timers of the signing log's runtime, so that the
 //! deterministic simulation can run this same code.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,8 @@ use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
-use crate::fitness::{Assessment, ClusterBaseline, FitnessClass, HealthReport};
+use crate::fitness::{Assessment, ClusterBaseline, FitnessClass, HealthReport, NetworkView};
+use crate::network_reports::NetworkReports;
 use crate::timers::millis;
 
 /// The service that exchanges health reports. Both request and response are a [`HealthReport`].
@@ -32,6 +33,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct HealthReports {
     log: SigningLog,
     known: Arc<Mutex<LatestReports>>,
+    pub(crate) network: NetworkReports,
     /// The signal that this replica's report has changed in a way that the others must learn at once.
     urgent_change: Arc<Notify>,
 }
@@ -39,10 +41,8 @@ pub struct HealthReports {
 struct LatestReports {
     readings: HealthReport,
     others: BTreeMap<ReplicaId, (HealthReport, Instant)>,
-    /// The milliseconds by which each member's clock was ahead of this replica's in the last measurement, if it has answered.
-    clock_offsets_ms: BTreeMap<ReplicaId, i64>,
-    /// The time at which another member last sent its report as a request, over a connection that it had opened to this replica.
-    last_request: Option<Instant>,
+    /// The time at which each member last sent its report as a request, over a connection that it had opened to this replica.
+    last_requests: BTreeMap<ReplicaId, Instant>,
 }
 
 /// Another member of the cluster, as seen by this replica.
@@ -64,8 +64,8 @@ impl HealthReports {
     /// Creates an empty set of reports. This replica reports itself as unable to lead until `set_readings` is called.
     pub fn new(log: SigningLog) -> Self {
         let readings = HealthReport { rules: log.view().supported, ..HealthReport::default() };
-        let known = LatestReports { readings, others: BTreeMap::new(), clock_offsets_ms: BTreeMap::new(), last_request: None };
-        Self { log, known: Arc::new(Mutex::new(known)), urgent_change: Arc::default() }
+        let known = LatestReports { readings, others: BTreeMap::new(), last_requests: BTreeMap::new() };
+        Self { network: NetworkReports::new(log.clone()), log, known: Arc::new(Mutex::new(known)), urgent_change: Arc::default() }
     }
 
     /// Exchanges reports with every other member once a second, and at once when the readings change whether this replica can
@@ -99,10 +99,9 @@ impl HealthReports {
         self.order_voters();
     }
 
-    pub(crate) fn set_clock_offsets(&self, offsets_ms: BTreeMap<ReplicaId, i64>) {
-        let mut known = self.known.lock();
-        known.others.iter_mut().for_each(|(id, (report, _))| report.clock_offset_ms = offsets_ms.get(id).copied());
-        known.clock_offsets_ms = offsets_ms;
+    /// Returns what the members have lately observed of the network.
+    pub fn network(&self) -> NetworkView {
+        self.network.view()
     }
 
     /// Returns this replica's report, as it is sent to the other members.
@@ -113,6 +112,7 @@ impl HealthReports {
             can_grant: can_grant && readings.can_grant,
             disk_stalled,
             clock_offset_ms: Some(0),
+            network_problem: self.network().problem_of(self.log.replica()),
             sync_ms: sync.map(|sync| u32::try_from(sync.as_millis()).unwrap_or(u32::MAX)),
             hand_overs_ms: hand_overs.into_iter().map(millis).collect(),
             ..readings
@@ -122,13 +122,17 @@ impl HealthReports {
     /// Returns the other members, each with its latest report.
     pub fn peers(&self) -> Vec<MemberHealth> {
         let members = self.log.leadership().members();
+        let network = self.network();
         let known = self.known.lock();
         let peer = |member: &MemberView| {
             // A replica that is being healed is listed twice, under its old and new Raft ids. Its report applies only to the new
             // id.
             let is_newest = !members.iter().any(|other| other.id == member.id && other.raft_id > member.raft_id);
             let report = known.others.get(&member.id).filter(|_| is_newest);
-            let report = report.map(|(report, at)| (report.clone(), runtime::elapsed(*at)));
+            let clock_offset_ms = self.network.clock_offset_ms(member.id);
+            let network_problem = network.problem_of(member.id);
+            let report = report
+                .map(|(report, at)| (HealthReport { clock_offset_ms, network_problem, ..report.clone() }, runtime::elapsed(*at)));
             let MemberView { id, voter, kind, lag, round_trip, .. } = *member;
             MemberHealth { id, voter, witness: kind == MemberKind::Witness, report, lag, round_trip }
         };
@@ -138,9 +142,14 @@ impl HealthReports {
     /// Checks whether other members respond to this replica while none of their own requests arrives. Members of every release
     /// send a request at least every two seconds, so this means that they cannot connect to this replica.
     pub fn is_unreached(&self) -> bool {
-        let is_recent = |at: Instant| runtime::elapsed(at) < MemberView::SILENCE_TIMEOUT;
+        !self.members_without_requests().is_empty() && !self.known.lock().last_requests.values().any(is_recent)
+    }
+
+    /// Returns the members that respond to this replica while none of their own requests arrives.
+    pub(crate) fn members_without_requests(&self) -> BTreeSet<ReplicaId> {
         let known = self.known.lock();
-        known.others.values().any(|(_, at)| is_recent(*at)) && !known.last_request.is_some_and(is_recent)
+        let responding = known.others.iter().filter(|(_, (_, at))| is_recent(at)).map(|(id, _)| *id);
+        responding.filter(|id| !known.last_requests.get(id).is_some_and(is_recent)).collect()
     }
 
     async fn exchange_with(&self, link: &ServiceLink, to: ReplicaId) {
@@ -155,7 +164,7 @@ impl HealthReports {
 
     async fn serve(&self, mut questions: mpsc::Receiver<ServiceRequest>) {
         while let Some(ServiceRequest { from, bytes, reply }) = questions.recv().await {
-            self.known.lock().last_request = Some(runtime::now());
+            self.known.lock().last_requests.insert(from, runtime::now());
             // Ignore reports from a member that we cannot connect to. It could not be handed leadership, however healthy it is.
             if self.log.leadership().members().iter().any(|member| member.id == from && member.is_responsive()) {
                 self.store_report(from, &bytes, None);
@@ -176,7 +185,6 @@ impl HealthReports {
             return tracing::debug!(%from, "cannot decode a health report");
         };
         report.hand_overs_ms.truncate(HealthReport::MAX_HAND_OVERS);
-        report.clock_offset_ms = self.known.lock().clock_offsets_ms.get(&from).copied();
         self.known.lock().others.insert(from, (report, runtime::now()));
         self.order_voters();
     }
@@ -185,9 +193,8 @@ impl HealthReports {
     /// that all replicas should compute the same order.
     fn order_voters(&self) {
         let mut reports = vec![(self.log.replica(), self.own())];
-        let known = self.known.lock();
-        let fresh = known.others.iter().filter(|(_, (_, at))| runtime::elapsed(*at) < MemberView::SILENCE_TIMEOUT);
-        reports.extend(fresh.map(|(id, (report, _))| (*id, report.clone())));
+        let fresh = |peer: MemberHealth| Some((peer.id, peer.report.filter(|(_, age)| *age < MemberView::SILENCE_TIMEOUT)?.0));
+        reports.extend(self.peers().into_iter().filter_map(fresh));
         let reference = ClusterBaseline::of(reports.iter().map(|(_, report)| report), u64::MAX, u32::MAX);
         let classes: Vec<_> = reports.iter().map(|(id, report)| (*id, Assessment::of(report, &reference).class)).collect();
         let group = |class| classes.iter().filter(|(_, own)| *own == class).map(|(id, _)| *id).collect();
@@ -195,6 +202,12 @@ impl HealthReports {
     }
 }
 
+fn is_recent(at: &Instant) -> bool {
+    runtime::elapsed(*at) < MemberView::SILENCE_TIMEOUT
+}
+
 fn encode(report: &HealthReport, with_peers: bool) -> Bytes {
+    // Releases up to 0.4.0 know no network reports, and would otherwise hand leadership back to this replica.
+    let report = &HealthReport { can_grant: report.can_grant && report.network_problem.is_none(), ..report.clone() };
     if with_peers { REPORT_SERVICE_WITH_PEERS.encode(&(report, report.peers)) } else { REPORT_SERVICE.encode(report) }
 }

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use ollin_consensus::MemberView;
+use ollin_leader_policy::fitness::NetworkView;
 use ollin_schema::view::{ClusterStatus, FitnessName, ReplicaFitness, StatusWarning, WarningCode};
 
 /// The time for which a problem must last before the status warns of it. Both problems occur briefly while replicas start.
@@ -39,6 +40,15 @@ impl FailoverWarnings {
         }
         warnings
     }
+}
+
+/// Returns the warning about the paths between replicas whose checks fail.
+pub(crate) fn path_warning(network: &NetworkView) -> Option<StatusWarning> {
+    let paths: Vec<_> = network.failing_paths().map(|(from, to)| format!("from replica {from} to replica {to}")).collect();
+    let hosts = network.faulty_host().map_or("these hosts".to_owned(), |replica| format!("the host of replica {replica}"));
+    let message =
+        format!("new connections or large packets fail {}: check the firewall and the MTU of {hosts}", paths.join(", "));
+    (!paths.is_empty()).then_some(StatusWarning { code: WarningCode::PathFails, message })
 }
 
 /// Returns the warning's message if every follower that responds is unable to lead. Witnesses and learners never lead, so they

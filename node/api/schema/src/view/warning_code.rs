@@ -48,6 +48,9 @@ warning_codes! {
     NotReached = "not_reached",
     /// A member is running, but this replica cannot reach it. Open the member's port, or correct its address.
     Unreachable = "unreachable",
+    /// Between the named replicas, a new connection does not open or does not carry 10 kB. Check the firewalls, and the MTU of
+    /// every tunnel between their hosts.
+    PathFails = "path_fails",
     /// A member is running, but has not stored a committed log entry for 8 s. Read that member's status and log.
     Behind = "behind",
     /// A member's address in `cluster.json` differs from the address that the cluster uses. Run

@@ -1,0 +1,111 @@
+//! Exchanges what each replica observes of the network, and measures how far the members' wall clocks are apart. The time at which
+//! a replica sees an L1 block cannot tell a wrong clock from a late endpoint.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::{join, join_all};
+use ollin_consensus::{MemberView, ServiceLink, SigningLog, runtime};
+use ollin_link::{Audience, Lane, Service, ServiceRequest};
+use ollin_protocol::units::ReplicaId;
+use parking_lot::Mutex;
+
+use crate::fitness::{NetworkReport, NetworkView};
+use crate::timers::millis;
+
+/// The service between replicas. A request is empty. The response is the wall-clock time since the Unix epoch, and a
+/// [`NetworkReport`].
+pub(crate) const NETWORK_SERVICE: Service = Service { number: 13, version: 1, audience: Audience::Members, queue: 16 };
+const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
+/// The time after which a response is discarded. A clock's offset is wrong by at most half of it.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time without a response to any relayed request after which a follower reports the leader.
+const RELAY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The latest network reports of all members. Clones share the same state, whose locks are held for one lookup or update.
+#[derive(Clone)]
+pub(crate) struct NetworkReports {
+    log: SigningLog,
+    own: Arc<Mutex<NetworkReport>>,
+    others: Arc<Mutex<BTreeMap<ReplicaId, ReceivedReport>>>,
+}
+
+struct ReceivedReport {
+    report: NetworkReport,
+    /// The milliseconds by which the sender's clock was ahead of this replica's.
+    clock_offset_ms: Option<i64>,
+    at: Instant,
+}
+
+impl NetworkReports {
+    pub(crate) fn new(log: SigningLog) -> Self {
+        Self { log, own: Arc::default(), others: Arc::default() }
+    }
+
+    /// Asks the other members for their reports, and answers their requests. This never returns.
+    pub(crate) async fn exchange(&self, wall_clock: impl Fn() -> Duration) {
+        let (link, mut requests) = self.log.link(NETWORK_SERVICE);
+        let answer = async {
+            while let Some(ServiceRequest { reply, .. }) = requests.recv().await {
+                // An error only means that the other replica has stopped waiting.
+                drop(reply.send(NETWORK_SERVICE.encode(&(wall_clock(), self.own()))));
+            }
+        };
+        let ask = async {
+            loop {
+                let others = self.log.leadership().members().into_iter().filter(|member| member.id != self.log.replica());
+                join(join_all(others.map(|member| self.ask(&link, member.id, &wall_clock))), runtime::sleep(REQUEST_INTERVAL))
+                    .await;
+            }
+        };
+        join(answer, ask).await;
+    }
+
+    pub(crate) fn update_own(&self, update: impl FnOnce(&mut NetworkReport)) {
+        update(&mut self.own.lock());
+    }
+
+    /// Returns this replica's report, and the recent ones of the others.
+    pub(crate) fn view(&self) -> NetworkView {
+        let own = (self.log.replica(), self.own());
+        let others = self.others.lock();
+        let recent = others.iter().filter(|(_, received)| received.is_recent());
+        NetworkView(recent.map(|(id, received)| (*id, received.report.clone())).chain([own]).collect())
+    }
+
+    pub(crate) fn clock_offset_ms(&self, replica: ReplicaId) -> Option<i64> {
+        self.others.lock().get(&replica).filter(|received| received.is_recent())?.clock_offset_ms
+    }
+
+    fn own(&self) -> NetworkReport {
+        let responsive =
+            self.log.leadership().members().into_iter().filter(MemberView::is_responsive).map(|member| member.id).collect();
+        NetworkReport {
+            unresponsive_leader: self.log.leadership().unresponsive_leader(RELAY_TIMEOUT),
+            responsive,
+            ..self.own.lock().clone()
+        }
+    }
+
+    async fn ask(&self, link: &ServiceLink, replica: ReplicaId, wall_clock: impl Fn() -> Duration) {
+        let sent = runtime::now();
+        // The usual connection for services may be blocked by a large message.
+        let Some(Ok(response)) =
+            link.ask_on(Some(Lane::Heartbeat), replica, &NETWORK_SERVICE.encode(&()), RESPONSE_TIMEOUT).await
+        else {
+            return;
+        };
+        // A timeout does not fire if the response arrives while this process is paused, so the delay is checked again.
+        let took = runtime::elapsed(sent);
+        let Some((time, report)) = NETWORK_SERVICE.decode(&response).filter(|_| took <= RESPONSE_TIMEOUT) else { return };
+        let clock_offset_ms = millis(time).checked_signed_diff(millis(wall_clock().saturating_sub(took / 2)));
+        self.others.lock().insert(replica, ReceivedReport { report, clock_offset_ms, at: runtime::now() });
+    }
+}
+
+impl ReceivedReport {
+    fn is_recent(&self) -> bool {
+        runtime::elapsed(self.at) < MemberView::SILENCE_TIMEOUT
+    }
+}
