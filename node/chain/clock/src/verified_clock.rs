@@ -168,8 +168,8 @@ impl VerifiedClock {
     /// Records how the time of the last reading compares with the other replicas' times. If it is outvoted and L1 does not confirm
     /// it, the clock gives it up and returns true.
     pub(crate) fn record_comparison(&mut self, comparison: TimeComparison) -> bool {
-        let gives_up =
-            comparison == TimeComparison::Outvoted && self.support() != TimeSupport::L1 && !planted(Fault::OutvotedTimeKept);
+        let keeps_time = planted(Fault::OutvotedTimeKept) || planted(Fault::RefusesByUnconfirmedTime);
+        let gives_up = comparison == TimeComparison::Outvoted && self.support() != TimeSupport::L1 && !keeps_time;
         self.known = self.known.filter(|_| !gives_up).map(|known| KnownTime { compared: Some((comparison, known.at)), ..known });
         self.is_outvoted |= gives_up;
         gives_up

@@ -58,6 +58,6 @@ pub use login_keys::{LoginKeysError, report_absent_ports};
 pub use ollin_keystore::SpendingLimits;
 pub use ports::Ports;
 pub use secrets::signer_token;
-pub use signing_service::PortsContext;
+pub use signing_service::{PortsContext, ReplicaAvailability, ReplicaUnavailable, is_slot_over, is_unavailability};
 pub use standby::{CONTESTED_DUTIES, NodeTimetable, StandbyReason};
 pub use stated_ids::{SharedId, SharedLogin};

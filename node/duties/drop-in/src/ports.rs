@@ -71,7 +71,7 @@ impl Ports {
             tokio::select! {
                 never = reloading => match never {},
                 () = self.serve_and_drain(&service, &stop) => {}
-                never = service.keep_probing() => match never {},
+                never = service.availability.keep_probing() => match never {},
                 never = service.watch_nodes() => match never {},
                 never = login_keys::compare_forever(&service.parts.log, access.login_keys.as_ref(), &activity) => match never {},
             }

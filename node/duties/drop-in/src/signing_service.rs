@@ -1,6 +1,7 @@
 //! The signing service, which handles official nodes' requests to claim, sign and record duties. It is independent of the
 //! protocol that carries the requests.
 
+mod availability;
 mod expiring_map;
 mod insert;
 mod last_known;
@@ -12,14 +13,13 @@ mod sign;
 mod timeouts;
 mod transaction_context;
 
-use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_consensus::{
-    DropIn, Duty, DutyRecord, Grant, HoldError, HoldRefusal, HolderToken, LogError, LoginName, NodeId, NotReadyReason,
-    RaftTimers, Refusal, SigningLog, UnrecordedSignature,
+    DropIn, Duty, DutyRecord, Grant, HoldError, HolderToken, LoginName, NodeId, NotReadyReason, RaftTimers, SigningLog,
+    UnrecordedSignature,
 };
 use ollin_keystore::{Keystore, SpendingLedger};
 use ollin_l1::{RollupBasics, VoteContracts};
@@ -27,12 +27,12 @@ use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::activity::PortActivity;
 use crate::drain::LastUse;
 use crate::standby::{NodeTimetable, Sightings};
+pub use availability::{ReplicaAvailability, ReplicaUnavailable, is_slot_over, is_unavailability};
 use expiring_map::ExpiringMap;
 pub(crate) use insert::{InsertError, InsertOutcome, InsertRequest};
 use recorder::SignatureRecorder;
@@ -42,10 +42,6 @@ pub(crate) use sign::{MessageToSign, SignRequestError};
 use timeouts::PortTimeouts;
 use transaction_context::L1Readings;
 
-/// The pause after a probe that has reached the leader. The ports close only after at least 3 s without such a probe.
-const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause after a probe that has failed.
-const PROBE_BACKOFF: Duration = Duration::from_millis(200);
 /// The minimum time by which an official node's claim must be early for the operator to be warned. Smaller clock differences are
 /// normal, and the `INSERT` then simply waits until its slot is open for claims.
 const EARLY_CLAIM_THRESHOLD: Duration = Duration::from_secs(1);
@@ -90,7 +86,7 @@ pub(crate) struct SigningService {
     pub(crate) stop: CancellationToken,
     waits: PortTimeouts,
     chain: OnceLock<BoundRollup>,
-    last_leader_contact: Mutex<Option<Instant>>,
+    pub(crate) availability: ReplicaAvailability,
     /// The grants obtained for recent `INSERT`s. The signer call that follows reuses the grant, so each signature needs only one
     /// quorum round trip.
     grants: ExpiringMap<(Address, Duty), Grant>,
@@ -116,24 +112,10 @@ pub(crate) struct BoundRollup {
     pub(crate) rollup: Address,
 }
 
-/// The reason why this replica cannot serve official nodes right now. They should use another replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ReplicaUnavailable {
-    #[error(transparent)]
-    Log(#[from] NotReadyReason),
-    #[error("this replica hears no leader")]
-    NoLeader,
-    #[error("this replica does not know the present: its clock disagrees with L1 or with a quorum")]
-    TimeUnknown,
-    #[error("this replica cannot judge the request, because neither L1 nor a quorum confirms its time: check its clock")]
-    TimeUnconfirmed,
-    #[error("this replica is draining")]
-    Draining,
-}
-
 impl SigningService {
     pub(crate) fn new(parts: PortsContext, activity: PortActivity, stop: CancellationToken) -> (Self, SignatureRecorder) {
-        let waits = PortTimeouts::for_election_time(parts.timers.longest_time_to_election());
+        let availability = ReplicaAvailability::new(parts.log.drop_in(), parts.timers);
+        let waits = availability.waits;
         let (log, (unrecorded, recorder)) = (parts.log.drop_in(), SignatureRecorder::new(waits.leader));
         let service = Self {
             parts,
@@ -144,7 +126,7 @@ impl SigningService {
             stop,
             waits,
             chain: OnceLock::new(),
-            last_leader_contact: Mutex::default(),
+            availability,
             grants: ExpiringMap::new(waits.request),
             rejected_while_draining: ExpiringMap::new(waits.request),
             holders_seen: ExpiringMap::new(waits.request),
@@ -159,38 +141,13 @@ impl SigningService {
 
     /// Checks that this replica can accept new claims.
     pub(crate) fn availability(&self) -> Result<(), ReplicaUnavailable> {
-        self.can_finish()?;
-        (self.parts.current_time)().ok_or(ReplicaUnavailable::TimeUnknown)?;
+        self.availability.can_claim((self.parts.current_time)())?;
         if self.stop.is_cancelled() || (self.parts.draining)() { Err(ReplicaUnavailable::Draining) } else { Ok(()) }
     }
 
-    /// Checks that this replica can serve the requests that follow a claim, such as the signer call and the `UPDATE`.
-    ///
-    /// A node does not retry these requests, so they are served even while draining, as long as the log is ready and has a
-    /// leader.
+    /// See [`ReplicaAvailability::can_finish`].
     pub(crate) fn can_finish(&self) -> Result<(), ReplicaUnavailable> {
-        self.log.ready()?;
-        if self.last_leader_contact.lock().is_some_and(|led| led.elapsed() < self.waits.leader) {
-            Ok(())
-        } else {
-            Err(ReplicaUnavailable::NoLeader)
-        }
-    }
-
-    /// Probes the connection to the leader in a loop, so that a failure is known before a node sends a request.
-    pub(crate) async fn keep_probing(&self) -> Infallible {
-        loop {
-            let Some(contact) = self.log.probe(Instant::now() + self.waits.request).await else {
-                sleep(PROBE_BACKOFF).await;
-                continue;
-            };
-            *self.last_leader_contact.lock() = Some(contact);
-            sleep(PROBE_INTERVAL).await;
-            // The heartbeats of this pause count too. Otherwise the pause would shorten the time that the ports wait for a leader.
-            if let Some(contact) = self.log.time_since_leader_contact().and_then(|silence| Instant::now().checked_sub(silence)) {
-                *self.last_leader_contact.lock() = Some(contact);
-            }
-        }
+        self.availability.can_finish()
     }
 
     /// Checks whether this replica accepts an `INSERT`. A draining replica rejects it once, and accepts the retry with the same
@@ -285,27 +242,12 @@ impl SigningService {
     /// Returns the refusal of a duty whose slot is more than one slot before the current slot (safety rule R26).
     fn refusal_if_late(&self, rollup: &SelectedRollup, duty: &Duty) -> Result<Option<FinalRefusal>, ReplicaUnavailable> {
         let current = (self.parts.current_time)().and_then(|now| rollup.schedule.slot_at(now.as_secs()));
-        let Some(current) = current.filter(|current| duty.slot.saturating_add(1) < *current) else { return Ok(None) };
-        self.require_confirmed_time()?;
-        Ok(Some(FinalRefusal::slot_over(duty.slot, current)))
+        let Some(current) = current else { return Ok(None) };
+        Ok(is_slot_over(duty.slot, current, &self.parts.is_time_confirmed)?.then(|| FinalRefusal::slot_over(duty.slot, current)))
     }
 
     /// Checks that this replica may give a final refusal that rests on its time. Otherwise a companion must ask another replica.
     pub(crate) fn require_confirmed_time(&self) -> Result<(), ReplicaUnavailable> {
         if (self.parts.is_time_confirmed)() { Ok(()) } else { Err(ReplicaUnavailable::TimeUnconfirmed) }
-    }
-}
-
-/// Checks whether an error from the signing log means only that this replica is unavailable, so that a companion may try another
-/// replica.
-///
-/// An unknown outcome counts as unavailability, because every request is safe to repeat. A verdict of the log is always final.
-pub(crate) fn is_unavailability(error: &HoldError) -> bool {
-    match error {
-        LogError::NotLeader { .. } | LogError::Unknown { .. } | LogError::Halted { .. } => true,
-        // A missing horizon means that the leader does not know the current time.
-        LogError::Refused(HoldRefusal::TooEarly { horizon, .. }) => horizon.is_none(),
-        LogError::Refused(HoldRefusal::Guard(refusal)) => matches!(**refusal, Refusal::Sealed),
-        LogError::Refused(_) => false,
     }
 }
