@@ -22,7 +22,7 @@ use crate::client_kind::ClientKind;
 use crate::listener::{AcceptedConnection, AccessControl};
 use crate::signing_service::SigningService;
 pub(crate) use body::CallScope;
-pub(crate) use call::{ACCOUNT_MISSING, ASK_ELSEWHERE, call_id, error_body, sender_and_nonce};
+pub(crate) use call::{ASK_ELSEWHERE, LOCAL_REFUSAL, call_id, error_body, sender_and_nonce};
 use call::{SignerCall, SignerCallError};
 pub(crate) use http::{Caller, JSON, MAX_HEADER_BYTES, SignerBackend, TEXT, response, serve_http};
 

@@ -23,8 +23,8 @@ pub(super) struct Dispatch {
     /// which the request was last sent.
     next_in_turn: usize,
     is_answered: bool,
-    /// True once a replica lacks the request's account. Failures are then not retried, so that the node gets that refusal soon.
-    is_account_missing: bool,
+    /// True once a replica has given a local refusal. Failures are then not retried, so that the node gets that refusal soon.
+    has_local_refusal: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,8 +42,8 @@ enum CopyState {
 pub(super) enum CopyOutcome {
     /// The replica gave a response that is passed to the official node. It may be a refusal.
     Answered,
-    /// The replica's keystore lacks an account. Its refusal is passed to the official node unless another replica answers.
-    AccountMissing,
+    /// The replica's refusal rests on its own keystore or gas price. The node gets it unless another replica answers.
+    LocalRefusal,
     /// The connection failed, or the replica responded that it is unavailable.
     Unavailable,
     /// The companion's secret, certificate authority or database name does not match this replica.
@@ -65,14 +65,7 @@ pub(super) enum DispatchAction {
 impl Dispatch {
     pub(super) fn new(replicas: usize, copy_delay: Duration) -> Self {
         let replicas = vec![CopyState::Free { from: Duration::ZERO }; replicas];
-        Self {
-            replicas,
-            copy_delay,
-            next_copy_at: Duration::ZERO,
-            next_in_turn: 0,
-            is_answered: false,
-            is_account_missing: false,
-        }
+        Self { replicas, copy_delay, next_copy_at: Duration::ZERO, next_in_turn: 0, is_answered: false, has_local_refusal: false }
     }
 
     /// Returns the caller's next action, given the time since the request arrived.
@@ -100,13 +93,13 @@ impl Dispatch {
     /// Records the result of sending the request to `replica`. `now` is the time since the request arrived.
     pub(super) fn report(&mut self, replica: usize, outcome: CopyOutcome, now: Duration) {
         self.next_copy_at = now;
-        self.is_account_missing |= outcome == CopyOutcome::AccountMissing;
+        self.has_local_refusal |= outcome == CopyOutcome::LocalRefusal;
         match outcome {
             CopyOutcome::Answered => self.is_answered = true,
-            CopyOutcome::Unavailable if !self.is_account_missing => {
+            CopyOutcome::Unavailable if !self.has_local_refusal => {
                 self.replicas[replica] = CopyState::Free { from: now + RETRY_BACKOFF }
             }
-            CopyOutcome::Unavailable | CopyOutcome::AccountMissing | CopyOutcome::Misconfigured => {
+            CopyOutcome::Unavailable | CopyOutcome::LocalRefusal | CopyOutcome::Misconfigured => {
                 self.replicas[replica] = CopyState::Excluded
             }
         }
@@ -157,10 +150,10 @@ mod tests {
                     dispatch.report(replica, outcome, now);
                     match outcome {
                         CopyOutcome::Answered => run.answered_by.push(replica),
-                        CopyOutcome::Unavailable if !dispatch.is_account_missing => {
+                        CopyOutcome::Unavailable if !dispatch.has_local_refusal => {
                             may_be_asked_from[replica] = now + RETRY_BACKOFF
                         }
-                        CopyOutcome::Unavailable | CopyOutcome::AccountMissing | CopyOutcome::Misconfigured => {
+                        CopyOutcome::Unavailable | CopyOutcome::LocalRefusal | CopyOutcome::Misconfigured => {
                             may_be_asked_from[replica] = Duration::MAX
                         }
                     }
@@ -200,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_is_down_does_not_hold_back_the_refusal_for_a_missing_account() {
-        let run = simulate(3, &[(2, CopyOutcome::AccountMissing), (2, CopyOutcome::Unavailable)]);
+        let run = simulate(3, &[(2, CopyOutcome::LocalRefusal), (2, CopyOutcome::Unavailable)]);
         assert_eq!((run.copies, run.stopped_at), (vec![(0, 0), (2, 1), (4, 2)], Duration::from_millis(6)));
     }
 

@@ -46,7 +46,7 @@ impl Forwarder {
     }
 
     /// Sends `request` to one replica after another, and returns the first response other than "this replica is unavailable".
-    /// A refusal for a missing account is returned only if no replica gives another response.
+    /// A refusal that rests on one replica's keystore or gas price is returned only if no replica gives another response.
     pub(super) async fn forward<C: ReplicaConnection>(
         &self,
         login: &Login,
@@ -55,7 +55,7 @@ impl Forwarder {
         let (order, started, answered) = (self.order(), Instant::now(), CancellationToken::new());
         let mut dispatch = Dispatch::new(order.len(), self.copy_delay());
         let (mut copies, mut failures, mut answer) = (FuturesUnordered::new(), vec![None; order.len()], None);
-        let (mut is_first, mut account_refusal) = (true, None);
+        let (mut is_first, mut local_refusal) = (true, None);
         loop {
             match dispatch.next(started.elapsed()) {
                 DispatchAction::Send(turn) => {
@@ -75,7 +75,7 @@ impl Forwarder {
                     Some((turn, Some(outcome), sent)) = copies.next() => {
                         dispatch.report(turn, classify::<C>(&outcome), started.elapsed());
                         match outcome {
-                            Ok(given) if C::lacks_account(&given) => account_refusal = Some(given),
+                            Ok(given) if C::is_local_refusal(&given) => local_refusal = Some(given),
                             Ok(given) => answer = Some((turn, given, sent)),
                             Err(failure) => failures[turn] = Some(failure),
                         }
@@ -90,7 +90,7 @@ impl Forwarder {
             self.finish_in_background(copies.for_each(async |_| ()));
         }
         let Some((turn, answer, sent)) = answer else {
-            if let Some(refusal) = account_refusal {
+            if let Some(refusal) = local_refusal {
                 return Ok(refusal);
             }
             metrics::counter!("ollin_companion_unanswered_total", "port" => C::PORT).increment(1);
@@ -162,7 +162,7 @@ impl fmt::Display for NoFinalResponse {
 
 fn classify<C: ReplicaConnection>(result: &Result<C::Answer, ForwardFailure>) -> CopyOutcome {
     match result {
-        Ok(answer) if C::lacks_account(answer) => CopyOutcome::AccountMissing,
+        Ok(answer) if C::is_local_refusal(answer) => CopyOutcome::LocalRefusal,
         Ok(_) => CopyOutcome::Answered,
         Err(failure) => failure.outcome(),
     }

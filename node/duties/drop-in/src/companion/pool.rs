@@ -35,8 +35,8 @@ pub(super) trait ReplicaConnection: Sized + Send + 'static {
         false
     }
 
-    /// Checks whether `answer` is a refusal for an account that another replica's keystore may have.
-    fn lacks_account(_answer: &Self::Answer) -> bool {
+    /// Checks whether `answer` is a refusal that rests on this replica's own keystore or gas price.
+    fn is_local_refusal(_answer: &Self::Answer) -> bool {
         false
     }
 

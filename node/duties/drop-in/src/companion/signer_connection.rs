@@ -15,7 +15,7 @@ use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::client_kind::{COMPANION_NAME, EXPOSED_SECRET_HEADER};
 use crate::listener::ByteStream;
 use crate::secrets::Login;
-use crate::signer::{ACCOUNT_MISSING, ASK_ELSEWHERE};
+use crate::signer::{ASK_ELSEWHERE, LOCAL_REFUSAL};
 
 /// The maximum size of a replica's response. It is large enough for a list of 20,000 accounts.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -35,7 +35,7 @@ pub(super) struct SignerConnection {
 pub(super) struct SignerResponse {
     pub(super) status: StatusCode,
     pub(super) body: Bytes,
-    lacks_account: bool,
+    is_local_refusal: bool,
 }
 
 impl ReplicaConnection for SignerConnection {
@@ -80,11 +80,11 @@ impl ReplicaConnection for SignerConnection {
         if error["code"] == ASK_ELSEWHERE {
             return Err(ForwardFailure::ask_elsewhere(error["message"].as_str().unwrap_or("it cannot sign now")));
         }
-        Ok(SignerResponse { status: head.status, body, lacks_account: error["data"] == ACCOUNT_MISSING })
+        Ok(SignerResponse { status: head.status, body, is_local_refusal: error["data"] == LOCAL_REFUSAL })
     }
 
-    fn lacks_account(answer: &SignerResponse) -> bool {
-        answer.lacks_account
+    fn is_local_refusal(answer: &SignerResponse) -> bool {
+        answer.is_local_refusal
     }
 
     fn is_reusable(&mut self) -> bool {

@@ -4,7 +4,7 @@
 
 use alloy_primitives::{Address, B256};
 use bytes::Bytes;
-use ollin_keystore::{NodeTransaction, NodeTransactionError};
+use ollin_keystore::{NodeTransaction, NodeTransactionError, SpendingRefusal};
 use serde_json::{Value, json};
 
 use super::transaction::{self, TransactionFieldError};
@@ -20,9 +20,9 @@ pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
 const NEEDS_SECRET: &str = "a transaction needs the node's secret, and the URL has only its token: sign through the companion";
 /// The JSON-RPC error code that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: i32 = -32002;
-/// The `data` of a JSON-RPC error that tells a companion that this replica's keystore lacks an account. Another replica may
-/// already have loaded it. An older companion passes the refusal on.
-pub(crate) const ACCOUNT_MISSING: &str = "account_missing";
+/// The `data` of a JSON-RPC error that tells a companion to pass a refusal on only if no other replica signs. Another replica may
+/// already have loaded a missing account, or may know a newer gas price. The value is the one that older companions know.
+pub(crate) const LOCAL_REFUSAL: &str = "account_missing";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SignerCall {
@@ -74,10 +74,16 @@ impl SignerCallError {
     /// Returns the body of the JSON-RPC error for the given kind of client.
     pub(super) fn body(&self, id: &Value, client: ClientKind) -> Bytes {
         let mut response = error_response(id, self.code(client), &self.to_string());
-        let is_missing =
-            matches!(self, Self::Transaction(NodeTransactionError::UnknownSender(_) | NodeTransactionError::Recipient { .. }));
-        if is_missing && client == ClientKind::Companion {
-            response["error"]["data"] = ACCOUNT_MISSING.into();
+        let is_local = matches!(
+            self,
+            Self::Transaction(
+                NodeTransactionError::UnknownSender(_)
+                    | NodeTransactionError::Recipient { .. }
+                    | NodeTransactionError::Spending(SpendingRefusal::Tip { .. })
+            )
+        );
+        if is_local && client == ClientKind::Companion {
+            response["error"]["data"] = LOCAL_REFUSAL.into();
         }
         response.to_string().into()
     }
@@ -229,7 +235,7 @@ mod tests {
         let is_marked = |error: NodeTransactionError| {
             let error = SignerCallError::from(error);
             let response = |client| serde_json::from_slice::<Value>(&error.body(&Value::Null, client)).unwrap();
-            [ClientKind::Direct, ClientKind::Companion].map(|client| response(client)["error"]["data"] == ACCOUNT_MISSING)
+            [ClientKind::Direct, ClientKind::Companion].map(|client| response(client)["error"]["data"] == LOCAL_REFUSAL)
         };
         let from = Address::ZERO;
         let missing = [NodeTransactionError::UnknownSender(from), NodeTransactionError::Recipient { from, recipient: from }];
