@@ -33,6 +33,7 @@ mod frame;
 #[cfg(test)]
 mod fuzz;
 mod latency;
+mod path_check;
 mod pool;
 mod ranking;
 mod replica;

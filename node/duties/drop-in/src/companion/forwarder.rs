@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::join;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -125,9 +126,13 @@ impl Forwarder {
     }
 
     pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
-        let mut probes: FuturesUnordered<_> = self.replicas.iter().map(|replica| replica.probe_forever(secrets)).collect();
+        let mut probes: FuturesUnordered<_> = self
+            .replicas
+            .iter()
+            .map(|replica| join(replica.probe_forever(secrets), replica.check_path_forever(secrets)))
+            .collect();
         match probes.next().await {
-            Some(never) => never,
+            Some((never, _)) => never,
             None => std::future::pending().await,
         }
     }

@@ -24,7 +24,7 @@ use crate::secrets::{Login, Secrets};
 
 /// The maximum wait for a replica's response, after which the connection is closed. A running replica responds sooner, because
 /// its own timeouts are shorter.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The PostgreSQL message for the simple query `SELECT 1`, which the companion sends as a health probe.
 const DATABASE_PROBE: Bytes = Bytes::from_static(b"Q\0\0\0\x0dSELECT 1\0");
@@ -42,6 +42,8 @@ pub(super) struct ReplicaClient {
     pub(super) rating: Mutex<ReplicaRating>,
     /// The latest failure of a probe or a request, and its time. The lock is held for a single read or update.
     pub(super) last_error: Mutex<Option<(String, Instant)>>,
+    /// The failure of the latest check of new connections. The lock is held for a single read or update.
+    pub(super) path_error: Mutex<Option<String>>,
 }
 
 /// The address of a replica, with the database name and the TLS settings that verify its identity.
@@ -64,6 +66,7 @@ impl ReplicaClient {
             is_name_accepted,
             rating: Mutex::default(),
             last_error: Mutex::default(),
+            path_error: Mutex::default(),
         }
     }
 

@@ -54,5 +54,6 @@ fn describe(replica: &ReplicaClient) -> Value {
         "serves": rating.serves() == Some(true),
         "round_trip_ms": rating.distance().map(|distance| distance.as_millis()),
         "last_error": last_error,
+        "path_error": *replica.path_error.lock(),
     })
 }

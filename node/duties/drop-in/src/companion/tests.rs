@@ -190,6 +190,18 @@ async fn the_companion_leaves_the_nearest_replica_when_it_hangs_and_returns_when
 }
 
 #[tokio::test]
+async fn the_path_check_reports_a_port_that_loses_large_requests() {
+    let mut setup = CompanionFixture::new(1).await;
+    let replica = Arc::clone(&setup.shared.forwarder.replicas[0]);
+    let login = Login::new("node-1", SECRET);
+    let (error, lost) = tokio::join!(replica.check_path(&login), setup.next_request());
+    assert!(lost.request.len() > 1500);
+    assert!(error.unwrap().contains("to the database port fails (no answer"));
+    let answer = async { setup.next_request().await.answer.send(done("SELECT 1")).unwrap() };
+    assert_eq!(tokio::join!(replica.check_path(&login), answer).0, None);
+}
+
+#[tokio::test]
 async fn the_wait_of_a_node_on_standby_does_not_move_the_companion() {
     let (mut setup, delayed) = (CompanionFixture::new(3).await, [frame(b'N', b"SNOTICE\0\0"), done("SELECT 1")].concat());
     setup.pass_probes([20, 10, 1]);
