@@ -24,6 +24,7 @@ mod clock;
 mod context;
 mod directory;
 mod disk;
+mod half_working;
 mod history;
 mod kill;
 mod l1;
@@ -94,6 +95,12 @@ pub enum DrillName {
     L1Underprice,
     /// An L1 reorg removes a checkpoint that has just landed.
     L1Reorg,
+    /// A firewall closes the incoming ports of a follower, and then those of the leader.
+    Firewall,
+    /// The paths to a follower, and then those to the leader, drop packets above 1,420 bytes.
+    SmallMtu,
+    /// The machine of a follower, and then that of the leader, is paused together with its clocks.
+    MachinePause,
 }
 
 /// The size of a drill run, which sets the number of rounds of each drill.
@@ -163,6 +170,9 @@ impl DrillName {
             Self::L1Drop => l1::endpoint(stage, l1::EndpointFault::Drop).await,
             Self::L1Underprice => l1::endpoint(stage, l1::EndpointFault::Underprice).await,
             Self::L1Reorg => l1::reorg(stage).await,
+            Self::Firewall => half_working::network(stage, half_working::NetworkFault::Firewall).await,
+            Self::SmallMtu => half_working::network(stage, half_working::NetworkFault::SmallMtu).await,
+            Self::MachinePause => half_working::paused_machine(stage).await,
         }
     }
 }

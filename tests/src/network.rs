@@ -2,7 +2,7 @@
 //! harness's namespace.
 //!
 //! A broken link drops packets silently, as a real network does, and resets no connection. The link is broken by a neighbour
-//! (ARP) entry with an unused MAC address, so no packet filter is needed.
+//! (ARP) entry with an unused MAC address, so only a fault that selects packets needs `iptables`.
 //!
 //! The harness must itself run in a private network namespace (see [`is_private_namespace`]). It then neither sees nor changes
 //! the machine's network, and everything it sets up disappears when its processes exit.
@@ -170,6 +170,32 @@ impl VirtualNetwork {
         Ok(())
     }
 
+    /// Drops all packets that arrive at a TCP port of replica `id`.
+    ///
+    /// # Errors
+    /// When `iptables` fails.
+    pub fn close_port(&self, id: u64, port: u16) -> Result<()> {
+        self.of(id)?.iptables(&format!("-A INPUT -p tcp --dport {port} -j DROP"))
+    }
+
+    /// Drops the packets above 1,420 bytes between two replicas, as a tunnel does whose ICMP messages are filtered.
+    ///
+    /// # Errors
+    /// When `iptables` fails.
+    pub fn drop_large_packets(&self, one: u64, other: u64) -> Result<()> {
+        [(one, other), (other, one)].into_iter().try_for_each(|(from, to)| {
+            self.of(to)?.iptables(&format!("-A INPUT -s {} -m length --length 1421: -j DROP", Self::address(from)?))
+        })
+    }
+
+    /// Undoes [`Self::close_port`] and [`Self::drop_large_packets`] on all hosts.
+    ///
+    /// # Errors
+    /// When `iptables` fails.
+    pub fn remove_packet_filters(&self) -> Result<()> {
+        self.hosts.values().try_for_each(|host| host.iptables("-F INPUT"))
+    }
+
     fn drop_packets_to(&self, from: u64, to: Ipv4Addr) -> Result<()> {
         let to = to.to_string();
         self.of(from)?.ip(&["neigh", "replace", &to, "lladdr", UNUSED_MAC, "dev", "eth0", "nud", "permanent"])
@@ -186,7 +212,11 @@ impl VirtualHost {
     }
 
     fn ip(&self, words: &[&str]) -> Result<()> {
-        run(Command::new("nsenter").arg(self.nsenter_argument()).args(["--", "ip"]).args(words), words)
+        run(Command::new("nsenter").arg(self.nsenter_argument()).args(["--", "ip"]).args(words))
+    }
+
+    fn iptables(&self, words: &str) -> Result<()> {
+        run(Command::new("nsenter").arg(self.nsenter_argument()).arg("--").arg(which("iptables")?).args(words.split(' ')))
     }
 }
 
@@ -211,16 +241,18 @@ pub fn is_private_namespace() -> Result<bool> {
 pub fn which(name: &str) -> Result<PathBuf> {
     let paths = std::env::var_os("PATH").unwrap_or_default();
     let mut found = std::env::split_paths(&paths).chain(["/usr/sbin".into(), "/sbin".into()]).map(|path| path.join(name));
-    found.find(|path| path.is_file()).with_context(|| format!("there is no program {name} (util-linux, iproute2) on PATH"))
+    found
+        .find(|path| path.is_file())
+        .with_context(|| format!("there is no program {name} (util-linux, iproute2, iptables) on PATH"))
 }
 
 fn ip(words: &[&str]) -> Result<()> {
-    run(Command::new(which("ip")?).args(words), words)
+    run(Command::new(which("ip")?).args(words))
 }
 
-fn run(command: &mut Command, words: &[&str]) -> Result<()> {
-    let output = command.output().with_context(|| format!("ip {} (iproute2)", words.join(" ")))?;
+fn run(command: &mut Command) -> Result<()> {
+    let output = command.output().with_context(|| format!("{command:?}"))?;
     let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "ip {}: {}", words.join(" "), said.trim());
+    ensure!(output.status.success(), "{command:?}: {}", said.trim());
     Ok(())
 }

@@ -38,6 +38,7 @@ pub enum Prerequisite {
     DevelopmentL1,
     Docker,
     Faketime,
+    Iptables,
     HaProxy,
     Helm,
     Kubernetes,

@@ -50,7 +50,7 @@ fn single_drill(drill: DrillName, mode: ClusterMode, ScenarioOptions { form, see
     let shows = "The cluster recovers from this fault and signs nothing twice";
     SystemTest::new(
         test_name(&format!("drill::{prefix}{name}"), TestSuite::Soak, TestWeight::Light, shows),
-        &[Prerequisite::DevelopmentL1, Prerequisite::Faketime, Prerequisite::Namespaces],
+        &[Prerequisite::DevelopmentL1, Prerequisite::Faketime, Prerequisite::Iptables, Prerequisite::Namespaces],
         move || run(format!("chaos drill {name} --mode {mode} --times {rounds} --seed {seed}")),
     )
 }

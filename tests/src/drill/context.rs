@@ -234,6 +234,7 @@ impl DrillContext<'_> {
     /// restarts the replicas.
     pub(super) async fn undo_faults(&mut self) -> Result<()> {
         self.world.network()?.restore_links()?;
+        self.world.network()?.remove_packet_filters()?;
         for proxy in self.proxies.values() {
             proxy.set(L1ProxyMode::Honest);
         }
