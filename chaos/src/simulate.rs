@@ -5,10 +5,11 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::Args;
+use ollin_chaos::simulation::verdict::signing_pause;
 use ollin_chaos::simulation::{SimulatedMode, SimulatedRun, SimulationOptions, keep_panics_quiet, run};
 
 /// The arguments of `chaos simulate`.
@@ -29,6 +30,9 @@ pub(crate) struct SimulateArguments {
     /// Do not inject faults that roll back, copy or wipe a disk.
     #[arg(long)]
     honest_disks: bool,
+    /// Give faults to one host only, and never repair them.
+    #[arg(long)]
+    lasting: bool,
     /// Stop after this many seeds have shown violations.
     #[arg(long, default_value_t = 20)]
     max_failures: u64,
@@ -38,7 +42,7 @@ pub(crate) fn simulate(arguments: &SimulateArguments) -> anyhow::Result<ExitCode
     keep_panics_quiet();
     let processors = thread::available_parallelism().context("the number of processors")?;
     let threads = if arguments.trace { 1 } else { arguments.threads.unwrap_or(processors.get()) };
-    let switches = SimulationOptions { mode: arguments.mode, honest_disks: arguments.honest_disks };
+    let switches = SimulationOptions { mode: arguments.mode, honest_disks: arguments.honest_disks, lasting: arguments.lasting };
     let started = Instant::now();
     let next = AtomicU64::new(arguments.seeds.start);
     let (sender, runs) = mpsc::sync_channel::<SimulatedRun>(threads);
@@ -65,7 +69,10 @@ pub(crate) fn simulate(arguments: &SimulateArguments) -> anyhow::Result<ExitCode
         }
     });
     let seconds = started.elapsed().as_secs_f64();
-    let SimulationTotals { runs, failed, events, frames, signatures } = totals;
+    let SimulationTotals { runs, failed, events, frames, signatures, longest_pause } = totals;
+    if arguments.lasting {
+        println!("the longest pause of the signing took {:.1} s", longest_pause.as_secs_f64());
+    }
     println!("{runs} seeds, {failed} with violations; {events} events, {frames} frames, {signatures} signatures");
     println!("{:.1} seeds/s on {threads} threads, {seconds:.1} s", f64::from(u32::try_from(runs).unwrap_or(u32::MAX)) / seconds);
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -78,6 +85,7 @@ struct SimulationTotals {
     events: usize,
     frames: u64,
     signatures: usize,
+    longest_pause: Duration,
 }
 
 impl SimulationTotals {
@@ -87,6 +95,8 @@ impl SimulationTotals {
         self.events += run.story.events.len();
         self.frames += run.story.frame_count;
         self.signatures += run.story.signatures();
+        self.longest_pause =
+            self.longest_pause.max(signing_pause(&run.story).map(|pause| pause.end - pause.start).unwrap_or_default());
     }
 }
 

@@ -9,6 +9,7 @@ mod drop_in;
 mod duties;
 mod evidence;
 mod fault;
+mod faulty_host;
 pub(crate) mod host;
 mod inject;
 mod l1;
@@ -28,8 +29,9 @@ use std::time::Duration;
 
 use ollin_protocol::units::Slot;
 
-pub use drop_in::{EndpointFault, EndpointSelection, OperatorCommand};
-pub use fault::{Outage, Power, SimulatedFault};
+pub use drop_in::{EndpointFault, EndpointSelection, OperatorCommand, RollupSchedules};
+pub use fault::{DroppedTraffic, Outage, Power, SimulatedFault, TrafficDirection};
+pub use faulty_host::FaultyHost;
 pub use l1::L1EndpointFault;
 pub use mode::SimulatedMode;
 pub use operator::SimulatedMemberChange;
@@ -85,7 +87,7 @@ mod tests {
     }
 
     fn seeds_of_both_modes() -> impl Iterator<Item = (u64, SimulationOptions)> {
-        let of_mode = |mode| (0..4).map(move |seed| (seed, SimulationOptions { mode, honest_disks: false }));
+        let of_mode = |mode| (0..4).map(move |seed| (seed, SimulationOptions { mode, honest_disks: false, lasting: seed == 3 }));
         [SimulatedMode::Native, SimulatedMode::DropIn].into_iter().flat_map(of_mode)
     }
 

@@ -11,7 +11,7 @@ use ollin_consensus::simulation::{MemoryDisk, ProcessId, SimulatedWorld, SyncTim
 use ollin_consensus::{RaftTimers, RollupView};
 use ollin_protocol::units::ReplicaId;
 
-use super::drop_in::{SigningReplicas, SimulatedEndpoints};
+use super::drop_in::{RollupSchedules, SigningReplicas, SimulatedEndpoints};
 use super::duties::run_native_replica;
 use super::evidence::DiskRegistry;
 use super::fault::SimulatedFault;
@@ -28,6 +28,7 @@ use super::trace::{HostId, SimulationEvent, SimulationTrace, SlotLimits, TraceRe
 /// The simulated machines and their environment, with the schedule of steps that have yet to run.
 pub(super) struct SimulatedCluster {
     pub(super) mode: SimulatedMode,
+    pub(super) rollups: RollupSchedules,
     pub(super) world: SimulatedWorld,
     pub(super) network: SimulatedNetwork,
     pub(super) recorder: TraceRecorder,
@@ -72,6 +73,7 @@ impl SimulatedCluster {
         let (recorder, calendar) = (TraceRecorder::default(), TrueTime::default());
         let mut cluster = Self {
             mode: plan.mode,
+            rollups: plan.rollups,
             world: SimulatedWorld::new(seed),
             network: SimulatedNetwork::new(plan.latency, recorder.clone()),
             recorder,
@@ -103,18 +105,24 @@ impl SimulatedCluster {
         for (at, fault) in &plan.faults {
             self.at(*at, ScheduledStep::Inject(fault.clone()));
         }
-        self.at(self.mode.healed_at(), ScheduledStep::Heal);
+        let ends_at = plan.faulty_host.map_or(self.mode.ends_at(), |faulty| faulty.until);
+        match plan.faulty_host {
+            None => self.at(self.mode.healed_at(), ScheduledStep::Heal),
+            Some(faulty) if self.mode == SimulatedMode::DropIn => self.world.enter(|| self.start_punctual_node(faulty.since)),
+            // L1 itself must lose no slot.
+            Some(_) => self.l1.heal(),
+        }
         self.at(self.mode.poll_interval(), ScheduledStep::Poll);
         match self.mode {
             SimulatedMode::Native => self.at(L1_SLOT, ScheduledStep::MakeBlock),
             SimulatedMode::DropIn => self.world.enter(|| self.start_nodes()),
         }
         while let Some(((at, _), step)) = self.agenda.pop_first() {
-            if let Err(livelock) = self.world.run_until(at.min(self.mode.ends_at())) {
+            if let Err(livelock) = self.world.run_until(at.min(ends_at)) {
                 self.record(SimulationEvent::Stuck { reason: livelock.to_string() });
                 break;
             }
-            if at >= self.mode.ends_at() {
+            if at >= ends_at {
                 self.conclude();
                 break;
             }
@@ -123,6 +131,8 @@ impl SimulatedCluster {
         }
         let story = SimulationTrace {
             mode: self.mode,
+            rollups: self.rollups,
+            faulty_host: plan.faulty_host,
             timer_scale: plan.timer_scale,
             slept: self.calendar.slept(),
             ..self.recorder.take()
@@ -207,6 +217,7 @@ impl SimulatedCluster {
             replicas,
             clock: host.clock.clone(),
             timers: self.timers,
+            rollups: self.rollups,
             disk: host.disk.clone(),
             anchor: host.anchor.clone(),
             disks: self.disks.clone(),

@@ -9,6 +9,8 @@ use ollin_builder::claims::{PendingClaim, SlotClaims};
 use ollin_clock::latest_slot;
 use ollin_consensus::{ClaimError, ClaimRequest, CreateError, Grant, SigningLog};
 use ollin_guard::{Binding, Duty, DutyKind};
+use ollin_leader_policy::SelectorSettings;
+use ollin_leader_policy::fitness::{DebounceDelays, HealthReport};
 use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
 use ollin_protocol::units::Slot;
 use ollin_sequencer::decide::{SlotDecision, SlotFacts, decide};
@@ -26,6 +28,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const CLAIM_TIMEOUT: Duration = Duration::from_millis(400);
 /// The maximum time that the simulated signer takes, in milliseconds.
 const MAX_SIGNING_MS: u64 = 30;
+/// The factor by which the leader policy sees L1's slots and the errors of clocks enlarged. Its thresholds are meant for real slots.
+const POLICY_SCALE: u32 = 24;
+/// The leader policy's settings. Its delays are shortened, because a simulated slot lasts one second.
+const POLICY: SelectorSettings = SelectorSettings {
+    slot: SLOT,
+    l1_slot: Some(L1_SLOT.saturating_mul(POLICY_SCALE)),
+    sync_limit: Duration::from_millis(100),
+    delays: DebounceDelays { unable_ms: 300, other_ms: 1_000 },
+    is_witness: false,
+};
 
 /// The payloads that a process has submitted in claims. A claim with an unknown outcome may have committed, so a retry must use
 /// the same payload.
@@ -64,7 +76,7 @@ impl SubmittedPayloads {
 
 /// Spawns the background tasks of a native replica, and then works on slots until the process is killed.
 pub(super) async fn run_native_replica(site: Arc<ProcessContext>, log: SigningLog) {
-    drop(world().spawn(SimulatedLeaderPolicy::new(Arc::clone(&site), log.clone()).run()));
+    drop(world().spawn(run_leader_policy(Arc::clone(&site), log.clone())));
     drop(world().spawn(SimulatedPublisher::new(Arc::clone(&site), log.clone()).run()));
     if site.replicas.first() == Some(&site.replica) {
         drop(world().spawn(create(Arc::clone(&site), log.clone())));
@@ -74,6 +86,24 @@ pub(super) async fn run_native_replica(site: Arc<ProcessContext>, log: SigningLo
         pause(POLL_INTERVAL).await;
         site.work(&log, &mut drafts).await;
     }
+}
+
+async fn run_leader_policy(site: Arc<ProcessContext>, log: SigningLog) {
+    let readings = || {
+        // Four simulated blocks pass between two reports, so a true block number would make every other replica seem to lag.
+        let l1_head = site.l1.blocks_behind(site.host).map(|blocks| u64::MAX - blocks);
+        HealthReport {
+            can_grant: l1_head.is_none() || site.horizon().is_some(),
+            l1_endpoints: 1,
+            l1_endpoints_up: u16::from(l1_head.is_some()),
+            l1_head,
+            archiver_block: l1_head,
+            ..HealthReport::default()
+        }
+    };
+    // This is the true time plus the enlarged error of the clock.
+    let wall_clock = || (site.clock.now(&world()) * POLICY_SCALE).saturating_sub(world().elapsed() * (POLICY_SCALE - 1));
+    SimulatedLeaderPolicy::new(&site, &log, POLICY).run(readings, wall_clock).await;
 }
 
 /// Creates the cluster, retrying until all replicas are available or the cluster already exists.

@@ -9,7 +9,8 @@ use super::l1::L1EndpointFault;
 use super::operator::SimulatedMemberChange;
 use super::trace::HostId;
 
-/// A fault in a simulated run. A fault with a `down` field ends after that duration, and all faults are repaired together before the run ends.
+/// A fault in a simulated run. A fault with a `down` field ends after that duration. All faults are repaired together
+/// before the run ends, unless it has a [`super::FaultyHost`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SimulatedFault {
     /// A process is killed. Its machine stays up, so written data and the anchor survive.
@@ -118,16 +119,50 @@ pub enum Outage {
     Bridge(HostId),
     /// Every machine is isolated.
     All,
+    /// A firewall or a tunnel at `host` drops some of its traffic in one direction.
+    Filter { host: HostId, direction: TrafficDirection, drops: DroppedTraffic },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TrafficDirection {
+    Incoming,
+    Outgoing,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DroppedTraffic {
+    /// All requests are dropped, but responses pass.
+    Requests,
+    /// The requests that need a new connection are dropped.
+    NewConnections,
+    /// The frames above this number of bytes are dropped.
+    LargerThan(usize),
+}
+
+/// The properties of a frame by which a filter decides.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct FrameKind {
+    pub(super) is_request: bool,
+    pub(super) opens_connection: bool,
+    pub(super) bytes: usize,
 }
 
 impl Outage {
     /// Checks whether this partition drops a frame sent from `from` to `to`.
-    pub fn cuts(&self, from: HostId, to: HostId) -> bool {
+    pub(super) fn cuts(&self, from: HostId, to: HostId, frame: FrameKind) -> bool {
         match *self {
             Self::Alone(host) => (from == host) != (to == host),
             Self::OneWay { from: cut_from, to: cut_to } => (from, to) == (cut_from, cut_to),
             Self::Bridge(host) => from != to && from != host && to != host,
             Self::All => from != to,
+            Self::Filter { host, direction, drops } => {
+                let is_dropped = match drops {
+                    DroppedTraffic::Requests => frame.is_request,
+                    DroppedTraffic::NewConnections => frame.opens_connection,
+                    DroppedTraffic::LargerThan(bytes) => frame.bytes > bytes,
+                };
+                is_dropped && from != to && host == if direction == TrafficDirection::Incoming { to } else { from }
+            }
         }
     }
 }
@@ -141,7 +176,10 @@ mod tests {
         let hosts = [1, 2, 3].map(HostId);
         let cut = |outage: Outage| {
             let pairs = hosts.iter().flat_map(|from| hosts.iter().map(move |to| (*from, *to)));
-            pairs.filter(|(from, to)| outage.cuts(*from, *to)).map(|(from, to)| (from.0, to.0)).collect::<Vec<_>>()
+            pairs
+                .filter(|(from, to)| outage.cuts(*from, *to, FrameKind::default()))
+                .map(|(from, to)| (from.0, to.0))
+                .collect::<Vec<_>>()
         };
         assert_eq!(cut(Outage::Alone(HostId(1))), [(1, 2), (1, 3), (2, 1), (3, 1)]);
         assert_eq!(cut(Outage::OneWay { from: HostId(1), to: HostId(2) }), [(1, 2)]);

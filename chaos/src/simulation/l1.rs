@@ -178,6 +178,12 @@ impl SimulatedL1 {
         Some(SimulatedL1Head { number, at: inner.block(number)?.at })
     }
 
+    /// Returns the number of blocks that the L1 endpoint of `host` lacks, or `None` if the endpoint does not respond.
+    pub(super) fn blocks_behind(&self, host: HostId) -> Option<u64> {
+        let inner = self.inner.lock();
+        Some(inner.height() - inner.seen_by(host)?)
+    }
+
     /// Returns the publisher's transaction count as the L1 endpoint of `host` reports it, or `None` if the endpoint does not
     /// respond.
     ///

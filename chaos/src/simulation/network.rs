@@ -8,18 +8,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use ollin_consensus::simulation::{ProcessId, SimulatedSleep, SimulatedWorld};
-use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest, WireRoute};
+use ollin_link::{Fingerprint, Handler, Lane, ServeFuture, Wire, WireError, WireRequest, WireRoute};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::fault::Outage;
+use super::fault::{FrameKind, Outage};
 use super::host::{address, fingerprint};
 use super::trace::{HostId, TraceRecorder};
 
 /// The percentage of frames that are delivered twice.
 const DUPLICATED_PERCENT: u64 = 1;
+/// The machine of the official nodes, which runs no replica.
+const CLIENT_HOST: HostId = HostId(0);
 
 /// The simulated network between all machines. Clones share the same state.
 #[derive(Clone)]
@@ -36,12 +38,17 @@ struct Inner {
     dark: BTreeSet<String>,
     /// The active network partitions, keyed by a unique number.
     outages: BTreeMap<u64, Outage>,
+    /// The pooled connections that have been opened.
+    connections: BTreeSet<PooledConnection>,
     /// The maximum one-way delay of a frame.
     way: Duration,
     /// The percentage of frames that are lost.
     lost_percent: u64,
     observer: Arc<dyn Fn(FrameEvent<'_>) + Send + Sync>,
 }
+
+/// A connection that stays open, identified by the process that has opened it, the listening process and the lane.
+type PooledConnection = (ProcessId, ProcessId, Lane);
 
 /// A step in the delivery of a frame, as an observer of the network sees it.
 pub(crate) enum FrameEvent<'a> {
@@ -87,7 +94,8 @@ impl WeakNetwork {
 impl SimulatedNetwork {
     pub(super) fn new(way: Duration, recorder: TraceRecorder) -> Self {
         let (listening, dark, outages) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
-        let inner = Inner { listening, dark, outages, way, lost_percent: 0, observer: Arc::new(|_| {}) };
+        let inner =
+            Inner { listening, dark, outages, connections: BTreeSet::new(), way, lost_percent: 0, observer: Arc::new(|_| {}) };
         Self { inner: Arc::new(Mutex::new(inner)), recorder }
     }
 
@@ -131,7 +139,7 @@ impl SimulatedNetwork {
                 drop(world.spawn_in(other.process, async move {
                     let travel = network.random_delay(&self::world());
                     travel.await;
-                    if network.arrives(&self::world(), from, other.host) {
+                    if network.arrives(&self::world(), from, other.host, FrameKind::default()) {
                         other.server.connection_ended(&fingerprint);
                     }
                 }));
@@ -167,10 +175,16 @@ impl SimulatedNetwork {
         gone
     }
 
+    /// Checks whether a client on another machine can open a connection to `host`.
+    pub(super) fn admits_clients(&self, host: HostId) -> bool {
+        let first_request = FrameKind { is_request: true, opens_connection: true, bytes: 0 };
+        !self.inner.lock().outages.values().any(|outage| outage.cuts(CLIENT_HOST, host, first_request))
+    }
+
     /// Decides whether a frame in transit arrives, given the active partitions and the random loss rate.
-    fn arrives(&self, world: &SimulatedWorld, from: HostId, to: HostId) -> bool {
+    fn arrives(&self, world: &SimulatedWorld, from: HostId, to: HostId, frame: FrameKind) -> bool {
         let inner = self.inner.lock();
-        let cut = inner.outages.values().any(|outage| outage.cuts(from, to));
+        let cut = inner.outages.values().any(|outage| outage.cuts(from, to, frame));
         !cut && world.below(100) >= inner.lost_percent
     }
 
@@ -187,15 +201,18 @@ impl SimulatedNetwork {
         self,
         from: (HostId, Fingerprint),
         to: SimulatedListener,
+        connection: Option<PooledConnection>,
         mut outgoing: (WireRoute, Bytes),
     ) -> Option<Result<Bytes, WireError>> {
         let travel = self.random_delay(&world());
         travel.await;
         let answering = {
             let world = world();
-            if !self.arrives(&world, from.0, to.host) {
+            let opens_connection = connection.is_none_or(|connection| !self.inner.lock().connections.contains(&connection));
+            if !self.arrives(&world, from.0, to.host, FrameKind { is_request: true, opens_connection, bytes: outgoing.1.len() }) {
                 return None;
             }
+            self.inner.lock().connections.extend(connection);
             if outgoing.0 == WireRoute::Snapshot {
                 self.observe(FrameEvent::Snapshot(to.host, &mut outgoing.1));
             }
@@ -206,7 +223,12 @@ impl SimulatedNetwork {
         let travel = self.random_delay(&world());
         travel.await;
         let world = world();
-        if !self.arrives(&world, to.host, from.0) {
+        if !self.arrives(
+            &world,
+            to.host,
+            from.0,
+            FrameKind { bytes: answer.as_ref().map_or(0, Bytes::len), ..FrameKind::default() },
+        ) {
             return None;
         }
         let answer = answer.ok_or(WireError::Broken { reason: "refused".to_owned() });
@@ -253,9 +275,10 @@ impl Wire for SimulatedWire {
         let (answer, answered) = oneshot::channel();
         let copies = if world.below(100) < DUPLICATED_PERCENT { 2 } else { 1 };
         let mut answer = Some(answer);
+        let connection = outgoing.lane.map(|lane| (self.process, listener.process, lane));
         for _ in 0..copies {
             let content = (outgoing.route, outgoing.frame.clone());
-            let delivery = network.clone().deliver((self.host, self.fingerprint), listener.clone(), content);
+            let delivery = network.clone().deliver((self.host, self.fingerprint), listener.clone(), connection, content);
             let answer = answer.take();
             // Deliver the frame in a task outside the sender's process, so that it still arrives if the sender is killed.
             drop(world.spawn_in(ProcessId::default(), async move {

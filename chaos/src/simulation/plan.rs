@@ -7,7 +7,9 @@ use ollin_protocol::units::ReplicaId;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use super::drop_in::RollupSchedules;
 use super::fault::{Outage, Power, SimulatedFault};
+use super::faulty_host::FaultyHost;
 use super::l1::L1EndpointFault;
 use super::mode::SimulatedMode;
 use super::operator::SimulatedMemberChange;
@@ -25,6 +27,8 @@ pub struct SimulationOptions {
     pub mode: SimulatedMode,
     /// True if no fault may roll back, copy or wipe a disk.
     pub honest_disks: bool,
+    /// True if only one host has faults, and they stay to the end.
+    pub lasting: bool,
 }
 
 /// The schedule of faults for one simulated run, with the run's machines and timing parameters.
@@ -32,6 +36,9 @@ pub struct SimulationOptions {
 pub struct SimulationPlan {
     pub mode: SimulatedMode,
     pub hosts: Vec<HostId>,
+    pub rollups: RollupSchedules,
+    /// The host whose faults stay to the end. Without one, all faults are repaired before the run ends.
+    pub faulty_host: Option<FaultyHost>,
     /// The faults with their start times, in chronological order.
     pub faults: FaultSchedule,
     /// The maximum duration of a sync on a healthy disk.
@@ -59,6 +66,9 @@ impl SimulationPlan {
         let random = StdRng::seed_from_u64(seed ^ 0x6f6c_6c69_6e00_0000);
         let mode = switches.mode;
         let mut draw = FaultGenerator { random, mode, dishonest: LossyDisks::Nobody };
+        if switches.lasting {
+            return draw.plan_with_faulty_host();
+        }
         if !switches.honest_disks {
             draw.dishonest = draw.dishonest();
         }
@@ -99,7 +109,17 @@ impl SimulationPlan {
             faults.push((at, SimulatedFault::Standstill { slots: draw.random.random_range(1..100) }));
             faults.sort_by_key(|(at, _)| *at);
         }
-        Self { mode, hosts: founding_hosts().collect(), faults, sync, latency: way, timers, timer_scale: slowness }
+        Self {
+            mode,
+            hosts: founding_hosts().collect(),
+            rollups: RollupSchedules::default(),
+            faulty_host: None,
+            faults,
+            sync,
+            latency: way,
+            timers,
+            timer_scale: slowness,
+        }
     }
 }
 
@@ -119,7 +139,7 @@ impl SimulationPlan {
 
 pub(super) struct FaultGenerator {
     pub(super) random: StdRng,
-    mode: SimulatedMode,
+    pub(super) mode: SimulatedMode,
     dishonest: LossyDisks,
 }
 
@@ -236,7 +256,7 @@ impl FaultGenerator {
         HostId(self.random.random_range(1..=HOST_COUNT))
     }
 
-    fn other(&mut self, than: HostId) -> HostId {
+    pub(super) fn other(&mut self, than: HostId) -> HostId {
         HostId((than.0 + self.random.random_range(0..HOST_COUNT - 1)) % HOST_COUNT + 1)
     }
 
@@ -256,7 +276,7 @@ impl FaultGenerator {
         self.between(self.mode.faults_start_at(), self.mode.healed_at())
     }
 
-    fn between(&mut self, from: Duration, to: Duration) -> Duration {
+    pub(super) fn between(&mut self, from: Duration, to: Duration) -> Duration {
         from + Duration::from_micros(self.random.random_range(0..u64::try_from((to - from).as_micros()).unwrap_or(u64::MAX)))
     }
 }

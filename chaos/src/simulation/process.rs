@@ -10,6 +10,7 @@ use ollin_consensus::{DurableState, Grant, OpenError, RaftTimers, SigningLog, Si
 use ollin_guard::Duty;
 use ollin_protocol::units::ReplicaId;
 
+use super::drop_in::RollupSchedules;
 use super::evidence::DiskRegistry;
 use super::host::{CloneAcks, HostClock, SharedLogCell, cluster_file, config};
 use super::l1::SimulatedL1;
@@ -23,6 +24,7 @@ pub(super) struct ProcessContext {
     pub(super) replicas: Vec<ReplicaId>,
     pub(super) clock: HostClock,
     pub(super) timers: RaftTimers,
+    pub(super) rollups: RollupSchedules,
     pub(super) disk: MemoryDisk,
     pub(super) anchor: MemoryAnchor,
     pub(super) disks: DiskRegistry,

@@ -1,5 +1,6 @@
 //! The event trace of a simulated run, which is the evidence for the oracles.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +13,9 @@ use ollin_leader_policy::fitness::FitnessClass;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use parking_lot::Mutex;
 
-use super::drop_in::OperatorCommand;
+use super::drop_in::{OperatorCommand, RollupSchedules};
 use super::fault::SimulatedFault;
+use super::faulty_host::FaultyHost;
 use super::mode::SimulatedMode;
 
 /// The identifier of a simulated machine. A machine has a disk, a clock and a network connection, and runs at most one replica
@@ -106,6 +108,19 @@ pub enum SimulationEvent {
         duty: Duty,
         /// The time of the node's first request for the duty.
         asked_at: Duration,
+    },
+    /// A node that makes no mistake has got no grant since `asked_at`, and gives up.
+    PunctualClaimHeldUp {
+        asked_at: Duration,
+    },
+    /// A node that makes no mistake has got a final refusal.
+    PunctualClaimRefused {
+        duty: Duty,
+    },
+    /// The set of replicas whose network this host's status names as faulty has changed.
+    SuspectsNetwork {
+        host: HostId,
+        replicas: BTreeSet<ReplicaId>,
     },
     /// A replica's verified time began or ceased to be more than a slot behind the true time.
     TimeLags {
@@ -218,6 +233,8 @@ pub struct SlotLimits {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SimulationTrace {
     pub mode: SimulatedMode,
+    pub rollups: RollupSchedules,
+    pub faulty_host: Option<FaultyHost>,
     /// The events in chronological order.
     pub events: Vec<TimedEvent>,
     /// A hash of every delivered frame and its delivery time.
@@ -341,6 +358,9 @@ impl fmt::Display for SimulationEvent {
                 write!(f, "{host}: signs {root} for {duty} on {rollup:#}, durable on {durable} of {quorum} disks")
             }
             Self::NodeSigned { node, rollup, duty, .. } => write!(f, "{node} signs {duty} on {rollup:#}"),
+            Self::PunctualClaimHeldUp { asked_at } => write!(f, "the punctual claim from {asked_at:?} is held up"),
+            Self::PunctualClaimRefused { duty } => write!(f, "the punctual claim of {duty} is refused"),
+            Self::SuspectsNetwork { host, replicas } => write!(f, "{host}: suspects the network of {replicas:?}"),
             Self::TimeLags { host, lags } => write!(f, "{host}: its time {}", if *lags { "lags" } else { "is right or unknown" }),
             Self::CommandSubmitted { host, command, time, limit } => {
                 write!(f, "{host}: submits {command:?} at {time:?} with slot {limit}")

@@ -12,6 +12,7 @@ mod no_amnesia;
 mod no_forgetting;
 mod no_stuck_duty;
 mod one_builder;
+mod one_faulty_host;
 mod one_live_attempt;
 mod one_root;
 mod resume;
@@ -37,6 +38,7 @@ pub use no_amnesia::no_amnesia;
 pub use no_forgetting::no_forgetting;
 pub use no_stuck_duty::no_stuck_duty;
 pub use one_builder::one_builder;
+pub use one_faulty_host::{one_faulty_host, signing_pause};
 pub use one_live_attempt::one_live_attempt;
 pub use one_root::one_root;
 pub use resume::resume;
@@ -117,6 +119,15 @@ pub enum SimulationViolation {
     /// move back and forth.
     #[error("V3: leadership went to and fro: {count} hand-overs by fitness")]
     LeadershipFlapped { count: usize },
+    /// One faulty host paused the signing for too long. This and the next three violate V4.
+    #[error("V4: the signing pauses from {from:?} until {until:?}, although two hosts are healthy")]
+    LongPause { from: Duration, until: Duration },
+    #[error("V4: a punctual claim of {duty} is refused for good at {at:?}")]
+    NeedlessRefusal { duty: Duty, at: Duration },
+    #[error("V4: slots are closed up to {slot}, although no claim was lost")]
+    NeedlessClosing { slot: Slot },
+    #[error("V4: no healthy replica names the faulty network of {host} by {by:?}")]
+    FaultNotNamed { host: HostId, by: Duration },
     /// Two official nodes built one slot, or a block followed the slot's checkpoint. This violates rule R28.
     #[error("{violation}, on {rollup}")]
     Builders { rollup: Address, violation: Violation },
@@ -136,7 +147,7 @@ type Oracle = fn(&SimulationTrace) -> Vec<SimulationViolation>;
 /// Runs the oracles of its mode on the event trace of a simulated run and returns all violations.
 pub fn judge_trace(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let judge = |oracles: &[Oracle], story: &SimulationTrace| oracles.iter().flat_map(|oracle| oracle(story)).collect::<Vec<_>>();
-    let of_both = judge(&[committed_before, determinism, no_amnesia, no_stuck_duty], story);
+    let of_both = judge(&[committed_before, determinism, no_amnesia, no_stuck_duty, one_faulty_host], story);
     match story.mode {
         SimulatedMode::Native => {
             [judge(&[one_root, no_forgetting, one_live_attempt, resume, fit_leader], story), of_both].concat()

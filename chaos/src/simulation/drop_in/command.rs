@@ -8,7 +8,6 @@ use ollin_guard::Usage;
 
 use super::other_signer::is_idle;
 use super::replica::{SigningReplica, deadline};
-use super::rollup::parameters;
 use crate::simulation::cluster::SimulatedCluster;
 use crate::simulation::network::world;
 use crate::simulation::process::pause;
@@ -60,7 +59,9 @@ impl SigningReplica {
         self.site.record(SimulationEvent::CommandSubmitted { host: self.site.host, command, time, limit });
         let deadline = deadline();
         let is_done = match command {
-            OperatorCommand::AddRollup(rollup) => self.log.add_rollup(rollup, parameters(rollup), limit, deadline).await.is_ok(),
+            OperatorCommand::AddRollup(rollup) => {
+                self.log.add_rollup(rollup, self.site.rollups.parameters(rollup), limit, deadline).await.is_ok()
+            }
             OperatorCommand::AddKey(key) => self.log.add_attesters(&[key].into(), Usage::DropIn, limit, deadline).await.is_ok(),
             OperatorCommand::ReleaseKey(key) => self.log.release_attesters(&[key].into(), limit, deadline).await.is_ok(),
         };

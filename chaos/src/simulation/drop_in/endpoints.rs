@@ -9,12 +9,13 @@ use ollin_l1::HeadTime;
 use ollin_protocol::schedule::Schedule;
 use parking_lot::Mutex;
 
-use super::rollup::{SCHEDULE, START};
+use super::rollup::START;
 use crate::simulation::host::HostClock;
 use crate::simulation::network::world;
+use crate::simulation::process::ProcessContext;
 use crate::simulation::trace::HostId;
 
-pub(super) const ENDPOINT_COUNT: usize = 3;
+pub(in crate::simulation) const ENDPOINT_COUNT: usize = 3;
 
 /// A problem with a simulated L1 endpoint. L1 has a block in every second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +50,8 @@ pub(in crate::simulation) struct SimulatedEndpoints {
 pub(super) struct EndpointView {
     pub(super) head: u64,
     pub(super) logs_until: u64,
+    /// The schedule of the first rollup.
+    pub(super) schedule: Schedule,
 }
 
 /// The clock and the endpoints as one process sees them. Clones share the same state.
@@ -56,6 +59,7 @@ pub(super) struct EndpointView {
 pub(super) struct HostTimeSources {
     host: HostId,
     clock: HostClock,
+    schedule: Schedule,
     endpoints: SimulatedEndpoints,
     /// The newest block that each endpoint has reported to this process.
     heads: Arc<Mutex<[Option<u64>; ENDPOINT_COUNT]>>,
@@ -78,8 +82,8 @@ impl SimulatedEndpoints {
 }
 
 impl HostTimeSources {
-    pub(super) fn new(host: HostId, clock: HostClock, endpoints: SimulatedEndpoints) -> Self {
-        Self { host, clock, endpoints, heads: Arc::default() }
+    pub(super) fn new(site: &ProcessContext, endpoints: SimulatedEndpoints) -> Self {
+        Self { host: site.host, clock: site.clock.clone(), schedule: site.rollups.first(), endpoints, heads: Arc::default() }
     }
 
     /// Returns the view of the first endpoint that answers.
@@ -97,13 +101,13 @@ impl HostTimeSources {
             Some(EndpointFault::Ahead(seconds)) => (now + seconds, now),
             Some(EndpointFault::FollowsClock) => (self.wall_clock().as_secs().min(now), now),
         };
-        Some(EndpointView { head, logs_until: logs_until.min(head) })
+        Some(EndpointView { head, logs_until: logs_until.min(head), schedule: self.schedule })
     }
 }
 
 impl TimeSources for HostTimeSources {
     fn schedule(&self) -> Schedule {
-        SCHEDULE
+        self.schedule
     }
 
     fn wall_clock(&self) -> Duration {

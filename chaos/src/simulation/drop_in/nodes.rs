@@ -13,7 +13,7 @@ use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::units::{BlockIndex, Slot};
 
 use super::replica::{ClaimAnswer, SigningReplicas, deadline};
-use super::rollup::{FAST, FIRST, SCHEDULE, SLOW, START, UNNAMED, slot_being_built};
+use super::rollup::{FAST, FIRST, RollupSchedules, SLOW, START, UNNAMED};
 use super::{LEAVING_KEY, NEW_KEYS, pick};
 use crate::simulation::cluster::SimulatedCluster;
 use crate::simulation::host::HostClock;
@@ -40,6 +40,7 @@ struct SimulatedNode {
     login: &'static str,
     replicas: SigningReplicas,
     recorder: TraceRecorder,
+    rollups: RollupSchedules,
     /// The clocks of the hosts. For each slot, the node uses one of them.
     clocks: Vec<HostClock>,
 }
@@ -50,6 +51,7 @@ impl SimulatedCluster {
         let (replicas, recorder) = (&self.signing_replicas, &self.recorder);
         let nodes = LOGINS.map(|login| SimulatedNode {
             login,
+            rollups: self.rollups,
             replicas: replicas.clone(),
             recorder: recorder.clone(),
             clocks: clocks.clone(),
@@ -66,9 +68,9 @@ impl SimulatedNode {
     /// cluster does not sign.
     async fn claim_every_bundle(self) {
         loop {
-            let slot = slot_being_built(FIRST, START + world().elapsed());
+            let slot = self.rollups.slot_being_built(FIRST, START + world().elapsed());
             drop(world().spawn(self.clone().work(FIRST, ATTESTER, slot, &[DutyKind::AttestationsAndSigners])));
-            pause(Duration::from_secs(SCHEDULE.slot_duration)).await;
+            pause(self.rollups.slot()).await;
         }
     }
 
@@ -85,7 +87,7 @@ impl SimulatedNode {
     fn choose_work(&self) -> Option<(Address, Address, Slot, &'static [DutyKind])> {
         let rollup = pick(&[FIRST, FIRST, FIRST, FIRST, FAST, FAST, FAST, SLOW, SLOW, UNNAMED])?;
         let now = START + pick(&self.clocks)?.now(&world()).min(world().elapsed());
-        let slot = slot_being_built(rollup, now).saturating_add(1).saturating_sub(pick(&[0, 1, 1, 1, 1, 2, 2, 3])?);
+        let slot = self.rollups.slot_being_built(rollup, now).saturating_add(1).saturating_sub(pick(&[0, 1, 1, 1, 1, 2, 2, 3])?);
         if world().below(2) == 0 {
             return Some((rollup, ATTESTER, slot, pick(&PROPOSALS)?));
         }
@@ -99,7 +101,7 @@ impl SimulatedNode {
         for kind in kinds {
             let duty = Duty { slot, kind: *kind, attester };
             let hash = keccak256(format!("{rollup} {duty} {variant}"));
-            let (holder, asked_at) = (self.holder(), world().elapsed());
+            let (holder, asked_at) = (new_holder(self.login), world().elapsed());
             if !self.send(rollup, HoldRequest { duty, hash, holder: Some(holder.clone()), replaces: None }).await {
                 continue;
             }
@@ -107,16 +109,6 @@ impl SimulatedNode {
                 return self.give_back(rollup, duty, holder);
             }
             self.recorder.record(world().elapsed(), SimulationEvent::NodeSigned { node: self.login, rollup, duty, asked_at });
-        }
-    }
-
-    fn holder(&self) -> Holder {
-        let text = "the names are short and printable";
-        Holder {
-            node: "the same id".to_owned().try_into().expect(text),
-            token: world().random().to_string().try_into().expect(text),
-            since_ms: 0,
-            login: Some(self.login.to_owned().try_into().expect(text)),
         }
     }
 
@@ -143,6 +135,17 @@ impl SimulatedNode {
         let Some(replica) = self.replicas.any() else { return };
         let Some(log) = replica.log.drop_in().on_rollup(rollup) else { return };
         drop(world().spawn_in(replica.process, async move { drop(log.give_back(duty, holder.token, deadline()).await) }));
+    }
+}
+
+/// Returns a holder with a new lock token.
+pub(super) fn new_holder(login: &str) -> Holder {
+    let text = "the names are short and printable";
+    Holder {
+        node: "the same id".to_owned().try_into().expect(text),
+        token: world().random().to_string().try_into().expect(text),
+        since_ms: 0,
+        login: Some(login.to_owned().try_into().expect(text)),
     }
 }
 

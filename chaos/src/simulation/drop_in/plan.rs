@@ -7,7 +7,7 @@ use std::time::Duration;
 use rand::Rng;
 
 use super::endpoints::ENDPOINT_COUNT;
-use super::rollup::{FAST, SLOW, UNNAMED};
+use super::rollup::{FAST, RollupSchedules, SLOW, UNNAMED};
 use super::{EndpointFault, EndpointSelection, LEAVING_KEY, NEW_KEYS, OperatorCommand};
 use crate::simulation::fault::SimulatedFault;
 use crate::simulation::mode::SimulatedMode;
@@ -65,6 +65,11 @@ impl FaultGenerator {
         faults.extend(restore_with_clocks(by, down).into_iter().map(|fault| (at, fault)));
         let corrected_at = at + self.ms(1_500, 4_500);
         self.correction(corrected_at, faults);
+        if self.random.random_ratio(1, 3) {
+            // The endpoints catch up only so far that they still agree with the corrected clocks.
+            let fault = EndpointFault::Lags(RollupSchedules::default().slot().as_secs());
+            faults.push((corrected_at, SimulatedFault::Endpoints { selection, fault, down: MODE.healed_at() }));
+        }
     }
 
     /// Adds the correction of the clocks. The operator may stop all processes for it, the leader may die, or the hosts may be

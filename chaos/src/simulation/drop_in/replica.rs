@@ -1,21 +1,25 @@
-//! A simulated replica that only signs. It runs the real task that sets the horizon, and answers claims as the ports do.
+//! A simulated replica that only signs. It answers claims as the ports do.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_clock::HorizonUpdater;
+use ollin_clock::{HorizonUpdater, TimeSources};
 use ollin_consensus::simulation::ProcessId;
-use ollin_consensus::{DutyRecord, HoldRequest, LogError, RulesVersion, SetupPhase, SigningLog};
+use ollin_consensus::{DutyRecord, HoldRefusal, HoldRequest, LogError, RulesVersion, SetupPhase, SigningLog};
+use ollin_drop_in::{ReplicaAvailability, is_slot_over, is_unavailability};
 use ollin_guard::{Binding, Usage};
+use ollin_leader_policy::SelectorSettings;
+use ollin_leader_policy::fitness::HealthReport;
 use ollin_protocol::official::Family;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::endpoints::{HostTimeSources, SimulatedEndpoints};
-use super::rollup::{FIRST, SCHEDULE, START, parameters, schedule};
+use super::rollup::{FIRST, START};
 use super::{LEAVING_KEY, pick};
+use crate::simulation::leader_policy::SimulatedLeaderPolicy;
 use crate::simulation::network::world;
 use crate::simulation::payload::ATTESTER;
 use crate::simulation::process::{ProcessContext, pause};
@@ -39,6 +43,7 @@ pub(super) struct SigningReplica {
     pub(super) log: SigningLog,
     pub(super) horizon: HorizonUpdater,
     pub(super) sources: HostTimeSources,
+    availability: Arc<ReplicaAvailability>,
 }
 
 /// A replica's answer to a claim.
@@ -46,6 +51,8 @@ pub(super) struct SigningReplica {
 pub(super) enum ClaimAnswer {
     Granted,
     Refused,
+    /// The slot is beyond the leader's horizon. The ports and the nodes repeat such a claim.
+    TooEarly,
     /// The replica cannot decide, and the companion may try another one.
     Unavailable,
 }
@@ -53,9 +60,19 @@ pub(super) enum ClaimAnswer {
 impl SigningReplicas {
     /// Runs the current process as a replica that only signs, until it is killed.
     pub(in crate::simulation) async fn run(self, site: Arc<ProcessContext>, log: SigningLog, endpoints: SimulatedEndpoints) {
-        let sources = HostTimeSources::new(site.host, site.clock.clone(), endpoints);
+        let sources = HostTimeSources::new(&site, endpoints);
         let horizon = HorizonUpdater::with_stored_schedule(log.clone(), sources.clone());
-        let replica = SigningReplica { process: world().current_process(), site, log, horizon, sources };
+        let availability = Arc::new(ReplicaAvailability::new(log.drop_in(), site.timers));
+        let replica = SigningReplica {
+            process: world().current_process(),
+            site,
+            log,
+            horizon,
+            sources,
+            availability: Arc::clone(&availability),
+        };
+        drop(world().spawn(async move { availability.keep_probing().await }));
+        drop(world().spawn(replica.clone().run_leader_policy()));
         self.running.lock().insert(replica.site.host, replica.clone());
         drop(world().spawn(replica.horizon.clone().run(CancellationToken::new())));
         drop(world().spawn(replica.clone().record_lag()));
@@ -66,8 +83,12 @@ impl SigningReplicas {
         self.running.lock().remove(&host);
     }
 
+    pub(super) fn all(&self) -> Vec<SigningReplica> {
+        self.running.lock().values().cloned().collect()
+    }
+
     pub(super) fn any(&self) -> Option<SigningReplica> {
-        pick(&self.running.lock().values().collect::<Vec<_>>()).cloned()
+        pick(&self.all())
     }
 
     /// Returns a replica that takes itself for the active leader.
@@ -87,7 +108,7 @@ impl SigningReplica {
         while self.log.view().phase != SetupPhase::Open || self.log.rollup_parameters().is_none() {
             pause(POLL_INTERVAL / 4).await;
             if self.log.view().phase == SetupPhase::Open {
-                drop(self.log.record_rollup_parameters(parameters(FIRST), deadline()).await);
+                drop(self.log.record_rollup_parameters(self.site.rollups.parameters(FIRST), deadline()).await);
             } else if self.site.replicas.first() == Some(&self.site.replica) {
                 self.create().await;
             }
@@ -105,11 +126,34 @@ impl SigningReplica {
         }
     }
 
+    async fn run_leader_policy(self) {
+        let l1_slot = Duration::from_secs(self.sources.schedule().ethereum_slot_duration);
+        let settings = SelectorSettings::new(self.site.rollups.slot(), Some(l1_slot), self.site.timers);
+        let policy = SimulatedLeaderPolicy::new(&self.site, &self.log, settings);
+        policy.run(|| self.readings(), || self.sources.wall_clock()).await;
+    }
+
+    /// Returns the measurements of this host. An L1 block has its timestamp as its number.
+    fn readings(&self) -> HealthReport {
+        let heads = self.sources.head_times();
+        let clock = self.horizon.read();
+        let used = heads.iter().enumerate().filter(|(position, _)| !clock.endpoints_ahead.contains(position));
+        let l1_head = used.filter_map(|(_, head)| head.timestamp).max();
+        HealthReport {
+            can_grant: clock.allows_grants(&self.log),
+            l1_endpoints: u16::try_from(heads.len()).unwrap_or(u16::MAX),
+            l1_endpoints_up: heads.iter().map(|head| u16::from(!head.is_down)).sum(),
+            l1_head,
+            archiver_block: l1_head,
+            ..HealthReport::default()
+        }
+    }
+
     /// Records when the replica's verified time begins and ceases to be more than a slot behind the true time.
     async fn record_lag(self) {
         let mut has_lagged = false;
         loop {
-            let limit = START + world().elapsed() - Duration::from_secs(SCHEDULE.slot_duration);
+            let limit = START + world().elapsed() - self.site.rollups.slot();
             let lags = self.horizon.advance().is_some_and(|time| time < limit);
             if std::mem::replace(&mut has_lagged, lags) != lags {
                 self.site.record(SimulationEvent::TimeLags { host: self.site.host, lags });
@@ -120,10 +164,14 @@ impl SigningReplica {
 
     /// Decides on a node's claim by the rules of the database port. It takes a duty over at once wherever the log allows that.
     pub(super) async fn claim(&self, rollup: Address, mut hold: HoldRequest) -> ClaimAnswer {
-        let (Ok(()), Some(now)) = (self.log.drop_in().ready(), self.horizon.advance()) else { return ClaimAnswer::Unavailable };
+        let clock = self.horizon.read();
+        let Ok(now) = self.availability.can_claim(clock.time) else { return ClaimAnswer::Unavailable };
         let Some(log) = self.log.drop_in().on_rollup(rollup) else { return ClaimAnswer::Refused };
-        if Some(hold.duty.slot.saturating_add(1)) < schedule(rollup).slot_at(now.as_secs()) {
-            return if self.horizon.read().is_confirmed() { ClaimAnswer::Refused } else { ClaimAnswer::Unavailable };
+        let current = self.site.rollups.of(rollup).slot_at(now.as_secs()).unwrap_or_default();
+        match is_slot_over(hold.duty.slot, current, || clock.is_confirmed()) {
+            Ok(false) => {}
+            Ok(true) => return ClaimAnswer::Refused,
+            Err(_) => return ClaimAnswer::Unavailable,
         }
         let record = log.record(&hold.duty).filter(|_| log.allows_take_over(hold.duty.kind));
         hold.replaces = record.as_ref().and_then(DutyRecord::held_by).map(|holder| holder.token.clone());
@@ -136,7 +184,14 @@ impl SigningReplica {
             }
             Err(error) => {
                 self.site.not_granted(duty, &error);
-                if matches!(error, LogError::Refused(_)) { ClaimAnswer::Refused } else { ClaimAnswer::Unavailable }
+                if is_unavailability(&error) {
+                    return ClaimAnswer::Unavailable;
+                }
+                if matches!(error, LogError::Refused(HoldRefusal::TooEarly { .. })) {
+                    ClaimAnswer::TooEarly
+                } else {
+                    ClaimAnswer::Refused
+                }
             }
         }
     }

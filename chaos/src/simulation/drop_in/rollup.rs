@@ -13,9 +13,6 @@ pub(in crate::simulation) use crate::simulation::payload::ROLLUP as FIRST;
 
 /// The Unix time at the start of a run.
 pub(in crate::simulation) const START: Duration = Duration::from_secs(1000);
-/// The schedule of the cluster's first rollup.
-pub(in crate::simulation) const SCHEDULE: Schedule =
-    Schedule { genesis_time: 0, slot_duration: 2, epoch_duration: 32, ethereum_slot_duration: 1 };
 
 /// A rollup with shorter slots than the first.
 pub(in crate::simulation) const FAST: Address = Address::repeat_byte(1);
@@ -24,23 +21,53 @@ pub(in crate::simulation) const SLOW: Address = Address::repeat_byte(2);
 /// A rollup with the circuits of 4.1.2, whose signatures do not name it.
 pub(in crate::simulation) const UNNAMED: Address = Address::repeat_byte(3);
 
-pub(in crate::simulation) fn schedule(rollup: Address) -> Schedule {
-    match rollup {
-        FAST => Schedule { genesis_time: 510, slot_duration: 1, ..SCHEDULE },
-        SLOW => Schedule { genesis_time: 993, slot_duration: 5, ..SCHEDULE },
-        _ => SCHEDULE,
+/// The schedules of a run's rollups. L1 has a block in every second, and the variant says how many a slot of the first rollup has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RollupSchedules {
+    #[default]
+    TwoBlocksPerSlot,
+    /// This is mainnet's ratio.
+    SixBlocksPerSlot,
+}
+
+impl RollupSchedules {
+    /// Returns the length of the first rollup's slots.
+    pub(in crate::simulation) const fn slot(self) -> Duration {
+        Duration::from_secs(match self {
+            Self::TwoBlocksPerSlot => 2,
+            Self::SixBlocksPerSlot => 6,
+        })
     }
-}
 
-pub(super) fn parameters(rollup: Address) -> RollupParameters {
-    let Schedule { genesis_time, slot_duration, epoch_duration, .. } = schedule(rollup);
-    let [slot_duration, epoch_duration] =
-        [slot_duration, epoch_duration].map(|length| NonZeroU64::new(length).expect("no simulated schedule has a length of 0"));
-    let circuits = if rollup == UNNAMED { [VK_TREE_ROOT, PROTOCOL_CONTRACTS_HASH] } else { [B256::ZERO; 2] };
-    RollupParameters { genesis_time, slot_duration, epoch_duration, circuits, governance_proposer: None, slashing_proposer: None }
-}
+    pub(in crate::simulation) const fn first(self) -> Schedule {
+        Schedule { genesis_time: 0, slot_duration: self.slot().as_secs(), epoch_duration: 32, ethereum_slot_duration: 1 }
+    }
 
-/// Returns the latest slot of `rollup` that a node may work on at the Unix time `time`. Nodes of 5 and 6 build one slot ahead.
-pub(in crate::simulation) fn slot_being_built(rollup: Address, time: Duration) -> Slot {
-    schedule(rollup).slot_of_next_block(time.as_secs()).unwrap_or_default().saturating_add(1)
+    pub(in crate::simulation) fn of(self, rollup: Address) -> Schedule {
+        match rollup {
+            FAST => Schedule { genesis_time: 510, slot_duration: 1, ..self.first() },
+            SLOW => Schedule { genesis_time: 993, slot_duration: self.slot().as_secs() + 3, ..self.first() },
+            _ => self.first(),
+        }
+    }
+
+    pub(super) fn parameters(self, rollup: Address) -> RollupParameters {
+        let Schedule { genesis_time, slot_duration, epoch_duration, .. } = self.of(rollup);
+        let [slot_duration, epoch_duration] = [slot_duration, epoch_duration]
+            .map(|length| NonZeroU64::new(length).expect("no simulated schedule has a length of 0"));
+        let circuits = if rollup == UNNAMED { [VK_TREE_ROOT, PROTOCOL_CONTRACTS_HASH] } else { [B256::ZERO; 2] };
+        RollupParameters {
+            genesis_time,
+            slot_duration,
+            epoch_duration,
+            circuits,
+            governance_proposer: None,
+            slashing_proposer: None,
+        }
+    }
+
+    /// Returns the latest slot of `rollup` that a node may work on at the Unix time `time`. Nodes of 5 and 6 build one slot ahead.
+    pub(in crate::simulation) fn slot_being_built(self, rollup: Address, time: Duration) -> Slot {
+        self.of(rollup).slot_of_next_block(time.as_secs()).unwrap_or_default().saturating_add(1)
+    }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::endpoints::ENDPOINT_COUNT;
 use super::plan::restore_with_clocks;
-use super::rollup::{FAST, FIRST, SLOW, START, UNNAMED, slot_being_built};
+use super::rollup::{FAST, FIRST, SLOW, START, UNNAMED};
 use super::{EndpointFault, EndpointSelection, LEAVING_KEY, NEW_KEYS, OperatorCommand};
 use crate::simulation::plan::founding_hosts;
 use crate::simulation::verdict::one_root;
@@ -52,7 +52,7 @@ fn signs_during(story: &SimulationTrace, seconds: Range<u64>) -> bool {
 
 fn assert_key_added_without_closing(story: &SimulationTrace) {
     assert!(story.events.iter().any(|told| matches!(told.event, SimulationEvent::CommandDone(_))));
-    let being_built = slot_being_built(FIRST, START + Duration::from_secs(8));
+    let being_built = story.rollups.slot_being_built(FIRST, START + Duration::from_secs(8));
     assert!(story.final_limits(FIRST).closed < Some(being_built), "slots are closed although no claim was lost");
     assert!(signs_during(story, 20..26));
 }
@@ -86,7 +86,7 @@ fn the_slots_that_had_begun_when_a_key_was_added_by_a_lagging_clock_are_closed()
     let lagging = founding_hosts().map(|host| (10, SimulatedFault::WrongClock { host, by_ms: -4_000 }));
     let add_key = (24, SimulatedFault::Command(OperatorCommand::AddKey(NEW_KEYS[0])));
     for story in play(lagging.chain([(10, endpoints(None, ENDPOINT_COUNT, EndpointFault::FollowsClock, 16)), add_key])) {
-        let being_built = slot_being_built(FIRST, START + Duration::from_secs(24));
+        let being_built = story.rollups.slot_being_built(FIRST, START + Duration::from_secs(24));
         assert!(story.final_limits(FIRST).closed >= Some(being_built), "the previous signer's last slot is open");
     }
 }

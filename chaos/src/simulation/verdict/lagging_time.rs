@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::simulation::drop_in::rollup::{START, slot_being_built};
+use crate::simulation::drop_in::rollup::START;
 use crate::simulation::fault::SimulatedFault;
 use crate::simulation::trace::{SimulationEvent, SimulationTrace, TimedEvent};
 
@@ -28,7 +28,7 @@ pub(super) fn without_excused_signatures(story: &SimulationTrace) -> SimulationT
         SimulationEvent::Signed { rollup, duty, took, .. } => {
             let leader_lags = lagging.iter().any(|period| period.start <= told.at && told.at - took < period.end);
             let is_excused = losses.iter().any(|&(lost_at, is_closing_missed)| {
-                let is_forgotten = lost_at < told.at && duty.slot <= slot_being_built(rollup, START + lost_at);
+                let is_forgotten = lost_at < told.at && duty.slot <= story.rollups.slot_being_built(rollup, START + lost_at);
                 is_forgotten && (leader_lags || is_closing_missed)
             });
             removed.extend(is_excused.then_some((rollup, duty)));

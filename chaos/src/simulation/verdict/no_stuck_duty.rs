@@ -9,7 +9,7 @@ use ollin_guard::DutyKind;
 use ollin_protocol::units::Slot;
 
 use super::SimulationViolation;
-use crate::simulation::drop_in::rollup::{START, slot_being_built};
+use crate::simulation::drop_in::rollup::START;
 use crate::simulation::fault::SimulatedFault;
 use crate::simulation::payload::ROLLUP;
 use crate::simulation::trace::{HostId, SimulationEvent, SimulationTrace};
@@ -123,7 +123,7 @@ fn stuck_slots(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let slots: Vec<Slot> = match story.mode {
         SimulatedMode::Native => whole_slots_between(from, to).collect(),
         SimulatedMode::DropIn => {
-            let slot_at = |time: Duration| slot_being_built(ROLLUP, START + time).get();
+            let slot_at = |time: Duration| story.rollups.slot_being_built(ROLLUP, START + time).get();
             (slot_at(from)..slot_at(to)).map(Slot::new).collect()
         }
     };

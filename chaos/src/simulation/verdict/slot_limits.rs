@@ -9,13 +9,10 @@ use ollin_guard::Duty;
 use ollin_protocol::units::Slot;
 
 use super::SimulationViolation;
-use crate::simulation::drop_in::rollup::{SCHEDULE, START, UNNAMED, schedule, slot_being_built};
+use crate::simulation::drop_in::rollup::{START, UNNAMED};
 use crate::simulation::drop_in::{EndpointFault, LEAVING_KEY, OperatorCommand};
 use crate::simulation::fault::SimulatedFault;
 use crate::simulation::trace::{SimulationEvent, SimulationTrace, TimedEvent};
-
-/// The time by which another signer's clock may be ahead.
-const CLOCK_MARGIN: Duration = Duration::from_secs(SCHEDULE.slot_duration);
 
 /// Returns a violation for each signature outside the limits.
 pub fn slot_limits(story: &SimulationTrace) -> Vec<SimulationViolation> {
@@ -23,7 +20,7 @@ pub fn slot_limits(story: &SimulationTrace) -> Vec<SimulationViolation> {
         let SimulationEvent::Signed { host, rollup, duty, .. } = told.event else { return None };
         let reason = if rollup == UNNAMED {
             "R32: the signature does not name its rollup"
-        } else if duty.slot > slot_being_built(rollup, START + told.at) && !has_time_ahead(story, told.at) {
+        } else if duty.slot > story.rollups.slot_being_built(rollup, START + told.at) && !has_time_ahead(story, told.at) {
             "R7: the slot is beyond the horizon"
         } else if Some(duty.slot) <= floor(story, rollup, duty) {
             "R31: an earlier signer may have signed the duty"
@@ -58,7 +55,12 @@ fn submissions(story: &SimulationTrace, wanted: OperatorCommand) -> impl Iterato
 fn floor(story: &SimulationTrace, rollup: Address, duty: Duty) -> Option<Slot> {
     let added_at = |command| submissions(story, command).map(|(time, _)| time).min();
     let key_added_at = added_at(OperatorCommand::AddKey(duty.attester)).filter(|_| duty.attester != LEAVING_KEY);
-    Some(slot_being_built(rollup, added_at(OperatorCommand::AddRollup(rollup)).max(key_added_at)? + CLOCK_MARGIN))
+    // Another signer's clock may be a slot ahead.
+    Some(
+        story
+            .rollups
+            .slot_being_built(rollup, added_at(OperatorCommand::AddRollup(rollup)).max(key_added_at)? + story.rollups.slot()),
+    )
 }
 
 /// Returns the last slot of `rollup` for a key that was released before `now`, unless a quorum may have forgotten the release.
@@ -71,6 +73,6 @@ fn last_slot(story: &SimulationTrace, rollup: Address, key: Address, now: Durati
         return None;
     }
     // The command's slot includes the one by which nodes build ahead, so it begins when the last slot of the present ends.
-    let end = SCHEDULE.slot_start(submissions(story, release).map(|(_, limit)| limit).max()?) - 1;
-    Some(schedule(rollup).slot_at(end)?.saturating_add(1))
+    let end = story.rollups.first().slot_start(submissions(story, release).map(|(_, limit)| limit).max()?) - 1;
+    Some(story.rollups.of(rollup).slot_at(end)?.saturating_add(1))
 }

@@ -15,7 +15,7 @@ pub struct ClusterFitness {
     /// against this.
     pub(crate) works: bool,
     /// The other members, each with its debounced class and the rating of its latest report.
-    pub others: Vec<(MemberHealth, FitnessClass, Option<Assessment>)>,
+    pub(crate) others: Vec<(MemberHealth, FitnessClass, Option<Assessment>)>,
 }
 
 impl ClusterFitness {
