@@ -2,7 +2,7 @@
 
 use ollin_planted::Fault;
 
-use super::exhibit::Catcher::{DropInSeeds, Seeds as Simulated, Test};
+use super::exhibit::Catcher::{DropInSeeds, LastingSeeds, Seeds as Simulated, Test};
 use super::exhibit::Planting::{Patch, Switch};
 use super::exhibit::Suite::{
     AdminService, Builder, Chaos, Clock, Consensus, DropIn, Evidence, Gossip, Guard, GuardTests, Keystore, KeystoreTests, Model,
@@ -318,9 +318,20 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::OutvotedTimeKept), rule: "R36", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1", "no claim was lost"),
+        LastingSeeds(0..20, "V4:"),
     ] },
     Exhibit { fault: Switch(Fault::LimitMadeYounger), rule: "R36", place: "consensus/src/recovery/recent_limits.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_machine_is_paused_after_a_floor_costs_no_slot", "no claim was lost"),
+        LastingSeeds(0..20, "V4:"),
+    ] },
+    Exhibit { fault: Switch(Fault::RefusesByUnconfirmedTime), rule: "V", place: "node/duties/drop-in/src/signing_service/availability.rs", catchers: &[
+        LastingSeeds(0..20, "V4: a punctual claim"),
+    ] },
+    Exhibit { fault: Switch(Fault::UnreachedLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
+        LastingSeeds(0..20, "V4: the signing pauses"),
+    ] },
+    Exhibit { fault: Switch(Fault::StuckLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
+        LastingSeeds(0..20, "V4: the signing pauses"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_members_new_process_is_trusted_only_once_confirmed_at_the_members_address", "right: Other"),

@@ -36,6 +36,8 @@ pub(crate) enum Catcher {
     Seeds(Seeds, &'static str),
     /// The simulator catches the fault in drop-in mode, with one of these seeds.
     DropInSeeds(Range<u64>, &'static str),
+    /// The simulator catches the fault in drop-in mode with one host whose faults stay, with one of these seeds.
+    LastingSeeds(Range<u64>, &'static str),
 }
 
 /// A test binary of the workspace that contains tests which catch planted faults.
@@ -105,13 +107,14 @@ impl Catcher {
             Self::Test(suite, test, _) => format!("{} {test}", suite.target().1),
             Self::Seeds(Seeds { end }, says) => format!("simulate --seeds 0..{end}: {says}"),
             Self::DropInSeeds(seeds, says) => format!("simulate --mode drop-in --seeds {seeds:?}: {says}"),
+            Self::LastingSeeds(seeds, says) => format!("simulate --mode drop-in --lasting --seeds {seeds:?}: {says}"),
         }
     }
 
     /// Returns the text that the output must contain when the test or simulation fails.
     pub(crate) fn expected_failure(&self) -> &'static str {
         match self {
-            Self::Test(_, _, says) | Self::Seeds(_, says) | Self::DropInSeeds(_, says) => says,
+            Self::Test(_, _, says) | Self::Seeds(_, says) | Self::DropInSeeds(_, says) | Self::LastingSeeds(_, says) => says,
         }
     }
 
@@ -122,7 +125,7 @@ impl Catcher {
                 !matches!(suite, Suite::KeystoreTests | Suite::Chaos)
                     && !["log::tests::", "readiness::"].iter().any(|cluster| test.starts_with(cluster))
             }
-            Self::Seeds(..) | Self::DropInSeeds(..) => false,
+            Self::Seeds(..) | Self::DropInSeeds(..) | Self::LastingSeeds(..) => false,
         }
     }
 }

@@ -85,8 +85,9 @@ pub(crate) async fn run(catcher: &Catcher, fault: Option<Fault>, artifacts: &Art
             command.args([test, "--exact", "--nocapture", "--test-threads=1"]).current_dir(&binary.directory);
             command
         }
-        Catcher::Seeds(Seeds { end }, _) => simulation("native", &(0..*end))?,
-        Catcher::DropInSeeds(seeds, _) => simulation("drop-in", seeds)?,
+        Catcher::Seeds(Seeds { end }, _) => simulation(&["--mode=native"], &(0..*end))?,
+        Catcher::DropInSeeds(seeds, _) => simulation(&["--mode=drop-in"], seeds)?,
+        Catcher::LastingSeeds(seeds, _) => simulation(&["--mode=drop-in", "--lasting"], seeds)?,
     };
     command.env_remove("OLLIN_PLANTED").env_remove("RUST_BACKTRACE").stdin(Stdio::null()).kill_on_drop(true);
     if let Some(fault) = fault {
@@ -103,9 +104,9 @@ pub(crate) async fn run(catcher: &Catcher, fault: Option<Fault>, artifacts: &Art
     Ok(Trial { passed: ended.status.success(), output })
 }
 
-fn simulation(mode: &str, seeds: &Range<u64>) -> anyhow::Result<Command> {
+fn simulation(flags: &[&str], seeds: &Range<u64>) -> anyhow::Result<Command> {
     let mut command = Command::new(std::env::current_exe().context("this program")?);
-    command.args(["simulate", "--threads=1", "--max-failures=1", "--mode", mode, "--seeds", &format!("{seeds:?}")]);
+    command.args(["simulate", "--threads=1", "--max-failures=1", "--seeds", &format!("{seeds:?}")]).args(flags);
     Ok(command)
 }
 
