@@ -39,5 +39,6 @@ pub use service::{Audience, Service, ServiceRequest, Services};
 pub use tls::{Fingerprint, TlsError, TlsIdentity, server_name};
 pub use tls_wire::TlsWire;
 pub use wire::{
-    Handler, Lane, MAX_ENVELOPE_BYTES, MAX_SNAPSHOT_BYTES, ServeFuture, Wire, WireError, WireRequest, WireRoute, transfer_timeout,
+    Handler, Lane, MAX_ENVELOPE_BYTES, MAX_SNAPSHOT_BYTES, ServeFuture, Wire, WireError, WireRequest, WireResponse, WireRoute,
+    transfer_timeout,
 };

@@ -15,7 +15,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use crate::tls::{Fingerprint, TlsError, TlsIdentity};
-use crate::wire::{Handler, ServeFuture, Wire, WireError, WireRequest};
+use crate::wire::{Handler, ServeFuture, Wire, WireError, WireRequest, WireResponse};
 use dialer::Dialer;
 
 const WINDOW_BYTES: u32 = 4 << 20;
@@ -45,6 +45,10 @@ impl Wire for TlsWire {
     }
 
     fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
+        Box::pin(async { Ok(self.dialer.carry(outgoing).await?.body) })
+    }
+
+    fn carry_with_address(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<WireResponse, WireError>> {
         Box::pin(self.dialer.carry(outgoing))
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use ollin_protocol::units::ReplicaId;
+use ollin_tcp::RememberedAddress;
 use tokio_util::sync::CancellationToken;
 
 use crate::tls::Fingerprint;
@@ -80,6 +81,13 @@ pub struct WireRequest {
     pub frame: Bytes,
 }
 
+/// A member's response.
+pub struct WireResponse {
+    pub body: Bytes,
+    /// The responder's address, if it was dialled without a new lookup. The member's name may lead to another process by now.
+    pub remembered: Option<RememberedAddress>,
+}
+
 /// An error from carrying a request to another replica.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
@@ -101,6 +109,12 @@ pub trait Wire: Send + Sync + 'static {
     fn fingerprint(&self) -> Fingerprint;
 
     fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>>;
+
+    /// Carries a request like [`Self::carry`], and also tells whether the responder's address was only remembered.
+    fn carry_with_address(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<WireResponse, WireError>> {
+        let body = self.carry(outgoing);
+        Box::pin(async { Ok(WireResponse { body: body.await?, remembered: None }) })
+    }
 
     /// Binds this replica's listening address and returns a future that serves it until `stop` is cancelled. Each request is
     /// passed to `handler` with the fingerprint of its sender's authenticated certificate.

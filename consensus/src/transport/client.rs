@@ -1,13 +1,15 @@
 //! Sends requests to other replicas, each with a timeout, and validates the responses.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::join_all;
-use ollin_link::{Lane, Wire, WireError, WireRequest, WireRoute};
+use ollin_link::{Lane, Wire, WireError, WireRequest, WireResponse, WireRoute};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
+use parking_lot::Mutex;
 
 use super::frame::{FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame};
 use super::peers::TransportState;
@@ -18,7 +20,7 @@ use crate::primitives::incarnation::{Incarnation, MemberLabel, RaftId};
 use crate::primitives::release_info::ReleaseInfo;
 use crate::primitives::retired::Retired;
 use crate::recovery::{RecoveryStatus, SenderReport};
-use crate::runtime::timeout;
+use crate::runtime::{self, timeout};
 use crate::store::RetiredMark;
 use crate::transport::admission::CertificateReport;
 
@@ -45,11 +47,14 @@ pub(crate) struct TransportClient {
     shared: TransportState,
     wire: Arc<dyn Wire>,
     retired: RetiredMark,
+    /// The boot nonce of each member's unconfirmed process at a remembered address, and the time of its first response. The lock
+    /// is held for one lookup or update.
+    appeared: Arc<Mutex<BTreeMap<RaftId, (u64, Instant)>>>,
 }
 
 impl TransportClient {
     pub(crate) fn new(shared: TransportState, wire: Arc<dyn Wire>, retired: RetiredMark) -> Self {
-        Self { shared, wire, retired }
+        Self { shared, wire, retired, appeared: Arc::default() }
     }
 
     /// Sends a request to a member, reusing the lane's connection if it is open.
@@ -90,8 +95,13 @@ impl TransportClient {
     pub(crate) async fn boot_nonce_at(&self, to: RaftId, member: Member, wait: Duration) -> Option<u64> {
         let (Member { name, address, fingerprint, .. }, frame) = (member, self.shared.frame(to, FrameRequest::Identify).encode());
         let outgoing = WireRequest { name, address, fingerprint, lane: None, route: WireRoute::Frame, frame };
-        let answer = ReplicaFrame::<FrameResponse>::decode(&timeout(wait, self.wire.carry(outgoing)).await.ok()?.ok()?).ok()?;
-        (answer.cluster == self.shared.me.cluster).then_some(answer.boot)
+        let ask = async {
+            let answer = self.wire.carry_with_address(outgoing).await.ok()?;
+            let ReplicaFrame::<FrameResponse> { cluster, boot, .. } = ReplicaFrame::decode(&answer.body).ok()?;
+            (cluster == self.shared.me.cluster && self.is_at_members_address(Incarnation { raft_id: to, boot }, &answer).await)
+                .then_some(boot)
+        };
+        timeout(wait, ask).await.ok()?
     }
 
     async fn call_on_new_connection(
@@ -147,14 +157,29 @@ impl TransportClient {
         let address = member.address.clone();
         let name = member.name;
         let outgoing = WireRequest { name, address: member.address, fingerprint: member.fingerprint, lane, route, frame };
-        let answer = self.wire.carry(outgoing).await.map_err(|error| match error {
+        let answer = self.wire.carry_with_address(outgoing).await.map_err(|error| match error {
             WireError::Unreachable { reason } => unreachable(address, reason),
             WireError::Broken { reason } => TransportCallError::Broken { callee, reason },
         })?;
         let broken = |reason: String| TransportCallError::Broken { callee, reason };
-        let frame = ReplicaFrame::<FrameResponse>::decode(&answer).map_err(|error| broken(error.to_string()))?;
+        let frame = ReplicaFrame::<FrameResponse>::decode(&answer.body).map_err(|error| broken(error.to_string()))?;
         validation::response(&frame).map_err(|nonsense| broken(nonsense.to_string()))?;
+        if !self.is_at_members_address(Incarnation { raft_id: to, boot: frame.boot }, &answer).await {
+            return Err(broken("a new process answers at its last address, and DNS does not confirm that address".to_owned()));
+        }
         self.accept(to, name, frame)
+    }
+
+    /// Checks that a response may count as that of the process at the member's address (safety rule R8). A remembered address
+    /// suffices only for the confirmed process. Any other needs a lookup that began after it had appeared.
+    async fn is_at_members_address(&self, process: Incarnation, response: &WireResponse) -> bool {
+        let Some(address) = response.remembered.as_ref().filter(|_| !self.shared.is_confirmed(process)) else { return true };
+        let earlier = self.appeared.lock().get(&process.raft_id).copied().filter(|(boot, _)| *boot == process.boot);
+        let appeared_at = earlier.map_or_else(runtime::now, |(_, at)| at);
+        self.appeared.lock().insert(process.raft_id, (process.boot, appeared_at));
+        let is_confirmed = address.is_confirmed_since(appeared_at).await;
+        self.appeared.lock().remove(&process.raft_id);
+        is_confirmed
     }
 
     fn accept(

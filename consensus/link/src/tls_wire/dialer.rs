@@ -1,6 +1,7 @@
 //! Sends requests to other replicas, keeping one connection open for each member and lane.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use ollin_protocol::units::ReplicaId;
+use ollin_tcp::{NameCache, RememberedAddress, ResolvedName};
 use parking_lot::Mutex as SyncMutex;
 use rustls::pki_types::ServerName;
 use tokio::sync::Mutex;
@@ -17,12 +19,14 @@ use tokio_rustls::TlsConnector;
 
 use super::WINDOW_BYTES;
 use crate::tls::{Fingerprint, TlsIdentity, server_name};
-use crate::wire::{Lane, MAX_FRAME_BYTES, WireError, WireRequest, WireRoute};
+use crate::wire::{Lane, MAX_FRAME_BYTES, WireError, WireRequest, WireResponse, WireRoute};
 
 /// The timeout for connecting to another replica and completing the TLS handshake. Connecting continues even if the request that
 /// started it times out. Otherwise a heartbeat, which times out after tens of milliseconds, could never open a connection over a
 /// slow network.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval at which a name is looked up again while its address does not answer.
+const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The silence after which a connection is pinged. The connection is closed if the ping is not answered within `PING_TIMEOUT`.
 /// Raft's connections carry a greeting every two seconds, so they need no pings while they work.
 const PING_INTERVAL: Duration = Duration::from_millis(2_250);
@@ -45,9 +49,11 @@ struct Inner {
 /// lock may open it.
 type ConnectionCell = Arc<Mutex<Option<PooledConnection>>>;
 
+#[derive(Clone)]
 struct PooledConnection {
     /// The replica that was dialled. A new connection is needed if its address or fingerprint changes.
     target: DialTarget,
+    remembered: Option<RememberedAddress>,
     send: SendRequest<Full<Bytes>>,
 }
 
@@ -63,7 +69,7 @@ impl Dialer {
         Self { inner: Arc::new(Inner { tls, connections: SyncMutex::default() }) }
     }
 
-    pub(super) async fn carry(&self, outgoing: WireRequest) -> Result<Bytes, WireError> {
+    pub(super) async fn carry(&self, outgoing: WireRequest) -> Result<WireResponse, WireError> {
         let WireRequest { name, address, fingerprint, lane, route, frame } = outgoing;
         let slot = match lane {
             Some(lane) => Arc::clone(self.inner.connections.lock().entry((name, lane)).or_default()),
@@ -75,7 +81,8 @@ impl Dialer {
             WireRoute::Admission => "/admission",
             WireRoute::Envelope => "/link",
         };
-        let mut send = self.connection(&slot, DialTarget { name, address, fingerprint }).await?;
+        let PooledConnection { mut send, remembered, .. } =
+            self.connection(&slot, DialTarget { name, address, fingerprint }).await?;
         let broken = |reason: String| WireError::Broken { reason };
         let uri = format!("https://{}{path}", server_name(name));
         let request = hyper::Request::post(uri).body(Full::new(frame)).map_err(|error| broken(error.to_string()))?;
@@ -84,16 +91,17 @@ impl Dialer {
             return Err(broken(format!("status {}", response.status())));
         }
         let body = Limited::new(response.into_body(), MAX_FRAME_BYTES).collect().await;
-        Ok(body.map_err(|error| broken(error.to_string()))?.to_bytes())
+        Ok(WireResponse { body: body.map_err(|error| broken(error.to_string()))?.to_bytes(), remembered })
     }
 
-    async fn connection(&self, slot: &ConnectionCell, target: DialTarget) -> Result<SendRequest<Full<Bytes>>, WireError> {
+    async fn connection(&self, slot: &ConnectionCell, target: DialTarget) -> Result<PooledConnection, WireError> {
         let mut held = Arc::clone(slot).lock_owned().await;
         if let Some(connection) = held.as_ref()
             && connection.target == target
+            && connection.remembered.as_ref().is_none_or(RememberedAddress::is_current)
             && !connection.send.is_closed()
         {
-            return Ok(connection.send.clone());
+            return Ok(connection.clone());
         }
         *held = None;
         let dialer = self.clone();
@@ -101,20 +109,26 @@ impl Dialer {
         // same connection.
         let dialled = tokio::spawn(async move {
             let dialled =
-                timeout(DIAL_TIMEOUT, dialer.dial(&target)).await.unwrap_or_else(|_| Err("no handshake in time".to_owned()));
-            *held = dialled.as_ref().ok().map(|send| PooledConnection { target, send: send.clone() });
+                timeout(DIAL_TIMEOUT, dialer.dial(target)).await.unwrap_or_else(|_| Err("no handshake in time".to_owned()));
+            *held = dialled.as_ref().ok().cloned();
             dialled
         });
         let dialled = dialled.await.unwrap_or_else(|error| Err(error.to_string()));
         dialled.map_err(|reason| WireError::Unreachable { reason })
     }
 
-    async fn dial(&self, target: &DialTarget) -> Result<SendRequest<Full<Bytes>>, String> {
+    async fn dial(&self, target: DialTarget) -> Result<PooledConnection, String> {
         let text = |error: &dyn std::error::Error| error.to_string();
         let replica = target.name;
         let config = self.inner.tls.client(target.fingerprint).map_err(|error| text(&error))?;
         let name = ServerName::try_from(server_name(replica)).map_err(|error| text(&error))?;
-        let stream = ollin_tcp::connect(&target.address).await.map_err(|error| text(&error))?;
+        let (host, port) = host_and_port(&target.address).ok_or("the address is not HOST:PORT")?;
+        let resolved = NameCache::system().resolve(host, port).await.map_err(|error| text(&error))?;
+        let stream = tokio::select! {
+            connected = ollin_tcp::connect(&resolved.addresses[..]) => connected.map_err(|error| text(&error))?,
+            () = until_moved(host, port, &resolved.addresses) => return Err("its name has another address now".to_owned()),
+        };
+        let remembered = resolved.remembered(stream.peer_addr().map_err(|error| text(&error))?.ip());
         stream.set_nodelay(true).map_err(|error| text(&error))?;
         let tls = TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(|error| text(&error))?;
         let mut builder = Builder::new(TokioExecutor::new());
@@ -127,6 +141,22 @@ impl Dialer {
                 tracing::debug!(%replica, %error, "connection to a replica ended");
             }
         });
-        Ok(send)
+        Ok(PooledConnection { target, remembered, send })
     }
+}
+
+/// Waits until `host` has none of the `dialled` addresses any more. The old address of a restarted container drops all packets.
+async fn until_moved(host: &str, port: u16, dialled: &[SocketAddr]) {
+    let has_moved = |now: ResolvedName| now.addresses.iter().all(|address| !dialled.contains(address));
+    loop {
+        tokio::time::sleep(ADDRESS_CHECK_INTERVAL).await;
+        if NameCache::system().resolve(host, port).await.is_ok_and(has_moved) {
+            return;
+        }
+    }
+}
+
+fn host_and_port(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some((host.trim_start_matches('[').trim_end_matches(']'), port.parse().ok()?))
 }

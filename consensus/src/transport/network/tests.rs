@@ -2,8 +2,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::BoxFuture;
-use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest};
+use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest, WireResponse};
 use ollin_protocol::units::ReplicaId;
+use ollin_tcp::{NameCache, RememberedAddress};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -225,4 +226,42 @@ async fn a_pipelined_append_that_arrives_out_of_order_is_a_network_error_not_a_c
         matches!(answers.as_slice(), [Ok(Ok(Some(first))), Err(RPCError::Network(_))] if *first == log_id(1, 1)),
         "{answers:?}"
     );
+}
+
+/// A mock peer (replica 2) that is reached at an address which its name had earlier.
+struct AtRememberedAddress(RememberedAddress);
+
+impl Wire for AtRememberedAddress {
+    fn fingerprint(&self) -> Fingerprint {
+        Fingerprint::default()
+    }
+
+    fn carry(&self, _outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
+        Box::pin(async { Ok(shared(2).frame(RaftId::new(1), FrameResponse::Append(Appended::Success)).encode()) })
+    }
+
+    fn carry_with_address(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<WireResponse, WireError>> {
+        Box::pin(async { Ok(WireResponse { body: self.carry(outgoing).await?, remembered: Some(self.0.clone()) }) })
+    }
+
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<ServeFuture>> {
+        Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
+    }
+}
+
+/// Checks safety rule R8.
+#[tokio::test]
+async fn a_process_at_a_remembered_address_counts_only_once_a_later_lookup_has_confirmed_it() {
+    let [old, new] = [[127, 0, 0, 1], [127, 0, 0, 2]];
+    let published = Arc::new(Mutex::new(Some(old)));
+    let answer = Arc::clone(&published);
+    let names = NameCache::new(move |_| Ok(vec![((*answer.lock()).ok_or(std::io::ErrorKind::TimedOut)?, 0).into()]));
+    names.resolve("replica", 7).await.unwrap();
+    *published.lock() = None;
+    let peer =
+        replication_client(AtRememberedAddress(names.resolve("replica", 7).await.unwrap().remembered(old.into()).unwrap()));
+    for (address, counts) in [(None, false), (Some(new), false), (Some(old), true), (None, true)] {
+        *published.lock() = address;
+        assert_eq!(peer.append(append(1), false).await.is_ok(), counts, "the name leads to {address:?}");
+    }
 }

@@ -1,9 +1,11 @@
 //! Creates HTTP clients, and decides which requests go through the proxy that the environment names.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use hyper_util::client::proxy::matcher::Matcher;
+use ollin_tcp::NameCache;
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Client, ClientBuilder, Proxy};
 use url::{Host, Url};
 
@@ -28,12 +30,24 @@ struct NamedProxy {
     url: Url,
 }
 
+/// The resolver that keeps a slow name server from using up a request's time.
+struct CachingResolver;
+
+impl Resolve for CachingResolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        Box::pin(async move {
+            let addresses: Addrs = Box::new(NameCache::system().resolve(name.as_str(), 0).await?.addresses.into_iter());
+            Ok(addresses)
+        })
+    }
+}
+
 /// Starts building a client that ignores the environment's proxy. It is for servers that get a secret or sign, such as replicas
 /// and remote signers.
 pub fn direct_client() -> ClientBuilder {
     // This fails if another part of the process has already installed a crypto provider. That provider works just as well.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT)
+    Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT).dns_resolver(Arc::new(CachingResolver))
 }
 
 /// Starts building a client that uses the environment's proxy, except for servers on this host and those in `NO_PROXY`.

@@ -61,7 +61,8 @@ impl SharedCauseScenario<'_> {
     async fn names_stop_resolving(&mut self) -> Result<()> {
         std::fs::write(self.cluster.directory.join("hosts"), "")?;
         self.site.wait_for_slot(self.site.clock.slot_now() + 2).await?;
-        self.check_all_sign("on their open connections while no name resolves").await?;
+        self.cluster.wait_for_warning("dns").await?;
+        self.check_all_sign("while no name resolves").await?;
         for id in [1, 2] {
             self.cluster.replica_mut(id).kill()?;
         }

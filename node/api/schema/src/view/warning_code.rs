@@ -51,6 +51,9 @@ warning_codes! {
     /// Between the named replicas, a new connection does not open or does not carry 10 kB. Check the firewalls, and the MTU of
     /// every tunnel between their hosts.
     PathFails = "path_fails",
+    /// A lookup has failed or taken over 2 s, and the log has the name. Its last address is still used. Unless the name is that
+    /// of a stopped container, repair DNS before you restart a replica.
+    Dns = "dns",
     /// A member is running, but has not stored a committed log entry for 8 s. Read that member's status and log.
     Behind = "behind",
     /// A member's address in `cluster.json` differs from the address that the cluster uses. Run

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::join_all;
 use ollin_planted::{Fault, planted};
+use ollin_tcp::NameCache;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -230,7 +231,10 @@ impl ReplicaClient {
 impl ReplicaEndpoint {
     /// Opens a TCP connection to one of the replica's ports.
     pub(super) async fn connect(&self, port: u16) -> Result<TcpStream, ForwardFailure> {
-        let connected = ollin_tcp::connect((self.host.to_string(), port)).await.and_then(set_socket_options);
+        let resolved = NameCache::system().resolve(&self.host.to_string(), port).await;
+        let resolved = resolved
+            .map_err(|error| ForwardFailure::broken(format!("cannot connect to port {port}, because DNS fails: {error}")))?;
+        let connected = ollin_tcp::connect(&resolved.addresses[..]).await.and_then(set_socket_options);
         connected.map_err(|error| ForwardFailure::broken(format!("cannot connect to port {port}: {error}")))
     }
 }

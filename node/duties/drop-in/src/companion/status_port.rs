@@ -41,7 +41,13 @@ fn status(shared: &CompanionState) -> Response<Full<Bytes>> {
     let (forwarder, serves) = (&shared.forwarder, shared.forwarder.has_healthy_replica());
     let preferred = forwarder.order().first().map(|index| forwarder.replicas[*index].endpoint.host.to_string());
     let replicas: Vec<Value> = forwarder.replicas.iter().map(|replica| describe(replica)).collect();
-    let status = json!({"serves": serves, "database": shared.database_name, "preferred": preferred, "replicas": replicas});
+    let status = json!({
+        "serves": serves,
+        "database": shared.database_name,
+        "preferred": preferred,
+        "replicas": replicas,
+        "dns_warning": ollin_tcp::NameCache::system().warning(),
+    });
     response(if serves { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, JSON, format!("{status:#}\n"))
 }
 
