@@ -1,4 +1,4 @@
-//! A TCP proxy that can block or delay connections. It runs in threads, because an async runtime's timers round up to whole
+//! A TCP proxy that can block, delay or slow down connections. It runs in threads, because an async runtime's timers round up to whole
 //! milliseconds, and because benchmarks block their runtime while they measure.
 
 use std::io::{Read, Write};
@@ -29,6 +29,10 @@ struct ProxyState {
     is_dropped: bool,
     /// The delay of each chunk of data, in both directions.
     delay: Duration,
+    /// The time that the link needs for one byte. All connections and both directions share the link.
+    time_per_byte: Duration,
+    /// The time at which the link will have carried all data so far.
+    busy_until: Option<Instant>,
     accepted: usize,
     connections: Vec<Weak<Connection>>,
 }
@@ -81,6 +85,19 @@ impl TcpProxy {
     /// Delays all later data by `delay` in each direction.
     pub fn delay(&self, delay: Duration) {
         self.state.lock().delay = delay;
+    }
+
+    /// Limits the speed of all connections together.
+    pub fn limit_speed(&self, bytes_per_second: u32) {
+        self.state.lock().time_per_byte = Duration::from_secs(1) / bytes_per_second;
+    }
+}
+
+impl ProxyState {
+    /// Puts a chunk on the link, and returns the time at which it arrives.
+    fn carry(&mut self, bytes: usize) -> Instant {
+        let start = self.busy_until.map_or_else(Instant::now, |until| until.max(Instant::now()));
+        *self.busy_until.insert(start + self.time_per_byte * u32::try_from(bytes).unwrap_or(u32::MAX)) + self.delay
     }
 }
 
@@ -137,7 +154,7 @@ fn pipe(connection: &Connection, from: usize, state: &Mutex<ProxyState>) {
         });
         let mut buffer = vec![0; 64 << 10];
         while let Ok(count @ 1..) = source.read(&mut buffer) {
-            let at = Instant::now() + state.lock().delay;
+            let at = state.lock().carry(count);
             if queue.send((at, buffer[..count].to_vec())).is_err() {
                 break;
             }

@@ -5,7 +5,7 @@
 //!
 //! A request passes through these steps:
 //!
-//! 1. `database_port` or `signer_port` checks the node's secret and reads one complete request, without interpreting it.
+//! 1. `database_port` or `signer_port` checks the node's secret and reads one complete request. Only blobs are left out.
 //! 2. `forwarder` sends the request to the nearest healthy replica, which `ranking` determines. `dispatch` decides when a copy
 //!    goes to the next replica.
 //! 3. `replica` takes an idle connection from its `pool`, or opens a `database_connection` or a `signer_connection`.

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::dispatch::{CopyOutcome, Dispatch, DispatchAction, FORWARD_TIMEOUT};
 use super::failure::ForwardFailure;
-use super::latency::Latency;
+use super::latency::{Latency, upload_time};
 use super::pool::ReplicaConnection;
 use super::ranking::rank;
 use super::replica::ReplicaClient;
@@ -54,7 +54,7 @@ impl Forwarder {
         request: Bytes,
     ) -> Result<C::Answer, NoFinalResponse> {
         let (order, started, answered) = (self.order(), Instant::now(), CancellationToken::new());
-        let mut dispatch = Dispatch::new(order.len(), self.copy_delay());
+        let mut dispatch = Dispatch::new(order.len(), self.copy_delay() + upload_time(&request));
         let (mut copies, mut failures, mut answer) = (FuturesUnordered::new(), vec![None; order.len()], None);
         let (mut is_first, mut local_refusal) = (true, None);
         loop {

@@ -13,6 +13,18 @@ const SHORTEST_COPY_DELAY: Duration = Duration::from_millis(100);
 /// The upper limit for how long the companion waits for one replica before it also sends the request to the next. It still allows
 /// several attempts within a request's overall timeout.
 const LONGEST_COPY_DELAY: Duration = Duration::from_millis(1500);
+/// The size up to which a request gets no extra time. The requests of official nodes are smaller, once their blobs are left out.
+const SMALL_REQUEST_BYTES: usize = 32 << 10;
+/// The speed of the slowest link that a larger request allows for, which is about 0.5 Mbit/s.
+const SLOWEST_BYTES_PER_MS: usize = 64;
+/// The time after which a replica stops reading a request's body.
+const LONGEST_UPLOAD: Duration = Duration::from_secs(5);
+
+/// Returns the extra time that a large request gets before it is copied or given up. Its copies would share the link with it.
+pub(super) fn upload_time(request: &[u8]) -> Duration {
+    let ms = request.len().saturating_sub(SMALL_REQUEST_BYTES) / SLOWEST_BYTES_PER_MS;
+    Duration::from_millis(u64::try_from(ms).unwrap_or(u64::MAX)).min(LONGEST_UPLOAD)
+}
 
 /// The response times of the most recent requests.
 #[derive(Debug, Default)]

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::config::ReplicaHost;
 use super::database_connection::DatabaseConnection;
 use super::failure::ForwardFailure;
+use super::latency::upload_time;
 use super::pool::{ConnectionPool, ReplicaConnection};
 use super::ranking::ReplicaRating;
 use super::signer_connection::SignerConnection;
@@ -178,12 +179,16 @@ impl ReplicaClient {
         request: Bytes,
         answered: &CancellationToken,
     ) -> Result<Option<C::Answer>, ForwardFailure> {
-        let outcome = timeout(RESPONSE_TIMEOUT, self.exchange_on_connection::<C>(login, request, answered)).await;
+        let wait = RESPONSE_TIMEOUT + upload_time(&request);
+        let mut is_connected = false;
+        let outcome = timeout(wait, self.exchange_on_connection::<C>(login, request, answered, &mut is_connected)).await;
         let outcome = outcome.unwrap_or_else(|_| {
-            // Drop all idle connections after a timeout. If the host has vanished, they would still appear to be open.
-            self.database.retain(&[]);
-            self.signer.retain(&[]);
-            Err(ForwardFailure::broken(format!("no answer within {} s", RESPONSE_TIMEOUT.as_secs())))
+            // If the host has vanished, the idle connections still appear to be open. If only new ones fail, they are needed.
+            if is_connected {
+                self.database.retain(&[]);
+                self.signer.retain(&[]);
+            }
+            Err(ForwardFailure::broken(format!("no answer within {} s", wait.as_secs())))
         });
         match &outcome {
             // A replica sends a response, including "ask elsewhere", only after it has accepted the database name.
@@ -203,6 +208,7 @@ impl ReplicaClient {
         login: &Login,
         request: Bytes,
         answered: &CancellationToken,
+        is_connected: &mut bool,
     ) -> Result<Option<C::Answer>, ForwardFailure> {
         let pool = C::pool(self);
         let Some(_place) = answered.run_until_cancelled(pool.reserve()).await else { return Ok(None) };
@@ -210,6 +216,7 @@ impl ReplicaClient {
             Some(connection) => connection,
             None => C::open(&self.endpoint, login).await?,
         };
+        *is_connected = true;
         let outcome = if answered.is_cancelled() {
             // The request finished while the connection was being opened. No copy may be sent after a final response.
             None

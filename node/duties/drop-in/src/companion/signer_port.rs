@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use hyper::StatusCode;
+use serde_json::Value;
 use tokio::time::sleep;
 
 use super::CompanionState;
@@ -26,6 +27,7 @@ impl SignerBackend for CompanionState {
     async fn answer(&self, caller: &Caller, body: Bytes) -> (StatusCode, Bytes) {
         let Some(login) = &caller.login else { return (StatusCode::NOT_FOUND, Bytes::new()) };
         self.last_use.touch();
+        let body = with_empty_blobs(&body).unwrap_or(body);
         match self.forwarder.forward::<SignerConnection>(login, body.clone()).await {
             Ok(answer) => (answer.status, answer.body),
             Err(unanswered) => {
@@ -62,4 +64,16 @@ impl SignerBackend for CompanionState {
     async fn wants_closed(&self, _: ClientKind) {
         std::future::pending().await
     }
+}
+
+/// Returns a transaction's call with each blob emptied, or `None` for any other call. The signature covers only the blobs' hashes,
+/// and replicas of every release only count the blobs.
+pub(super) fn with_empty_blobs(body: &[u8]) -> Option<Bytes> {
+    let mut call = serde_json::from_slice::<Value>(body).ok().filter(|call| call["method"] == "eth_signTransaction")?;
+    call.pointer_mut("/params/0/blobs")?
+        .as_array_mut()?
+        .iter_mut()
+        .filter(|blob| blob.is_string())
+        .for_each(|blob| *blob = "0x".into());
+    Some(call.to_string().into())
 }

@@ -1,13 +1,16 @@
 //! Tests of the forwarding of signer calls to mock replicas.
 
-use std::convert::Infallible;
 use std::net::Ipv4Addr;
 
 use bytes::Bytes;
-use hyper::StatusCode;
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
+use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use ollin_test_servers::TcpProxy;
+use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -16,6 +19,7 @@ use super::{SECRET, accept_as_replica, done, endpoint};
 use crate::companion::forwarder::Forwarder;
 use crate::companion::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::companion::signer_connection::SignerConnection;
+use crate::companion::signer_port::with_empty_blobs;
 use crate::secrets::Login;
 use crate::signer::{JSON, response};
 
@@ -24,26 +28,37 @@ const MISSING: &str = r#"{"error":{"code":-32000,"message":"no such sender","dat
 
 /// Forwards a call to replicas whose signer ports respond with these `bodies`, and returns the body that the node gets.
 async fn forward(bodies: [&'static str; 3]) -> Bytes {
+    let mut tasks = JoinSet::new();
+    let mut ports = Vec::new();
+    for body in bodies {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        ports.push(listener.local_addr().unwrap().port());
+        tasks.spawn(serve_as_signer(listener, body));
+    }
+    forward_to(&ports, Bytes::new()).await
+}
+
+async fn forward_to(signer_ports: &[u16], call: Bytes) -> Bytes {
     let (mut tasks, mut replicas, (sender, mut probes)) = (JoinSet::new(), Vec::new(), mpsc::channel(8));
-    for (replica, body) in bodies.into_iter().enumerate() {
-        let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-        let (database, signer) = tokio::try_join!(bind(), bind()).unwrap();
-        let [database_port, signer_port] = [&database, &signer].map(|listener| listener.local_addr().unwrap().port());
-        replicas.push(ReplicaClient::new(ReplicaEndpoint { signer_port: Some(signer_port), ..endpoint(database_port) }));
+    for (replica, signer_port) in signer_ports.iter().enumerate() {
+        let database = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let database_port = database.local_addr().unwrap().port();
+        replicas.push(ReplicaClient::new(ReplicaEndpoint { signer_port: Some(*signer_port), ..endpoint(database_port) }));
         tasks.spawn(accept_as_replica(database, replica, sender.clone()));
-        tasks.spawn(serve_as_signer(signer, body));
     }
     tasks.spawn(async move {
         while let Some(probe) = probes.recv().await {
             drop(probe.answer.send(done("SELECT 1")));
         }
     });
-    Forwarder::new(replicas).forward::<SignerConnection>(&Login::new("node-1", SECRET), Bytes::new()).await.unwrap().body
+    Forwarder::new(replicas).forward::<SignerConnection>(&Login::new("node-1", SECRET), call).await.unwrap().body
 }
 
 async fn serve_as_signer(listener: TcpListener, body: &'static str) {
     while let Ok((stream, _)) = listener.accept().await {
-        let service = service_fn(|_| std::future::ready(Ok::<_, Infallible>(response(StatusCode::OK, JSON, body))));
+        let service = service_fn(|request: Request<Incoming>| async move {
+            request.into_body().collect().await.map(|_| response(StatusCode::OK, JSON, body))
+        });
         drop(Builder::new().serve_connection(TokioIo::new(stream), service).await);
     }
 }
@@ -52,4 +67,18 @@ async fn serve_as_signer(listener: TcpListener, body: &'static str) {
 async fn a_transaction_is_signed_if_any_replica_has_its_account_and_is_refused_unchanged_otherwise() {
     assert_eq!(forward([MISSING, MISSING, SIGNED]).await, SIGNED);
     assert_eq!(forward([MISSING; 3]).await, MISSING);
+}
+
+#[tokio::test]
+async fn a_transaction_with_six_blobs_and_the_longest_calldata_crosses_a_slow_link_once() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let link = TcpProxy::start(0, listener.local_addr().unwrap()).unwrap();
+    // The calldata takes 2 s. With the blobs, the call would be copied before it has arrived.
+    link.limit_speed(250_000);
+    let mut tasks = JoinSet::new();
+    tasks.spawn(serve_as_signer(listener, SIGNED));
+    let fields = json!({"data": "00".repeat(256 << 10), "blobs": vec!["00".repeat(128 << 10); 6]});
+    let call = with_empty_blobs(json!({"method": "eth_signTransaction", "params": [fields]}).to_string().as_bytes()).unwrap();
+    assert_eq!(forward_to(&[link.address().port(); 3], call).await, SIGNED);
+    assert_eq!(link.accepted(), 1);
 }
