@@ -416,7 +416,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::SignatureUnrecorded), rule: "R18", place: "consensus/src/log/signature.rs", catchers: &[
         Test(Consensus, "log::tests::signature::a_new_leader_returns_the_first_signature_recorded_for_a_duty", "it is not recorded, and may not leave"),
     ] },
-    Exhibit { fault: Switch(Fault::SignerWithoutDeadline), rule: "R18", place: "node/duties/keystore/src/remote.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::SignerWithoutDeadline), rule: "R18", place: "node/duties/keystore/src/device.rs", catchers: &[
         Test(KeystoreTests, "a_request_to_an_unresponsive_remote_signer_times_out_with_a_transient_error", "it is waited for beyond the deadline"),
     ] },
     Exhibit { fault: Switch(Fault::UnprovenSlotFreezes), rule: "R29", place: "node/duties/doppelganger/src/other_signer.rs", catchers: &[

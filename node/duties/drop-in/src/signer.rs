@@ -92,11 +92,11 @@ async fn execute(service: &SigningService, caller: &Caller, call: SignerCall) ->
         }
         SignerCall::Sign(attester, hash) => {
             caller.keys.require(attester)?;
-            message::sign_hash(service, attester, hash).await?
+            message::sign_hash(service, caller, attester, hash).await?
         }
         SignerCall::SignTypedData(attester, text) => {
             caller.keys.require(attester)?;
-            message::sign_typed_data(service, attester, &text).await?
+            message::sign_typed_data(service, caller, attester, &text).await?
         }
     };
     metrics::counter!("ollin_official_signatures_total").increment(1);

@@ -126,7 +126,7 @@ async fn authenticate(shared: &GossipState, bytes: &[u8]) -> PeerResponse {
         );
         return PeerResponse::Success(Vec::new());
     };
-    match parts.keystore.sign_non_duty(grant, None, Instant::now() + SIGN_TIMEOUT).await {
+    match parts.keystore.sign_non_duty(grant, None, &ollin_keystore::Requester::default(), Instant::now() + SIGN_TIMEOUT).await {
         Ok(signature) => PeerResponse::Success(AuthResponse { status: parts.network.status(), signature }.encode()),
         Err(error) => {
             tracing::warn!(%error, "cannot sign a peer's authentication challenge");

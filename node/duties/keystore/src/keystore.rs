@@ -1,11 +1,12 @@
 //! The [`Keystore`], which signs duties and L1 transactions with one replica's keys, for one chain and rollup.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::num::NonZero;
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use futures::future::join_all;
@@ -20,6 +21,7 @@ use ollin_protocol::units::{ReplicaId, SigningRoot};
 use parking_lot::{Mutex, RwLock};
 
 use crate::attester::AttesterEntry;
+use crate::device::DeviceRequest;
 use crate::failed_signatures::FailedSignatures;
 use crate::fault::KeystoreError;
 use crate::file::{self, BareAddresses, KeystorePurpose, UnboundKeystore};
@@ -28,8 +30,9 @@ use crate::key::{Key, LocalKeyError};
 use crate::key_set::KeySet;
 use crate::module_keys::ModuleKeys;
 use crate::outlet::{AttemptIdentity, OutletContext, OutletError, OutletRecord, OutletWriter};
+use crate::queue::{DeviceQueue, Requester, RequesterKind, Urgency};
 use crate::reload::ReloadStatus;
-use crate::remote::{RemoteError, RemoteSignRequest};
+use crate::remote::RemoteMessage;
 use crate::signer::{SenderKey, Signer};
 use crate::transaction::{
     self, CallParts, SignedTransaction, TargetRollup, TransactionError, TransactionParts, UnsignedTransaction,
@@ -39,9 +42,10 @@ use crate::typed_data;
 /// The minimum number of signatures that each extra thread must get when a batch is signed in parallel. Fewer do not justify
 /// starting a thread.
 const SIGNATURES_PER_THREAD_MIN: usize = 16;
+/// The time that the log gets at least to record the signature of this replica's own duty, whose deadline may have been extended.
+const MIN_RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The attester and publisher keys of one replica. Every signing method requires a grant from the signing log.
-#[derive(Debug)]
 pub struct Keystore {
     /// The current keys. The lock is held only to copy or replace the pointer, so a reload never delays a signature.
     pub(crate) keys: RwLock<Arc<KeySet>>,
@@ -51,6 +55,8 @@ pub struct Keystore {
     /// The attesters whose remote signer failed its latest health check, each with the number of consecutive failures and the
     /// latest reason.
     pub(crate) unreachable: Mutex<BTreeMap<Address, (u32, String)>>,
+    /// The queue of each remote signer that has been used.
+    pub(crate) remote_queues: Mutex<BTreeMap<reqwest::Url, DeviceQueue>>,
     pub(crate) module: Option<ModuleKeys>,
     pub(crate) failed: FailedSignatures,
     pub(crate) outlets: OutletWriter,
@@ -140,6 +146,7 @@ impl UnboundKeystore {
             keys: RwLock::new(Arc::new(self.keys)),
             client: OnceLock::new(),
             unreachable: Mutex::default(),
+            remote_queues: Mutex::default(),
             module: self.module.map(ModuleKeys::new),
             failed: FailedSignatures::default(),
             outlets,
@@ -234,7 +241,7 @@ impl Keystore {
     /// [`SignError`], in which case no signature has been released.
     pub async fn sign(&self, grant: Grant, deadline: Instant) -> Result<SignedDuty, SignError> {
         let typed_data = typed_data::of_vote(grant.payload());
-        self.sign_with_typed_data(grant, typed_data.as_deref(), deadline).await
+        self.sign_with_typed_data(grant, typed_data.as_deref(), &Requester::default(), deadline).await
     }
 
     /// Signs a granted duty for an official node, like [`Keystore::sign`].
@@ -248,9 +255,29 @@ impl Keystore {
         &self,
         grant: Grant,
         typed_data: Option<&str>,
+        requester: &Requester,
         deadline: Instant,
     ) -> Result<SignedDuty, SignError> {
-        self.sign_with(signer(&self.keys(), grant.duty().attester)?, &grant, typed_data, deadline).await
+        let address = grant.duty().attester;
+        let keys = self.keys();
+        let remote = match signer(&keys, address)? {
+            Signer::Deterministic(key) => return self.sign_locally(key, &grant),
+            Signer::Remote(remote) => Some(remote),
+            Signer::InModule(_) => None,
+        };
+        self.check(&grant)?;
+        let grant = Arc::new(grant);
+        let urgency = Urgency::DutyOrTransaction;
+        let request =
+            DeviceRequest { address, root: *grant.root(), grant: Some(Arc::clone(&grant)), requester, urgency, deadline };
+        let message = RemoteMessage { hash: grant.payload().message_hash(), typed_data: typed_data.map(str::to_owned) };
+        let signature = match remote {
+            Some(remote) => self.sign_remotely(remote, message, request).await?,
+            None => self.sign_in_module(request).await?,
+        };
+        let is_own = requester.kind == RequesterKind::Replica;
+        let deadline = if is_own { deadline.max(Instant::now() + MIN_RECORD_TIMEOUT) } else { deadline };
+        self.release(&grant, record(&grant, signature, deadline).await?)
     }
 
     /// Signs a message that is not a duty, such as an authentication challenge. Nothing is written to the outlet record for it.
@@ -261,17 +288,18 @@ impl Keystore {
         &self,
         non_duty_grant: NonDutyGrant,
         typed_data: Option<&str>,
+        requester: &Requester,
         deadline: Instant,
     ) -> Result<Signature, SignError> {
         let message @ (NonDutyMessage::Authentication(hash) | NonDutyMessage::Transactions(hash)) = non_duty_grant.message();
         let root = message.root(self.target_rollup().chain_id, non_duty_grant.rollup());
-        match signer(&self.keys(), non_duty_grant.attester())? {
+        let address = non_duty_grant.attester();
+        let request = DeviceRequest { address, root, grant: None, requester, urgency: Urgency::OtherMessage, deadline };
+        match signer(&self.keys(), address)? {
             Signer::Deterministic(key) => key.sign(&root).map_err(|error| local_sign_error(key, &error)),
-            Signer::InModule(address) => self.sign_in_module(*address, root, deadline).await,
+            Signer::InModule(_) => self.sign_in_module(request).await,
             Signer::Remote(remote) => {
-                let signed =
-                    remote.sign_non_duty(remote.client(&self.client), RemoteSignRequest { root, hash, typed_data }, deadline);
-                signed.await.map_err(|error| remote_sign_error(remote.address, &error))
+                self.sign_remotely(remote, RemoteMessage { hash, typed_data: typed_data.map(str::to_owned) }, request).await
             }
         }
     }
@@ -295,14 +323,12 @@ impl Keystore {
         for (place, grant) in grants.into_iter().enumerate() {
             match signer(&keys, grant.duty().attester) {
                 Ok(Signer::Deterministic(key)) => here.push((place, grant, key)),
-                Ok(signer @ (Signer::Remote(_) | Signer::InModule(_))) => there.push((place, grant, signer)),
+                Ok(Signer::Remote(_) | Signer::InModule(_)) => there.push((place, grant)),
                 Err(error) => answers.push((place, Err(error))),
             }
         }
         answers.extend(self.sign_all_locally(here));
-        let asked = there
-            .into_iter()
-            .map(|(place, grant, signer)| async move { (place, self.sign_with(signer, &grant, None, deadline).await) });
+        let asked = there.into_iter().map(|(place, grant)| async move { (place, self.sign(grant, deadline).await) });
         answers.extend(join_all(asked).await);
         answers.sort_unstable_by_key(|(place, _)| *place);
         for (duty, (_, answer)) in duties.into_iter().zip(&answers) {
@@ -342,38 +368,6 @@ impl Keystore {
             None => key.sign(grant.root()).map_err(|error| local_sign_error(key, &error))?,
         };
         self.release(grant, signature)
-    }
-
-    /// Returns the signature that the log holds for the duty. If there is none yet, signs. A signature that may vary is recorded in
-    /// the log first (safety rule R18).
-    async fn sign_with(
-        &self,
-        signer: &Signer,
-        grant: &Grant,
-        typed_data: Option<&str>,
-        deadline: Instant,
-    ) -> Result<SignedDuty, SignError> {
-        let address = signer.address();
-        let unrecorded = match (signer, grant.recorded()) {
-            (Signer::Deterministic(key), _) => return self.sign_locally(key, grant),
-            (Signer::Remote(_) | Signer::InModule(_), Some(recorded)) => {
-                self.check(grant)?;
-                return self.release(grant, recorded);
-            }
-            (Signer::Remote(remote), None) => {
-                self.check(grant)?;
-                let signed = remote.sign(remote.client(&self.client), grant, typed_data, deadline).await;
-                signed.map_err(|error| remote_sign_error(address, &error))?
-            }
-            (Signer::InModule(_), None) => {
-                self.check(grant)?;
-                let signature = self.sign_in_module(address, *grant.root(), deadline).await?;
-                UnrecordedSignature::verified(grant, signature)
-                    .map_err(|error| SignError::Signer { address, reason: error.to_string() })?
-            }
-        };
-        let recorded = unrecorded.record(deadline).await.map_err(|error| SignError::Unrecorded(Box::new(error)))?;
-        self.release(grant, recorded)
     }
 
     /// Checks that the grant's payload matches the duty's kind and slot, is for this chain, and has the granted root.
@@ -500,6 +494,13 @@ impl Keystore {
     }
 }
 
+impl fmt::Debug for Keystore {
+    /// Leaves out the queues, because a remote signer's URL may contain credentials.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Keystore").field("keys", &self.keys).finish_non_exhaustive()
+    }
+}
+
 fn signer(keys: &KeySet, address: Address) -> Result<&Signer, SignError> {
     keys.attesters.get(&address).map(|(_, signer)| signer).ok_or(SignError::NoKey { address })
 }
@@ -508,14 +509,12 @@ fn local_sign_error(key: &Key, error: &LocalKeyError) -> SignError {
     SignError::Signer { address: key.address(), reason: error.to_string() }
 }
 
-fn remote_sign_error(address: Address, error: &RemoteError) -> SignError {
-    let reason = error.to_string();
-    match error {
-        RemoteError::Vote | RemoteError::Form(_) | RemoteError::Signer(_) => SignError::Signer { address, reason },
-        RemoteError::Timeout
-        | RemoteError::Transport { .. }
-        | RemoteError::NoJsonRpc { .. }
-        | RemoteError::TooLarge { .. }
-        | RemoteError::Refused { .. } => SignError::NoAnswer { address, reason },
+/// Returns the duty's first signature in the log, after recording `signature` if there is none yet (safety rule R18).
+async fn record(grant: &Grant, signature: Signature, deadline: Instant) -> Result<Signature, SignError> {
+    if let Some(recorded) = grant.recorded() {
+        return Ok(recorded);
     }
+    let unrecorded = UnrecordedSignature::verified(grant, signature)
+        .map_err(|error| SignError::Signer { address: grant.duty().attester, reason: error.to_string() })?;
+    unrecorded.record(deadline).await.map_err(|error| SignError::Unrecorded(Box::new(error)))
 }

@@ -29,6 +29,7 @@
 //! Sources: npm @aztec/node-keystore 4.1.2, `src/{schemas,loader,keystore_manager,signer}.ts`.
 
 mod attester;
+mod device;
 mod failed_signatures;
 mod fault;
 mod file;
@@ -41,6 +42,7 @@ mod key_set;
 mod keystore;
 mod module_keys;
 mod outlet;
+mod queue;
 mod reload;
 mod remote;
 mod signer;
@@ -56,6 +58,7 @@ pub use file::{
 pub use hardware::{HardwareModule, ModuleClient, ModuleError, ModuleSettings};
 pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};
+pub use queue::{Requester, RequesterKind};
 pub use reload::{KeystoreReloader, ReloadStatus};
 pub use transaction::official::{
     NodeBlobs, NodeTransaction, NodeTransactionError, SpendingLedger, SpendingLimits, SpendingRefusal, TransactionContext,

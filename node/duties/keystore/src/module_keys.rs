@@ -9,9 +9,11 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
 use parking_lot::Mutex;
 
+use crate::device::DeviceRequest;
 use crate::hardware::{ModuleClient, ModuleError};
 use crate::key_set::KeySet;
 use crate::keystore::{Keystore, SignError};
+use crate::queue::{DeviceQueue, Requester, RequesterKind, Urgency};
 use crate::signer::{SenderKey, Signer};
 
 /// The number of transactions whose signatures are remembered. It exceeds the transactions that are pending at one time.
@@ -20,14 +22,15 @@ const REMEMBERED_TRANSACTIONS: usize = 256;
 /// A keystore's access to its hardware module.
 #[derive(Debug)]
 pub(crate) struct ModuleKeys {
-    client: ModuleClient,
+    pub(crate) client: ModuleClient,
+    pub(crate) queue: DeviceQueue,
     /// The latest signatures of transactions. With them, this process sends the same bytes whenever it repeats a transaction.
     transactions: Mutex<VecDeque<((Address, SigningRoot), Signature)>>,
 }
 
 impl ModuleKeys {
     pub(crate) fn new(client: ModuleClient) -> Self {
-        Self { client, transactions: Mutex::default() }
+        Self { client, queue: DeviceQueue::new(1), transactions: Mutex::default() }
     }
 }
 
@@ -80,16 +83,6 @@ impl Keystore {
         self.module.as_ref()?.client.fault_of(address)
     }
 
-    pub(crate) async fn sign_in_module(
-        &self,
-        address: Address,
-        root: SigningRoot,
-        deadline: Instant,
-    ) -> Result<Signature, SignError> {
-        let module = self.module.as_ref().ok_or(SignError::NoKey { address })?;
-        module.client.sign(address, root, deadline).await.map_err(|fault| SignError::Module { address, fault })
-    }
-
     /// Signs the root of an L1 transaction in the module, unless this process has done so lately.
     pub(crate) async fn sign_transaction_in_module(
         &self,
@@ -101,7 +94,10 @@ impl Keystore {
         if let Some((_, signature)) = transactions.lock().iter().find(|(signed, _)| *signed == (address, root)) {
             return Ok(*signature);
         }
-        let signature = self.sign_in_module(address, root, deadline).await?;
+        // Each sender takes turns like a login.
+        let requester = &Requester { name: address.to_string(), kind: RequesterKind::Direct };
+        let request = DeviceRequest { address, root, grant: None, requester, urgency: Urgency::DutyOrTransaction, deadline };
+        let signature = self.sign_in_module(request).await?;
         let mut transactions = transactions.lock();
         transactions.push_front(((address, root), signature));
         transactions.truncate(REMEMBERED_TRANSACTIONS);

@@ -8,12 +8,11 @@ use std::error::Error;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::OnceLock;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::{Grant, SignerError, UnrecordedSignature};
+use ollin_consensus::SignerError;
 use ollin_http::{redact_message, server_message};
-use ollin_planted::{Fault, planted};
 use ollin_protocol::signature::{Signature, SignatureError, eip191, recover};
 use ollin_protocol::units::SigningRoot;
 use reqwest::redirect::Policy;
@@ -47,13 +46,10 @@ pub(crate) struct CertifiedClient {
     pub(crate) client: Client,
 }
 
-/// A request to a remote signer. It holds the expected signing root, and the message hash or EIP-712 typed data from which the
-/// signer computes that root.
-#[derive(Clone, Copy)]
-pub(crate) struct RemoteSignRequest<'a> {
-    pub(crate) root: SigningRoot,
+/// The message hash or the EIP-712 typed data from which a remote signer computes a signing root.
+pub(crate) struct RemoteMessage {
     pub(crate) hash: B256,
-    pub(crate) typed_data: Option<&'a str>,
+    pub(crate) typed_data: Option<String>,
 }
 
 /// An error from a request to a remote signer, or from verifying the signature that it returned.
@@ -105,46 +101,27 @@ impl RemoteSigner {
         }
     }
 
-    /// Requests a signature of the granted root from the remote signer, and verifies it. The result is a wrapper that reveals the
-    /// signature only after it has been recorded in the signing log.
+    /// Requests a signature of `message`, and checks that it is this account's signature of `root`.
     pub(crate) async fn sign(
         &self,
         client: &Client,
-        grant: &Grant,
-        typed_data: Option<&str>,
-        deadline: Instant,
-    ) -> Result<UnrecordedSignature, RemoteError> {
-        let asking = RemoteSignRequest { root: *grant.root(), hash: grant.payload().message_hash(), typed_data };
-        Ok(UnrecordedSignature::verified(grant, self.request_signature(client, asking, deadline).await?)?)
-    }
-
-    /// Requests a signature of a message that is not a duty, and checks that it recovers to this account's address.
-    pub(crate) async fn sign_non_duty(
-        &self,
-        client: &Client,
-        asking: RemoteSignRequest<'_>,
-        deadline: Instant,
+        root: SigningRoot,
+        message: RemoteMessage,
+        timeout: Duration,
     ) -> Result<Signature, RemoteError> {
-        let signature = self.request_signature(client, asking, deadline).await?;
-        let (expected, recovered) = (self.address, recover(&asking.root, &signature)?);
-        if recovered == expected { Ok(signature) } else { Err(SignerError::Other { expected, recovered }.into()) }
-    }
-
-    async fn request_signature(
-        &self,
-        client: &Client,
-        asking: RemoteSignRequest<'_>,
-        deadline: Instant,
-    ) -> Result<Signature, RemoteError> {
-        let (method, params) = if eip191(asking.hash) == asking.root {
-            ("eth_sign", json!([self.address, asking.hash]))
+        let (method, params) = if eip191(message.hash) == root {
+            ("eth_sign", json!([self.address, message.hash]))
         } else {
-            ("eth_signTypedData", json!([self.address, asking.typed_data.ok_or(RemoteError::Vote)?]))
+            ("eth_signTypedData", json!([self.address, message.typed_data.ok_or(RemoteError::Vote)?]))
         };
-        let deadline = if planted(Fault::SignerWithoutDeadline) { deadline + Duration::from_secs(3600) } else { deadline };
-        let asked =
-            tokio::time::timeout_at(deadline.into(), call::<String>(client, &self.url, method, params, SIGN_RESPONSE_BYTES_MAX));
-        Ok(asked.await.unwrap_or(Err(RemoteError::Timeout))?.parse()?)
+        let asked = tokio::time::timeout(timeout, call::<String>(client, &self.url, method, params, SIGN_RESPONSE_BYTES_MAX));
+        let signature = asked.await.unwrap_or(Err(RemoteError::Timeout))?.parse()?;
+        let recovered = recover(&root, &signature)?;
+        if recovered == self.address {
+            Ok(signature)
+        } else {
+            Err(SignerError::Other { expected: self.address, recovered }.into())
+        }
     }
 }
 

@@ -1,21 +1,30 @@
 //! Finds the rollup of a message that a node wants signed, and passes both to the signing service.
 
 use alloy_primitives::{Address, B256};
+use ollin_keystore::{Requester, RequesterKind};
 use ollin_protocol::signature::Signature;
 
 use super::call::SignerCallError;
+use super::http::Caller;
 use super::typed_data::{Domains, TypedDataError, TypedMessage};
+use crate::client_kind::ClientKind;
 use crate::signing_service::{MessageToSign, SelectedRollup, SignRequestError, SigningService};
 
 /// Signs a bare hash on the cluster's first rollup. Such a hash is a duty only in 4.x, where a cluster has no other rollup
 /// (safety rule R32).
-pub(super) async fn sign_hash(service: &SigningService, attester: Address, hash: B256) -> Result<Signature, SignerCallError> {
+pub(super) async fn sign_hash(
+    service: &SigningService,
+    caller: &Caller,
+    attester: Address,
+    hash: B256,
+) -> Result<Signature, SignerCallError> {
     let first = select_rollup(service, service.chain().map_err(SignRequestError::from)?.rollup).await?;
-    Ok(service.sign(&first, attester, MessageToSign::Prefixed(hash), None).await?)
+    Ok(service.sign(&first, attester, MessageToSign::Prefixed(hash), None, &requester(caller)).await?)
 }
 
 pub(super) async fn sign_typed_data(
     service: &SigningService,
+    caller: &Caller,
     attester: Address,
     text: &str,
 ) -> Result<Signature, SignerCallError> {
@@ -27,7 +36,12 @@ pub(super) async fn sign_typed_data(
         typed => typed?,
     };
     let rollup = select_rollup(service, rollup).await?;
-    Ok(service.sign(&rollup, attester, message, Some(text)).await?)
+    Ok(service.sign(&rollup, attester, message, Some(text), &requester(caller)).await?)
+}
+
+fn requester(caller: &Caller) -> Requester {
+    let kind = if caller.kind == ClientKind::Companion { RequesterKind::Companion } else { RequesterKind::Direct };
+    Requester { name: caller.login.as_ref().map(|login| login.holder_name().to_string()).unwrap_or_default(), kind }
 }
 
 fn read(service: &SigningService, text: &str) -> Result<TypedMessage, SignerCallError> {

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use alloy_primitives::{Address, B256};
 use ollin_consensus::{DropInRefusal, Duty, DutyKind, Grant, HoldError, HoldRequest, NonDutyMessage, Usage};
-use ollin_keystore::{Keystore, SignError};
+use ollin_keystore::{Keystore, Requester, SignError};
 use ollin_protocol::official::{Family, HashForm, RollupEip712Type};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
@@ -120,15 +120,16 @@ impl SigningService {
         attester: Address,
         message: MessageToSign,
         typed_data: Option<&str>,
+        requester: &Requester,
     ) -> Result<Signature, SignRequestError> {
         let deadline = Instant::now() + self.waits.request;
         self.can_finish()?;
         let keystore = self.keystore(attester)?;
         if let Some(non_duty_grant) = message.no_duty().and_then(|no_duty| rollup.log.grant_non_duty(attester, no_duty)) {
-            return Ok(keystore.sign_non_duty(non_duty_grant, typed_data, deadline).await.map_err(Box::new)?);
+            return Ok(keystore.sign_non_duty(non_duty_grant, typed_data, requester, deadline).await.map_err(Box::new)?);
         }
         let grant = self.grant(rollup, attester, message, deadline).await?;
-        let signed = keystore.sign_with_typed_data(grant, typed_data, deadline).await.map_err(Box::new)?;
+        let signed = keystore.sign_with_typed_data(grant, typed_data, requester, deadline).await.map_err(Box::new)?;
         // Check the grant again, because the slot may have been closed while a remote signer was working.
         if rollup.log.may_return_signature(&signed.duty, &signed.root) {
             return Ok(signed.signature);

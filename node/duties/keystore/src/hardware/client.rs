@@ -58,7 +58,7 @@ impl ModuleClient {
     /// # Errors
     /// The fault of the module or of the key.
     pub async fn check_key(&self, address: Address) -> Result<(), Arc<ModuleError>> {
-        self.sign(address, probe_root(), Instant::now() + LISTING_TIMEOUT).await.map(drop)
+        self.sign(address, probe_root(), LISTING_TIMEOUT).await.map(drop)
     }
 
     /// Returns the reason why the key of `address` is known to be unable to sign, if there is one.
@@ -75,18 +75,16 @@ impl ModuleClient {
         &self,
         signer: Address,
         root: SigningRoot,
-        deadline: Instant,
+        timeout: Duration,
     ) -> Result<Signature, Arc<ModuleError>> {
-        let (reply, mut answer) = oneshot::channel();
+        let (reply, answer) = oneshot::channel();
         self.require_answer_within(ANSWER_TIMEOUT)?;
         self.requests.try_send(Request::Sign { signer, root, reply }).map_err(|_| ModuleError::Timeout)?;
-        while Instant::now() < deadline {
-            match tokio::time::timeout(CHECK_INTERVAL, &mut answer).await {
-                Ok(answer) => return answer.map_err(|_| ModuleError::Timeout)?,
-                Err(_) => self.require_answer_within(ANSWER_TIMEOUT)?,
-            }
-        }
-        Err(Arc::new(ModuleError::Timeout))
+        tokio::time::timeout(timeout, answer).await.ok().and_then(Result::ok).ok_or(ModuleError::Timeout)?
+    }
+
+    pub(crate) fn hangs(&self) -> bool {
+        self.require_answer_within(ANSWER_TIMEOUT).is_err()
     }
 
     fn require_answer_within(&self, timeout: Duration) -> Result<(), Arc<ModuleError>> {

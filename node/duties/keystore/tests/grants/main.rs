@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
 mod client_certificate;
+mod slow_signer;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -22,7 +23,7 @@ use ollin_consensus::{
     AttemptContent, AttemptRequest, Binding, ClaimRequest, ConsensusConfig, Duty, DutyKind, Fees, Grant, HoldRequest, Holder,
     NonDutyMessage, SigningLog, certificates,
 };
-use ollin_keystore::{Keystore, OutletRecord, SignError, SignedDuty, TransactionParts};
+use ollin_keystore::{Keystore, OutletRecord, Requester, SignError, SignedDuty, TransactionParts};
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::{BlobCommitment, encode_blob_input};
 use ollin_protocol::field::Fr;
@@ -114,6 +115,12 @@ struct VaryingSigner {
 
 impl VaryingSigner {
     async fn start(secret: &str) -> Self {
+        Self::start_slow(secret, Duration::ZERO).await
+    }
+
+    /// Starts a signer that makes one signature at a time, and takes `delay` for each.
+    async fn start_slow(secret: &str, delay: Duration) -> Self {
+        let device = Arc::new(tokio::sync::Semaphore::new(1));
         let (secret, asked): (SecretKey, _) = (secret[2..].parse().unwrap(), Arc::new(AtomicU8::new(0)));
         let count = Arc::clone(&asked);
         let answer = move |Json(call): Json<Value>| async move {
@@ -127,6 +134,8 @@ impl VaryingSigner {
                 other => panic!("asked for {other}"),
             };
             let nonce = [count.fetch_add(1, Ordering::SeqCst) + 1; 32];
+            let _turn = device.acquire().await.unwrap();
+            tokio::time::sleep(delay).await;
             let digest = Message::from_digest(root.get().0);
             let (id, bytes) = SECP256K1.sign_ecdsa_recoverable_with_noncedata(&digest, &secret, &nonce).serialize_compact();
             let signature = [&bytes[..], &[27 + u8::try_from(i32::from(id)).unwrap()]].concat();
@@ -379,7 +388,7 @@ async fn a_request_to_an_unresponsive_remote_signer_times_out_with_a_transient_e
     let keystore = world.with_signer(&format!("http://{}", silent.local_addr().unwrap()));
     let grant = world.claim(ATTESTER, &attestation(), DutyKind::Attestation).await;
     let signed = keystore.sign(grant, Instant::now() + Duration::from_millis(300));
-    let signed = tokio::time::timeout(Duration::from_secs(10), signed).await;
+    let signed = tokio::time::timeout(Duration::from_secs(5), signed).await;
     let passing = matches!(&signed, Ok(Err(error @ SignError::NoAnswer { .. })) if error.is_transient());
     assert!(passing, "it is waited for beyond the deadline: {signed:?}");
     world.log.shutdown().await;
@@ -412,14 +421,26 @@ async fn a_remote_signature_of_typed_data_is_accepted_only_for_the_granted_root(
     };
     let sign = async |typed: B256| {
         keystore
-            .sign_with_typed_data(log.hold(hold.clone(), deadline()).await.unwrap(), Some(&typed.to_string()), deadline())
+            .sign_with_typed_data(
+                log.hold(hold.clone(), deadline()).await.unwrap(),
+                Some(&typed.to_string()),
+                &Requester::default(),
+                deadline(),
+            )
             .await
     };
     assert!(matches!(sign(other).await, Err(SignError::Signer { .. })));
     assert_eq!(sign(hash).await.unwrap(), sign(hash).await.unwrap(), "the same request gets the same bytes");
 
     let waived = async |message| {
-        keystore.sign_non_duty(log.grant_non_duty(attester, message).unwrap(), Some(&other.to_string()), deadline()).await
+        keystore
+            .sign_non_duty(
+                log.grant_non_duty(attester, message).unwrap(),
+                Some(&other.to_string()),
+                &Requester::default(),
+                deadline(),
+            )
+            .await
     };
     assert_eq!(recover(&eip191(hash), &waived(NonDutyMessage::Authentication(hash)).await.unwrap()), Ok(attester));
     assert!(
