@@ -59,6 +59,21 @@ impl SoftToken {
         self.run(&format!("echo {private_key} > attester.key\n{command}\nrm attester.key"))
     }
 
+    /// Builds a library for this token that behaves like a real device, and returns its path. One process can load only one such
+    /// library, because SoftHSM's state is global.
+    pub fn faulty_library(&self) -> Result<PathBuf> {
+        fs::write(self.directory.path().join("faulty.c"), include_str!("faulty_module.c"))?;
+        self.run(&format!(
+            r#"cc -Wall -Wextra -Werror -shared -fPIC -o faulty.so faulty.c -DDIRECTORY="\"$PWD\"" -DLIBRARY='"{LIBRARY}"'"#
+        ))?;
+        Ok(self.directory.path().join("faulty.so"))
+    }
+
+    /// Sets a delay or a fault of that library. `faulty_module.c` has the names, and 0 turns each off.
+    pub fn set_fault(&self, name: &str, value: u64) -> Result<()> {
+        Ok(fs::write(self.directory.path().join(name), value.to_string())?)
+    }
+
     /// Makes every call into SoftHSM hang until the result is dropped, by locking the token's files.
     pub fn hang(&self) -> Result<Vec<File>> {
         let lock = |entry: std::io::Result<fs::DirEntry>| {

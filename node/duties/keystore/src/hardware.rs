@@ -1,14 +1,19 @@
 //! Keys in a hardware security module, which is reached through its vendor's PKCS#11 library.
 //!
 //! A call into that library can block for any time and cannot be cancelled. So one thread of its own makes all calls, and
-//! everything else talks to that thread through a [`ModuleClient`]. The thread reconnects after a failure, and lists the token's
-//! keys every few seconds.
+//! everything else talks to that thread through a [`ModuleClient`]. The thread reconnects after a failure, and is replaced if a
+//! call does not return. It lists the token's keys at the start and while one is missing.
 
 mod client;
 mod connection;
 mod encoding;
 mod error;
+mod listing;
 mod pin;
+mod state;
+mod supervisor;
+#[cfg(test)]
+mod tests;
 mod worker;
 
 use std::path::{Path, PathBuf};
@@ -17,11 +22,14 @@ use std::time::Duration;
 
 use alloy_primitives::keccak256;
 use ollin_protocol::units::SigningRoot;
+use parking_lot::Mutex;
 
 pub use self::client::ModuleClient;
+use self::connection::TokenAccess;
 pub use self::error::ModuleError;
 use self::pin::PinFile;
-use self::worker::{Request, Worker};
+use self::supervisor::WorkerThread;
+use self::worker::{Request, WorkerParts};
 
 /// The maximum number of signing requests that wait for the module.
 const QUEUE_LENGTH: usize = 1024;
@@ -56,9 +64,14 @@ impl HardwareModule {
         let ((requests, queue), (running, ended)) = (mpsc::sync_channel(QUEUE_LENGTH), mpsc::sync_channel(0));
         let client = ModuleClient::new(requests);
         let pin = PinFile::new(settings.pin_file.clone(), data_directory);
-        let worker = Worker::new(settings, pin, Arc::clone(&client.state));
-        std::thread::Builder::new().name("pkcs11".to_owned()).spawn(move || {
-            worker.run(&queue);
+        let worker = WorkerThread::start(WorkerParts {
+            generation: 0,
+            token: Arc::new(TokenAccess::new(settings, pin)),
+            state: Arc::clone(&client.state),
+            requests: Arc::new(Mutex::new(queue)),
+        })?;
+        std::thread::Builder::new().name("pkcs11-watch".to_owned()).spawn(move || {
+            worker.supervise();
             drop(running);
         })?;
         Ok(Self { client, ended })

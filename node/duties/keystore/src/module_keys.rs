@@ -42,7 +42,7 @@ impl Keystore {
             return Some(fault.to_string());
         }
         let mut faulty = listed.iter().filter_map(|address| Some((address, client.fault_of(address)?)));
-        let (first, fault) = faulty.next()?;
+        let Some((first, fault)) = faulty.next() else { return Some(client.pin_file_fault()?.to_string()) };
         Some(format!("{} account(s) cannot sign, such as {first}: {fault}", faulty.count() + 1))
     }
 

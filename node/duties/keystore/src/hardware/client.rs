@@ -11,7 +11,8 @@ use ollin_protocol::units::SigningRoot;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::worker::{ModuleState, Request};
+use super::state::ModuleState;
+use super::worker::Request;
 use super::{ModuleError, probe_root};
 
 /// The time without an answer after which a module counts as hanging. Requests then fail at once, so that the other keys of a
@@ -41,8 +42,9 @@ impl ModuleClient {
     pub fn wait_for_addresses(&self) -> Result<BTreeSet<Address>, Arc<ModuleError>> {
         loop {
             if let Some(keys) = &self.state.lock().keys {
-                return keys.clone();
+                return Ok(keys.keys().copied().collect());
             }
+            self.state.lock().fault.clone().map_or(Ok(()), Err)?;
             self.require_answer_within(LISTING_TIMEOUT)?;
             std::thread::sleep(CHECK_INTERVAL);
         }
@@ -50,7 +52,12 @@ impl ModuleClient {
 
     /// Returns the reason why no key of the module can sign now, if there is one.
     pub fn fault(&self) -> Option<Arc<ModuleError>> {
-        self.require_answer_within(ANSWER_TIMEOUT).err().or_else(|| self.state.lock().keys.as_ref()?.as_ref().err().cloned())
+        self.require_answer_within(ANSWER_TIMEOUT).err().or_else(|| self.state.lock().fault.clone())
+    }
+
+    /// Returns the reason why the next start could not read the PIN, if there is one.
+    pub(crate) fn pin_file_fault(&self) -> Option<Arc<ModuleError>> {
+        self.state.lock().pin_file_fault.clone()
     }
 
     /// Checks that the key of `address` signs. The signature is of no use to anyone, and is dropped.
@@ -61,12 +68,15 @@ impl ModuleClient {
         self.sign(address, probe_root(), LISTING_TIMEOUT).await.map(drop)
     }
 
-    /// Returns the reason why the key of `address` is known to be unable to sign, if there is one.
+    /// Returns the reason why the key of `address` is known to be unable to sign, if there is one. A missing key makes the thread
+    /// list the token again.
     pub(crate) fn fault_of(&self, address: &Address) -> Option<Arc<ModuleError>> {
         self.fault().or_else(|| {
-            let state = self.state.lock();
-            let is_lacking = matches!(&state.keys, Some(Ok(keys)) if !keys.contains(address));
-            if is_lacking { Some(Arc::new(ModuleError::NoKey)) } else { state.failed_keys.get(address).cloned() }
+            let mut state = self.state.lock();
+            let fault =
+                if state.lacks(address) { Arc::new(ModuleError::NoKey) } else { Arc::clone(state.failed_keys.get(address)?) };
+            state.needs_listing |= fault.needs_listing();
+            Some(fault)
         })
     }
 
@@ -79,6 +89,8 @@ impl ModuleClient {
     ) -> Result<Signature, Arc<ModuleError>> {
         let (reply, answer) = oneshot::channel();
         self.require_answer_within(ANSWER_TIMEOUT)?;
+        // Retries for a missing key would keep breaking off the search for it.
+        self.fault_of(&signer).filter(|_| self.state.lock().lacks(&signer)).map_or(Ok(()), Err)?;
         self.requests.try_send(Request::Sign { signer, root, reply }).map_err(|_| ModuleError::Timeout)?;
         tokio::time::timeout(timeout, answer).await.ok().and_then(Result::ok).ok_or(ModuleError::Timeout)?
     }

@@ -1,8 +1,7 @@
 //! A session with a token. This is the only file that calls the PKCS#11 library.
 
-use std::collections::BTreeMap;
-use std::ffi::c_ulong;
 use std::num::NonZero;
+use std::sync::{Arc, OnceLock, Weak};
 
 use alloy_primitives::Address;
 use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
@@ -13,8 +12,9 @@ use cryptoki::session::{Session, UserType};
 use cryptoki::slot::Slot;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
+use parking_lot::Mutex;
 
-use super::error::TokenLabels;
+use super::error::{SESSION_ERRORS, TokenLabels};
 use super::pin::PinFile;
 use super::{ModuleError, ModuleSettings, encoding};
 
@@ -22,17 +22,25 @@ use super::{ModuleError, ModuleSettings, encoding};
 const PIN_REFUSALS: [RvError; 5] =
     [RvError::PinIncorrect, RvError::PinInvalid, RvError::PinLenRange, RvError::PinExpired, RvError::PinLocked];
 
-/// The number of handles that one call fetches. Each call may be a round trip over a network, during which nothing is signed.
-const HANDLES_PER_CALL: NonZero<usize> = NonZero::new(1024).expect("it is not zero");
+/// The number of handles that one call fetches. A module may return fewer than requested, which the crate `cryptoki` takes for the
+/// end of the search. Only with this number does the search go on until a call returns none.
+const HANDLES_PER_CALL: NonZero<usize> = NonZero::<usize>::MIN;
+
+/// The settings and the state from which sessions are opened. It outlives a thread that hangs, so no lock is held across a call.
+pub(super) struct TokenAccess {
+    settings: ModuleSettings,
+    pub(super) pin_file: Mutex<PinFile>,
+    /// The loaded library. It is never unloaded, because a vendor's own threads may still run its code.
+    library: OnceLock<&'static Pkcs11>,
+    /// The library while any session uses it. It must not be finalized while another thread hangs in a call.
+    initialized: Mutex<Weak<InitializedLibrary>>,
+}
 
 /// A session in which the user is logged in.
 pub(super) struct Connection {
     /// This field comes first, so that the session is closed before the library.
     session: Session,
-    _library: InitializedLibrary,
-    /// The attributes of the keys that form pairs, by handle. Reading them again at every listing would take long with many keys.
-    objects: BTreeMap<c_ulong, KeyObject>,
-    private_keys: BTreeMap<Address, ObjectHandle>,
+    _library: Arc<InitializedLibrary>,
 }
 
 /// A library that is finalized when dropped. Some libraries notice a token's return only after that.
@@ -40,96 +48,103 @@ struct InitializedLibrary(Pkcs11);
 
 /// The attributes of a public or a private key. The two keys of a pair have the same id.
 #[derive(Clone, Default)]
-struct KeyObject {
-    id: Vec<u8>,
-    label: Vec<u8>,
+pub(super) struct KeyObject {
+    pub(super) id: Vec<u8>,
+    pub(super) label: Vec<u8>,
     /// The address of a public key on secp256k1, or of the private key that is paired with it.
-    address: Option<Address>,
+    pub(super) address: Option<Address>,
 }
 
-impl Connection {
-    pub(super) fn open(library: &Pkcs11, settings: &ModuleSettings, pin_file: &mut PinFile) -> Result<Self, ModuleError> {
-        let (pin, version) = pin_file.read()?;
+/// The attributes by which a private key is found again in any session.
+#[derive(Clone, Debug)]
+pub(super) struct KeyName {
+    pub(super) id: Vec<u8>,
+    /// The label, if the id is empty or other keys share it.
+    pub(super) label: Option<Vec<u8>>,
+}
+
+impl TokenAccess {
+    pub(super) fn new(settings: ModuleSettings, pin_file: PinFile) -> Self {
+        Self { settings, pin_file: Mutex::new(pin_file), library: OnceLock::new(), initialized: Mutex::default() }
+    }
+
+    pub(super) fn connect(&self) -> Result<Connection, ModuleError> {
+        let library = self.load()?;
+        let (pin, version) = self.pin_file.lock().read()?;
+        let initialized = self.initialize(library)?;
+        let slot = find_token(library, &self.settings.token_label)?;
+        let before = library.get_token_info(slot)?;
+        // Other replicas may share the token, and each has a try of its own.
+        if before.user_pin_final_try() {
+            return Err(ModuleError::FinalTry);
+        }
+        let session = library.open_ro_session(slot).or_else(|error| library.open_rw_session(slot).map_err(|_| error))?;
+        // Some modules report a wrong PIN with a general error, and show only in this flag that they have counted it. Somebody
+        // else may have caused the flag earlier.
+        let has_counted_try = |code| {
+            let is_unrelated =
+                before.user_pin_count_low() && (SESSION_ERRORS.contains(&code) || self.pin_file.lock().has_worked(&version));
+            !is_unrelated && library.get_token_info(slot).is_ok_and(|token| token.user_pin_count_low())
+        };
+        match session.login(UserType::User, Some(&pin)) {
+            Ok(()) => self.pin_file.lock().record_success(pin, version),
+            Err(LibraryError::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => {}
+            Err(LibraryError::Pkcs11(code, _)) if PIN_REFUSALS.contains(&code) || has_counted_try(code) => {
+                self.pin_file.lock().record_refusal(version);
+                return Err(ModuleError::PinRefused);
+            }
+            Err(LibraryError::Pkcs11(code, _)) => return Err(self.pin_file.lock().record_failure(version, code)),
+            Err(error) => return Err(error.into()),
+        }
+        Ok(Connection { session, _library: initialized })
+    }
+
+    fn load(&self) -> Result<&'static Pkcs11, ModuleError> {
+        if let Some(library) = self.library.get() {
+            return Ok(library);
+        }
+        let library = Pkcs11::new(&self.settings.library).map_err(ModuleError::Library)?;
+        Ok(self.library.get_or_init(|| Box::leak(Box::new(library))))
+    }
+
+    fn initialize(&self, library: &Pkcs11) -> Result<Arc<InitializedLibrary>, ModuleError> {
+        let in_use = self.initialized.lock().upgrade();
         match library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
             Ok(()) | Err(LibraryError::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => {}
             Err(error) => return Err(error.into()),
         }
-        let library = InitializedLibrary(library.clone());
-        let slot = find_token(&library.0, &settings.token_label)?;
-        // Other replicas may share the token, and each has a try of its own.
-        if library.0.get_token_info(slot)?.user_pin_final_try() {
-            return Err(ModuleError::FinalTry);
-        }
-        let session = library.0.open_ro_session(slot)?;
-        // Some modules report a wrong PIN with a general error, and show only in this flag that they have counted it.
-        let has_counted_try = || library.0.get_token_info(slot).is_ok_and(|token| token.user_pin_count_low());
-        match session.login(UserType::User, Some(&pin)) {
-            Ok(()) | Err(LibraryError::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => {}
-            Err(LibraryError::Pkcs11(code, _)) if PIN_REFUSALS.contains(&code) || has_counted_try() => {
-                pin_file.record_refusal(version);
-                return Err(ModuleError::PinRefused);
-            }
-            Err(error) => return Err(error.into()),
-        }
-        Ok(Self { session, _library: library, objects: BTreeMap::new(), private_keys: BTreeMap::new() })
+        let mut shared = self.initialized.lock();
+        let initialized = in_use.or_else(|| shared.upgrade()).unwrap_or_else(|| Arc::new(InitializedLibrary(library.clone())));
+        *shared = Arc::downgrade(&initialized);
+        Ok(initialized)
     }
+}
 
-    /// Returns the addresses that the latest listing has found.
-    pub(super) fn addresses(&self) -> impl ExactSizeIterator<Item = Address> {
-        self.private_keys.keys().copied()
-    }
-
-    /// Finds the token's pairs of secp256k1 keys. Calls `on_answer` after each answer of the module.
-    pub(super) fn list_keys(&mut self, on_answer: impl Fn()) -> Result<(), ModuleError> {
-        let public = self.read_keys(&[Attribute::Class(ObjectClass::PUBLIC_KEY)], &on_answer)?;
-        let private = self.read_keys(&[Attribute::Class(ObjectClass::PRIVATE_KEY), Attribute::Sign(true)], &on_answer)?;
-        let mut by_id = BTreeMap::<&[u8], Vec<_>>::new();
-        for (handle, key) in &private {
-            by_id.entry(&key.id).or_default().push((*handle, key));
-        }
-        let (mut objects, mut private_keys) = (BTreeMap::new(), BTreeMap::new());
-        for (public_handle, key) in &public {
-            // Keys that share an id, or have none, are told apart by their labels.
-            let with_id = by_id.get(&key.id[..]).map_or(&[][..], Vec::as_slice);
-            let mut matching = with_id.iter().filter(|(_, private)| with_id.len() == 1 || private.label == key.label);
-            if let (Some(address), Some((handle, private)), None) = (key.address, matching.next(), matching.next()) {
-                private_keys.insert(address, *handle);
-                objects.insert(public_handle.handle(), key.clone());
-                objects.insert(handle.handle(), KeyObject { address: Some(address), ..(*private).clone() });
-            }
-        }
-        (self.objects, self.private_keys) = (objects, private_keys);
-        Ok(())
-    }
-
-    /// Makes the next listing read the attributes of a pair again, because the operator may have corrected them.
-    pub(super) fn forget(&mut self, address: Address) {
-        self.objects.retain(|_, key| key.address != Some(address));
-    }
-
-    pub(super) fn sign(&self, signer: Address, root: &SigningRoot) -> Result<Signature, ModuleError> {
-        let key = self.private_keys.get(&signer).ok_or(ModuleError::NoKey)?;
-        let r_and_s = self.session.sign(&Mechanism::Ecdsa, *key, root.get().as_slice())?;
+impl Connection {
+    pub(super) fn sign(&self, key: ObjectHandle, signer: Address, root: &SigningRoot) -> Result<Signature, ModuleError> {
+        let r_and_s = self.session.sign(&Mechanism::Ecdsa, key, root.get().as_slice())?;
         encoding::signature(&r_and_s, root, signer).ok_or(ModuleError::Signature)
     }
 
-    fn read_keys(&self, template: &[Attribute], on_answer: impl Fn()) -> Result<Vec<(ObjectHandle, KeyObject)>, ModuleError> {
-        let template = [template, &[Attribute::KeyType(KeyType::EC)]].concat();
-        // The search ends before any attribute is read, because some modules accept no other call meanwhile.
-        let found = self
-            .session
-            .iter_objects_with_cache_size(&template, HANDLES_PER_CALL)?
-            .inspect(|_| on_answer())
-            .collect::<Result<Vec<_>, _>>()?;
-        let read = |handle: ObjectHandle| {
-            let key = self.objects.get(&handle.handle()).cloned().map_or_else(|| self.read_key(handle), Ok)?;
-            on_answer();
-            Ok((handle, key))
-        };
-        found.into_iter().map(read).collect()
+    /// Returns the elliptic-curve keys of a class, or `None` once `may_go_on` returns false. The search ends before this returns,
+    /// because some modules accept no other call meanwhile.
+    pub(super) fn find_keys(
+        &self,
+        class: ObjectClass,
+        mut may_go_on: impl FnMut() -> bool,
+    ) -> Result<Option<Vec<ObjectHandle>>, ModuleError> {
+        let found = self.session.iter_objects_with_cache_size(&template(class), HANDLES_PER_CALL)?;
+        found.map(|handle| Ok(Some(handle?).filter(|_| may_go_on()))).collect()
     }
 
-    fn read_key(&self, handle: ObjectHandle) -> Result<KeyObject, ModuleError> {
+    pub(super) fn find_private_key(&self, name: KeyName) -> Result<ObjectHandle, ModuleError> {
+        let mut template = template(ObjectClass::PRIVATE_KEY);
+        template.extend(Some(name.id).filter(|id| !id.is_empty()).map(Attribute::Id));
+        template.extend(name.label.filter(|label| !label.is_empty()).map(Attribute::Label));
+        Ok(self.session.iter_objects_with_cache_size(&template, HANDLES_PER_CALL)?.next().ok_or(ModuleError::NoKey)??)
+    }
+
+    pub(super) fn read_key(&self, handle: ObjectHandle) -> Result<KeyObject, ModuleError> {
         let mut key = KeyObject::default();
         for attribute in
             self.session.get_attributes(handle, &[AttributeType::Id, AttributeType::Label, AttributeType::EcPoint])?
@@ -152,6 +167,11 @@ impl Drop for InitializedLibrary {
             tracing::debug!(%error, "the PKCS#11 library was not closed properly");
         }
     }
+}
+
+fn template(class: ObjectClass) -> Vec<Attribute> {
+    let signs = (class == ObjectClass::PRIVATE_KEY).then_some(Attribute::Sign(true));
+    [Attribute::Class(class), Attribute::KeyType(KeyType::EC)].into_iter().chain(signs).collect()
 }
 
 fn find_token(library: &Pkcs11, label: &str) -> Result<Slot, ModuleError> {

@@ -4,6 +4,18 @@ use std::io;
 
 use cryptoki::error::{Error as LibraryError, RvError};
 
+pub(super) const SESSION_ERRORS: [RvError; 7] = [
+    RvError::SessionHandleInvalid,
+    RvError::SessionClosed,
+    RvError::UserNotLoggedIn,
+    RvError::CryptokiNotInitialized,
+    RvError::DeviceError,
+    RvError::DeviceRemoved,
+    RvError::TokenNotPresent,
+];
+const KEY_ERRORS: [RvError; 4] =
+    [RvError::KeyFunctionNotPermitted, RvError::KeyTypeInconsistent, RvError::KeySizeRange, RvError::FunctionRejected];
+
 /// A fault of a hardware module, with its remedy. The status shows the message, so paths and labels appear only in the source.
 #[derive(Debug, thiserror::Error)]
 pub enum ModuleError {
@@ -22,10 +34,15 @@ pub enum ModuleError {
          written again: correct the PIN, or unlock the token"
     )]
     PinRefused,
+    #[error(
+        "the login has failed with {code}, which may mean a wrong PIN, so the next try waits {wait_s} s: check the module and the \
+         PIN, and write OLLIN_PKCS11_PIN_FILE again to try at once"
+    )]
+    LoginFailed { code: String, wait_s: u64 },
     #[error("one more wrong PIN would lock the token, so none is tried: log in once with the vendor's tool")]
     FinalTry,
-    #[error("the hardware module has failed with {code} in {function}: check the module and the connection to it")]
-    Call { function: String, code: String },
+    #[error("the hardware module has failed with {} in {function}: check the module and the connection to it", standard_name(*code))]
+    Call { function: String, code: RvError },
     #[error("the PKCS#11 library has given an answer that cannot be used: check the module and its library")]
     Answer(#[source] LibraryError),
     #[error("the hardware module does not answer in time: check the module and the connection to it")]
@@ -41,16 +58,33 @@ pub enum ModuleError {
 #[error("its tokens are: {}", ollin_text::comma_separated(.0))]
 pub struct TokenLabels(pub(super) Vec<String>);
 
+impl ModuleError {
+    /// Checks whether the error says that the session or the device is gone, whichever key was used.
+    pub(super) fn ends_session(&self) -> bool {
+        matches!(self, Self::Call { code, .. } if SESSION_ERRORS.contains(code))
+    }
+
+    /// Checks whether the remedy is to import the key anew, so that only a listing finds it.
+    pub(super) const fn needs_listing(&self) -> bool {
+        matches!(self, Self::NoKey | Self::Signature)
+    }
+
+    /// Checks whether the error concerns only the key that was used, so that a new session would not help.
+    pub(super) fn is_about_key(&self) -> bool {
+        matches!(self, Self::Signature) || matches!(self, Self::Call { code, .. } if KEY_ERRORS.contains(code))
+    }
+}
+
 impl From<LibraryError> for ModuleError {
     fn from(error: LibraryError) -> Self {
         // The library describes a return value in a whole paragraph. Its name is what vendors' manuals list.
         let LibraryError::Pkcs11(code, function) = error else { return Self::Answer(error) };
-        Self::Call { function: format!("C_{function:?}"), code: standard_name(code) }
+        Self::Call { function: format!("C_{function:?}"), code }
     }
 }
 
 /// Returns a return value's name as in the standard, such as `CKR_DEVICE_ERROR`.
-fn standard_name(code: RvError) -> String {
+pub(super) fn standard_name(code: RvError) -> String {
     let separated = |letter: char| letter.is_uppercase().then_some('_').into_iter().chain([letter.to_ascii_uppercase()]);
     "CKR".chars().chain(format!("{code:?}").chars().flat_map(separated)).collect()
 }

@@ -1,4 +1,4 @@
-//! The thread that calls a module. It signs on request, and reconnects whenever a call fails.
+//! The thread that calls a module. It signs on request, and checks and lists keys only while no request waits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,19 +6,28 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use cryptoki::context::Pkcs11;
+use cryptoki::object::ObjectHandle;
 use ollin_consensus::format_error_chain;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::connection::Connection;
-use super::pin::PinFile;
-use super::{ModuleError, ModuleSettings, probe_root};
+use super::connection::{Connection, TokenAccess};
+use super::listing::{KeyPairs, Listing};
+use super::state::ModuleState;
+use super::{ModuleError, probe_root};
 
-/// The interval at which the token's keys are listed, or a lost connection is opened again.
+/// The interval at which some keys are checked, or a lost session is opened again.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The number of keys whose presence is checked in each interval.
+const KEYS_PER_POLL: usize = 16;
+/// The shortest time between two new sessions. One faulty key must not delay all others.
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
+/// The factor by which a pause exceeds the check, or the listing's longest step, that it follows. A slow module stays mostly free.
+const PAUSE_FACTOR: u32 = 10;
+/// The pause after a request, in which the next one of a batch arrives.
+const PAUSE_AFTER_REQUEST: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
 pub(super) enum Request {
@@ -26,126 +35,269 @@ pub(super) enum Request {
     Close,
 }
 
-/// The module's state as the thread last saw it. It is shared behind a lock, because it must be readable while the thread is
-/// stuck in a call.
-#[derive(Debug, Default)]
-pub(super) struct ModuleState {
-    /// The token's addresses or the module's fault, or `None` before the first answer.
-    pub(super) keys: Option<Result<BTreeSet<Address>, Arc<ModuleError>>>,
-    /// The time since which the thread has been waiting for an answer of the module.
-    pub(super) waiting_since: Option<Instant>,
-    /// The keys that are listed, and yet did not sign when they were last asked.
-    pub(super) failed_keys: BTreeMap<Address, Arc<ModuleError>>,
+/// What a thread needs, and passes on to its successor if it hangs.
+#[derive(Clone)]
+pub(super) struct WorkerParts {
+    pub(super) generation: u64,
+    pub(super) token: Arc<TokenAccess>,
+    pub(super) state: Arc<Mutex<ModuleState>>,
+    /// The waiting requests. The lock is never held during a call.
+    pub(super) requests: Arc<Mutex<Receiver<Request>>>,
 }
 
 pub(super) struct Worker {
-    settings: ModuleSettings,
-    pin_file: PinFile,
-    connection: Option<Connection>,
-    /// The loaded library. It is never unloaded, because a vendor's own threads may still run its code.
-    library: Option<&'static Pkcs11>,
-    state: Arc<Mutex<ModuleState>>,
-    /// False once a failed signature has caused a reconnection in this interval. One faulty key must not delay all others.
-    may_reconnect: bool,
+    parts: WorkerParts,
+    session: Option<OpenSession>,
+    connected_at: Option<Instant>,
+    /// The keys that are still to be checked in this interval.
+    unchecked: BTreeSet<Address>,
+    /// The position among all keys at which the next interval's checks begin.
+    next_key: usize,
+    /// The duration of the longest step of the current listing, or `None` between listings.
+    longest_listing_step: Option<Duration>,
+    next_listing: Instant,
+    /// The time before which no check and no step of a listing begins.
+    next_step: Instant,
+    /// The time at which a call with any key last succeeded.
+    worked_at: Option<Instant>,
+}
+
+/// A connection, with the handles that are valid only in it.
+struct OpenSession {
+    connection: Connection,
+    private_keys: BTreeMap<Address, ObjectHandle>,
+    listing: Listing,
+}
+
+impl WorkerParts {
+    /// Reads or changes the state. Returns `None` if another thread has replaced this one.
+    fn with_state<T>(&self, access: impl FnOnce(&mut ModuleState) -> T) -> Option<T> {
+        let mut state = self.state.lock();
+        (state.generation == self.generation).then(|| access(&mut state))
+    }
+
+    /// Records that a call begins, and returns false if another thread has replaced this one.
+    fn begin_call(&self) -> bool {
+        self.with_state(|state| state.waiting_since = Some(Instant::now())).is_some()
+    }
 }
 
 impl Worker {
-    pub(super) const fn new(settings: ModuleSettings, pin_file: PinFile, state: Arc<Mutex<ModuleState>>) -> Self {
-        Self { settings, pin_file, connection: None, library: None, state, may_reconnect: true }
-    }
-
-    pub(super) fn run(mut self, queue: &Receiver<Request>) {
+    /// Serves requests until it is told to close the library, or another thread has replaced it.
+    pub(super) fn run(parts: WorkerParts) {
         let mut next_poll = Instant::now();
-        loop {
+        let mut worker = Self {
+            parts,
+            session: None,
+            connected_at: None,
+            unchecked: BTreeSet::new(),
+            next_key: 0,
+            longest_listing_step: None,
+            next_listing: next_poll,
+            next_step: next_poll,
+            worked_at: None,
+        };
+        while worker.parts.with_state(|state| state.waiting_since = None).is_some() {
             if Instant::now() >= next_poll {
-                self.state.lock().waiting_since = Some(Instant::now());
-                self.poll();
-                self.retry_failed_keys();
+                worker.poll();
                 next_poll = Instant::now() + POLL_INTERVAL;
+                continue;
             }
-            self.state.lock().waiting_since = None;
-            match queue.recv_timeout(next_poll.saturating_duration_since(Instant::now())) {
-                Ok(Request::Sign { signer, root, reply }) if !reply.is_closed() => {
-                    self.state.lock().waiting_since = Some(Instant::now());
-                    // An error only means that the caller has stopped waiting.
-                    drop(reply.send(self.sign(signer, &root)));
-                }
-                Ok(Request::Sign { .. }) | Err(RecvTimeoutError::Timeout) => {}
-                Ok(Request::Close) | Err(RecvTimeoutError::Disconnected) => return,
+            match worker.next_request(next_poll) {
+                // An error only means that the caller has stopped waiting.
+                Some(Request::Sign { signer, root, reply }) if !reply.is_closed() => drop(reply.send(worker.sign(signer, &root))),
+                Some(Request::Close) => return,
+                Some(Request::Sign { .. }) | None => {}
             }
         }
     }
 
+    /// Returns a waiting request. Without one, it takes one step of the checks or the listing, or else waits until `next_poll`.
+    fn next_request(&mut self, next_poll: Instant) -> Option<Request> {
+        let has_work = self.session.is_some() && (self.longest_listing_step.is_some() || !self.unchecked.is_empty());
+        // No key can sign before the first listing.
+        if has_work && self.longest_listing_step.is_some() && self.parts.with_state(|state| state.keys.is_none())? {
+            return self.continue_listing();
+        }
+        let wake_at = if has_work { self.next_step.min(next_poll) } else { next_poll };
+        let received = self.parts.requests.lock().recv_timeout(wake_at.saturating_duration_since(Instant::now()));
+        match received {
+            Ok(request) => Some(request),
+            Err(RecvTimeoutError::Disconnected) => Some(Request::Close),
+            Err(RecvTimeoutError::Timeout) if !has_work || Instant::now() < self.next_step => None,
+            Err(RecvTimeoutError::Timeout) if self.longest_listing_step.is_some() => self.continue_listing(),
+            Err(RecvTimeoutError::Timeout) => {
+                let address = self.unchecked.pop_first()?;
+                self.check(address);
+                None
+            }
+        }
+    }
+
+    /// Plans the checks and the listing of the next interval, and opens a session if there is none.
     fn poll(&mut self) {
-        self.may_reconnect = true;
-        let Some(connection) = &mut self.connection else { return self.reconnect() };
-        let count = connection.addresses().len();
-        self.state.lock().failed_keys.keys().for_each(|address| connection.forget(*address));
-        let listed = connection.list_keys(|| self.state.lock().waiting_since = Some(Instant::now()));
-        // A session that has lost its login or its token may report no error, but only fewer keys.
-        if listed.is_ok() && connection.addresses().len() >= count.max(1) {
-            let addresses = connection.addresses().collect();
-            self.publish(Ok(addresses));
-        } else {
+        let pin_file_fault = self.parts.token.pin_file.lock().fault().map(Arc::new);
+        let has_found_nothing = self.parts.with_state(|state| {
+            state.pin_file_fault = pin_file_fault;
+            let keys = Vec::from_iter(state.keys.iter().flat_map(BTreeMap::keys));
+            if self.unchecked.is_empty() {
+                self.unchecked
+                    .extend(keys.iter().copied().cycle().skip(self.next_key).take(KEYS_PER_POLL).chain(state.failed_keys.keys()));
+                self.next_key = (self.next_key + KEYS_PER_POLL) % keys.len().max(1);
+            }
+            let is_due = keys.is_empty() || state.needs_listing && Instant::now() >= self.next_listing;
+            let starts_listing = is_due && self.longest_listing_step.is_none();
+            if starts_listing {
+                self.longest_listing_step = Some(Duration::ZERO);
+            }
+            starts_listing && keys.is_empty()
+        });
+        // A session that has lost its login or its token may report no error, but only find no keys.
+        if self.session.is_none() || has_found_nothing == Some(true) {
             self.reconnect();
         }
     }
 
-    fn retry_failed_keys(&mut self) {
-        let failed: Vec<Address> = self.state.lock().failed_keys.keys().copied().collect();
-        for address in failed {
-            self.state.lock().waiting_since = Some(Instant::now());
-            // The result is noted in the state.
+    /// Checks that a key is still there. A key that has failed must sign.
+    fn check(&mut self, address: Address) {
+        let started = Instant::now();
+        // The result is noted in the state.
+        if self.parts.with_state(|state| state.failed_keys.contains_key(&address)) == Some(true) {
             drop(self.sign(address, &probe_root()));
+        } else {
+            drop(self.use_key(address, Connection::read_key));
         }
+        self.next_step = Instant::now() + POLL_INTERVAL.min(started.elapsed() * PAUSE_FACTOR);
     }
 
-    /// Signs `root`. A session that was lost since the last listing is replaced at once, so that it costs no duty.
     fn sign(&mut self, signer: Address, root: &SigningRoot) -> Result<Signature, Arc<ModuleError>> {
-        let mut signed = self.connection.as_ref().map(|connection| connection.sign(signer, root));
-        // A new session does not help a pair of keys that is known not to match.
-        let is_known = matches!(signed, Some(Err(ModuleError::Signature))) && self.state.lock().failed_keys.contains_key(&signer);
-        if !matches!(signed, Some(Ok(_) | Err(ModuleError::NoKey))) && !is_known && std::mem::take(&mut self.may_reconnect) {
-            self.reconnect();
-            signed = self.connection.as_ref().map(|connection| connection.sign(signer, root));
+        let signature = self.use_key(signer, |connection, key| connection.sign(key, signer, root))?;
+        self.parts.with_state(|state| state.has_signed = true);
+        self.next_step = self.next_step.max(Instant::now() + PAUSE_AFTER_REQUEST);
+        Ok(signature)
+    }
+
+    /// Runs `call` with the private key of `address`, and notes the result. A lost session or handle is replaced at once, so that it
+    /// costs no duty.
+    fn use_key<T>(
+        &mut self,
+        address: Address,
+        call: impl Fn(&Connection, ObjectHandle) -> Result<T, ModuleError>,
+    ) -> Result<T, Arc<ModuleError>> {
+        // A key that keeps failing says nothing about the session, as long as other keys work.
+        let may_be_session = self.parts.with_state(|state| state.failed_keys.contains_key(&address)) == Some(false)
+            || self.worked_at.is_none_or(|at| at.elapsed() > POLL_INTERVAL * 2) && self.longest_listing_step.is_none();
+        let mut outcome = self.try_key(address, &call);
+        if let Err(error) = &outcome
+            && may_be_session
+        {
+            if !error.is_about_key() && self.connected_at.is_none_or(|at| at.elapsed() >= RECONNECT_INTERVAL) {
+                self.reconnect();
+            }
+            outcome = self.try_key(address, &call);
         }
-        let mut state = self.state.lock();
-        state.failed_keys.remove(&signer);
-        match signed {
-            Some(Ok(signature)) => Ok(signature),
-            Some(Err(ModuleError::NoKey)) => Err(Arc::new(ModuleError::NoKey)),
-            Some(Err(error)) => Err(Arc::clone(state.failed_keys.entry(signer).or_insert(Arc::new(error)))),
-            None => Err(state.keys.clone().and_then(Result::err).unwrap_or_else(|| Arc::new(ModuleError::Timeout))),
+        let Some(session) = &mut self.session else {
+            return Err(self
+                .parts
+                .with_state(|state| state.fault.clone())
+                .flatten()
+                .unwrap_or_else(|| Arc::new(ModuleError::Timeout)));
+        };
+        let outcome = outcome.map_err(Arc::new);
+        self.parts.with_state(|state| {
+            state.failed_keys.remove(&address);
+            let Err(error) = &outcome else { return };
+            if error.needs_listing() {
+                session.listing.forget(address);
+            }
+            state.failed_keys.insert(address, Arc::clone(error));
+        });
+        outcome
+    }
+
+    /// Runs `call` once. A handle is kept only while it works, and is otherwise searched for by the key's name.
+    fn try_key<T>(
+        &mut self,
+        address: Address,
+        call: impl Fn(&Connection, ObjectHandle) -> Result<T, ModuleError>,
+    ) -> Result<T, ModuleError> {
+        let session = self.session.as_mut().filter(|_| self.parts.begin_call()).ok_or(ModuleError::Timeout)?;
+        let name =
+            self.parts.with_state(|state| state.keys.as_ref()?.get(&address).cloned()).flatten().ok_or(ModuleError::NoKey)?;
+        let key = session.private_keys.remove(&address).map_or_else(|| session.connection.find_private_key(name), Ok)?;
+        let result = call(&session.connection, key)?;
+        session.private_keys.insert(address, key);
+        self.worked_at = Some(Instant::now());
+        Ok(result)
+    }
+
+    /// Takes one step of the current listing. Returns the request for which a search was broken off, if there was one.
+    fn continue_listing(&mut self) -> Option<Request> {
+        let earlier_steps = self.longest_listing_step?;
+        let session = self.session.as_mut().filter(|_| self.parts.begin_call())?;
+        let can_sign = self.parts.with_state(|state| state.keys.is_some())?;
+        let started = Instant::now();
+        let mut request = None;
+        let listed = session.listing.step(&session.connection, || {
+            let is_current = self.parts.begin_call();
+            request = (is_current && can_sign).then(|| self.parts.requests.lock().try_recv().ok()).flatten();
+            is_current && request.is_none()
+        });
+        let longest = earlier_steps.max(started.elapsed());
+        self.next_listing = Instant::now() + longest * PAUSE_FACTOR;
+        if request.is_some() {
+            self.next_step = Instant::now() + POLL_INTERVAL.min(started.elapsed() * PAUSE_FACTOR);
         }
+        self.longest_listing_step = matches!(listed, Ok(None)).then_some(longest);
+        match listed {
+            Ok(None) => {}
+            Ok(Some(pairs)) => self.add_keys(pairs),
+            // The next check or signature shows whether the session still serves the known keys.
+            Err(error) if can_sign => tracing::warn!(%error, "the keys of the hardware module cannot be listed"),
+            Err(error) => self.set_session(Err(error)),
+        }
+        request
+    }
+
+    /// Adds the result of a listing. The name of a key that it lacks is kept, so that the key is found as soon as it is back.
+    fn add_keys(&mut self, pairs: KeyPairs) {
+        if let Some(session) = &mut self.session {
+            session.private_keys.extend(pairs.iter().map(|(address, (_, handle))| (*address, *handle)));
+        }
+        self.parts.with_state(|state| {
+            state.needs_listing = false;
+            let before = state.keys.as_ref().map(BTreeMap::len);
+            let keys = state.keys.get_or_insert_default();
+            keys.extend(pairs.into_iter().map(|(address, (name, _))| (address, name)));
+            if before != Some(keys.len()) {
+                tracing::info!(keys = keys.len(), "the keys of the hardware module were listed");
+            }
+        });
     }
 
     fn reconnect(&mut self) {
-        self.connection = None;
-        let opened = self.open();
-        let keys = opened.map(|connection| self.connection.insert(connection).addresses().collect());
-        self.publish(keys);
+        if self.parts.begin_call() {
+            self.session = None;
+            self.set_session(self.parts.token.connect());
+            self.connected_at = Some(Instant::now());
+        }
     }
 
-    fn open(&mut self) -> Result<Connection, ModuleError> {
-        let library = match self.library {
-            Some(library) => library,
-            None => Box::leak(Box::new(Pkcs11::new(&self.settings.library).map_err(ModuleError::Library)?)),
-        };
-        self.library = Some(library);
-        let mut connection = Connection::open(library, &self.settings, &mut self.pin_file)?;
-        connection.list_keys(|| self.state.lock().waiting_since = Some(Instant::now()))?;
-        Ok(connection)
-    }
-
-    /// Stores the result of a listing, and logs it if it has changed.
-    fn publish(&self, keys: Result<BTreeSet<Address>, ModuleError>) {
-        let keys = keys.map_err(Arc::new);
-        let earlier = self.state.lock().keys.replace(keys.clone());
-        match (earlier, keys) {
-            (Some(Ok(earlier)), Ok(keys)) if earlier == keys => {}
-            (Some(Err(earlier)), Err(error)) if earlier.to_string() == error.to_string() => {}
-            (_, Ok(keys)) => tracing::info!(keys = keys.len(), "the keys of the hardware module were listed"),
-            (_, Err(error)) => {
+    /// Stores a new session or the reason why there is none, and logs a change.
+    fn set_session(&mut self, connection: Result<Connection, ModuleError>) {
+        let connection = connection.map_err(Arc::new);
+        let fault = connection.as_ref().err().cloned();
+        self.session = connection.ok().map(|connection| OpenSession {
+            connection,
+            private_keys: BTreeMap::new(),
+            listing: Listing::default(),
+        });
+        let Some(earlier) = self.parts.with_state(|state| std::mem::replace(&mut state.fault, fault.clone())) else { return };
+        match (earlier, fault) {
+            (None, None) => {}
+            (Some(_), None) => tracing::info!("the hardware module answers again"),
+            (Some(earlier), Some(error)) if earlier.to_string() == error.to_string() => {}
+            (_, Some(error)) => {
                 tracing::error!(error = format_error_chain(&*error), "the keys in the hardware module cannot sign")
             }
         }
