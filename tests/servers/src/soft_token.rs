@@ -28,7 +28,7 @@ impl SoftToken {
             format!("directories.tokendir = {}\n", token.tokens().display()),
         )?;
         fs::write(token.pin_file(), format!("{PIN}\n"))?;
-        token.run(&format!("softhsm2-util --init-token --free --label ollin --so-pin officer --pin {PIN}"))?;
+        token.run(&manual_command("--init-token")?)?;
         Ok(token)
     }
 
@@ -53,9 +53,7 @@ impl SoftToken {
 
     /// Imports a private key, given as `0x` and hexadecimal digits, with the manual's command.
     pub fn import(&self, private_key: &str, id: u16) -> Result<()> {
-        let block =
-            MANUAL.split("```").find(|block| block.contains("softhsm2-util --import")).context("the manual has no import")?;
-        let command = block.trim_start_matches("sh").trim().replace("--id 01", &format!("--id {id:04x} --pin {PIN}"));
+        let command = manual_command("--import")?.replace("--id 01", &format!("--id {id:04x}"));
         self.run(&format!("echo {private_key} > attester.key\n{command}\nrm attester.key"))
     }
 
@@ -108,4 +106,10 @@ impl SoftToken {
         ensure!(ran.status.success(), "SoftHSM (package softhsm2) has failed: {}", String::from_utf8_lossy(&ran.stderr));
         Ok(())
     }
+}
+
+/// Returns the manual's block that calls `softhsm2-util` with `action`, for a PIN's file in the current directory.
+fn manual_command(action: &str) -> Result<String> {
+    let block = MANUAL.split("```").find(|block| block.contains(&format!("softhsm2-util {action}")));
+    Ok(block.with_context(|| format!("the manual has no {action}"))?.trim_start_matches("sh").replace("/etc/ollin/pin", "pin"))
 }
