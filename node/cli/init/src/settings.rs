@@ -15,6 +15,7 @@ pub(crate) const SIGNER_PORT: u16 = 9000;
 pub(crate) const AUTO_ADMIT: &str = "OLLIN_AUTO_ADMIT";
 pub(crate) const L1_ENDPOINTS: &str = "ETHEREUM_HOSTS";
 pub(crate) const CONTAINER_KEYSTORE: &str = "OLLIN_CONTAINER_KEYSTORE";
+const TOKEN_LABEL: &str = "OLLIN_PKCS11_TOKEN";
 /// The variables that only the Compose file reads.
 pub(crate) const COMPOSE_VARIABLES: [&str; 4] = ["OLLIN_IMAGE", "OLLIN_MEMORY", "OLLIN_CPUS", "OLLIN_CLUSTER_PORT"];
 /// The variables that `--set` may not name, because the other files and the printed commands rely on them.
@@ -140,13 +141,17 @@ fn check_nature(given: &Assignment, runtime: Runtime) -> Result<Option<String>> 
 pub(crate) fn format(variables: &Variables) -> Result<String> {
     let mut text = String::new();
     for (name, value) in variables {
+        let may_have_spaces = name == TOKEN_LABEL;
         // The value is left out of the message, because it may hold an API key.
         ensure!(
-            value.bytes().all(|byte| byte.is_ascii_graphic() && !br##"$#"'`\"##.contains(&byte)),
+            value
+                .bytes()
+                .all(|byte| (byte.is_ascii_graphic() || byte == b' ' && may_have_spaces) && !br##"$#"'`\"##.contains(&byte)),
             "the value of {name} has a space, a quote, `$`, `#`, `\\` or a character that is not ASCII, which Compose and systemd \
              read differently: percent-encode it in a URL, or add the setting to .env afterwards"
         );
-        text.extend([name, "=", value, "\n"]);
+        let quote = if value.contains(' ') { "\"" } else { "" };
+        text.extend([name, "=", quote, value, quote, "\n"]);
     }
     Ok(text)
 }
