@@ -64,3 +64,10 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
+
+# Further volumes, mounts, variables and groups, in the form of a pod's specification. A hardware module's library may need them.
+extraVolumes: []
+extraVolumeMounts: []
+# Ollin's own variables belong in `settings`.
+extraEnv: []
+supplementalGroups: []

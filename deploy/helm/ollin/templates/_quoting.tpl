@@ -17,7 +17,8 @@ or key as a number. No message shows the number, because it may be the start of 
 
 {{/* Refuses the values that YAML has changed. The schema lets them pass, because its messages cannot name a remedy. */}}
 {{- define "ollin.checkQuoting" -}}
-{{- range $name, $value := omit .Values "global" "replicas" "settings" "signing" "monitoring" "p2p" "resources" }}
+{{- $values := omit .Values "extraVolumes" "extraVolumeMounts" "extraEnv" "supplementalGroups" }}
+{{- range $name, $value := omit $values "global" "replicas" "settings" "signing" "monitoring" "p2p" "resources" }}
   {{- include "ollin.requireText" (dict "path" $name "value" $value) }}
 {{- end }}
 {{- $declared := .Files.Get "settings.yaml" | fromYaml }}

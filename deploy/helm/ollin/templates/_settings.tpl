@@ -5,6 +5,11 @@ replica, and gives a line for each warning. Helm can read the Secret only if it 
 {{- define "ollin.checkSettings" -}}
 {{- $declared := .Files.Get "settings.yaml" | fromYaml }}
 {{- $_ := set $declared "OLLIN_CONFIG" (dict "nature" "InputFile" "default" "") }}
+{{- range .Values.extraEnv }}
+  {{- if hasKey $declared .name }}
+    {{- fail (printf "extraEnv has %s, which is one of Ollin's own settings: move it to settings" .name) }}
+  {{- end }}
+{{- end }}
 {{- $secret := include "ollin.settingsSecret" . }}
 {{- $given := dict }}
 {{- range $name, $value := (lookup "v1" "Secret" .Release.Namespace $secret).data }}
@@ -49,6 +54,12 @@ add the file to each Secret {{ include "ollin.replicaPrefix" .root }}-N, and lis
 {{- define "ollin.isReplicaFile" -}}
 {{- $path := trimPrefix "file://" .value | clean }}
 {{- if and (eq (dir $path) "/var/lib/cluster") (has (base $path) (.root.Values.replicaFiles | default list)) }}true{{ end }}
+{{- end }}
+
+{{/* Gives some text if `.value` is a path in one of extraVolumeMounts, and nothing otherwise. */}}
+{{- define "ollin.isMounted" -}}
+{{- $path := print (trimPrefix "file://" .value | clean) "/" }}
+{{- range .root.Values.extraVolumeMounts }}{{ if hasPrefix (print (clean .mountPath) "/") $path }}true{{ end }}{{ end }}
 {{- end }}
 
 {{- define "ollin.checkPortable" }}{{ end }}
@@ -96,7 +107,7 @@ is on loopback, so nothing outside the pod can connect: remove it
 {{- $isInSecret := regexMatch "^(file://)?/var/lib/(keystore|nodes)/" .value }}
 {{- if regexMatch "(?i)^https?://" .value }}
   {{- include "ollin.checkEndpoints" . }}
-{{- else if not (or $isInSecret (include "ollin.isReplicaFile" .)) -}}
+{{- else if not (or $isInSecret (include "ollin.isMounted" .) (include "ollin.isReplicaFile" .)) -}}
 names a file that the chart does not put into the pods: {{ include "ollin.fileRemedy" . }}. Its path is then /var/lib/cluster/NAME
 {{- end }}
 {{- end }}
@@ -111,7 +122,9 @@ names a file that a pod neither has nor can keep, and each replica needs its own
 {{- end }}
 
 {{- define "ollin.checkInstalledPath" -}}
+{{- if not (include "ollin.isMounted" .) -}}
 names a path that the chart does not put into the pods: make sure that your image has it
+{{- end }}
 {{- end }}
 
 {{/* A relative path starts in the data directory. */}}

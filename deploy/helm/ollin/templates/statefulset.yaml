@@ -52,6 +52,9 @@ spec:
         runAsGroup: 10001
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
+        {{- with .Values.supplementalGroups }}
+        supplementalGroups: {{ toJson . }}
+        {{- end }}
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: ollin
@@ -61,6 +64,9 @@ spec:
           envFrom:
             - secretRef: {name: {{ include "ollin.settingsSecret" . | quote }}}
           env: {{- include "ollin.environment" . | nindent 12 }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - {name: http, containerPort: 8080}
             - {name: cluster, containerPort: 7000}
@@ -109,6 +115,9 @@ spec:
             {{- if $signing }}
             - {name: nodes, mountPath: /var/lib/nodes, readOnly: true}
             {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         # This volume is in memory and outlives a container, so a restarted replica can prove that its disk was not rolled back.
         - name: anchor
@@ -139,6 +148,9 @@ spec:
           secret:
             secretName: {{ .Values.secrets.nodes | default (printf "%s-nodes" .Release.Name) | quote }}
             defaultMode: 0440
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
