@@ -78,7 +78,7 @@ pub(crate) const COMMAND_TESTS: &[CommandTest] = &[
     CommandTest { name: "simulation::lasting-drop-in", suite: Ci, weight: Light, needs: &[],
         shows: "Simulated clusters keep signing while the faults of one host stay",
         command: "chaos simulate --mode drop-in --lasting --seeds 0..20" },
-    CommandTest { name: "drill::all-native", suite: Clusters, weight: Long, needs: &[DevelopmentL1, Faketime, Iptables, Namespaces],
+    CommandTest { name: "drill::all-native", suite: Clusters, weight: Alone, needs: &[DevelopmentL1, Faketime, Iptables, Namespaces],
         shows: "One cluster recovers from the fault of each drill and signs nothing twice",
         command: "chaos gate --form push --mode native --seed SEED" },
     CommandTest { name: "drill::all-drop-in", suite: Clusters, weight: Long, needs: &[DevelopmentL1, Faketime, Iptables, Namespaces],
