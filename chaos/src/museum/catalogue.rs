@@ -328,10 +328,10 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         LastingSeeds(0..20, "V4: a punctual claim"),
     ] },
     Exhibit { fault: Switch(Fault::UnreachedLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
-        LastingSeeds(0..20, "V4: the signing pauses"),
+        LastingSeeds(30..40, "V4: the signing pauses"),
     ] },
     Exhibit { fault: Switch(Fault::StuckLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
-        LastingSeeds(0..20, "V4: the signing pauses"),
+        Test(Chaos, "simulation::faulty_host::tests::a_leader_behind_a_firewall_or_a_small_mtu_gives_way_once_and_such_a_follower_deposes_nobody", "LongPause"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_members_new_process_is_trusted_only_once_confirmed_at_the_members_address", "right: Other"),
