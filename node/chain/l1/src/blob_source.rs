@@ -10,11 +10,12 @@ use alloy::providers::Provider;
 use ollin_http::redact;
 use ollin_protocol::blob::{BLOB_BYTES, Blob, BlobCodecError as DecodingError};
 
+use crate::block::L1Block;
 use crate::client::L1;
 use crate::config::BeaconEndpoint;
 use crate::error::L1Error;
 use crate::http::HttpError;
-use crate::reader::{L1Block, name_call_error};
+use crate::reader::name_call_error;
 
 use beacon::BeaconNode;
 use file_store::FileStore;

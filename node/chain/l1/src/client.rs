@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use alloy::eips::{BlockId, BlockNumberOrTag};
+use alloy::eips::BlockId;
 use alloy::network::Ethereum;
-use alloy::primitives::B256;
+use alloy::primitives::{B256, U64, U128};
 use alloy::providers::{Provider, RootProvider};
-use alloy::rpc::types::Block;
 use alloy::sol_types::SolCall;
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::L1BlockNumber;
 use parking_lot::Mutex;
+use serde::Deserialize;
 
 use crate::committee_cache::CommitteeCache;
 use crate::compatibility::{Incompatible, check_compatibility};
@@ -40,6 +40,16 @@ pub struct L1Head {
     /// The blob base fee, in wei per blob gas. Depending on the execution client, it is the fee of this block or of the next
     /// block.
     pub blob_base_fee_wei: u128,
+}
+
+/// The fields of a block from which an [`L1Head`] is made.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PricedHeader {
+    number: U64,
+    hash: B256,
+    timestamp: U64,
+    base_fee_per_gas: Option<U128>,
 }
 
 /// A handle to L1 and the rollup, which is cheap to clone. Dropping the last clone stops the background task that probes the
@@ -148,27 +158,22 @@ impl L1 {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn head(&self) -> Result<L1Head, L1Error> {
-        let block = self.block(BlockNumberOrTag::Latest.into()).await?;
+        let block = self.inner.reader.block_fields::<PricedHeader>(BlockId::latest()).await?;
         let block = block.ok_or(L1Error::Malformed { call: "eth_getBlockByNumber", reason: "no latest block".to_owned() })?;
         let known = *self.inner.last_head.lock();
-        if let Some(known) = known.filter(|known| known.hash == block.header.hash) {
+        if let Some(known) = known.filter(|known| known.hash == block.hash) {
             return Ok(known);
         }
         let blob_base_fee_wei = name_call_error("eth_blobBaseFee", self.provider().get_blob_base_fee().await)?;
         let head = L1Head {
-            number: L1BlockNumber::new(block.header.number),
-            hash: block.header.hash,
-            timestamp: block.header.timestamp,
-            base_fee_wei: block.header.base_fee_per_gas.unwrap_or_default().into(),
+            number: L1BlockNumber::new(block.number.to()),
+            hash: block.hash,
+            timestamp: block.timestamp.to(),
+            base_fee_wei: block.base_fee_per_gas.unwrap_or_default().to(),
             blob_base_fee_wei,
         };
         *self.inner.last_head.lock() = Some(head);
         Ok(head)
-    }
-
-    /// Fetches a block without its transaction bodies.
-    pub(crate) async fn block(&self, id: BlockId) -> Result<Option<Block>, L1Error> {
-        name_call_error("eth_getBlock", self.provider().get_block(id).await)
     }
 
     pub(crate) fn provider(&self) -> &RootProvider<Ethereum> {

@@ -2,7 +2,7 @@
 
 use alloy::primitives::{Address, B256, Bytes, LogData, hex};
 use alloy::rpc::json_rpc::ResponsePacket;
-use alloy::rpc::types::{Log, TransactionReceipt};
+use alloy::rpc::types::Log;
 use alloy::sol_types::{SolCall, SolValue};
 use ollin_fuzz::Fuzz;
 use ollin_protocol::blob::{BLOB_BYTES, Blob};
@@ -15,11 +15,13 @@ use crate::blob_source::beacon::{parse_blobs, parse_genesis, parse_sidecars};
 use crate::blob_source::file_store::parse_file;
 use crate::blob_source::parse_blob;
 use crate::contract::{CallResult, IInbox, IRollup, propose_position};
+use crate::logged_transaction::L1Transaction;
 use crate::probe::head_of;
 use crate::revert::RevertReason;
 use crate::rollup::{CheckpointProposed, MessageSent};
 use crate::simulation::{BlockResult, read_simulated_call, require_inner_success};
 use crate::slashing::open_round::{OpenRound, Seat};
+use crate::transaction::ReceiptFields;
 use crate::vote::VoteCounted;
 
 fn fixture(path: &str) -> Value {
@@ -166,7 +168,8 @@ fn fuzzed_l1_rpc_responses_cause_no_panic() {
         "transactionHash": B256::ZERO, "transactionIndex": "0x0", "blockHash": B256::ZERO, "blockNumber": "0x1", "gasUsed": "0x1",
         "effectiveGasPrice": "0x1", "from": Address::ZERO, "to": Address::ZERO, "contractAddress": null,
     });
-    let seeds = [json!([{"calls": [call]}]), json!([{"calls": [failed]}]), head, json!([error]), log, receipt];
+    let transaction = json!({"type": "0x6", "from": Address::ZERO, "input": "0x01", "frames": [{"data": "0x0203"}]});
+    let seeds = [transaction, json!([{"calls": [call]}]), json!([{"calls": [failed]}]), head, json!([error]), log, receipt];
     let words = ["\"status\":\"0x1\"", "\"removed\":true", "\"error\":{", "\"0x", "null", "\"data\":\"0x"];
     let seeds = seeds.map(|answer| answer.to_string().into_bytes());
     Fuzz::new("answer").seeds(seeds).dictionary(&words).max_input_bytes(8192).run(|bytes| {
@@ -180,11 +183,14 @@ fn fuzzed_l1_rpc_responses_cause_no_panic() {
         if let Ok(packet) = serde_json::from_slice::<ResponsePacket>(bytes) {
             let _ = (packet.first_error_code(), head_of(&packet));
         }
+        if let Ok((transaction, _)) = L1Transaction::parse(&String::from_utf8_lossy(bytes)) {
+            assert!(transaction.input.len() <= bytes.len());
+        }
         if let Ok(log) = serde_json::from_slice::<Log>(bytes) {
             let _ = (CheckpointProposed::read(&log), MessageSent::read(&log));
         }
-        if let Ok(receipt) = serde_json::from_slice::<TransactionReceipt>(bytes) {
-            for log in receipt.inner.logs() {
+        if let Ok(receipt) = serde_json::from_slice::<ReceiptFields>(bytes) {
+            for log in &receipt.logs {
                 let _ = CheckpointProposed::read(log);
             }
         }

@@ -4,9 +4,13 @@
 use std::sync::Arc;
 
 use alloy::eips::BlockId;
+use alloy::primitives::{Bloom, U64};
 use alloy::providers::Provider;
 use alloy::rpc::types::{Filter, Log};
 use ollin_protocol::units::L1BlockNumber;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 use tokio::time::Instant;
 
 use crate::client::L1;
@@ -25,6 +29,8 @@ const QUIET_BLOCKS: u64 = 16;
 /// The number of blocks at the end of a range that are left out of the check for pruned logs. An endpoint may have a new block's
 /// header before it has the logs.
 const UNSETTLED_BLOCKS: u64 = 2;
+/// The number of consecutive blocks in which the check for pruned logs expects a log, if their headers have no bloom filter.
+const BLOCKS_WITHOUT_BLOOM: u64 = 3;
 
 /// The level of checking applied to an endpoint's response to a log query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +52,19 @@ pub struct FoundEvents<T> {
     /// True if `events` may be incomplete, because no endpoint passed the checks ([`LogCheck`]). `events` is then the longest
     /// list that any endpoint returned.
     pub is_partial: bool,
+}
+
+/// A header's bloom filter, which a fork may empty or remove (EIP-7668).
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct BloomField {
+    logs_bloom: Option<Box<RawValue>>,
+}
+
+#[derive(Debug, Deserialize)]
+struct ReceiptLogs {
+    #[serde(default)]
+    logs: Vec<IgnoredAny>,
 }
 
 impl FoundEvents<Log> {
@@ -182,8 +201,13 @@ impl L1 {
     /// contract, and requests that block's logs.
     async fn keeps_logs(&self, blocks: std::ops::Range<u64>) -> Result<bool, L1Error> {
         for number in blocks.clone() {
-            let Some(block) = self.block(BlockId::number(number)).await? else { return Ok(false) };
-            if !block.header.logs_bloom.is_zero() {
+            let Some(block) = self.inner.reader.block_fields::<BloomField>(BlockId::number(number)).await? else {
+                return Ok(false);
+            };
+            let Some(bloom) = block.logs_bloom.and_then(|json| serde_json::from_str::<Bloom>(json.get()).ok()) else {
+                return self.has_logs_up_to(number).await;
+            };
+            if !bloom.is_zero() {
                 return self.has_logs_in_block(number).await;
             }
             // A chain this idle may have had no logs for days. Test the rollup's deployment block instead, which is older and is
@@ -195,12 +219,24 @@ impl L1 {
         Ok(true)
     }
 
+    /// Checks whether the endpoint has a log of `block` or of a block just before it. Without a bloom filter, nothing tells an
+    /// empty block from a pruned one, so only a log counts as proof.
+    async fn has_logs_up_to(&self, block: u64) -> Result<bool, L1Error> {
+        for back in 0..BLOCKS_WITHOUT_BLOOM {
+            if self.has_logs_in_block(block.saturating_sub(back)).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     async fn has_logs_in_block(&self, block: u64) -> Result<bool, L1Error> {
         match self.logs_in_one_request(&Filter::new(), block, block).await {
             // Some providers reject a filter without an address, so fall back to the block's receipts.
             Err(L1Error::Rpc { .. }) => {
-                let receipts = self.provider().get_block_receipts(BlockId::number(block)).await;
-                Ok(receipts.into_iter().flatten().flatten().any(|receipt| !receipt.logs().is_empty()))
+                let receipts: Result<Vec<ReceiptLogs>, _> =
+                    self.provider().client().request("eth_getBlockReceipts", (U64::from(block),)).await;
+                Ok(receipts.into_iter().flatten().any(|receipt| !receipt.logs.is_empty()))
             }
             logs => Ok(!logs?.is_empty()),
         }

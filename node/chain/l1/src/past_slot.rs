@@ -4,10 +4,10 @@ use alloy::eips::BlockId;
 use alloy::primitives::{Address, U256};
 use ollin_protocol::units::Slot;
 
+use crate::block::L1Block;
 use crate::committee::allow_missing_committee;
 use crate::contract::IRollup;
 use crate::error::L1Error;
-use crate::reader::L1Block;
 use crate::rollup_basics::RollupBasics;
 
 impl RollupBasics {

@@ -14,15 +14,6 @@ use ollin_protocol::units::L1BlockNumber;
 use crate::error::L1Error;
 use crate::pool::EndpointPool;
 
-/// The number, hash and timestamp of an L1 block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct L1Block {
-    pub number: L1BlockNumber,
-    pub hash: B256,
-    /// The block's timestamp, in Unix seconds.
-    pub timestamp: u64,
-}
-
 /// A client that reads blocks and calls contracts through the endpoint pool.
 #[derive(Clone, Debug)]
 pub(crate) struct ContractReader {
@@ -47,15 +38,6 @@ impl ContractReader {
     pub(crate) async fn require_code(&self, what: &'static str, address: Address, chain_id: u64) -> Result<(), L1Error> {
         let code = name_call_error("eth_getCode", self.provider.get_code_at(address).await)?;
         if code.is_empty() { Err(L1Error::NoContract { what, address, chain_id }) } else { Ok(()) }
-    }
-
-    pub(crate) async fn block(&self, id: BlockId) -> Result<Option<L1Block>, L1Error> {
-        let header = name_call_error("eth_getBlock", self.provider.get_block(id).await)?.map(|block| block.header);
-        Ok(header.map(|header| L1Block {
-            number: L1BlockNumber::new(header.number),
-            hash: header.hash,
-            timestamp: header.timestamp,
-        }))
     }
 
     /// Returns the first block in `low..=high` whose timestamp is at least `timestamp`, or `high` if there is none. It uses

@@ -2,18 +2,18 @@
 //! consistent.
 
 use alloy::eips::{BlockId, BlockNumberOrTag};
-use alloy::primitives::{Address, B256, Bytes, FixedBytes, U256};
-use alloy::providers::Provider;
-use alloy::rpc::types::{Filter, Log, Transaction, TransactionTrait};
+use alloy::primitives::{B256, FixedBytes, U256};
+use alloy::rpc::types::{Filter, Log};
 use alloy::sol_types::SolEvent;
 use ollin_protocol::field::Fr;
 use ollin_protocol::units::{CheckpointNumber, L1BlockNumber};
 
+use crate::block::L1Block;
 use crate::client::L1;
 use crate::contract::{IInbox, IRollup};
 use crate::error::L1Error;
 use crate::logs::{FoundEvents, LogCheck};
-use crate::reader::{L1Block, name_call_error, to_field, to_u64};
+use crate::reader::{to_field, to_u64};
 
 /// The rollup's tips, and its archive root for one queried checkpoint.
 ///
@@ -79,13 +79,6 @@ pub struct InboxState {
     pub total: u64,
     /// The checkpoint whose message tree is currently being filled. The trees of all earlier checkpoints accept no more messages.
     pub in_progress: CheckpointNumber,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct L1Transaction {
-    /// The called address, or `None` for a contract creation.
-    pub to: Option<Address>,
-    pub input: Bytes,
 }
 
 impl CheckpointProposed {
@@ -285,53 +278,5 @@ impl L1 {
     ) -> Result<FoundEvents<MessageSent>, L1Error> {
         let filter = Filter::new().address(self.contracts().inbox).event_signature(IInbox::MessageSent::SIGNATURE_HASH);
         self.logs(filter, from, to, scrutiny).await?.read(MessageSent::read)
-    }
-
-    /// Fetches the transaction `hash`, which emitted a log in the L1 block `block`.
-    ///
-    /// # Errors
-    /// [`L1Error`] if L1 cannot be read, or if the transaction is not found. In the second case, the endpoint lags behind the
-    /// endpoint that returned the log, or a reorg removed the transaction. This is an error because a caller that skipped the
-    /// transaction might never see it again. On a retry, L1 returns either both the log and the transaction, or neither.
-    pub async fn logged_transaction(&self, block: L1BlockNumber, hash: B256) -> Result<L1Transaction, L1Error> {
-        Ok(self.logged_transaction_with_sender(block, hash).await?.0)
-    }
-
-    /// Fetches a transaction like [`Self::logged_transaction`], and also returns the account that sent and paid for it.
-    ///
-    /// # Errors
-    /// The same as for [`Self::logged_transaction`].
-    pub async fn logged_transaction_with_sender(
-        &self,
-        block: L1BlockNumber,
-        hash: B256,
-    ) -> Result<(L1Transaction, Address), L1Error> {
-        const CALL: &str = "eth_getTransactionByHash";
-        let found = match name_call_error(CALL, self.provider().get_transaction_by_hash(hash).await) {
-            Ok(None) | Err(L1Error::Rpc { .. }) => self.unindexed_transaction(block, hash).await,
-            found => found?,
-        };
-        let found = found.ok_or_else(|| L1Error::Malformed {
-            call: CALL,
-            reason: format!("transaction {hash} has a log but was not found"),
-        })?;
-        Ok((L1Transaction { to: TransactionTrait::to(&found), input: found.input().clone() }, found.inner.signer()))
-    }
-
-    /// Fetches a transaction by its index in its block, for endpoints that cannot look it up by hash. Geth drops its hash index
-    /// after 326 days, and a minimal Reth keeps no such index.
-    async fn unindexed_transaction(&self, block: L1BlockNumber, hash: B256) -> Option<Transaction> {
-        let in_block = async |one: Self| {
-            let block = one.block(BlockId::number(block.get())).await.ok()??;
-            let index = block.transactions.hashes().position(|listed| listed == hash)?;
-            one.provider().get_transaction_by_block_hash_and_index(block.header.hash, index).await.ok()?
-        };
-        for endpoint in self.inner.reader.pool.order() {
-            let is_up = !endpoint.health.lock().is_down();
-            if is_up && let Some(found) = in_block(self.with_only_endpoint(endpoint)).await {
-                return Some(found);
-            }
-        }
-        None
     }
 }

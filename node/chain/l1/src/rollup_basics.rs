@@ -11,6 +11,7 @@ use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::tx::{PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
 
+use crate::block::L1Block;
 use crate::config::L1ClientConfig;
 use crate::contract::IRollup;
 use crate::endpoint::{EndpointHead, EndpointStatus, HeadTime};
@@ -18,7 +19,7 @@ use crate::error::L1Error;
 use crate::http::http_client;
 use crate::pool::EndpointPool;
 use crate::probe::{Prober, probe, probe_due};
-use crate::reader::{ContractReader, L1Block, name_call_error, to_u64};
+use crate::reader::{ContractReader, name_call_error, to_u64};
 use crate::registry::{self, RollupId};
 use crate::release::{OtherRelease, later_release};
 

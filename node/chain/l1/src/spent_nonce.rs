@@ -1,11 +1,10 @@
 //! Finds the transaction that used an account's nonce, without knowing the transaction's hash.
 
-use alloy::consensus::Transaction as TransactionTrait;
-use alloy::eips::BlockNumberOrTag;
-use alloy::network::TransactionResponse as _;
-use alloy::primitives::{Address, B256};
+use alloy::primitives::{Address, B256, U64, U128};
 use alloy::providers::Provider;
 use ollin_protocol::units::L1BlockNumber;
+use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use crate::client::L1;
 use crate::error::L1Error;
@@ -25,6 +24,26 @@ pub struct SpentNonce {
     pub max_fee_per_gas: u128,
     /// The blob fee cap in wei per blob gas, or `None` for a transaction without blobs.
     pub max_fee_per_blob_gas: Option<u128>,
+}
+
+/// A block with its transactions. They are parsed one by one, so that a stranger's transaction of an unknown type hides no other.
+#[derive(Debug, Deserialize)]
+struct FullBlock {
+    transactions: Vec<Box<RawValue>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct MinedTransaction {
+    hash: B256,
+    from: Address,
+    nonce: U64,
+    to: Option<Address>,
+    gas: Option<U64>,
+    gas_price: Option<U128>,
+    max_priority_fee_per_gas: Option<U128>,
+    max_fee_per_gas: Option<U128>,
+    max_fee_per_blob_gas: Option<U128>,
 }
 
 impl L1 {
@@ -57,18 +76,18 @@ impl L1 {
                 before = middle;
             }
         }
-        let block = self.provider().get_block_by_number(BlockNumberOrTag::Number(with)).full().await;
-        let block = name_call_error("eth_getBlockByNumber", block)?;
-        let transactions = block.into_iter().flat_map(|block| block.transactions.into_transactions());
-        let mut found = transactions.filter(|transaction| transaction.from() == account && transaction.nonce() == nonce);
-        Ok(found.next().map(|transaction| SpentNonce {
-            transaction: transaction.tx_hash(),
+        let block = self.provider().client().request("eth_getBlockByNumber", (U64::from(with), true)).await;
+        let block: Option<FullBlock> = name_call_error("eth_getBlockByNumber", block)?;
+        let transactions = block.into_iter().flat_map(|block| block.transactions);
+        let mut parsed = transactions.filter_map(|json| serde_json::from_str::<MinedTransaction>(json.get()).ok());
+        Ok(parsed.find(|transaction| transaction.from == account && transaction.nonce == nonce).map(|transaction| SpentNonce {
+            transaction: transaction.hash,
             block: L1BlockNumber::new(with),
-            to: transaction.to(),
-            gas_limit: transaction.gas_limit(),
-            max_priority_fee_per_gas: transaction.max_priority_fee_per_gas(),
-            max_fee_per_gas: TransactionTrait::max_fee_per_gas(&transaction),
-            max_fee_per_blob_gas: transaction.max_fee_per_blob_gas(),
+            to: transaction.to,
+            gas_limit: transaction.gas.unwrap_or_default().to(),
+            max_priority_fee_per_gas: transaction.max_priority_fee_per_gas.map(|fee| fee.to()),
+            max_fee_per_gas: transaction.max_fee_per_gas.or(transaction.gas_price).unwrap_or_default().to(),
+            max_fee_per_blob_gas: transaction.max_fee_per_blob_gas.map(|fee| fee.to()),
         }))
     }
 

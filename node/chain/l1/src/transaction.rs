@@ -3,18 +3,20 @@
 use std::sync::atomic::Ordering;
 
 use alloy::eips::{BlockId, BlockNumberOrTag};
-use alloy::primitives::{Address, B256, Bytes, U256};
+use alloy::primitives::{Address, B256, Bytes, U64, U128, U256};
 use alloy::providers::Provider;
-use alloy::rpc::types::TransactionReceipt;
+use alloy::rpc::types::Log;
 use alloy::transports::{RpcError, TransportError};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use ollin_protocol::units::L1BlockNumber;
+use serde::Deserialize;
 
+use crate::block::L1Block;
 use crate::client::L1;
 use crate::error::L1Error;
 use crate::pool::PoolExhausted;
-use crate::reader::{L1Block, name_call_error};
+use crate::reader::name_call_error;
 use crate::rollup::CheckpointProposed;
 
 /// The number of recent blocks from which the priority fee is estimated.
@@ -143,6 +145,19 @@ impl SendError {
     }
 }
 
+/// The fields from which an [`L1Receipt`] is made.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ReceiptFields {
+    transaction_hash: B256,
+    block_number: U64,
+    block_hash: B256,
+    status: U64,
+    gas_used: U64,
+    effective_gas_price: Option<U128>,
+    pub(crate) logs: Vec<Log>,
+}
+
 impl L1 {
     /// Returns the transaction count of `account` in the latest block, which is its next nonce if pending transactions are
     /// ignored.
@@ -207,8 +222,9 @@ impl L1 {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn receipt(&self, transaction: B256) -> Result<Option<L1Receipt>, L1Error> {
-        let receipt = name_call_error("eth_getTransactionReceipt", self.provider().get_transaction_receipt(transaction).await)?;
-        receipt.map(|receipt| self.read_receipt(&receipt)).transpose()
+        const CALL: &str = "eth_getTransactionReceipt";
+        let receipt: Option<ReceiptFields> = name_call_error(CALL, self.provider().client().request(CALL, (transaction,)).await)?;
+        Ok(receipt.map(|receipt| self.read_receipt(&receipt)))
     }
 
     /// Estimates the current fees on L1.
@@ -262,21 +278,19 @@ impl L1 {
         block.ok_or(L1Error::Malformed { call: "eth_getBlockByNumber", reason: "no finalized block".to_owned() })
     }
 
-    fn read_receipt(&self, receipt: &TransactionReceipt) -> Result<L1Receipt, L1Error> {
-        let missing = |what: &str| L1Error::Malformed { call: "eth_getTransactionReceipt", reason: format!("no {what}") };
-        let rollup = self.contracts().rollup;
-        let logs = receipt.inner.logs().iter().filter(|log| log.address() == rollup);
+    fn read_receipt(&self, receipt: &ReceiptFields) -> L1Receipt {
+        let logs = receipt.logs.iter().filter(|log| log.address() == self.contracts().rollup);
         let proposed: Vec<CheckpointProposed> = logs.filter_map(|log| CheckpointProposed::read(log).ok()).collect();
-        Ok(L1Receipt {
+        L1Receipt {
             transaction: receipt.transaction_hash,
-            block: L1BlockNumber::new(receipt.block_number.ok_or_else(|| missing("block number"))?),
-            block_hash: receipt.block_hash.ok_or_else(|| missing("block hash"))?,
-            succeeded: receipt.status(),
+            block: L1BlockNumber::new(receipt.block_number.to()),
+            block_hash: receipt.block_hash,
+            succeeded: receipt.status == 1,
             checkpoint_proposed: !proposed.is_empty(),
             proposed,
-            gas_used: receipt.gas_used,
-            effective_gas_price_wei: receipt.effective_gas_price,
-        })
+            gas_used: receipt.gas_used.to(),
+            effective_gas_price_wei: receipt.effective_gas_price.unwrap_or_default().to(),
+        }
     }
 }
 

@@ -84,7 +84,7 @@ impl Performance {
         let accepted = verified.filter(|(_, verification)| !matches!(verification, AttestationValidity::Invalid));
         self.count(proposer, |duties| &mut duties.proposals, accepted.is_some());
         let Some((payer, verification)) = accepted else { return };
-        self.payers.insert(proposer, payer);
+        self.payers.extend(payer.map(|payer| (proposer, payer)));
         if let AttestationValidity::Valid(entries) = verification {
             for (member, entry) in epoch.committee.iter().zip(entries) {
                 self.count(*member, |duties| &mut duties.attestations, matches!(entry, CommitteeEntry::Signed(_)));

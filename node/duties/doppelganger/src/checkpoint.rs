@@ -16,8 +16,8 @@ use crate::signature::signer;
 pub struct Checkpoint {
     /// The checkpoint's slot. On a rollup of version 5 or 6 it comes from an endpoint's block time, and nothing proves it.
     pub slot: Slot,
-    /// The account that sent the transaction.
-    pub payer: Address,
+    /// The account that sent the transaction. An unknown type of transaction may name none.
+    pub payer: Option<Address>,
     pub(crate) payload_digest: B256,
     /// The committee's attestations in the packed form of the `propose` call, or `None` if they were not found in the
     /// transaction's calldata.

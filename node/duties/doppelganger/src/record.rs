@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use alloy_primitives::{Address, B256};
-use ollin_l1::CheckpointProposed;
+use ollin_l1::{CheckpointProposed, excessive_lag_slots};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{L1BlockNumber, Slot};
@@ -15,8 +15,6 @@ use crate::recent_use::{ObservedAttestation, RecentUse, Uncertainty};
 
 /// The number of slots for which an attestation shows that its key is in use, which is four mainnet epochs.
 pub const RECENT_SLOTS: u64 = 128;
-/// The number of slots by which the newest searched L1 block may trail the verified time, besides one L1 block.
-const MAX_LAG_SLOTS: u64 = 2;
 
 /// The signers of every checkpoint that was proposed in recent slots. A checkpoint stays in the record after a prune, an
 /// invalidation or a reorg has removed it, because its signatures were still made.
@@ -144,10 +142,8 @@ pub(crate) fn first_slot(schedule: &Schedule, slots: u64, now: u64) -> Slot {
 
 /// Returns the lag of an L1 block with the Unix time `block_time`, if the block is too old to show who signs `now`.
 pub(crate) fn lag(schedule: &Schedule, block_time: u64, now: u64) -> Option<Uncertainty> {
-    let allowed_s = schedule.slot_duration.saturating_mul(MAX_LAG_SLOTS).saturating_add(schedule.ethereum_slot_duration);
-    let behind_s = now.saturating_sub(block_time);
-    let slots = behind_s / schedule.slot_duration;
-    (behind_s > allowed_s && !planted(Fault::IdleByOldRecord)).then_some(Uncertainty::Lagging { slots })
+    let slots = excessive_lag_slots(schedule, block_time, now)?;
+    (!planted(Fault::IdleByOldRecord)).then_some(Uncertainty::Lagging { slots })
 }
 
 const fn key(event: &CheckpointProposed) -> CheckpointKey {

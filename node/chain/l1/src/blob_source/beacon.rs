@@ -12,9 +12,9 @@ use url::Url;
 
 use super::file_store::BlobJson;
 use super::{SourceError, parse_blob};
+use crate::block::L1Block;
 use crate::config::BeaconEndpoint;
 use crate::http::{HttpError, fetch, with_timeout};
-use crate::reader::L1Block;
 
 /// The maximum size in bytes of a response with blobs, enough for 128 blobs in hex.
 const BLOBS_LIMIT: usize = 40 << 20;

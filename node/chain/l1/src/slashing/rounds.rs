@@ -10,9 +10,9 @@ use ollin_protocol::units::{Epoch, Slot};
 use super::open_round::{OpenRound, Seat};
 use super::reader::SlashingReader;
 use super::{SlashingRules, abi};
+use crate::block::L1Block;
 use crate::error::L1Error;
 use crate::escape_hatch;
-use crate::reader::L1Block;
 
 /// The rounds of one slashing contract, as far as they have been read.
 #[derive(Clone, Debug)]

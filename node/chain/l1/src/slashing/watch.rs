@@ -13,9 +13,9 @@ use ollin_protocol::units::Epoch;
 use super::abi;
 use super::reader::SlashingReader;
 use super::rounds::{NamedSeat, Poll, Rounds};
+use crate::block::L1Block;
 use crate::contract::IRollup;
 use crate::error::L1Error;
-use crate::reader::L1Block;
 use crate::rollup_basics::RollupBasics;
 
 /// The number of polls whose results are kept. After a reorg that replaces all of their blocks, everything is read again.

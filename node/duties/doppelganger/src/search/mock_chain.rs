@@ -45,6 +45,8 @@ pub(super) struct MockChain {
     /// The number N such that every Nth request is answered with "too many requests", if any.
     pub(super) limits_every: Option<u64>,
     pub(super) requests: u64,
+    /// The value that a fork has put in the place of the headers' bloom filter, if any.
+    pub(super) bloom: Option<Value>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,14 +121,10 @@ impl MockChain {
     }
 
     fn block(&self, block: u64) -> Value {
-        let mut header = json!({
+        let header = json!({
             "number": U64::from(block), "hash": word(block), "timestamp": U64::from(block * SCHEDULE.ethereum_slot_duration),
-            "logsBloom": Bloom::repeat_byte(1), "miner": Address::ZERO, "extraData": "0x", "nonce": "0x0000000000000000",
-            "difficulty": "0x0", "gasLimit": "0x1", "gasUsed": "0x0", "transactions": [], "uncles": [],
+            "logsBloom": self.bloom.clone().unwrap_or_else(|| json!(Bloom::repeat_byte(1))),
         });
-        for root in ["parentHash", "sha3Uncles", "stateRoot", "transactionsRoot", "receiptsRoot", "mixHash"] {
-            header[root] = json!(B256::ZERO);
-        }
         if block <= self.head { header } else { Value::Null }
     }
 

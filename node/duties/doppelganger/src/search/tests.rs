@@ -152,6 +152,17 @@ async fn lagging_logs_are_noticed_on_a_quiet_rollup_with_and_without_old_state()
 }
 
 #[tokio::test]
+async fn headers_without_a_bloom_filter_are_read_and_hide_no_missing_logs() {
+    let check = async |bloom| {
+        let forked = MockChain { bloom: Some(bloom), ..chain(&[(500, ProposedByStranger), (4, ProposedByKnownKey)]) };
+        assert_eq!(SearchFixture::start([forked.clone()]).await.verdicts(RECENT_SLOTS).await, [KeyUse::AtWork, KeyUse::Idle]);
+        let lagging = SearchFixture::start([MockChain { log_lag_blocks: 60, ..forked }]).await;
+        assert_eq!(lagging.verdicts(RECENT_SLOTS).await, [KeyUse::Uncertain(Uncertainty::MissingLogs); 2]);
+    };
+    futures::future::join_all([json!("0x"), Value::Null, json!(B256::ZERO), json!({})].map(check)).await;
+}
+
+#[tokio::test]
 async fn the_first_checkpoint_after_a_long_pause_is_not_lost_if_its_log_arrives_a_block_late() {
     let check = async |is_followed: bool| {
         let fixture = SearchFixture::start([MockChain { log_lag_blocks: 1, ..chain(&[(500, ProposedByStranger)]) }]).await;
