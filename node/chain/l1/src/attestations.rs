@@ -28,9 +28,26 @@ const ENCODING_BYTES_MAX: usize = 7 * WORD_BYTES;
 /// Returns `None` if the calldata does not hold them, or if 16 MiB of other candidates come before them. The search takes time
 /// linear in the calldata's length, and holds one candidate at a time.
 pub fn find_attestations(calldata: &[u8], members: usize, attestations_hash: B256) -> Option<CommitteeAttestations> {
+    let possible = members.saturating_mul(ENTRY_BYTES_MIN)..=members.saturating_mul(ENTRY_BYTES_MAX);
+    search(calldata, attestations_hash, |bitmap, entries| {
+        bitmap.len() == members.div_ceil(8) && possible.contains(&entries.len())
+    })
+}
+
+/// Checks whether the attestations with this hash are too short to hold a signature. The rollup accepts such attestations while
+/// its escape hatch is open, and if it has no committees.
+pub fn has_no_attestations(calldata: &[u8], attestations_hash: B256) -> bool {
+    let is_short = |bitmap: &[u8], entries: &[u8]| (1..ENTRY_BYTES_MAX).contains(&bitmap.len().max(entries.len()));
+    CommitteeAttestations::default().attestations_hash() == attestations_hash
+        || search(calldata, attestations_hash, is_short).is_some()
+}
+
+/// Finds the tuple with this hash among those whose bitmap and entries pass `is_possible`.
+fn search(calldata: &[u8], attestations_hash: B256, is_possible: impl Fn(&[u8], &[u8]) -> bool) -> Option<CommitteeAttestations> {
     let mut remaining_bytes = HASHED_BYTES_MAX;
     // A forwarding contract may pack its arguments, so the tuple need not be aligned to a word.
-    for (bitmap, entries) in (0..calldata.len()).filter_map(|start| candidate(calldata.get(start..)?, members)) {
+    let tuples = (0..calldata.len()).filter_map(|start| candidate(calldata.get(start..)?));
+    for (bitmap, entries) in tuples.filter(|(bitmap, entries)| is_possible(bitmap, entries)) {
         remaining_bytes = remaining_bytes.checked_sub(ENCODING_BYTES_MAX + bitmap.len() + entries.len())?;
         let attestations =
             CommitteeAttestations { signature_indices: bitmap.to_vec(), signatures_or_addresses: entries.to_vec() };
@@ -41,13 +58,9 @@ pub fn find_attestations(calldata: &[u8], members: usize, attestations_hash: B25
     None
 }
 
-/// Reads a possible attestations tuple (the bitmap of signers and the members' entries) from the start of `tuple`. Returns `None`
-/// if the lengths are impossible for a committee of `members`.
-fn candidate(tuple: &[u8], members: usize) -> Option<(&[u8], &[u8])> {
-    let bitmap = byte_string(tuple, 0).filter(|bitmap| bitmap.len() == members.div_ceil(8))?;
-    let possible = members.saturating_mul(ENTRY_BYTES_MIN)..=members.saturating_mul(ENTRY_BYTES_MAX);
-    let entries = byte_string(tuple, WORD_BYTES).filter(|entries| possible.contains(&entries.len()))?;
-    Some((bitmap, entries))
+/// Reads a possible bitmap of signers and the members' entries from the start of `tuple`.
+fn candidate(tuple: &[u8]) -> Option<(&[u8], &[u8])> {
+    Some((byte_string(tuple, 0)?, byte_string(tuple, WORD_BYTES)?))
 }
 
 /// Reads the `bytes` field whose offset is stored at `position`. Like Solidity, it accepts any offset and ignores the padding.

@@ -66,7 +66,7 @@ mod validators;
 mod vote;
 
 pub use account::TransactionCount;
-pub use attestations::find_attestations;
+pub use attestations::{find_attestations, has_no_attestations};
 pub use blob_source::{BlobFetchError, SourceFailure};
 pub use block::{L1Block, excessive_lag_slots};
 pub use client::{L1, L1Head};

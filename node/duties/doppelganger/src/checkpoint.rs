@@ -3,7 +3,7 @@
 use alloy_primitives::{Address, B256};
 use ollin_archiver::{fetch_propose, recover_propose};
 use ollin_consensus::{Duty, DutyKind, ForeignSignature, Sighting};
-use ollin_l1::{CheckpointProposed, L1, L1Error, find_attestations};
+use ollin_l1::{CheckpointProposed, L1, L1Error, find_attestations, has_no_attestations};
 use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry};
 use ollin_protocol::signature::{RawSignature, eip191};
 use ollin_protocol::units::{SigningRoot, Slot};
@@ -47,7 +47,11 @@ impl Checkpoint {
         let search = move || match recover_propose(&transaction, rollup, &logged) {
             // In Aztec 4.1.2 the slot can be read from the decoded header, which saves a request for the L1 block.
             Some(call) => (Some(call.slot), Some(call.attestations)),
-            None => (None, find_attestations(&transaction.input, members, logged.attestations_hash)),
+            None => {
+                let empty =
+                    || has_no_attestations(&transaction.input, logged.attestations_hash).then(CommitteeAttestations::default);
+                (None, find_attestations(&transaction.input, members, logged.attestations_hash).or_else(empty))
+            }
         };
         // The transaction's sender controls how long the search takes, so it must not run on a thread that serves Raft.
         let (slot, attestations) = spawn_blocking(search).await.unwrap_or_default();

@@ -98,3 +98,15 @@ fn the_attestation_search_gives_up_at_its_limit_of_hashed_bytes() {
     assert!(after((128 << 10) / decoy.len()).is_some());
     assert!(after(6000).is_none());
 }
+
+#[test]
+fn only_attestations_that_are_too_short_for_a_signature_count_as_none() {
+    for (bitmap_bytes, entry_bytes, is_none) in [(0, 0, true), (6, 0, true), (0, 64, true), (1, 65, false)] {
+        let attestations =
+            CommitteeAttestations { signature_indices: vec![0x80; bitmap_bytes], signatures_or_addresses: vec![1; entry_bytes] };
+        let tuple =
+            (Bytes::from(attestations.signature_indices.clone()), Bytes::from(attestations.signatures_or_addresses.clone()));
+        assert_eq!(has_no_attestations(&tuple.abi_encode(), attestations.attestations_hash()), is_none);
+        assert!(!has_no_attestations(&tuple.abi_encode(), B256::ZERO), "the log names other attestations");
+    }
+}
