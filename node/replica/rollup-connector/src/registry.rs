@@ -67,6 +67,12 @@ pub enum NotServed {
     PossiblyForgotten { rollup: Address, attester: Address, reason: Uncertainty },
     #[error("The keys may already sign there, because {0}")]
     Inconclusive(Uncertainty),
+    #[error(
+        "The keys may already sign there, because {reason}. If the endpoints are healthy, the rollup's release has probably changed \
+         its events or functions. In that case, make sure that no other cluster or database serves it with these keys, and run `ollin \
+         rollup add {rollup} --accept unheard`"
+    )]
+    Unreadable { rollup: Address, reason: Uncertainty },
     #[error("The leader has not added it: see the leader's status, and check that every replica has OLLIN_AUTO_ADMIT")]
     LeftToLeader,
     #[error("It cannot be added, because {0}")]
@@ -171,6 +177,10 @@ fn attester_at_work(rollup: Address, found: Option<RecentUse>) -> Result<Option<
         (None, Some((&attester, &reason @ Uncertainty::InClosedSlot { .. }))) => {
             Err(NotServed::PossiblyForgotten { rollup, attester, reason })
         }
+        (
+            None,
+            Some((_, &reason @ (Uncertainty::MissingLogs | Uncertainty::L1Fails | Uncertainty::HiddenAttestations { .. }))),
+        ) => Err(NotServed::Unreadable { rollup, reason }),
         (None, Some((_, reason))) => Err(NotServed::Inconclusive(*reason)),
     }
 }
@@ -181,9 +191,14 @@ mod tests {
 
     #[test]
     fn an_incomplete_search_keeps_a_rollup_out_and_a_release_that_cannot_be_searched_does_not() {
-        let incomplete =
-            RecentUse { uncertain: [(Address::repeat_byte(1), Uncertainty::MissingLogs)].into(), ..RecentUse::default() };
-        assert!(matches!(attester_at_work(Address::ZERO, Some(incomplete)), Err(NotServed::Inconclusive(_))));
+        let names_command = |reason| {
+            let incomplete = RecentUse { uncertain: [(Address::repeat_byte(1), reason)].into(), ..RecentUse::default() };
+            attester_at_work(Address::ZERO, Some(incomplete)).unwrap_err().to_string().contains("ollin rollup add")
+        };
+        assert_eq!(
+            [Uncertainty::MissingLogs, Uncertainty::L1Fails, Uncertainty::NotReadYet].map(names_command),
+            [true, true, false]
+        );
         assert!(matches!(attester_at_work(Address::ZERO, Some(RecentUse::default())), Ok(None)));
         assert!(matches!(attester_at_work(Address::ZERO, None), Ok(None)));
     }
