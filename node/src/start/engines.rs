@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ollin_archiver::{Archiver, ArchiverHandle};
 use ollin_builder::BlockPolicy;
-use ollin_clock::{HeadFeed, HeadPoller, HorizonUpdater, Retention};
+use ollin_clock::{HeadFeed, HorizonUpdater, Retention};
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
 use ollin_doppelganger::SignerSearch;
@@ -51,7 +51,7 @@ pub(super) struct BlockBuildingHandles {
 
 impl Engines<'_> {
     /// Starts following L1, and returns the handles to L1 and the keystore. A replica that builds blocks runs the archiver, while
-    /// a replica that only signs just polls L1's head.
+    /// a replica that only signs just follows L1's head.
     pub(super) fn follow_l1(
         &mut self,
         reached: &ConnectedRollup,
@@ -70,9 +70,7 @@ impl Engines<'_> {
             spawn(tasks, "archiver", ok(archiver.run(shutdown.clone())));
             (HeadFeed::from(handle.clone()), Some(handle))
         } else {
-            let (poll, head) = HeadPoller::new(basics.clone());
-            spawn(tasks, "watch of L1's head", ok(poll.run(shutdown.clone())));
-            (head, None)
+            (HeadFeed::from(basics.follower().subscribe()), None)
         };
         let horizon = match reached.source {
             RollupSource::L1 => HorizonUpdater::new(log.clone(), basics.clone()),

@@ -25,7 +25,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 
-pub use head::{HeadFeed, HeadPoller};
+pub use head::HeadFeed;
 pub use horizon::HorizonUpdater;
 pub use retention::Retention;
 pub use time_sources::TimeSources;

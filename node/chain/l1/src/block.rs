@@ -54,6 +54,10 @@ impl ContractReader {
     pub(crate) async fn block(&self, id: BlockId) -> Result<Option<L1Block>, L1Error> {
         Ok(self.block_fields::<BlockHeader>(id).await?.map(|header| header.block()))
     }
+
+    pub(crate) async fn existing_block(&self, id: BlockId) -> Result<L1Block, L1Error> {
+        self.block(id).await?.ok_or_else(|| L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {id}") })
+    }
 }
 
 /// Returns the age in slots of an L1 block with the Unix time `block_time`, if the block is too old to show the state of `now`.

@@ -23,7 +23,7 @@ use crate::contract::{Call3, CallResult, IMulticall3};
 use crate::discovery::{RelatedContracts, RollupConstants, RollupContracts, discover, read_related_contracts};
 use crate::endpoint::EndpointStatus;
 use crate::error::L1Error;
-use crate::probe::Prober;
+use crate::follower::HeadFollower;
 use crate::reader::{ContractReader, decode_returned, name_call_error};
 use crate::revert::RevertReason;
 use crate::rollup_basics::RollupBasics;
@@ -52,8 +52,8 @@ struct PricedHeader {
     base_fee_per_gas: Option<U128>,
 }
 
-/// A handle to L1 and the rollup, which is cheap to clone. Dropping the last clone stops the background task that probes the
-/// endpoints.
+/// A handle to L1 and the rollup, which is cheap to clone. Dropping the last clone stops the background task that follows
+/// L1's head.
 #[derive(Clone, Debug)]
 pub struct L1 {
     pub(crate) inner: Arc<Inner>,
@@ -75,8 +75,7 @@ pub(crate) struct Inner {
     pub(crate) beacon_genesis: Mutex<BTreeMap<url::Url, u64>>,
     /// True once L1 has been observed to have activated the Osaka fork.
     pub(crate) osaka: Arc<AtomicBool>,
-    /// The background task that probes the endpoints. It stops when its last owner is dropped.
-    pub(crate) prober: Arc<Prober>,
+    pub(crate) follower: Arc<HeadFollower>,
 }
 
 impl L1 {
@@ -98,7 +97,7 @@ impl L1 {
     /// [`L1Error`] if a read fails. A rollup of another release may lack the functions that are called.
     pub async fn from_basics(basics: RollupBasics) -> Result<Self, L1Error> {
         let (contracts, constants) = discover(&basics).await?;
-        let RollupBasics { reader, http, config, prober, .. } = basics;
+        let RollupBasics { reader, http, config, follower, .. } = basics;
         let inner = Inner {
             reader,
             http,
@@ -109,13 +108,17 @@ impl L1 {
             committees: Mutex::default(),
             beacon_genesis: Mutex::default(),
             osaka: Arc::default(),
-            prober,
+            follower,
         };
         Ok(Self { inner: Arc::new(inner) })
     }
 
     pub fn contracts(&self) -> &RollupContracts {
         &self.inner.contracts
+    }
+
+    pub fn follower(&self) -> &HeadFollower {
+        &self.inner.follower
     }
 
     pub fn constants(&self) -> &RollupConstants {

@@ -35,7 +35,7 @@ impl L1 {
 
     /// Returns a handle to the same rollup that sends all requests to `endpoint` only.
     pub(crate) fn with_only_endpoint(&self, endpoint: &Arc<PoolEndpoint>) -> Self {
-        let Inner { reader, http, config, contracts, constants, prober, .. } = self.inner.as_ref();
+        let Inner { reader, http, config, contracts, constants, follower, .. } = self.inner.as_ref();
         let inner = Inner {
             reader: ContractReader::new(reader.pool.only(endpoint)),
             http: http.clone(),
@@ -46,7 +46,7 @@ impl L1 {
             committees: Mutex::default(),
             beacon_genesis: Mutex::default(),
             osaka: Arc::clone(&self.inner.osaka),
-            prober: Arc::clone(prober),
+            follower: Arc::clone(follower),
         };
         Self { inner: Arc::new(inner) }
     }

@@ -66,6 +66,8 @@ pub(crate) struct EndpointHealth {
     head: Option<EndpointHead>,
     /// The timestamp of the newest block in the endpoint's latest response, whether to a probe or to any other request.
     pub(crate) head_time: Option<u64>,
+    /// The newest block in a response that has arrived since `head` was recorded.
+    unused_answer: Option<EndpointHead>,
     /// True while the endpoint is passed over because its blocks are more than a slot ahead of the verified time.
     pub(crate) is_ahead: bool,
     /// The result of checking the endpoint's chain id, or `None` until the endpoint has reported its chain id.
@@ -140,6 +142,19 @@ impl EndpointHealth {
 
     pub(crate) fn record_head(&mut self, head: EndpointHead) {
         self.head = Some(head);
+        self.unused_answer = None;
+    }
+
+    /// Records the endpoint's response to any request for its newest block.
+    pub(crate) fn record_answer(&mut self, head: EndpointHead) {
+        self.head_time = Some(head.timestamp);
+        self.unused_answer = Some(head);
+    }
+
+    /// Takes the head from a response that has arrived since the last probe. Returns false if there is none.
+    pub(crate) fn record_unused_answer(&mut self) -> bool {
+        self.head = self.unused_answer.or(self.head);
+        self.unused_answer.take().is_some()
     }
 
     /// Checks whether the endpoint has failed and no request to it has succeeded since.

@@ -19,7 +19,7 @@
 //!
 //! [`find_attestations`] extracts a checkpoint's attestations from calldata of any rollup release. [`staking`] and
 //! [`diagnostics`] serve operator commands, which read an attester's stake and check each endpoint separately.
-//! [`SlashingWatch`] follows the slashing votes on a rollup of any release.
+//! [`HeadFollower`] follows L1's head for all periodic readers, and [`SlashingWatch`] follows the slashing votes on a rollup of any release.
 
 mod account;
 mod attestations;
@@ -38,6 +38,7 @@ mod endpoint;
 mod error;
 mod escape_hatch;
 mod exchange;
+mod follower;
 #[cfg(test)]
 mod fuzz;
 mod governance;
@@ -77,6 +78,7 @@ pub use discovery::{RelatedContracts, RollupConstants, RollupContracts};
 pub use each_endpoint::EndpointResponse;
 pub use endpoint::{EndpointStatus, HeadTime};
 pub use error::L1Error;
+pub use follower::{HeadFollower, HeadUpdates, RetryBackoff, SlotTicker};
 pub use governance::GovernanceRules;
 pub use logged_transaction::L1Transaction;
 pub use logs::{FoundEvents, LogCheck};

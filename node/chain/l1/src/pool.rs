@@ -225,7 +225,7 @@ impl EndpointPool {
         match &answer {
             Ok(answer) => {
                 if let Some(head) = Some(answer).filter(|_| asks_for_head(packet)).and_then(head_of) {
-                    endpoint.health.lock().head_time = Some(head.timestamp);
+                    endpoint.health.lock().record_answer(head);
                 }
                 if endpoint.health.lock().record_success() {
                     tracing::info!(endpoint = %endpoint.redacted, "L1 endpoint answers again");

@@ -1,4 +1,4 @@
-//! The background task that polls every endpoint's head. It detects endpoints that have recovered and endpoints that lag.
+//! Asks single endpoints for their heads. This detects endpoints that have recovered and endpoints that lag.
 
 use std::time::Duration;
 
@@ -6,33 +6,32 @@ use alloy::primitives::{U64, U256};
 use alloy::rpc::json_rpc::{Id, Request, RequestPacket, ResponsePacket, ResponsePayload, RpcSend};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::endpoint::{ChainIdCheck, EndpointHead, PoolEndpoint};
 use crate::pool::EndpointPool;
 
-/// The owner of the probing task. Dropping it stops the task.
-#[derive(Debug)]
-pub(crate) struct Prober(JoinHandle<()>);
-
-impl Prober {
-    /// Starts probing the endpoints every `interval`. An endpoint that is down is probed only once its backoff has ended.
-    pub(crate) fn start(pool: EndpointPool, interval: Duration) -> Self {
-        Self(tokio::spawn(async move {
-            let mut tick = tokio::time::interval(interval);
-            tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            loop {
-                tick.tick().await;
-                probe_due(&pool).await;
-            }
-        }))
-    }
+/// Records the head of every endpoint once a block, forever. All are recorded at the same moments, so that they can be compared,
+/// and none waits for another. An endpoint that is down is probed only once its backoff has ended.
+pub(crate) async fn probe_each_block(pool: EndpointPool, block_time: Duration) {
+    futures::future::join_all(pool.endpoints().iter().map(|endpoint| keep_probing(&pool, endpoint, block_time))).await;
 }
 
-impl Drop for Prober {
-    fn drop(&mut self) {
-        self.0.abort();
+async fn keep_probing(pool: &EndpointPool, endpoint: &PoolEndpoint, block_time: Duration) {
+    let mut tick = tokio::time::interval(block_time);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    loop {
+        tick.tick().await;
+        let is_preferred = pool.order().first().is_some_and(|first| std::ptr::eq(first.as_ref(), endpoint));
+        let needs_probe = {
+            let mut health = endpoint.health.lock();
+            let is_checked = health.is_chain_known() || pool.chain_id().is_none();
+            // The follower of the head asks the preferred endpoint anyway.
+            !(is_preferred && is_checked && health.record_unused_answer()) && health.is_due(Instant::now())
+        };
+        if needs_probe {
+            probe(pool, endpoint).await;
+        }
     }
 }
 

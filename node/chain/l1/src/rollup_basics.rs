@@ -2,7 +2,7 @@
 //! its slot schedule and the L1 head.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use alloy::eips::BlockId;
 use alloy::primitives::{Address, B256, U256, keccak256};
@@ -16,9 +16,10 @@ use crate::config::L1ClientConfig;
 use crate::contract::IRollup;
 use crate::endpoint::{EndpointHead, EndpointStatus, HeadTime};
 use crate::error::L1Error;
+use crate::follower::{HeadFollower, SlotTicker};
 use crate::http::http_client;
 use crate::pool::EndpointPool;
-use crate::probe::{Prober, probe, probe_due};
+use crate::probe::{probe, probe_due};
 use crate::reader::{ContractReader, name_call_error, to_u64};
 use crate::registry::{self, RollupId};
 use crate::release::{OtherRelease, later_release};
@@ -37,7 +38,7 @@ pub struct RollupBasics {
     pub(crate) reader: ContractReader,
     pub(crate) http: reqwest::Client,
     pub(crate) config: Arc<L1ClientConfig>,
-    pub(crate) prober: Arc<Prober>,
+    pub(crate) follower: Arc<HeadFollower>,
     /// The rollup's verification key tree root and protocol contracts hash, which identify its circuits. The rollup has no
     /// getters for them, so they are read from the storage slots in which a 4.1.2 rollup keeps them.
     pub(crate) circuits: [B256; 2],
@@ -109,9 +110,8 @@ impl RollupBasics {
         (schedule, circuits): (Schedule, [B256; 2]),
     ) -> Self {
         reader.pool.set_slot_duration(schedule.slot_duration);
-        let interval = Duration::from_secs(config.ethereum_slot_duration.clamp(1, 12));
-        let prober = Arc::new(Prober::start(reader.pool.clone(), interval));
-        Self { reader, http, config: Arc::new(config), prober, circuits, rollup, schedule }
+        let follower = Arc::new(HeadFollower::start(reader.clone(), config.ethereum_slot_duration));
+        Self { reader, http, config: Arc::new(config), follower, circuits, rollup, schedule }
     }
 
     /// Returns the rollup's verification key tree root and protocol contracts hash.
@@ -192,12 +192,21 @@ impl RollupBasics {
         futures::future::join_all(pool.endpoints().iter().map(|endpoint| probe(pool, endpoint))).await;
     }
 
-    /// Fetches the newest L1 block.
+    pub fn follower(&self) -> &HeadFollower {
+        &self.follower
+    }
+
+    /// Returns a timer for the rollup's slots after the present one.
+    pub fn slot_ticker(&self) -> SlotTicker {
+        SlotTicker::new(self.follower.subscribe(), self.schedule)
+    }
+
+    /// Fetches the newest L1 block. A periodic task takes it from [`Self::follower`] instead.
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn head(&self) -> Result<L1Block, L1Error> {
-        self.existing(BlockId::latest()).await
+        self.reader.existing_block(BlockId::latest()).await
     }
 
     /// Fetches the newest finalized L1 block.
@@ -205,12 +214,7 @@ impl RollupBasics {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn finalized(&self) -> Result<L1Block, L1Error> {
-        self.existing(BlockId::finalized()).await
-    }
-
-    async fn existing(&self, id: BlockId) -> Result<L1Block, L1Error> {
-        let block = self.reader.block(id).await?;
-        block.ok_or_else(|| L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no {id} block") })
+        self.reader.existing_block(BlockId::finalized()).await
     }
 }
 

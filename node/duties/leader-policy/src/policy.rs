@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use ollin_consensus::{RaftTimers, SigningLog};
 use ollin_link::ServiceRequest;
-use ollin_protocol::units::ReplicaId;
+use ollin_protocol::units::{L1BlockNumber, ReplicaId};
 use ollin_schema::view::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -245,7 +245,16 @@ impl LeaderPolicy {
         pending
     }
 
+    /// Tells the follower of L1 about the newest block that another replica has reported.
+    fn announce_l1_head(&self) {
+        let reported = self.parts.reports.peers().into_iter().filter_map(|peer| peer.report?.0.l1_head).max();
+        if let Some((chain, number)) = self.parts.chain.as_ref().zip(reported) {
+            chain.rollup.follower().announce(L1BlockNumber::new(number));
+        }
+    }
+
     async fn poll(&mut self) {
+        self.announce_l1_head();
         let (classes, decision) = self.selector.poll(self.readings.report(self.leaving));
         if self.pending.is_none()
             && let Some(HandOverDecision::HandOver { to, class }) = decision
