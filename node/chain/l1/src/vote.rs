@@ -46,21 +46,20 @@ impl VoteCounted {
 }
 
 impl L1 {
-    /// Returns the votes counted in L1 blocks `from..=to`, in log order. Only the current voting contracts are queried.
+    /// Returns the votes that `contracts` have counted in L1 blocks `from..=to`, in log order.
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn votes_counted(
         &self,
+        contracts: VoteContracts,
         from: L1BlockNumber,
         to: L1BlockNumber,
         scrutiny: LogCheck,
     ) -> Result<FoundEvents<VoteCounted>, L1Error> {
         let events = vec![IEmpire::SignalCast::SIGNATURE_HASH, ITallySlashingProposer::VoteCast::SIGNATURE_HASH];
-        // Governance can replace both contracts, so their addresses are read again on every call.
-        let (reader, contracts) = (&self.inner.reader, self.contracts());
-        let counters =
-            vec![governance_proposer(reader, contracts.registry).await?, slashing_proposer(reader, contracts.rollup).await?];
+        // An empty list would match every contract.
+        let counters = vec![contracts.governance.unwrap_or_default(), contracts.slashing.unwrap_or_default()];
         let filter = Filter::new().address(counters).event_signature(events);
         self.logs(filter, from, to, scrutiny).await?.read(VoteCounted::read)
     }

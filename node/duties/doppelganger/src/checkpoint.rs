@@ -114,6 +114,8 @@ fn has_member_signed(attestations: &CommitteeAttestations, committee: &[Address]
 /// Returns the slot of the checkpoint that `event` announces, computed from the timestamp of the event's L1 block. This works
 /// because the rollup accepts a checkpoint only during the checkpoint's own slot.
 async fn slot_of(l1: &L1, event: &CheckpointProposed) -> Result<Slot, L1Error> {
-    let slot = l1.block_at(event.l1_block).await?.and_then(|block| l1.schedule().slot_at(block.timestamp));
+    let recent = l1.follower().recent_block(event.l1_block_hash);
+    let block = if recent.is_some() { recent } else { l1.block_at(event.l1_block).await? };
+    let slot = block.and_then(|block| l1.schedule().slot_at(block.timestamp));
     slot.ok_or_else(|| L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {}", event.l1_block) })
 }

@@ -41,7 +41,7 @@ use alloy_primitives::{Address, B256};
 use ollin_archiver::fetch_propose;
 use ollin_clock::HeadFeed;
 use ollin_consensus::{CommandError, DutyKind, ForeignSignature, SeenSignature, SetupPhase, Sighting, SigningLog};
-use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, LogCheck, RollupBasics, VoteCounted};
+use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, LogCheck, RetryBackoff, RollupBasics, VoteContracts, VoteCounted};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -128,6 +128,9 @@ pub struct EvidenceScan {
     /// from the scan.
     checked: Option<Instant>,
     gaps: Gaps,
+    vote_contracts: VoteContracts,
+    vote_contracts_read_at: Option<L1BlockNumber>,
+    backoff: RetryBackoff,
     last_logged_error: Option<String>,
 }
 
@@ -137,6 +140,7 @@ impl EvidenceScan {
     pub fn new(log: SigningLog, l1: L1, head: HeadFeed, results: OtherSigners) -> Self {
         Self {
             other_signers: OtherSignerCheck::new(log.clone(), l1.contracts().rollup, l1.schedule(), results),
+            backoff: RetryBackoff::new(&l1.schedule()),
             log,
             l1,
             head,
@@ -148,6 +152,8 @@ impl EvidenceScan {
             frozen: BTreeMap::new(),
             checked: None,
             gaps: Gaps::default(),
+            vote_contracts: VoteContracts::default(),
+            vote_contracts_read_at: None,
             last_logged_error: None,
         }
     }
@@ -162,15 +168,7 @@ impl EvidenceScan {
                 _ = tick.tick() => {}
             }
             let look = async {
-                if let Err(error) = self.scan_to_head().await {
-                    let error = error.to_string();
-                    if self.last_logged_error.as_ref() != Some(&error) {
-                        tracing::warn!(error, "cannot scan L1 for foreign signatures, retrying");
-                    }
-                    self.last_logged_error = Some(error);
-                } else {
-                    self.last_logged_error = None;
-                }
+                self.scan_with_backoff(rollup).await;
                 self.read_missed_checkpoints(rollup, search).await;
                 self.report().await;
                 self.other_signers.report().await;
@@ -182,9 +180,25 @@ impl EvidenceScan {
         }
     }
 
+    async fn scan_with_backoff(&mut self, rollup: &RollupBasics) {
+        if !self.backoff.is_over() {
+            return;
+        }
+        let error = self.scan_to_head(rollup).await.err().map(|error| error.to_string());
+        if let Some(error) = &error {
+            self.backoff.record_failure();
+            if self.last_logged_error.as_ref() != Some(error) {
+                tracing::warn!(error, "cannot scan L1 for foreign signatures, retrying");
+            }
+        } else {
+            self.backoff.reset();
+        }
+        self.last_logged_error = error;
+    }
+
     /// Scans from the last scanned block up to the L1 head. If a retry is due, it then scans one older block range again, for
     /// which logs or traces were missing.
-    async fn scan_to_head(&mut self) -> Result<(), L1Error> {
+    async fn scan_to_head(&mut self, rollup: &RollupBasics) -> Result<(), L1Error> {
         let Some(head) = self.head.latest() else { return Ok(()) };
         if self.read_to.as_ref().is_some_and(|read_to| read_to.hash == head.hash) {
             return Ok(());
@@ -193,6 +207,11 @@ impl EvidenceScan {
         if view.phase != SetupPhase::Open || view.halted.is_some() {
             return Ok(());
         }
+        // Governance can replace the contracts. The blocks that are read again cover the time until that is noticed.
+        if self.vote_contracts_read_at.is_none_or(|read| read.get().abs_diff(head.number.get()) >= OVERLAP_BLOCKS) {
+            self.vote_contracts = rollup.vote_contracts().await?;
+            self.vote_contracts_read_at = Some(head.number);
+        }
         self.frozen = self.frozen();
         let ours: BTreeSet<Address> = self.log.attesters().into_iter().map(|(attester, _)| attester).collect();
         let mut from = self.next_block(&head, view.floor).await?;
@@ -200,7 +219,8 @@ impl EvidenceScan {
             let to = from.saturating_add(MAX_BLOCKS_PER_REQUEST - 1).min(head.number);
             // Fetch the block before its logs. If a reorg replaces it in between, the next scan sees a different hash and reads
             // the logs again.
-            let Some(block) = self.l1.block_at(to).await? else { return Ok(()) };
+            let block = if to == head.number { Some(head) } else { self.l1.block_at(to).await? };
+            let Some(block) = block else { return Ok(()) };
             let is_recent = head.number <= from.saturating_add(2 * OVERLAP_BLOCKS);
             let is_checked = is_recent && self.checked.is_some_and(|checked| checked.elapsed() < ENDPOINT_CHECK_INTERVAL);
             let scrutiny = if is_checked { LogCheck::Trust } else { LogCheck::DetectPruning };
@@ -259,7 +279,7 @@ impl EvidenceScan {
             }
             is_partial |= self.read_checkpoint(&event, ours).await? == ScanOutcome::Partial;
         }
-        let votes = self.l1.votes_counted(from, to, scrutiny).await?;
+        let votes = self.l1.votes_counted(self.vote_contracts, from, to, scrutiny).await?;
         for vote in votes.events.iter().filter(|vote| ours.contains(&vote.voter)) {
             if self.is_full() {
                 return Ok(ScanOutcome::Interrupted);
@@ -275,8 +295,7 @@ impl EvidenceScan {
         let Some(read_to) = &self.read_to else {
             return self.first_block(head, floor.unwrap_or_default()).await;
         };
-        let block = self.l1.block_at(read_to.number).await?;
-        let is_there = block.is_some_and(|block| block.hash == read_to.hash);
+        let is_there = self.l1.follower().leads_to(*read_to, *head).await?;
         Ok(read_to.number.saturating_sub(if is_there { OVERLAP_BLOCKS } else { REORG_REWIND_BLOCKS }))
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use ollin_l1::{CheckpointProposed, FoundEvents, L1, L1Block, L1Error, LogCheck, PendingTip, TipChange};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::SearchProgress;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::connect::connect;
 use super::{SearchedRollup, SignerSearch, UpdateRequests};
@@ -20,8 +20,6 @@ use crate::completeness::explains_tip;
 use crate::recent_use::Uncertainty;
 use crate::record::{CheckpointSigners, RECENT_SLOTS, first_slot, lag};
 
-/// The first pause after an update that has failed. It doubles up to the interval between updates.
-const FIRST_RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// The interval between checks whether a rollup whose release could not be searched can be searched now.
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(60);
 /// The shortest and the longest pause between the reading of two checkpoints, each of which takes up to two requests.
@@ -52,6 +50,10 @@ pub(super) struct RecordFollower {
     last_tip: Option<(L1Block, PendingTip)>,
     /// The number of updates in a row whose events have not explained the tip.
     unexplained: u32,
+    /// True if the latest update was complete and recent.
+    is_current: bool,
+    /// True if L1 has failed in the latest update.
+    is_failing: bool,
     read_pause: Duration,
 }
 
@@ -66,10 +68,10 @@ enum UpdateOutcome {
 }
 
 impl RecordFollower {
-    /// Updates the record twice a slot and on each request, forever.
+    /// Updates the record once a slot and on each request, forever.
     pub(super) async fn run(rollup: Arc<SearchedRollup>, search: SignerSearch) -> Infallible {
-        let interval = Duration::from_secs(rollup.l1.schedule().slot_duration) / 2;
-        let (mut requests, mut backoff) = (rollup.requests.subscribe(), FIRST_RETRY_BACKOFF);
+        let mut ticker = rollup.l1.slot_ticker();
+        let mut requests = rollup.requests.subscribe();
         let mut follower = Self {
             rollup,
             search,
@@ -77,33 +79,39 @@ impl RecordFollower {
             known_tips: VecDeque::new(),
             last_tip: None,
             unexplained: 0,
+            is_current: false,
+            is_failing: false,
             read_pause: READ_PAUSE_MIN,
         };
         loop {
             let requested = *requests.borrow_and_update();
             let outcome = follower.update(requested).await;
-            follower.publish(&outcome, requested.count, backoff == FIRST_RETRY_BACKOFF);
-            let pause = match outcome {
-                Ok(UpdateOutcome::Complete) => {
-                    backoff = FIRST_RETRY_BACKOFF;
-                    interval
-                }
-                Ok(UpdateOutcome::Outdated) => Duration::ZERO,
-                Ok(UpdateOutcome::Unsearchable) => RECONNECT_INTERVAL,
-                Ok(UpdateOutcome::Incomplete(_)) | Err(_) => {
-                    let pause = backoff.min(interval);
-                    backoff = backoff.saturating_mul(2);
-                    pause
+            follower.publish(&outcome, requested.count);
+            follower.is_current = matches!(outcome, Ok(UpdateOutcome::Complete));
+            follower.is_failing = outcome.is_err();
+            let pause = async {
+                match outcome {
+                    Ok(UpdateOutcome::Complete) => ticker.next_slot().await,
+                    Ok(UpdateOutcome::Outdated) => {}
+                    Ok(UpdateOutcome::Unsearchable) => sleep(RECONNECT_INTERVAL).await,
+                    Ok(UpdateOutcome::Incomplete(_)) | Err(_) => ticker.retry().await,
                 }
             };
-            if timeout(pause, requests.changed()).await.is_ok() {
-                backoff = FIRST_RETRY_BACKOFF;
+            tokio::select! {
+                () = pause => {}
+                _ = requests.changed() => ticker = follower.rollup.l1.slot_ticker(),
             }
         }
     }
 
+    /// Returns the block up to which an update reads. A request or a retry gets L1's very newest block.
+    async fn head(&self, requested: UpdateRequests) -> Result<L1Block, L1Error> {
+        let is_routine = self.is_current && requested.count <= self.rollup.state.borrow().answered;
+        if is_routine { self.rollup.l1.follower().head().await } else { self.rollup.l1.head().await }
+    }
+
     /// Tells the record's readers the outcome of an update that began after `requests` requests.
-    fn publish(&self, outcome: &Result<UpdateOutcome, L1Error>, requests: u64, is_first_failure: bool) {
+    fn publish(&self, outcome: &Result<UpdateOutcome, L1Error>, requests: u64) {
         let rollup = self.rollup.l1.rollup().address;
         let (obstacle, is_answer) = match outcome {
             Ok(UpdateOutcome::Complete | UpdateOutcome::Unsearchable) => (None, true),
@@ -112,7 +120,7 @@ impl RecordFollower {
                 (Some(*reason), *reason != Uncertainty::MissingLogs || self.unexplained >= UNEXPLAINED_UPDATES)
             }
             Err(error) => {
-                if is_first_failure {
+                if !self.is_failing {
                     tracing::warn!(%rollup, %error, "cannot search L1 for other signers of our keys, retrying");
                 }
                 (Some(Uncertainty::L1Fails), false)
@@ -138,7 +146,7 @@ impl RecordFollower {
             self.l1 = connect(&self.rollup.l1).await?;
         }
         let Some(l1) = self.l1.clone() else { return Ok(UpdateOutcome::Unsearchable) };
-        let (schedule, head) = (l1.schedule(), self.rollup.l1.head().await?);
+        let (schedule, head) = (l1.schedule(), self.head(requested).await?);
         let now = self.search.now();
         if let Some(reason) = now.and_then(|now| lag(&schedule, head.timestamp, now)) {
             return Ok(UpdateOutcome::Incomplete(reason));
