@@ -133,7 +133,8 @@ impl Engines<'_> {
         };
         let (recorder, reports, missed) = missed::DutyMonitor::open(sources, &config.data_directory)?;
         spawn(tasks, "record of missed duties", recorder.run(shutdown.clone()));
-        spawn(tasks, "retention of records", ok(Retention::run_for_all(log.clone(), chain.rollups.clone(), shutdown.clone())));
+        let retention = Retention::run_for_all(log.clone(), chain.rollup.clone(), chain.rollups.clone());
+        spawn(tasks, "retention of records", ok(shutdown.clone().run_until_cancelled_owned(retention)));
         spawn(tasks, "watch of remote signers", ok(signers::watch(Arc::clone(&chain.keystore), shutdown.clone())));
         let building = chain.l1.get().zip(chain.archiver.as_ref());
         Ok((missed, building.map(|sources| self.spawn_building_tasks(chain, sources, reports, p2p, verifier)).transpose()?))

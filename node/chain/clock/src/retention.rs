@@ -3,21 +3,21 @@
 //! The guard limits what is dropped, based on the slots in which it has bound duties. An L1 endpoint that reports false finality
 //! therefore cannot remove current records (safety rule R19).
 
+use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{CommandError, SetupPhase, SigningLog};
 use ollin_l1::{RollupBasics, ServedRollups};
 use ollin_protocol::units::Slot;
-use tokio_util::sync::CancellationToken;
 
-/// The minimum interval between checks of L1's finality. It is also the timeout for the signing log's commands that drop payloads
-/// and raise the watermark.
-const MIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The timeout for the signing log's commands that drop payloads and raise the watermark.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The number of slots by which finality must advance before the watermark is raised again. One small log entry then removes that
 /// many slots of records.
 const WATERMARK_STEP: u64 = 32;
 
-/// A task that drops one rollup's old payloads and raises its watermark while this replica is the active leader.
+/// The leader's progress in dropping one rollup's old payloads and raising its watermark.
 pub struct Retention {
     log: SigningLog,
     l1: RollupBasics,
@@ -28,45 +28,40 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Runs one task for each rollup, until `shutdown` is cancelled.
-    pub async fn run_for_all(log: SigningLog, rollups: ServedRollups, shutdown: CancellationToken) {
-        let tasks = rollups.for_each(|l1| Self { log: log.clone(), l1, dropped: None, raised: None }.run());
-        shutdown.run_until_cancelled(tasks).await;
-    }
-
-    async fn run(mut self) {
+    /// Reads L1's finality once in each slot of the rollup `first`, and applies it to all rollups, forever.
+    pub async fn run_for_all(log: SigningLog, first: RollupBasics, rollups: ServedRollups) -> Infallible {
+        let mut ticker = first.slot_ticker();
+        let mut retentions = Vec::new();
         loop {
-            self.poll().await;
+            ticker.next_slot().await;
+            let is_leader = log.role().borrow().active_term().is_some();
+            if !is_leader || log.view().phase != SetupPhase::Open {
+                continue;
+            }
+            let finalized =
+                first.finalized().await.inspect_err(|error| tracing::debug!(%error, "cannot read the finalized L1 block"));
+            let Ok(finalized) = finalized else { continue };
+            let new = rollups.all().into_iter().skip(retentions.len());
+            retentions.extend(new.map(|rollup| Self { log: log.clone(), l1: rollup.l1, dropped: None, raised: None }));
+            for retention in &mut retentions {
+                if let Some(slot) = retention.l1.schedule().slot_at(finalized.timestamp).and_then(Slot::previous)
+                    && let Err(error) = retention.drop_finalized(slot).await
+                {
+                    tracing::debug!(%error, "cannot drop old payloads and records, will retry");
+                }
+            }
         }
-    }
-
-    async fn poll(&mut self) {
-        tokio::time::sleep(MIN_POLL_INTERVAL.max(Duration::from_secs(self.l1.schedule().ethereum_slot_duration))).await;
-        let acts = self.log.role().borrow().active_term().is_some();
-        if acts
-            && self.log.view().phase == SetupPhase::Open
-            && let Some(slot) = self.final_slot().await
-            && let Err(error) = self.drop_finalized(slot).await
-        {
-            tracing::debug!(%error, "cannot drop old payloads and records, will retry");
-        }
-    }
-
-    async fn final_slot(&self) -> Option<Slot> {
-        let block =
-            self.l1.finalized().await.inspect_err(|error| tracing::debug!(%error, "cannot read the finalized L1 block")).ok()?;
-        self.l1.schedule().slot_at(block.timestamp)?.previous()
     }
 
     async fn drop_finalized(&mut self, final_slot: Slot) -> Result<(), CommandError> {
         let Some(rollup) = self.log.on_rollup(self.l1.rollup().address) else { return Ok(()) };
         let line = self.last_droppable_slot(final_slot);
         if self.dropped < Some(line) {
-            rollup.drop_payloads(line, Instant::now() + MIN_POLL_INTERVAL).await?;
+            rollup.drop_payloads(line, Instant::now() + COMMAND_TIMEOUT).await?;
             self.dropped = Some(line);
         }
         if self.raised.is_none_or(|raised| final_slot >= raised.saturating_add(WATERMARK_STEP)) {
-            rollup.raise_watermark(final_slot, Instant::now() + MIN_POLL_INTERVAL).await?;
+            rollup.raise_watermark(final_slot, Instant::now() + COMMAND_TIMEOUT).await?;
             self.raised = Some(final_slot);
         }
         Ok(())
