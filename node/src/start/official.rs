@@ -43,7 +43,7 @@ impl Engines<'_> {
                 sub_slot: self.config.sequencer.block_duration,
                 l1_publishing_time: self.config.sequencer.l1_publishing_time,
             },
-            vote_contracts: Box::new(move |address| rollups.get(address).map(|rollup| rollup.votes).unwrap_or_default()),
+            rollups,
             current_time: Box::new(move || horizon.advance()),
             is_time_confirmed: Box::new(move || clock.read().is_confirmed()),
             draining: Box::new(move || leadership.borrow().draining),

@@ -22,7 +22,7 @@ use ollin_consensus::{
     UnrecordedSignature,
 };
 use ollin_keystore::{Keystore, SpendingLedger};
-use ollin_l1::{RollupBasics, VoteContracts};
+use ollin_l1::{RollupBasics, ServedRollups};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
 use parking_lot::Mutex;
@@ -61,8 +61,8 @@ pub struct PortsContext {
     pub schedule: Schedule,
     /// The nodes' timetable, which limits how long the claim of a node on standby waits.
     pub node_timetable: NodeTimetable,
-    /// A function that returns the only contracts of a rollup for which a slashing `Vote` and a governance `Signal` are signed.
-    pub vote_contracts: Box<dyn Fn(Address) -> VoteContracts + Send + Sync>,
+    /// The served rollups, each with the contracts that count its votes.
+    pub rollups: ServedRollups,
     /// A function that returns the current time since the Unix epoch, from the clock that also determines the horizon and
     /// closings (safety rule R7). It returns `None` while the local clock and L1 disagree.
     pub current_time: Box<dyn Fn() -> Option<Duration> + Send + Sync>,

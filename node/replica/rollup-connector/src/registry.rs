@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::{SetupPhase, SigningLog};
 use ollin_doppelganger::{RECENT_SLOTS, RecentUse, Uncertainty};
+use ollin_l1::SlotTicker;
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
 use tokio::sync::watch;
@@ -85,6 +85,7 @@ impl RegistryFollower {
         let (mut role, mut failed_polls, mut at_work) = (self.log.role(), 0_u32, BTreeMap::new());
         loop {
             let term = role.borrow().active_term();
+            let mut ticker = self.ticker_of_shortest_slot();
             // The warning `l1_endpoint` reports a failure of L1.
             if let Some(reported) = self.reported_canonical().await {
                 let (address, obstacle) = match self.follow(reported, &mut at_work).await {
@@ -96,7 +97,7 @@ impl RegistryFollower {
                 self.canonical.send_replace(Some(CanonicalRollup { address, obstacle }));
             }
             tokio::select! {
-                () = tokio::time::sleep(self.shortest_slot()) => {}
+                () = ticker.next_slot() => {}
                 Ok(_) = role.wait_for(|role| role.active_term() > term) => {}
             }
         }
@@ -106,12 +107,16 @@ impl RegistryFollower {
     /// precedence, so that the preferred endpoint cannot hide a change.
     async fn reported_canonical(&self) -> Option<Address> {
         let ChainHandles { rollup: l1, rollups, .. } = &self.chain;
-        let preferred = l1.canonical_rollup().await.ok()?;
-        if !self.auto_admit || rollups.get(preferred).is_none() {
-            return Some(preferred);
+        if self.auto_admit {
+            let responses = l1.query_each_endpoint(|l1| async move { l1.canonical_rollup().await }).await;
+            // Among served rollups the latest wins, because an endpoint that lags still names its predecessor.
+            let served = rollups.all();
+            let rank = |named: &Address| served.iter().position(|rollup| rollup.address() == *named).unwrap_or(usize::MAX);
+            if let Some(named) = responses.iter().rev().filter_map(|response| response.answer).max_by_key(rank) {
+                return Some(named);
+            }
         }
-        let responses = l1.query_each_endpoint(|l1| async move { l1.canonical_rollup().await }).await;
-        responses.iter().filter_map(|response| response.answer).find(|named| rollups.get(*named).is_none()).or(Some(preferred))
+        l1.canonical_rollup().await.ok()
     }
 
     /// Admits the canonical rollup if it is not served and every condition holds, and returns its address.
@@ -156,9 +161,9 @@ impl RegistryFollower {
         Ok(canonical)
     }
 
-    fn shortest_slot(&self) -> Duration {
-        let slots = self.chain.rollups.all().into_iter().map(|rollup| rollup.schedule().slot_duration);
-        Duration::from_secs(slots.fold(self.chain.rollup.schedule().slot_duration, u64::min))
+    fn ticker_of_shortest_slot(&self) -> SlotTicker {
+        let shortest = self.chain.rollups.all().into_iter().min_by_key(|rollup| rollup.schedule().slot_duration);
+        shortest.as_ref().map_or(&self.chain.rollup, |rollup| &rollup.l1).slot_ticker()
     }
 }
 

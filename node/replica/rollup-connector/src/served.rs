@@ -1,7 +1,7 @@
 //! Keeps the list of served rollups equal to the signing log's, and rereads each rollup's vote contracts.
 
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_clock::HorizonUpdater;
@@ -19,19 +19,26 @@ pub struct ServedRollupsUpdater {
     first: RollupBasics,
     has_signer_port: bool,
     list: watch::Sender<Vec<ServedRollup>>,
+    wants_vote_contracts: watch::Sender<bool>,
 }
 
 impl ServedRollupsUpdater {
     /// Creates the task. Its list already holds every rollup that `log` has applied.
     pub fn new(config: &NodeConfig, log: SigningLog, first: &ConnectedRollup) -> Self {
         let list = watch::Sender::new(vec![ServedRollup { l1: first.basics.clone(), votes: first.votes }]);
-        let updater = Self { log, first: first.basics.clone(), has_signer_port: has_signer_port(config), list };
+        let updater = Self {
+            log,
+            first: first.basics.clone(),
+            has_signer_port: has_signer_port(config),
+            list,
+            wants_vote_contracts: watch::Sender::new(false),
+        };
         updater.append_new_rollups();
         updater
     }
 
     pub fn rollups(&self) -> ServedRollups {
-        ServedRollups::new(self.list.subscribe())
+        ServedRollups::new(self.list.subscribe(), self.wants_vote_contracts.clone())
     }
 
     /// Updates the list forever. `clock` tells whether L1 has been usable since the start.
@@ -48,7 +55,8 @@ impl ServedRollupsUpdater {
         let rollups = self.rollups();
         tokio::select! {
             never = follow_log => never,
-            never = rollups.for_each(|l1| self.reread_votes(l1, &clock)), if self.has_signer_port => never,
+            never = rollups.for_each(|l1| self.read_votes_each_epoch(l1, &clock)), if self.has_signer_port => never,
+            never = self.read_votes_on_request(&clock) => never,
         }
     }
 
@@ -67,16 +75,44 @@ impl ServedRollupsUpdater {
         }
     }
 
-    /// Reads a rollup's vote contracts once per slot, forever. While L1 fails, it takes those that the leader has recorded.
-    async fn reread_votes(&self, l1: RollupBasics, clock: &HorizonUpdater) {
-        let address = l1.rollup().address;
+    /// Reads a rollup's vote contracts once an epoch, forever. After a failure it tries again in the next slot.
+    async fn read_votes_each_epoch(&self, l1: RollupBasics, clock: &HorizonUpdater) {
+        let mut ticker = l1.slot_ticker();
+        let mut slots = 1;
         loop {
-            tokio::time::sleep(Duration::from_secs(l1.schedule().slot_duration)).await;
-            let on_l1 = if clock.is_schedule_confirmed() { l1.vote_contracts().await.ok() } else { None };
-            if let Some(votes) = on_l1.or_else(|| self.votes_in_log(address)) {
-                self.set_votes(address, votes);
+            for _ in 0..slots {
+                ticker.next_slot().await;
             }
+            slots = if self.read_votes(&l1, clock).await { l1.schedule().epoch_duration } else { 1 };
         }
+    }
+
+    /// Reads the vote contracts of all rollups whenever a node names an unknown one, but at most once in an L1 block's time.
+    async fn read_votes_on_request(&self, clock: &HorizonUpdater) -> Infallible {
+        let block_time = Duration::from_secs(self.first.schedule().ethereum_slot_duration);
+        let mut requests = self.wants_vote_contracts.subscribe();
+        let mut read_at: Option<Instant> = None;
+        loop {
+            // The channel cannot close, because this task holds a sender.
+            let _ = requests.wait_for(|is_wanted| *is_wanted).await;
+            if read_at.is_none_or(|at| at.elapsed() >= block_time) {
+                read_at = Some(Instant::now());
+                for rollup in self.rollups().all().iter().rev() {
+                    self.read_votes(&rollup.l1, clock).await;
+                }
+            }
+            self.wants_vote_contracts.send_replace(false);
+        }
+    }
+
+    /// Reads a rollup's vote contracts from L1. If that fails, it takes those that the leader has recorded, and returns false.
+    async fn read_votes(&self, l1: &RollupBasics, clock: &HorizonUpdater) -> bool {
+        let address = l1.rollup().address;
+        let on_l1 = if clock.is_schedule_confirmed() { l1.vote_contracts().await.ok() } else { None };
+        if let Some(votes) = on_l1.or_else(|| self.votes_in_log(address)) {
+            self.set_votes(address, votes);
+        }
+        on_l1.is_some()
     }
 
     /// Returns the recorded vote contracts. A leader without a signer port records none.

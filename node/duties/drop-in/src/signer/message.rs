@@ -1,5 +1,7 @@
 //! Finds the rollup of a message that a node wants signed, and passes both to the signing service.
 
+use std::time::Duration;
+
 use alloy_primitives::{Address, B256};
 use ollin_keystore::{Requester, RequesterKind};
 use ollin_protocol::signature::Signature;
@@ -9,6 +11,9 @@ use super::http::Caller;
 use super::typed_data::{Domains, TypedDataError, TypedMessage};
 use crate::client_kind::ClientKind;
 use crate::signing_service::{MessageToSign, SelectedRollup, SignRequestError, SigningService};
+
+/// The time for which a vote for an unknown contract waits for L1, where governance may just have replaced the contract.
+const VOTE_CONTRACTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Signs a bare hash on the cluster's first rollup. Such a hash is a duty only in 4.x, where a cluster has no other rollup
 /// (safety rule R32).
@@ -29,8 +34,12 @@ pub(super) async fn sign_typed_data(
     text: &str,
 ) -> Result<Signature, SignerCallError> {
     let TypedMessage { rollup, message } = match read(service, text) {
-        Err(SignerCallError::TypedData(TypedDataError::Rollup(_) | TypedDataError::VoteContract(_))) => {
+        Err(SignerCallError::TypedData(error @ (TypedDataError::Rollup(_) | TypedDataError::VoteContract(_)))) => {
             service.catch_up_on_rollups().await.map_err(SignRequestError::from)?;
+            if matches!(error, TypedDataError::VoteContract(_)) {
+                // After a timeout, the contracts that are known by then decide.
+                let _ = tokio::time::timeout(VOTE_CONTRACTS_TIMEOUT, service.parts.rollups.refresh_vote_contracts()).await;
+            }
             read(service, text)?
         }
         typed => typed?,
@@ -49,7 +58,7 @@ fn read(service: &SigningService, text: &str) -> Result<TypedMessage, SignerCall
         family: service.log.require_family().map_err(SignRequestError::from)?,
         chain_id: service.chain().map_err(SignRequestError::from)?.id,
         rollups: &service.rollup_addresses(),
-        vote_contracts: &service.parts.vote_contracts,
+        vote_contracts: &|address| service.parts.rollups.get(address).map(|rollup| rollup.votes).unwrap_or_default(),
     };
     Ok(domains.read(text)?)
 }
