@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use alloy_primitives::B256;
-use ollin_l1::{L1, L1Error, PastEpoch};
+use ollin_l1::{EpochCommittee, L1, L1Error};
 use ollin_mempool::PoolError;
 use ollin_protocol::units::Epoch;
 use tokio::sync::Mutex;
@@ -20,7 +20,7 @@ const L1_FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The committee data of each epoch. The value is `None` for an epoch in which the rollup's escape hatch was open, so that the
 /// committee had no duties.
-pub(crate) type CommitteesByEpoch = BTreeMap<Epoch, Option<PastEpoch>>;
+pub(crate) type CommitteesByEpoch = BTreeMap<Epoch, Option<EpochCommittee>>;
 
 /// A cache of recent committees. It stays locked during a fetch from L1, so that concurrent clients cause only one fetch.
 #[derive(Debug, Default)]

@@ -20,17 +20,21 @@ pub struct Proposable {
     pub checkpoint: CheckpointNumber,
 }
 
-/// The committee and the random seed of an epoch that has already begun. The proposer of each of its slots can be computed from
-/// them.
+/// The committee and the random seed of an epoch. The proposer of each of its slots can be computed from them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PastEpoch {
-    epoch: Epoch,
+pub struct EpochCommittee {
+    pub epoch: Epoch,
     /// The committee's members in order, or an empty list if the epoch had no committee.
     pub committee: Vec<Address>,
-    seed: U256,
+    pub(crate) seed: U256,
 }
 
-impl PastEpoch {
+impl EpochCommittee {
+    /// Returns the value for an epoch in which nobody has a duty.
+    pub const fn empty(epoch: Epoch) -> Self {
+        Self { epoch, committee: Vec::new(), seed: U256::ZERO }
+    }
+
     /// Returns the proposer of a slot in this epoch, or `None` if there was no committee.
     ///
     /// Source: npm @aztec/l1-artifacts 4.1.2, `ValidatorSelectionLib.computeProposerIndex`.
@@ -83,13 +87,13 @@ impl L1 {
     ///
     /// # Errors
     /// The same as for [`Self::committee`].
-    pub async fn past_epoch(&self, epoch: Epoch) -> Result<PastEpoch, L1Error> {
+    pub async fn past_epoch(&self, epoch: Epoch) -> Result<EpochCommittee, L1Error> {
         let call = IRollup::getEpochCommitteeCall { epoch: U256::from(epoch.get()) };
         let committee = allow_missing_committee(self.call_rollup("Rollup.getEpochCommittee", call).await)?.unwrap_or_default();
         let schedule = self.schedule();
         let call = IRollup::getSampleSeedAtCall { ts: U256::from(schedule.slot_start(schedule.epoch_start(epoch))) };
         let seed = self.call_rollup("Rollup.getSampleSeedAt", call).await?;
-        Ok(PastEpoch { epoch, committee, seed })
+        Ok(EpochCommittee { epoch, committee, seed })
     }
 
     /// Checks whether `who` may propose on top of the archive root `archive` at `timestamp`, and returns the slot and checkpoint
@@ -171,10 +175,10 @@ mod tests {
             (463_432, 14_829_829, "0x7f6c936bcbbb7434e02b9031ef9b70981710a9b0593668c3ab7600170a78a862", 48, 13),
         ] {
             let committee = (0..size).map(Address::repeat_byte).collect();
-            let past = PastEpoch { epoch: Epoch::new(epoch), committee, seed: seed.parse().unwrap() };
+            let past = EpochCommittee { epoch: Epoch::new(epoch), committee, seed: seed.parse().unwrap() };
             assert_eq!(past.proposer(Slot::new(slot)), Some(Address::repeat_byte(index)), "{epoch}");
         }
-        let nobody = PastEpoch { epoch: Epoch::new(1), committee: vec![], seed: U256::ZERO };
+        let nobody = EpochCommittee { epoch: Epoch::new(1), committee: vec![], seed: U256::ZERO };
         assert_eq!(nobody.proposer(Slot::new(32)), None);
     }
 }

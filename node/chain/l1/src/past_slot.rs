@@ -1,30 +1,14 @@
 //! Queries about a past slot that work with a rollup of any release.
 
 use alloy::eips::BlockId;
-use alloy::primitives::{Address, U256};
 use ollin_protocol::units::Slot;
 
 use crate::block::L1Block;
-use crate::committee::allow_missing_committee;
 use crate::contract::IRollup;
 use crate::error::L1Error;
 use crate::rollup_basics::RollupBasics;
 
 impl RollupBasics {
-    /// Returns the slot's proposer and committee. If the slot had no committee, the result is `None` and an empty list.
-    ///
-    /// # Errors
-    /// [`L1Error`] if L1 cannot be read.
-    pub async fn proposer_and_committee(&self, slot: Slot) -> Result<(Option<Address>, Vec<Address>), L1Error> {
-        let (rollup, ts) = (self.rollup().address, U256::from(self.schedule().slot_start(slot)));
-        let turn = futures::try_join!(
-            self.reader.call("Rollup.getProposerAt", rollup, IRollup::getProposerAtCall { ts }),
-            self.reader.call("Rollup.getCommitteeAt", rollup, IRollup::getCommitteeAtCall { ts }),
-        );
-        let (proposer, committee) = allow_missing_committee(turn)?.unwrap_or_default();
-        Ok((Some(proposer).filter(|proposer| !proposer.is_zero()), committee))
-    }
-
     /// Checks whether a checkpoint was proposed during `slot`. The slot must have ended by the L1 block `head`. The check takes a
     /// dozen L1 requests or more.
     ///

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use alloy::primitives::Address;
 use futures::{StreamExt, TryStreamExt, stream};
 use ollin_doppelganger::{AttestationValidity, Checkpoint};
-use ollin_l1::{L1, L1Error, L1Head, LogCheck, PastEpoch};
+use ollin_l1::{EpochCommittee, L1, L1Error, L1Head, LogCheck};
 use ollin_protocol::attestations::CommitteeEntry;
 use ollin_protocol::units::{Epoch, Slot};
 use serde::Serialize;
@@ -78,7 +78,7 @@ impl Performance {
         Ok(performance)
     }
 
-    fn count_slot(&mut self, epoch: &PastEpoch, slot: Slot, checkpoint: Option<&Checkpoint>) {
+    fn count_slot(&mut self, epoch: &EpochCommittee, slot: Slot, checkpoint: Option<&Checkpoint>) {
         let Some(proposer) = epoch.proposer(slot) else { return };
         let verified = checkpoint.map(|checkpoint| (checkpoint.payer, checkpoint.verify(&epoch.committee)));
         let accepted = verified.filter(|(_, verification)| !matches!(verification, AttestationValidity::Invalid));

@@ -16,7 +16,8 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use ollin_l1::RollupBasics;
+use ollin_l1::{CheckpointProposed, RollupBasics};
+use ollin_protocol::units::Slot;
 use ollin_schema::view::{SearchProgress, StatusWarning, WarningCode};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -53,6 +54,8 @@ struct SearchedRollup {
 
 struct RecordState {
     record: SignerRecord,
+    /// The proposals that the latest complete update has found in the pending chain. The record also keeps removed ones.
+    in_chain: Vec<CheckpointProposed>,
     /// False if the rollup's release lacks the functions that the search needs.
     is_searchable: bool,
     /// The number of requests for which the record was brought up to date, or for which that has proved impossible.
@@ -107,6 +110,26 @@ impl SignerSearch {
         self.started(rollup).state.borrow().record.recent_use(keys, RECENT_SLOTS, now)
     }
 
+    /// Checks whether the chain has gained a checkpoint in a slot that has ended, without any request to L1. Returns `None` if the
+    /// record does not cover the slot, or if the slot's checkpoint may have been removed again.
+    pub async fn has_checkpoint_in(&self, address: Address, slot: Slot) -> Option<bool> {
+        let rollup = self.find(address)?;
+        let schedule = rollup.l1.schedule();
+        let mut states = rollup.state.subscribe();
+        // The update for the slot's end may be under way.
+        let updated = states.wait_for(|state| schedule.slot_at(state.record.covered().end) != Some(slot));
+        let state = timeout(Duration::from_secs(schedule.ethereum_slot_duration), updated).await.ok()?.ok()?;
+        let covered = state.record.covered();
+        if covered.start > schedule.slot_start(slot) || covered.end < schedule.slot_end(slot) {
+            return None;
+        }
+        let mut proposed = state.record.checkpoints().filter(|checkpoint| checkpoint.slot == slot).peekable();
+        if proposed.peek().is_none() {
+            return Some(false);
+        }
+        proposed.any(|checkpoint| state.in_chain.contains(&checkpoint.event)).then_some(true)
+    }
+
     /// Returns the checkpoints that a rollup's record has gained since its addition number `after`, in the order of their addition.
     pub(crate) fn added_after(&self, rollup: &RollupBasics, after: u64) -> Vec<RecordedCheckpoint> {
         let rollup = self.started(rollup);
@@ -157,7 +180,13 @@ impl SignerSearch {
 
 impl SearchedRollup {
     fn new(l1: RollupBasics) -> Self {
-        let state = RecordState { record: SignerRecord::new(l1.schedule()), is_searchable: true, answered: 0, progress: None };
+        let state = RecordState {
+            record: SignerRecord::new(l1.schedule()),
+            in_chain: Vec::new(),
+            is_searchable: true,
+            answered: 0,
+            progress: None,
+        };
         Self {
             l1,
             started_at: ollin_clock::now().as_secs(),

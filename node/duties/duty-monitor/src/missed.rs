@@ -28,10 +28,10 @@ use ollin_archiver::{ArchiverView, SlotLookup};
 use ollin_clock::{current_slot, slot_to_build};
 use ollin_consensus::{Duty, DutyKind, RollupLog, SetupPhase, SigningLog};
 use ollin_drop_in::PortActivity;
-use ollin_l1::{L1, L1Error};
+use ollin_l1::{EpochCommittee, L1, L1Block, L1Error, RetryBackoff};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::schedule::Schedule;
-use ollin_protocol::units::Slot;
+use ollin_protocol::units::{Epoch, Slot};
 use ollin_publisher::PublishReport;
 use ollin_schema::view::{FitnessName, LeadershipSection, MissReason, MissedDuties, MissedDuty};
 use ollin_sequencer::SlotReport;
@@ -107,6 +107,11 @@ struct MissedDutyRecorder {
     /// the warning.
     started_in: Option<Slot>,
     reviews: ReviewSender,
+    /// The committee of the last slot that was checked for the duties of official nodes.
+    committee: Option<EpochCommittee>,
+    /// The last epoch whose escape hatch was read, and whether it was open.
+    escape_hatch: Option<(Epoch, bool)>,
+    backoff: RetryBackoff,
 }
 
 impl MissedDutyRecorder {
@@ -124,6 +129,7 @@ impl MissedDutyRecorder {
         let (to_publisher, publisher) = mpsc::channel(REPORT_QUEUE_CAPACITY);
         let started_in = slot_to_build(&sources.chain.rollup.schedule());
         let recorder = Self {
+            backoff: RetryBackoff::new(&sources.chain.rollup.schedule()),
             sources,
             rollup,
             file: book,
@@ -137,6 +143,8 @@ impl MissedDutyRecorder {
             next,
             started_in,
             reviews,
+            committee: None,
+            escape_hatch: None,
         };
         let reporters = MissReporters { sequencer: to_sequencer, validator: to_validator, publisher: to_publisher };
         recorder.publish();
@@ -156,7 +164,8 @@ impl MissedDutyRecorder {
                     let archiver = self.sources.chain.archiver.as_ref().map(|archiver| archiver.view().borrow().clone());
                     self.observe(archiver.as_deref());
                     self.record_reorged()?;
-                    if let Err(error) = self.evaluate_next(archiver.as_deref()).await? {
+                    if self.backoff.is_over() && let Err(error) = self.evaluate_next(archiver.as_deref()).await? {
+                        self.backoff.record_failure();
                         tracing::debug!(%error, "cannot check a slot for missed duties yet, will retry");
                     }
                 }
@@ -203,21 +212,23 @@ impl MissedDutyRecorder {
     /// with the rest of its epoch.
     async fn evaluate_next(&mut self, archiver: Option<&ArchiverView>) -> anyhow::Result<Result<(), L1Error>> {
         let (Some(next), schedule) = (self.next, self.sources.chain.rollup.schedule()) else { return Ok(Ok(())) };
+        let Some(head) = self.sources.chain.head.latest() else { return Ok(Ok(())) };
         let Some(current) = current_slot(&schedule) else { return Ok(Ok(())) };
         let alone_from = current.saturating_sub(RECENT_SLOTS);
         let last = stretch_end(&schedule, next, alone_from);
         let settled = schedule.slot_end(last).saturating_add(SETTLING_L1_SLOTS * schedule.ethereum_slot_duration);
         let read_to = match archiver {
             Some(archiver) => archiver.synced_at.filter(|_| archiver.fault.is_none()).map(|head| head.timestamp),
-            None => self.sources.chain.head.latest().map(|head| head.timestamp),
+            None => Some(head.timestamp),
         };
         if ollin_clock::now().as_secs() < settled || read_to < Some(schedule.slot_end(last)) || !self.knows_official_duties() {
             return Ok(Ok(()));
         }
-        let missed = match self.evaluate_range(next..=last, alone_from).await {
+        let missed = match self.evaluate_range(next..=last, alone_from, head).await {
             Ok(missed) => missed,
             Err(error) => return Ok(Err(error)),
         };
+        self.backoff.reset();
         self.record(next..=last, missed)?;
         // Nodes of versions 5 and 6 have built the next slot during the last one.
         self.seen.forget(last.saturating_sub(1));
@@ -235,12 +246,17 @@ impl MissedDutyRecorder {
 
     /// Returns the duties missed in `slots`. `alone_from` is the first slot that is recent enough to be checked on its own, so
     /// `slots` is either one such slot or a range of older slots.
-    async fn evaluate_range(&mut self, slots: RangeInclusive<Slot>, alone_from: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+    async fn evaluate_range(
+        &mut self,
+        slots: RangeInclusive<Slot>,
+        alone_from: Slot,
+        head: L1Block,
+    ) -> Result<Vec<MissedDuty>, L1Error> {
         let (first, family, chain) = (*slots.start(), self.sources.log.drop_in().family(), self.sources.chain.clone());
         let watermark = self.rollup.view().and_then(|rollup| rollup.watermark);
         let (mut official, mut last_facts) = (Vec::new(), None);
         for slot in (first.get()..=slots.end().get()).map(Slot::new).filter(|slot| family.is_some() && watermark < Some(*slot)) {
-            let (facts, missed) = self.evaluate_drop_in(slot).await?;
+            let (facts, missed) = self.evaluate_drop_in(slot, head).await?;
             official.extend(missed);
             last_facts = Some(facts);
         }
@@ -262,7 +278,7 @@ impl MissedDutyRecorder {
     }
 
     /// Submits a recent slot to the count of duties missed in a row.
-    async fn review_slot(&self, facts: &FinishedSlot, missed: &[MissedDuty]) {
+    async fn review_slot(&mut self, facts: &FinishedSlot, missed: &[MissedDuty]) {
         let nodes = self.sources.official_nodes.as_ref().map(|activity| activity.snapshot().nodes).unwrap_or_default();
         let hears_official_node = nodes.iter().any(|node| node.ago < OFFICIAL_NODE_TIMEOUT);
         let mut review =
@@ -292,10 +308,14 @@ impl MissedDutyRecorder {
 
     /// Checks whether the rollup's escape hatch is open in `slot`, in which case the committee owes nothing. The hatch counts as
     /// closed if L1 cannot tell.
-    async fn is_hatch_open(&self, slot: Slot) -> bool {
+    async fn is_hatch_open(&mut self, slot: Slot) -> bool {
         let ChainHandles { rollup, head, .. } = &self.sources.chain;
         let Some(head) = head.latest() else { return false };
-        rollup.escape_hatch_open(head.hash, rollup.schedule().epoch_of(slot)).await.unwrap_or(false)
+        let epoch = rollup.schedule().epoch_of(slot);
+        if self.escape_hatch.is_none_or(|(known, _)| known != epoch) {
+            self.escape_hatch = rollup.escape_hatch_open(head.hash, epoch).await.ok().map(|is_open| (epoch, is_open));
+        }
+        self.escape_hatch == Some((epoch, true))
     }
 
     /// Collects the facts of a recent slot. If its checkpoint is ours and on L1, the slot is watched for reorgs from now on.

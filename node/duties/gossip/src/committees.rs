@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use ollin_clock::slot_to_build;
-use ollin_l1::{L1, L1Error, L1Head, PastEpoch};
+use ollin_l1::{EpochCommittee, L1, L1Error, L1Head};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{Epoch, Slot};
 use tokio::sync::watch;
@@ -32,7 +32,7 @@ pub struct SlotCommittee {
 pub(crate) struct NearbyCommittees(watch::Sender<BTreeMap<Epoch, CachedEpoch>>);
 
 struct CachedEpoch {
-    duties: PastEpoch,
+    duties: EpochCommittee,
     committee: Arc<[Address]>,
     is_hatch_open: bool,
     /// The hash of the L1 head at the time of the fetch, if the epoch had not yet begun on L1. Such a result is provisional and

@@ -162,6 +162,7 @@ impl RecordFollower {
 
         let tip = l1.pending_tip(head.hash).await?;
         let changes = self.read_changes(&l1, since, (head, tip)).await?;
+        let in_chain = proposals_after_last_removal(&changes.events);
         self.read_signers(&l1, self.unread(changes.events, requested.count)).await?;
         if changes.is_partial {
             self.unexplained = self.unexplained.saturating_add(1);
@@ -169,7 +170,10 @@ impl RecordFollower {
         }
         self.unexplained = 0;
         self.remember((head, tip));
-        self.rollup.state.send_modify(|state| state.record.cover(since..head.timestamp.max(since.saturating_add(1))));
+        self.rollup.state.send_modify(|state| {
+            state.record.cover(since..head.timestamp.max(since.saturating_add(1)));
+            state.in_chain = in_chain;
+        });
         let is_outdated = self.search.now().is_some_and(|now| lag(&schedule, head.timestamp, now).is_some());
         Ok(if is_outdated { UpdateOutcome::Outdated } else { UpdateOutcome::Complete })
     }
@@ -285,4 +289,12 @@ impl RecordFollower {
             self.known_tips.pop_front();
         }
     }
+}
+
+fn proposals_after_last_removal(changes: &[TipChange]) -> Vec<CheckpointProposed> {
+    changes
+        .iter()
+        .rev()
+        .map_while(|change| if let TipChange::Proposed(event) = change { Some(event.clone()) } else { None })
+        .collect()
 }

@@ -215,6 +215,20 @@ async fn a_checkpoint_that_a_deep_reorg_has_inserted_is_found() {
     assert_eq!(fixture.verdicts(RECENT_SLOTS).await, [KeyUse::AtWork, KeyUse::Idle]);
 }
 
+#[tokio::test]
+async fn the_record_tells_whether_a_slot_had_a_checkpoint_unless_that_was_removed_or_is_not_covered() {
+    let events = [(9, ProposedByStranger), (9, Invalidated), (7, ProposedByStranger), (1, ProposedByStranger)];
+    let fixture = SearchFixture::start([chain(&events)]).await;
+    let current = *fixture.current_block.borrow() / BLOCKS_PER_SLOT;
+    let had = |age: u64| fixture.search.has_checkpoint_in(fixture.rollup.rollup().address, Slot::new(current - age));
+    fixture.verdicts(RECENT_SLOTS).await;
+    assert_eq!(futures::future::join_all([500, 9, 8, 7, 1].map(had)).await, [None, None, Some(false), Some(true), Some(true)]);
+    fixture.change(|chain| chain.events.truncate(3));
+    fixture.advance(&[&[]]);
+    fixture.verdicts(RECENT_SLOTS).await;
+    assert_eq!(had(1).await, None, "a reorg has removed the checkpoint");
+}
+
 fn reverted() -> Value {
     json!({"error": {"code": 3, "message": "execution reverted", "data": "0x"}})
 }

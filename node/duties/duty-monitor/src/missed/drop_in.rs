@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use ollin_consensus::DutyKind;
-use ollin_l1::{L1Block, L1Error};
+use ollin_l1::{EpochCommittee, L1Block, L1Error};
 use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{DutyName, MissedDuty};
@@ -14,19 +14,17 @@ use super::official::{self, ClaimedCheckpoint, LossCause};
 use super::{ChainHandles, MissedDutyRecorder};
 
 impl MissedDutyRecorder {
-    pub(super) async fn evaluate_drop_in(&self, slot: Slot) -> Result<(FinishedSlot, Vec<MissedDuty>), L1Error> {
-        let ChainHandles { rollup: basics, head, .. } = &self.sources.chain;
-        let (proposer, committee) = match basics.proposer_and_committee(slot).await {
-            Err(error) if error.is_revert_or_missing_contract() => {
-                tracing::warn!(%slot, %error, "cannot read the slot's proposer and committee from L1");
-                (None, Vec::new())
-            }
-            turn => turn?,
-        };
+    /// Evaluates a slot that has ended by the L1 block `head`.
+    pub(super) async fn evaluate_drop_in(
+        &mut self,
+        slot: Slot,
+        head: L1Block,
+    ) -> Result<(FinishedSlot, Vec<MissedDuty>), L1Error> {
+        let epoch = self.committee_of(slot, head).await?;
         let drop_in = self.rollup.drop_in();
         // Only the state of the cluster while the nodes were building can explain why they asked for nothing.
         let built_in = slot.saturating_sub(drop_in.family().map_or(0, Family::slots_ahead));
-        let facts = FinishedSlot { seen: self.seen.of(built_in), ..self.facts(slot, proposer, committee) };
+        let facts = FinishedSlot { seen: self.seen.of(built_in), ..self.facts(slot, epoch.proposer(slot), epoch.committee) };
         let builder = official::builder(&facts, |duty| drop_in.record(duty));
         let mut missed = official::unsigned(&facts, |duty| drop_in.record(duty));
         missed.extend(official::unproposed(&facts, builder.as_ref()));
@@ -37,7 +35,7 @@ impl MissedDutyRecorder {
         let checkpoint = official::claimed_checkpoint(&facts, builder.as_ref()).filter(|_| is_signed);
         // A slot without a checkpoint may have had nothing to attest. Query L1 for the checkpoint only if an attestation is
         // missing, or if the checkpoint is ours.
-        if let Some(head) = head.latest().filter(|_| !unattested.is_empty() || checkpoint.is_some()) {
+        if !unattested.is_empty() || checkpoint.is_some() {
             match (self.has_checkpoint(slot, &head).await?, checkpoint) {
                 (Some(true), _) => missed.extend(unattested),
                 (Some(false), Some(checkpoint)) => {
@@ -48,6 +46,22 @@ impl MissedDutyRecorder {
             }
         }
         Ok((facts, missed))
+    }
+
+    /// Returns the committee of a slot's epoch, which is read from L1 once.
+    async fn committee_of(&mut self, slot: Slot, head: L1Block) -> Result<EpochCommittee, L1Error> {
+        let rollup = &self.sources.chain.rollup;
+        let epoch = rollup.schedule().epoch_of(slot);
+        if let Some(known) = self.committee.as_ref().filter(|known| known.epoch == epoch) {
+            return Ok(known.clone());
+        }
+        match rollup.epoch_committee(head.hash, epoch).await {
+            Err(error) if error.is_revert_or_missing_contract() => {
+                tracing::warn!(%slot, %error, "cannot read the slot's proposer and committee from L1");
+                Ok(EpochCommittee::empty(epoch))
+            }
+            found => Ok(self.committee.insert(found?).clone()),
+        }
     }
 
     /// Returns the known cause for which the checkpoint of `slot` is not on L1. Our own refusal comes first, because the operator
@@ -87,7 +101,11 @@ impl MissedDutyRecorder {
 
     /// Checks whether L1 has gained a checkpoint in `slot`. Returns `None` if the endpoints respond but cannot tell.
     async fn has_checkpoint(&self, slot: Slot, head: &L1Block) -> Result<Option<bool>, L1Error> {
-        match self.sources.chain.rollup.has_checkpoint_in(slot, head).await {
+        let ChainHandles { rollup, signers, .. } = &self.sources.chain;
+        if let Some(recorded) = signers.has_checkpoint_in(rollup.rollup().address, slot).await {
+            return Ok(Some(recorded));
+        }
+        match rollup.has_checkpoint_in(slot, head).await {
             Ok(has_checkpoint) => Ok(Some(has_checkpoint)),
             Err(error @ L1Error::Unreachable(_)) => Err(error),
             Err(error) => {
