@@ -71,6 +71,9 @@ pub enum L1Error {
         /// The age of L1's newest block in hours, by this machine's clock.
         age_hours: u64,
     },
+    /// No recent block has arrived, so what L1 shows may be outdated.
+    #[error("the newest L1 block is {slots} slots old: repair an endpoint of ETHEREUM_HOSTS, or add one")]
+    Stalled { slots: u64 },
     /// No endpoint is configured, or the HTTP client cannot be created.
     #[error("cannot create the L1 client: {reason}")]
     Setup { reason: String },
@@ -89,6 +92,7 @@ impl L1Error {
             | Self::OtherChain { .. }
             | Self::OtherRollup { .. }
             | Self::StillSyncing { .. }
+            | Self::Stalled { .. }
             | Self::Setup { .. } => None,
         }
     }

@@ -129,6 +129,7 @@ fn not_a_registry(registry: Address, error: L1Error) -> L1Error {
         | L1Error::OtherChain { .. }
         | L1Error::OtherRollup { .. }
         | L1Error::StillSyncing { .. }
+        | L1Error::Stalled { .. }
         | L1Error::Setup { .. } => error,
     }
 }

@@ -11,7 +11,7 @@ use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::tx::{PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
 
-use crate::block::L1Block;
+use crate::block::{L1Block, excessive_lag_slots};
 use crate::config::L1ClientConfig;
 use crate::contract::IRollup;
 use crate::endpoint::{EndpointHead, EndpointStatus, HeadTime};
@@ -194,6 +194,15 @@ impl RollupBasics {
 
     pub fn follower(&self) -> &HeadFollower {
         &self.follower
+    }
+
+    /// Returns the followed head, if it is recent enough to show the rollup's state at the Unix time `now`.
+    ///
+    /// # Errors
+    /// [`L1Error::Stalled`] if it is not, or another [`L1Error`] if L1 has never answered.
+    pub async fn recent_head(&self, now: u64) -> Result<L1Block, L1Error> {
+        let head = self.follower.head().await?;
+        excessive_lag_slots(&self.schedule, head.timestamp, now).map_or(Ok(head), |slots| Err(L1Error::Stalled { slots }))
     }
 
     /// Returns a timer for the rollup's slots after the present one.

@@ -13,7 +13,7 @@ use alloy::signers::SignerSync;
 use alloy::signers::local::PrivateKeySigner;
 use alloy::sol_types::{SolCall, SolValue};
 use ollin_dev_l1::{DevL1, Options, RollupProfile};
-use ollin_l1::{L1ClientConfig, RollupBasics, RoundStage, SlashingKind, SlashingWatch};
+use ollin_l1::{L1ClientConfig, L1Error, RollupBasics, RoundStage, SlashingKind, SlashingWatch};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::Slot;
 use ollin_protocol::vote::SlashLevel::{self, Large, Medium, Small};
@@ -149,9 +149,13 @@ impl Fixture {
         }
     }
 
+    async fn try_poll(&mut self) -> Result<SlashingKind, L1Error> {
+        self.watch.poll(self.l1.head().await?, &self.attesters).await
+    }
+
     /// Polls, and describes each named seat with its amount in whole tokens.
     async fn poll(&mut self) -> Vec<String> {
-        assert_eq!(self.watch.poll(&self.attesters).await.unwrap(), SlashingKind::Tally);
+        assert_eq!(self.try_poll().await.unwrap(), SlashingKind::Tally);
         let described =
             self.watch.named(&self.attesters).into_iter().map(|seat| match (seat.stage, seat.amount / Unit::ETHER.wei()) {
                 (RoundStage::Open { votes, .. }, tokens) => format!("{votes} for {tokens}"),
@@ -208,7 +212,7 @@ async fn votes_are_read_once_and_counted_for_each_seat_as_the_contract_does_unti
     chain.skip_rounds(1).await;
     assert_eq!(executable_from, chain.slot_start());
     chain.respond::<vetoedPayloadsCall>(json!({"error": {"code": -32000, "message": "header not found"}}));
-    assert!(chain.watch.poll(&chain.attesters).await.is_err());
+    assert!(chain.try_poll().await.is_err());
     assert_eq!(chain.watch.named(&chain.attesters).len(), 1, "an agreed round is shown although its veto cannot be read");
     chain.proxy.lock().responses.clear();
     chain.respond::<EXECUTION_DELAY_IN_ROUNDSCall>(returned(U256::from(2)));
@@ -270,24 +274,24 @@ async fn votes_end_with_a_reorg_a_missed_quorum_a_veto_an_expiry_or_an_open_esca
 async fn the_contracts_of_other_releases_are_read_or_reported_and_a_failed_poll_loses_nothing() {
     let mut chain = Fixture::start().await;
     chain.vote(&[[Small, NONE]]).await;
-    chain.watch.poll(&[Address::repeat_byte(9)].into()).await.unwrap();
+    chain.watch.poll(chain.l1.head().await.unwrap(), &[Address::repeat_byte(9)].into()).await.unwrap();
     assert_eq!(chain.votes_read(), 0, "the watched attester has no seat");
     assert_eq!(chain.poll().await, ["1 for 10"]);
     chain.vote(&[[Small, NONE]]).await;
     let lagging = json!({"error": {"code": -32000, "message": "header not found"}});
     for response in [lagging, returned(Bytes::from(vec![0xff; 3]))] {
         chain.respond::<getVotesCall>(response);
-        assert!(chain.watch.poll(&chain.attesters).await.is_err());
+        assert!(chain.try_poll().await.is_err());
         assert_eq!(chain.watch.named(&chain.attesters).len(), 1);
     }
     chain.respond::<getRoundCall>(returned((false, U256::MAX)));
-    assert!(chain.watch.poll(&chain.attesters).await.unwrap_err().to_string().contains("a round of 8 slots cannot have"));
+    assert!(chain.try_poll().await.unwrap_err().to_string().contains("a round of 8 slots cannot have"));
     chain.proxy.lock().responses.clear();
     assert_eq!(chain.poll().await, ["2 for 10"]);
 
     let kind = async |chain: &mut Fixture| {
         chain.restart();
-        chain.watch.poll(&chain.attesters).await
+        chain.try_poll().await
     };
     chain.respond::<LIFETIME_IN_ROUNDSCall>(returned(U256::from(u64::MAX)));
     assert!(kind(&mut chain).await.unwrap_err().to_string().contains("are impossible"));
@@ -301,5 +305,5 @@ async fn the_contracts_of_other_releases_are_read_or_reported_and_a_failed_poll_
     chain.restart();
     assert_eq!(chain.poll().await, ["2 for 10"]);
     chain.skip_rounds(1).await;
-    assert_eq!(chain.watch.poll(&chain.attesters).await.unwrap(), SlashingKind::Absent);
+    assert_eq!(chain.try_poll().await.unwrap(), SlashingKind::Absent);
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
+use ollin_clock::HorizonUpdater;
 use ollin_consensus::SigningLog;
 use ollin_l1::{NamedSeat, RollupBasics, RoundStage, SlashingKind, SlashingWatch};
 use ollin_leader_policy::ChainHandles;
@@ -13,7 +14,7 @@ use tokio::sync::watch;
 
 /// The pause before each call to a contract. Catching up after a start therefore takes about five requests a second.
 const REQUEST_PAUSE: Duration = Duration::from_millis(200);
-/// The time for which a contract must be unreadable before the status warns. Until then, a poll is repeated after each L1 block.
+/// The time for which a contract must be unreadable before the status warns.
 const UNREADABLE_GRACE: Duration = Duration::from_secs(180);
 /// The maximum number of seats that the status lists for one rollup. No round has more.
 const MAX_TARGETS: usize = 512;
@@ -30,7 +31,7 @@ pub(crate) struct SlashingReport {
 /// Watches every rollup that the cluster serves, forever. Does nothing on a replica that does not read L1.
 pub(crate) async fn watch(chain: Option<ChainHandles>, log: SigningLog, reports: watch::Sender<SlashingReports>) {
     let Some(chain) = chain else { return std::future::pending().await };
-    match chain.rollups.for_each(|l1| watch_rollup(l1, &log, &reports)).await {}
+    match chain.rollups.for_each(|l1| watch_rollup(l1, &chain.horizon, &log, &reports)).await {}
 }
 
 /// Returns the seat that is nearest to being slashed, on any rollup.
@@ -40,14 +41,17 @@ pub(crate) fn most_endangered(sections: &[SlashingSection]) -> Option<&SlashingT
 }
 
 /// Polls once per slot, because a slot has at most one vote.
-async fn watch_rollup(l1: RollupBasics, log: &SigningLog, reports: &watch::Sender<SlashingReports>) {
-    let (rollup, schedule) = (l1.rollup().address, l1.schedule());
-    let (mut votes, mut failing_since) = (SlashingWatch::new(l1, REQUEST_PAUSE), None);
+async fn watch_rollup(l1: RollupBasics, clock: &HorizonUpdater, log: &SigningLog, reports: &watch::Sender<SlashingReports>) {
+    let rollup = l1.rollup().address;
+    let mut ticker = l1.slot_ticker();
+    let (mut votes, mut failing_since) = (SlashingWatch::new(l1.clone(), REQUEST_PAUSE), None);
     publish(reports, report(SlashingSection { rollup, ..SlashingSection::default() }, Duration::ZERO));
     loop {
         let known = log.attesters().into_iter();
         let attesters = known.filter(|(_, state)| state.released.is_none()).map(|(address, _)| address).collect();
-        let (state, error) = match votes.poll(&attesters).await {
+        let now = clock.advance().unwrap_or_else(ollin_clock::now).as_secs();
+        let polled = async { votes.poll(l1.recent_head(now).await?, &attesters).await }.await;
+        let (state, error) = match &polled {
             Ok(SlashingKind::Tally) => (SlashingState::Watching, None),
             Ok(SlashingKind::Absent) => (SlashingState::NoSlasher, None),
             Ok(SlashingKind::Other) => (SlashingState::Unsupported, None),
@@ -59,9 +63,7 @@ async fn watch_rollup(l1: RollupBasics, log: &SigningLog, reports: &watch::Sende
         let is_current = |seat: &NamedSeat| error.is_none() || !seat.is_over(ollin_clock::now().as_secs());
         let targets = votes.named(&attesters).into_iter().filter(is_current).map(target).collect();
         publish(reports, report(SlashingSection { rollup, state, error, targets, omitted: 0 }, failing_for.unwrap_or_default()));
-        let retries_soon = failing_for.is_some_and(|duration| duration < UNREADABLE_GRACE);
-        let pause_s = if retries_soon { schedule.ethereum_slot_duration } else { schedule.slot_duration };
-        tokio::time::sleep(Duration::from_secs(pause_s)).await;
+        ticker.after(&polled).await;
     }
 }
 

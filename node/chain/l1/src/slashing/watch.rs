@@ -57,12 +57,11 @@ impl SlashingWatch {
         Self { l1, pause, history: VecDeque::new() }
     }
 
-    /// Reads what has happened to `attesters` up to L1's newest block.
+    /// Reads what has happened to `attesters` up to the L1 block `head`.
     ///
     /// # Errors
     /// [`L1Error`] if L1 or a contract cannot be read. What has been read so far is kept.
-    pub async fn poll(&mut self, attesters: &BTreeSet<Address>) -> Result<SlashingKind, L1Error> {
-        let head = self.l1.head().await?;
+    pub async fn poll(&mut self, head: L1Block, attesters: &BTreeSet<Address>) -> Result<SlashingKind, L1Error> {
         let mut contracts = self.latest_in_chain(head).await?;
         let schedule = self.l1.schedule();
         let poll = Poll {
@@ -73,6 +72,7 @@ impl SlashingWatch {
             attesters,
         };
         let result = contracts.update(&poll, schedule.epoch_of(poll.slot)).await.map(|()| contracts.kind);
+        self.history.pop_back_if(|(block, _)| *block == head);
         self.history.push_back((head, contracts));
         if self.history.len() > KEPT_POLLS {
             self.history.pop_front();
@@ -89,15 +89,7 @@ impl SlashingWatch {
     /// Forgets the polls whose blocks do not lead to `head`, and returns the result of the latest one that remains.
     async fn latest_in_chain(&mut self, head: L1Block) -> Result<Contracts, L1Error> {
         while let Some((block, contracts)) = self.history.back() {
-            let is_in_chain = if block.number < head.number {
-                let found = self.l1.reader.block(BlockId::number(block.number.get())).await?;
-                let missing =
-                    || L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {}", block.number) };
-                found.ok_or_else(missing)? == *block
-            } else {
-                *block == head
-            };
-            if is_in_chain {
+            if self.l1.follower().leads_to(*block, head).await? {
                 return Ok(contracts.clone());
             }
             self.history.pop_back();
