@@ -121,9 +121,9 @@ fn a_committee_decoded_from_fuzzed_return_data_is_no_larger_than_its_encoding() 
 #[test]
 fn a_fuzzed_slashing_vote_is_refused_or_counts_at_most_once_for_each_seat() {
     Fuzz::new("slashing-vote").seeds([vec![0xe4; 4], vec![0xff; 128]]).max_input_bytes(256).run(|bytes| {
-        let mut round = OpenRound { seats: vec![Seat::new(Epoch::new(0), None); 16], counted: 0 };
-        assert_eq!(round.count(bytes).is_ok(), bytes.len() == 4);
-        assert!(round.seats.iter().all(|seat| seat.votes() <= round.counted));
+        let mut round = OpenRound::new(vec![Seat::new(Epoch::new(0), None); 16]);
+        assert_eq!(round.count(0, bytes).is_ok(), bytes.len() == 4);
+        assert!(round.seats.iter().all(|seat| seat.votes() <= u64::from(bytes.len() == 4)));
     });
 }
 

@@ -307,3 +307,17 @@ async fn the_contracts_of_other_releases_are_read_or_reported_and_a_failed_poll_
     chain.skip_rounds(1).await;
     assert_eq!(chain.try_poll().await.unwrap(), SlashingKind::Absent);
 }
+
+#[tokio::test]
+#[ignore = "needs the development L1"]
+async fn a_round_that_a_lagging_endpoint_has_shown_without_its_quorum_is_tallied_again() {
+    let mut chain = Fixture::start().await;
+    chain.vote(&[[Small, NONE]; 5]).await;
+    chain.skip_rounds(1).await;
+    chain.respond::<getRoundCall>(returned((false, U256::from(4))));
+    assert_eq!(chain.poll().await, [""; 0]);
+    chain.proxy.lock().responses.clear();
+    chain.slot += 1;
+    chain.dev.leap_to(chain.slot_start()).await.unwrap();
+    assert_eq!(chain.poll().await, ["agreed 10"]);
+}

@@ -3,6 +3,8 @@
 //! The contract counts each committee seat by itself. An attester with seats in several epochs can be slashed once for each seat,
 //! and the votes against different seats are never added up.
 
+use std::collections::BTreeMap;
+
 use alloy::primitives::Address;
 use alloy::sol_types::SolCall;
 use ollin_protocol::units::Epoch;
@@ -11,13 +13,19 @@ use ollin_protocol::vote::{SlashLevel, unpack_votes};
 use super::abi;
 use crate::error::L1Error;
 
+/// The number of polls in a row in which an empty vote is read. After that, the empty votes take turns.
+const PROMPT_READS: u32 = 3;
+
 /// The votes that have been read of an open round.
 #[derive(Clone, Debug)]
 pub(crate) struct OpenRound {
     /// The seats, in the order in which a vote lists them.
     pub(crate) seats: Vec<Seat>,
-    /// The number of votes that have been counted, which is also the index of the next one.
-    pub(crate) counted: u64,
+    /// The number of votes that have been read, which is also the index of the next one.
+    read: u64,
+    /// The indexes of the votes that named nobody, each with the number of times that it was read. The contract also gives that
+    /// answer for a vote that it does not have, and so does a load balancer's member that lags.
+    empty: BTreeMap<u64, u32>,
 }
 
 /// A place in one epoch's committee.
@@ -31,8 +39,19 @@ pub(crate) struct Seat {
 }
 
 impl OpenRound {
-    /// Adds the next vote, as `getVotes` returns it.
-    pub(crate) fn count(&mut self, vote: &[u8]) -> Result<(), L1Error> {
+    pub(crate) const fn new(seats: Vec<Seat>) -> Self {
+        Self { seats, read: 0, empty: BTreeMap::new() }
+    }
+
+    /// Returns the indexes of the votes that a poll should read, if the round has `count` votes.
+    pub(super) fn votes_to_read(&self, count: u64) -> Vec<u64> {
+        let (recent, older): (Vec<_>, Vec<_>) = self.empty.iter().partition(|(_, reads)| **reads < PROMPT_READS);
+        let again = recent.into_iter().chain(older.into_iter().min_by_key(|(_, reads)| **reads));
+        (self.read..count).chain(again.map(|(index, _)| *index)).collect()
+    }
+
+    /// Adds a vote from [`Self::votes_to_read`], as `getVotes` returns it.
+    pub(crate) fn count(&mut self, index: u64, vote: &[u8]) -> Result<(), L1Error> {
         if vote.len().checked_mul(4) != Some(self.seats.len()) {
             let reason = format!("a vote of {} bytes does not fit {} seats", vote.len(), self.seats.len());
             return Err(L1Error::Malformed { call: abi::getVotesCall::SIGNATURE, reason });
@@ -42,7 +61,11 @@ impl OpenRound {
                 *votes += u64::from(level >= least);
             }
         }
-        self.counted += 1;
+        self.read = self.read.max(index + 1);
+        let reads = self.empty.remove(&index).unwrap_or_default();
+        if vote.iter().all(|byte| *byte == 0) {
+            self.empty.insert(index, reads.saturating_add(1));
+        }
         Ok(())
     }
 }

@@ -20,6 +20,8 @@ pub(super) struct Rounds {
     pub(super) rules: SlashingRules,
     /// The open round once it has a vote, and the closed rounds that have been read.
     rounds: BTreeMap<u64, Round>,
+    /// The slot from which the round that has closed last is tallied again.
+    next_tally: Slot,
 }
 
 /// The inputs of one poll.
@@ -90,9 +92,16 @@ struct VetoCheck {
     is_vetoed: bool,
 }
 
+impl Round {
+    fn total_amount(&self) -> U256 {
+        let Self::Agreed(agreed) = self else { return U256::ZERO };
+        agreed.slashes.iter().fold(U256::ZERO, |total, (_, amount)| total.saturating_add(*amount))
+    }
+}
+
 impl Rounds {
     pub(super) const fn new(rules: SlashingRules) -> Self {
-        Self { rules, rounds: BTreeMap::new() }
+        Self { rules, rounds: BTreeMap::new(), next_tally: Slot::new(0) }
     }
 
     /// Reads what is new. After an error, the next call goes on where this one has stopped.
@@ -106,6 +115,9 @@ impl Rounds {
             if matches!(self.rounds.get(&round), None | Some(Round::Open(_))) {
                 let closed = self.read_closed(poll, round).await?;
                 self.rounds.insert(round, closed);
+                self.next_tally = poll.slot.saturating_add(1);
+            } else if round + 1 == current && poll.slot >= self.next_tally {
+                self.tally_again(poll, round).await?;
             }
         }
         for round in self.due_for_check(poll.attesters) {
@@ -153,13 +165,13 @@ impl Rounds {
         let count = poll.reader.vote_count(&self.rules, round).await?.unwrap_or_default();
         if count > 0 && !self.rounds.contains_key(&round) {
             let seats = self.read_seats(poll, round).await?;
-            self.rounds.insert(round, Round::Open(OpenRound { seats, counted: 0 }));
+            self.rounds.insert(round, Round::Open(OpenRound::new(seats)));
         }
         let Some(Round::Open(open)) = self.rounds.get_mut(&round) else { return Ok(()) };
         let has_watched_seat = open.seats.iter().filter_map(|seat| seat.member).any(|member| poll.attesters.contains(&member));
-        while has_watched_seat && open.counted < count {
-            let call = abi::getVotesCall { round: U256::from(round), index: U256::from(open.counted) };
-            open.count(&poll.reader.call(self.rules.contract, call).await?)?;
+        for index in open.votes_to_read(count).into_iter().filter(|_| has_watched_seat) {
+            let call = abi::getVotesCall { round: U256::from(round), index: U256::from(index) };
+            open.count(index, &poll.reader.call(self.rules.contract, call).await?)?;
         }
         Ok(())
     }
@@ -193,6 +205,16 @@ impl Rounds {
         }
         let slashes: Vec<_> = actions.iter().map(|action| (action.validator, action.slashAmount)).collect();
         Ok(if slashes.is_empty() { Round::Finished } else { Round::Agreed(AgreedRound { slashes, check: None }) })
+    }
+
+    /// Reads the round that has closed last once more, at doubling intervals. An endpoint that lagged may have lacked its last votes.
+    async fn tally_again(&mut self, poll: &Poll<'_>, round: u64) -> Result<(), L1Error> {
+        let closed = self.read_closed(poll, round).await?;
+        if let Some(known) = self.rounds.get_mut(&round).filter(|known| known.total_amount() < closed.total_amount()) {
+            *known = closed;
+        }
+        self.next_tally = poll.slot.saturating_add(poll.slot.get() % self.rules.round_size + 1);
+        Ok(())
     }
 
     /// Returns the agreed rounds against `attesters` that have never been checked, and the one whose check is oldest. Taking turns
