@@ -20,7 +20,7 @@ use crate::report::ReportSection;
 use crate::setting::BenchSettings;
 
 const KEYS: usize = 10;
-/// The time after its timestamp at which an endpoint of mainnet typically has a block. A replica polls for the block until then.
+/// The time after its timestamp at which an endpoint of mainnet typically has a block.
 const BLOCK_DELAY: Duration = Duration::from_millis(2_500);
 /// The number of slots that pass before the measurement. For eight slots, the replicas keep comparing the time by which the new
 /// cluster's floor was set (safety rule R36).
@@ -42,6 +42,8 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
 async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     let profile = if setting.smoke { RollupProfile::Failover } else { RollupProfile::Real };
     let mut world = World::start(profile, Prover::Off, &setting.path("idle")).await?;
+    // The publishing cluster has already started, so only the measured replicas take the path of versions 5 and 6.
+    world.site.imitate_later_release().await?;
     let (mut cluster, endpoints) = start_signing_cluster(&world).await?;
     let (contracts, mut companions) = (TypedDataContracts::read(world.l1_info()).await?, Vec::new());
     for node in ["node-1", "node-2"] {
@@ -53,7 +55,7 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     wait_for_end(&world, last_unmeasured).await;
     // Replicas exchange what they know of a node for ten minutes after its last statement.
     for companion in &companions {
-        SignerClient::new(companion.access.clone(), Family::V4, contracts)?.start().await?;
+        SignerClient::new(companion.access.clone(), Family::V5, contracts)?.start().await?;
     }
     let (leader, started, before) = (cluster.wait_until_serving().await?, Instant::now(), totals(&cluster, &endpoints)?);
     wait_for_end(&world, *slots.end()).await;
@@ -85,7 +87,7 @@ async fn start_signing_cluster(world: &World) -> Result<(TestCluster, Vec<L1Prox
         endpoints.push(endpoint);
     }
     cluster.start().await?;
-    cluster.create(Family::V4, &keys).await?;
+    cluster.create(Family::V5, &keys).await?;
     Ok((cluster, endpoints))
 }
 

@@ -61,6 +61,7 @@ impl Exchange<'_> {
 
     async fn receive(&self) -> Result<ResponsePacket, HttpError> {
         let Self { client, url, packet, .. } = *self;
+        packet.method_names().for_each(count_request);
         let response = client.post(url.clone()).json(packet).headers(packet.headers()).send().await?;
         let status = response.status();
         if is_endpoint_failure(status) {
@@ -99,6 +100,11 @@ impl Exchange<'_> {
     fn calls(&self, methods: &[&str]) -> bool {
         self.packet.method_names().any(|method| methods.contains(&method))
     }
+}
+
+/// Counts a request to an endpoint. Each retry counts, because providers bill it.
+pub(crate) fn count_request(method: &str) {
+    metrics::counter!("ollin_l1_requests_total", "method" => method.to_owned()).increment(1);
 }
 
 /// Checks whether a failure may be a random one, which the same request would not meet again.

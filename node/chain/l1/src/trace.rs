@@ -15,6 +15,7 @@ use url::Url;
 
 use crate::blob_source::SourceFailure;
 use crate::client::L1;
+use crate::exchange::count_request;
 use crate::http::{HttpError, status_error, with_timeout};
 
 /// The maximum length of a call's data, in hex digits. A contract would need 130 million gas for the memory of a longer call.
@@ -84,6 +85,7 @@ impl L1 {
             searches.push(async move {
                 let mut failures = Vec::new();
                 for (method, parameters) in trace_requests(transaction) {
+                    count_request(method);
                     let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters});
                     let reason = match with_timeout(url, TRACE_TIMEOUT, self.search_trace(url, request, selector, decode)).await {
                         Ok(Ok(found)) => return Ok(found),

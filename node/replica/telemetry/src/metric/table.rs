@@ -83,6 +83,7 @@ pub static REPLICA: &[MetricSpec] = &[
     gauge("ollin_disk_free_bytes", "The free space on the file system of `DATA_DIRECTORY`."),
     gauge("ollin_log_live_duties", "The number of duties that the signing log holds above its watermark."),
     LOG_LINES_DROPPED,
+    counter("ollin_l1_requests_total{method}", "Requests to L1 endpoints by JSON-RPC method, including retries."),
     counter("ollin_l1_endpoint_failures_total{endpoint}", "Failed requests to each L1 endpoint."),
     gauge("ollin_archiver_checkpoint", "The latest checkpoint that this replica has read from L1."),
     gauge("ollin_archiver_proven_checkpoint", "The latest proven checkpoint that this replica has read from L1."),
