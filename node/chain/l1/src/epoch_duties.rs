@@ -2,7 +2,7 @@
 
 use alloy::eips::BlockId;
 use alloy::primitives::{B256, U256};
-use ollin_protocol::units::Epoch;
+use ollin_protocol::units::Slot;
 
 use crate::committee::{EpochCommittee, allow_missing_committee};
 use crate::contract::IRollup;
@@ -10,14 +10,16 @@ use crate::error::L1Error;
 use crate::rollup_basics::RollupBasics;
 
 impl RollupBasics {
-    /// Reads an epoch's committee and seed as of the L1 block with hash `block`. They are final if the epoch has begun by then.
+    /// Reads the committee and the seed of a slot's epoch, as of the L1 block with hash `block`. They are final if the epoch has
+    /// begun by then.
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
-    pub async fn epoch_committee(&self, block: B256, epoch: Epoch) -> Result<EpochCommittee, L1Error> {
+    pub async fn epoch_committee(&self, block: B256, slot: Slot) -> Result<EpochCommittee, L1Error> {
         let rollup = self.rollup().address;
         let block = BlockId::hash(block);
-        let ts = self.epoch_timestamp(epoch);
+        let epoch = self.schedule().epoch_of(slot);
+        let ts = U256::from(self.schedule().slot_start(slot));
         let committee = self.reader.call_at("Rollup.getCommitteeAt", rollup, IRollup::getCommitteeAtCall { ts }, block).await;
         let committee = allow_missing_committee(committee)?.unwrap_or_default();
         if committee.is_empty() {
@@ -25,9 +27,5 @@ impl RollupBasics {
         }
         let seed = self.reader.call_at("Rollup.getSampleSeedAt", rollup, IRollup::getSampleSeedAtCall { ts }, block).await?;
         Ok(EpochCommittee { epoch, committee, seed })
-    }
-
-    fn epoch_timestamp(&self, epoch: Epoch) -> U256 {
-        U256::from(self.schedule().slot_start(self.schedule().epoch_start(epoch)))
     }
 }

@@ -55,7 +55,7 @@ impl MissedDutyRecorder {
         if let Some(known) = self.committee.as_ref().filter(|known| known.epoch == epoch) {
             return Ok(known.clone());
         }
-        match rollup.epoch_committee(head.hash, epoch).await {
+        match rollup.epoch_committee(head.hash, slot).await {
             Err(error) if error.is_revert_or_missing_contract() => {
                 tracing::warn!(%slot, %error, "cannot read the slot's proposer and committee from L1");
                 Ok(EpochCommittee::empty(epoch))
