@@ -1,11 +1,16 @@
 //! Reads the facts by which a replica judges the L1 transactions of official nodes.
 
-use alloy::primitives::Address;
+use alloy::eips::BlockId;
+use alloy::primitives::{Address, U256};
 use alloy::providers::Provider;
+use ollin_protocol::multicall::MULTICALL3;
 
+use crate::contract::IMulticall3::getEthBalanceCall;
 use crate::error::L1Error;
 use crate::reader::name_call_error;
 use crate::rollup_basics::RollupBasics;
+
+const MAX_SINGLE_READS: usize = 4;
 
 /// The number of transactions that an account has sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +31,19 @@ impl RollupBasics {
         let count = self.reader.provider().get_transaction_count(account).number(head.number.get()).await;
         let count = name_call_error("eth_getTransactionCount", count)?;
         Ok(TransactionCount { count, timestamp: head.timestamp })
+    }
+
+    /// Fetches the balance of each of `accounts`, in wei. A few accounts are read singly, which needs no Multicall3.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn balances(&self, accounts: &[Address]) -> Result<Vec<U256>, L1Error> {
+        if accounts.len() > MAX_SINGLE_READS {
+            let calls: Vec<_> = accounts.iter().map(|account| getEthBalanceCall { account: *account }).collect();
+            return self.reader.call_each(MULTICALL3, &calls, BlockId::latest()).await;
+        }
+        let reads = accounts.iter().map(|account| self.reader.provider().get_balance(*account).into_future());
+        name_call_error("eth_getBalance", futures::future::try_join_all(reads).await)
     }
 
     /// Fetches the base fee plus the endpoint's suggested tip, in wei per gas.

@@ -124,6 +124,7 @@ sol! {
     /// The Multicall3 contract, which makes several calls in one transaction.
     interface IMulticall3 {
         function aggregate3(Call3[] calls) external payable returns (CallResult[] memory returnData);
+        function getEthBalance(address account) external view returns (uint256);
     }
 }
 

@@ -23,6 +23,7 @@
 
 mod account;
 mod attestations;
+mod batch;
 pub mod blob_source;
 mod block;
 mod client;
@@ -95,4 +96,5 @@ pub use simulation::{SimulatedCalls, SimulatedPropose, SimulationError, Simulati
 pub use slashing::{NamedSeat, RoundOutcome, RoundStage, SlashingKind, SlashingRules, SlashingWatch};
 pub use spent_nonce::SpentNonce;
 pub use transaction::{L1Receipt, MarketFees, SendError};
+pub use validators::RollupStake;
 pub use vote::{VoteContracts, VoteCounted};

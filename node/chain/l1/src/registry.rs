@@ -68,8 +68,11 @@ async fn is_registered(reader: &ContractReader, config: &L1ClientConfig, rollup:
 }
 
 pub(crate) async fn canonical(reader: &ContractReader, registry: Address) -> Result<Address, L1Error> {
-    let answer = reader.call("Registry.getCanonicalRollup", registry, IRegistry::getCanonicalRollupCall {}).await;
-    answer.map_err(|error| not_a_registry(registry, error))
+    canonical_at(reader, registry, BlockId::latest()).await.map_err(|error| not_a_registry(registry, error))
+}
+
+pub(crate) async fn canonical_at(reader: &ContractReader, registry: Address, block: BlockId) -> Result<Address, L1Error> {
+    reader.call_at("Registry.getCanonicalRollup", registry, IRegistry::getCanonicalRollupCall {}, block).await
 }
 
 /// Returns the canonical rollup if the registry lists one of `earlier`. All calls read the same block. Otherwise a rollup that is
@@ -86,10 +89,7 @@ pub(crate) async fn canonical_after(
             reader.call_at("Registry.getRollup", registry, IRegistry::getRollupCall { version }, block).await
         };
         match listed.await {
-            Ok(listed) if listed == *rollup => {
-                let call = IRegistry::getCanonicalRollupCall {};
-                return reader.call_at("Registry.getCanonicalRollup", registry, call, block).await.map(Some);
-            }
+            Ok(listed) if listed == *rollup => return canonical_at(reader, registry, block).await.map(Some),
             Err(error) if !error.is_revert_or_missing_contract() => return Err(error),
             Ok(_) | Err(_) => {}
         }
