@@ -92,6 +92,7 @@ sol! {
         function getCommitteeAt(uint256 ts) external returns (address[] memory);
         function getProposerAt(uint256 ts) external returns (address);
         function getSampleSeedAt(uint256 ts) external view returns (uint256);
+        function checkpointRandao() external;
         function canProposeAtTime(uint256 ts, bytes32 archive, address who) external returns (uint256 slot, uint256 checkpointNumber);
         function getEscapeHatchForEpoch(uint256 epoch) external view returns (address);
     }

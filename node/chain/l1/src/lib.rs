@@ -41,6 +41,7 @@ mod error;
 mod escape_hatch;
 mod exchange;
 mod follower;
+mod forecast;
 #[cfg(test)]
 mod fuzz;
 mod governance;
@@ -81,6 +82,7 @@ pub use each_endpoint::EndpointResponse;
 pub use endpoint::{EndpointStatus, HeadTime};
 pub use error::L1Error;
 pub use follower::{HeadFollower, HeadUpdates, RetryBackoff, SlotTicker};
+pub use forecast::CommitteeForecast;
 pub use governance::GovernanceRules;
 pub use logged_transaction::L1Transaction;
 pub use logs::{FoundEvents, LogCheck};
