@@ -192,7 +192,7 @@ impl ReplicaRuntime {
         let chain = reached.map(|reached| self.engines().follow_l1(reached, keystore, outlets, p2p.as_ref())).transpose()?;
         let leading = self.spawn_leader_policy(chain.clone(), reports.clone());
         let activity = ports.as_ref().map(Ports::activity);
-        let (DutyFeeds { missed, streak, by_attester }, building) = match &chain {
+        let (DutyFeeds { missed, streak, by_attester, last_duties }, building) = match &chain {
             Some(chain) => self.engines().spawn_duty_tasks(chain, (&leading, activity.clone()), p2p.as_ref(), verifier)?,
             None => (DutyFeeds::empty(), None),
         };
@@ -227,6 +227,7 @@ impl ReplicaRuntime {
             cluster_file: config.cluster.directory.join("cluster.json"),
             certificates: ollin_status::read_certificate_dates(config),
             streak,
+            last_duties,
             reports,
             peering: gossip.clone().map(P2pStatusView),
             wants_p2p: p2p.is_some(),

@@ -99,7 +99,11 @@ impl HttpPorts {
         shutdown: &CancellationToken,
     ) -> mpsc::Receiver<AdminCommand> {
         let (send, commands) = mpsc::channel(4);
-        let render: Arc<dyn Fn() -> String + Send + Sync> = Arc::new(move || render_attester_metrics(&log, &by_attester));
+        let status = views.cluster.clone();
+        let render: Arc<dyn Fn() -> String + Send + Sync> = Arc::new(move || {
+            let next_duties = status.borrow().next_duties.clone().unwrap_or_default();
+            render_attester_metrics(&log, &by_attester, &next_duties)
+        });
         let attester_metrics = config.rpc.metrics_key.map(|key| AttesterMetrics { key, render: Arc::clone(&render) });
         let admin_views = AdminViews {
             views: views.clone(),

@@ -39,8 +39,9 @@ use crate::cli::AdminAccess;
 use crate::cli::duties::{
     AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListDutiesArgs, MissedArgs, SourceArgs, UnfreezeArgs, VerifyArgs,
 };
-use crate::http::{post_admin_request, with_search_progress};
+use crate::http::{fetch_status, post_admin_request, with_search_progress};
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
+use crate::status_text::render_next_duties;
 use official::{OfficialDutyTable, OfficialTableError};
 use postgres::{RollupChoice, TableTakeover};
 use source::DutySource;
@@ -54,6 +55,7 @@ pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
         DutiesCommand::Import(arguments) => exit(arguments.admin.json, import(arguments).await),
         DutiesCommand::Verify(arguments) => exit(arguments.json, verify_and_print(arguments).map_err(CliError::from)),
         DutiesCommand::Missed(arguments) => exit(arguments.source.admin.json, missed(arguments).await),
+        DutiesCommand::Next(arguments) => exit(arguments.admin.json, next(&arguments.admin).await),
     }
 }
 
@@ -76,6 +78,20 @@ async fn list(ListDutiesArgs { source, attester, slot, limit }: &ListDutiesArgs)
 
 async fn missed(MissedArgs { source }: &MissedArgs) -> Result<ExitCode, CliError> {
     print_response(&source.admin, &DutiesResponse::Missed(DutySource::open(source).await?.missed().await?))
+}
+
+async fn next(admin: &AdminAccess) -> Result<ExitCode, CliError> {
+    let status = fetch_status(&admin.admin_url, admin.api_key_file.as_deref()).await?;
+    let next = status.next_duties.context(
+        "the replica does not show its coming duties: ask its admin port, or its public port with the metrics key. Releases up to \
+         0.4.0 do not know them",
+    )?;
+    if admin.json {
+        outln!("{}", serde_json::to_string_pretty(&next).context("the answer as JSON")?);
+    } else {
+        out!("{}", render_next_duties(&next));
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn export(arguments: &ExportArgs) -> Result<ExitCode, CliError> {

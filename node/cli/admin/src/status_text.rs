@@ -1,6 +1,7 @@
 //! Formats a replica's status as the aligned text that `ollin status` prints.
 
-use std::fmt::Write;
+mod builder;
+mod duties;
 
 use ollin_schema::view::{
     AttestationTally, ClusterStatus, DutyName, DutyState, L2Tips, LeaderChange, LeadershipSection, MemberStatus,
@@ -10,6 +11,8 @@ use ollin_schema::view::{
 use ollin_stake::display::date;
 
 use crate::health::ClusterHealth;
+use builder::StatusTextBuilder;
+pub(crate) use duties::render_next_duties;
 
 const WEI_PER_ETHER: u128 = 1_000_000_000_000_000_000;
 /// The number of wei in a millionth of an ether, which is the smallest amount shown.
@@ -33,6 +36,7 @@ pub(crate) fn render(status: &ClusterStatus, health: &ClusterHealth, ink: Colour
     for reason in health.reasons() {
         text.line("", reason);
     }
+    duties::overview(&mut text, status);
     text.line("cluster", status.cluster_id.as_deref().unwrap_or("not created"));
     text.line("phase", or_dash(&status.phase));
     let (oldest, newest) = status.rules.supported;
@@ -331,56 +335,6 @@ fn or_dash(text: &str) -> &str {
 /// Formats wei as ether, truncated to six decimals.
 fn ether(wei: u128) -> String {
     format!("{}.{:06}", wei / WEI_PER_ETHER, wei % WEI_PER_ETHER / WEI_PER_MICROETHER)
-}
-
-/// A builder for the status text. It replaces control characters in values, because they come from the network and a hostile
-/// server could otherwise send escape sequences to the terminal.
-#[derive(Default)]
-struct StatusTextBuilder(String);
-
-impl StatusTextBuilder {
-    const LABEL_WIDTH: usize = 16;
-
-    /// Appends a labelled line, with the value in the ANSI colour `colour` if that is given. Control characters are not replaced,
-    /// because the value is a constant and does not come from the network.
-    fn heading(&mut self, label: &str, value: &'static str, colour: Option<u8>) {
-        let width = Self::LABEL_WIDTH;
-        let written = match colour {
-            Some(colour) => writeln!(self.0, "{label:<width$}\u{1b}[{colour}m{value}\u{1b}[0m"),
-            None => writeln!(self.0, "{label:<width$}{value}"),
-        };
-        written.expect("a String takes every write");
-    }
-
-    fn line(&mut self, label: &str, value: &str) {
-        let width = Self::LABEL_WIDTH;
-        writeln!(self.0, "{label:<width$}{}", printable(value)).expect("a String takes every write");
-    }
-
-    fn table(&mut self, title: &str, heads: &[&str], rows: &[Vec<String>]) {
-        if rows.is_empty() {
-            return;
-        }
-        let cell = |row: &Vec<String>, column: usize| row.get(column).map(|cell| printable(cell)).unwrap_or_default();
-        let widths: Vec<_> = (0..heads.len())
-            .map(|column| {
-                let cells = rows.iter().map(|row| cell(row, column).chars().count());
-                cells.chain([heads[column].chars().count()]).max().unwrap_or_default()
-            })
-            .collect();
-        let padded = |texts: Vec<String>| {
-            let cells: Vec<_> = texts.iter().zip(&widths).map(|(text, &width)| format!("{text:<width$}")).collect();
-            format!("  {}", cells.join("  ")).trim_end().to_owned()
-        };
-        let head = padded(heads.iter().map(|&head| head.to_owned()).collect());
-        let body = rows.iter().map(|row| padded((0..heads.len()).map(|column| cell(row, column)).collect()));
-        let lines: Vec<_> = [title.to_owned(), head].into_iter().chain(body).collect();
-        writeln!(self.0, "{}", lines.join("\n")).expect("a String takes every write");
-    }
-}
-
-fn printable(text: &str) -> String {
-    text.chars().map(|character| if character.is_control() { '\u{fffd}' } else { character }).collect()
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use ollin_l1::{CheckpointProposed, RollupBasics};
+use ollin_l1::{CheckpointProposed, L1Block, RollupBasics};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{SearchProgress, StatusWarning, WarningCode};
 use tokio::sync::watch;
@@ -128,6 +128,14 @@ impl SignerSearch {
             return Some(false);
         }
         proposed.any(|checkpoint| state.in_chain.contains(&checkpoint.event)).then_some(true)
+    }
+
+    /// Returns the slot of the newest recent checkpoint that the record has found in the chain up to the L1 block `head`.
+    pub fn last_checkpoint_slot(&self, address: Address, head: L1Block) -> Option<Slot> {
+        let rollup = self.find(address)?;
+        let state = rollup.state.borrow();
+        let event = state.in_chain.iter().find(|event| event.l1_block <= head.number)?;
+        state.record.checkpoints().find(|checkpoint| checkpoint.event == *event).map(|checkpoint| checkpoint.slot)
     }
 
     /// Returns the checkpoints that a rollup's record has gained since its addition number `after`, in the order of their addition.

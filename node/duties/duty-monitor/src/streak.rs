@@ -8,9 +8,11 @@ mod by_attester;
 mod tally;
 mod tracker;
 
+use std::collections::VecDeque;
+
 use alloy_primitives::Address;
 use ollin_protocol::units::{ReplicaId, Slot};
-use ollin_schema::view::{MissReason, StatusWarning, WarningCode};
+use ollin_schema::view::{MissReason, SlotDuties, StatusWarning, WarningCode};
 use tokio::sync::watch;
 
 use crate::missed::json_name;
@@ -46,6 +48,9 @@ const EXPLANATIONS: [(MissReason, &str); 16] = [
 /// A watch channel with the longest current [`MissStreak`] of any rollup, or `None` if no duty was missed since the last success or
 /// the start. Each rollup has its own count, so that the duties done on one cannot hide those missed on another.
 pub type StreakFeed = watch::Receiver<Option<MissStreak>>;
+
+/// A watch channel with the latest slots in which the cluster owed a duty, oldest first.
+pub type LastDutiesFeed = watch::Receiver<VecDeque<SlotDuties>>;
 
 /// The slots with a missed duty since the last slot in which all duties were done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

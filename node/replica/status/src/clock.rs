@@ -5,6 +5,11 @@ use ollin_leader_policy::ChainHandles;
 use ollin_schema::view::{StatusWarning, WarningCode};
 use ollin_text::comma_separated;
 
+/// Returns the verified time in Unix seconds, or the wall clock's while there is none.
+pub(crate) fn best_time(chain: &ChainHandles) -> u64 {
+    chain.horizon.advance().unwrap_or_else(ollin_clock::now).as_secs()
+}
+
 pub(crate) fn warnings(chain: &ChainHandles) -> Vec<StatusWarning> {
     let (reading, mut warnings) = (chain.horizon.read(), Vec::new());
     let mut warn = |code: WarningCode, message: String| warnings.push(StatusWarning { code, message });

@@ -15,6 +15,7 @@ mod failover;
 mod gauges;
 mod keys;
 mod members;
+mod next_duties;
 mod official;
 mod p2p;
 mod readiness;
@@ -35,7 +36,7 @@ use ollin_doctor::CertificateValidity;
 use ollin_doppelganger::OtherSigners;
 use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::list::duty_name;
-use ollin_duty_monitor::streak::StreakFeed;
+use ollin_duty_monitor::streak::{LastDutiesFeed, StreakFeed};
 use ollin_l1::L1Block;
 use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
@@ -95,6 +96,7 @@ pub struct StatusSources {
     pub cluster_file: PathBuf,
     pub certificates: Vec<CertificateValidity>,
     pub streak: StreakFeed,
+    pub last_duties: LastDutiesFeed,
     pub reports: HealthReports,
     /// The view of the p2p network. `None` unless this replica has joined the network.
     pub peering: Option<P2pStatusView>,
@@ -133,6 +135,7 @@ pub struct StatusFeed {
     listed: watch::Sender<Option<ClusterFile>>,
     committee_warning: watch::Sender<Option<StatusWarning>>,
     slashing: watch::Sender<slashing::SlashingReports>,
+    forecasts: watch::Sender<next_duties::Forecasts>,
 }
 
 impl StatusFeed {
@@ -162,6 +165,7 @@ impl StatusFeed {
             listed: watch::Sender::default(),
             committee_warning: watch::Sender::default(),
             slashing: watch::Sender::default(),
+            forecasts: watch::Sender::default(),
         };
         feed.gather();
         StartedStatusFeed { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view, gauges } }
@@ -174,12 +178,14 @@ impl StatusFeed {
         let StatusSources { chain, log, wants_p2p, .. } = &self.sources;
         let committee = committee::watch(chain.clone(), log.clone(), *wants_p2p, self.committee_warning.clone());
         let slashing = slashing::watch(chain.clone(), log.clone(), self.slashing.clone());
+        let forecasts = next_duties::watch(chain.clone(), self.forecasts.clone());
         // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
             () = listed => {}
             () = committee => {}
             () = slashing => {}
+            () = forecasts => {}
             () = self.gather_until(shutdown) => {}
         }
     }
@@ -274,6 +280,9 @@ impl StatusFeed {
     fn status(&self, view: &ClusterView, role: Role, archiver: Option<&ArchiverView>) -> ClusterStatus {
         let l1 = self.l1_section();
         let leads = view.leader == Some(view.replica);
+        let StatusSources { chain, log, .. } = &self.sources;
+        let next_duties =
+            chain.as_ref().map(|chain| next_duties::section(chain, log, &self.forecasts.borrow())).unwrap_or_default();
         ClusterStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: Some(view.cluster_id.clone()),
@@ -313,6 +322,8 @@ impl StatusFeed {
             search_progress: self.sources.chain.as_ref().map(|chain| chain.signers.progress()).unwrap_or_default(),
             votes: self.sources.votes.as_ref().map(Votes::status),
             slashing: self.slashing.borrow().values().map(|report| report.section.clone()).collect(),
+            next_duties: Some(next_duties),
+            last_duties: self.sources.last_duties.borrow().clone().into(),
             publishers: self.publishers(),
             released: self.released(),
             halted: view.halted.clone(),

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_clock::HorizonUpdater;
 use ollin_consensus::SigningLog;
 use ollin_l1::{NamedSeat, RollupBasics, RoundStage, SlashingKind, SlashingWatch};
 use ollin_leader_policy::ChainHandles;
@@ -31,7 +30,7 @@ pub(crate) struct SlashingReport {
 /// Watches every rollup that the cluster serves, forever. Does nothing on a replica that does not read L1.
 pub(crate) async fn watch(chain: Option<ChainHandles>, log: SigningLog, reports: watch::Sender<SlashingReports>) {
     let Some(chain) = chain else { return std::future::pending().await };
-    match chain.rollups.for_each(|l1| watch_rollup(l1, &chain.horizon, &log, &reports)).await {}
+    match chain.rollups.for_each(|l1| watch_rollup(l1, &chain, &log, &reports)).await {}
 }
 
 /// Returns the seat that is nearest to being slashed, on any rollup.
@@ -41,7 +40,7 @@ pub(crate) fn most_endangered(sections: &[SlashingSection]) -> Option<&SlashingT
 }
 
 /// Polls once per slot, because a slot has at most one vote.
-async fn watch_rollup(l1: RollupBasics, clock: &HorizonUpdater, log: &SigningLog, reports: &watch::Sender<SlashingReports>) {
+async fn watch_rollup(l1: RollupBasics, chain: &ChainHandles, log: &SigningLog, reports: &watch::Sender<SlashingReports>) {
     let rollup = l1.rollup().address;
     let mut ticker = l1.slot_ticker();
     let (mut votes, mut failing_since) = (SlashingWatch::new(l1.clone(), REQUEST_PAUSE), None);
@@ -49,7 +48,7 @@ async fn watch_rollup(l1: RollupBasics, clock: &HorizonUpdater, log: &SigningLog
     loop {
         let known = log.attesters().into_iter();
         let attesters = known.filter(|(_, state)| state.released.is_none()).map(|(address, _)| address).collect();
-        let now = clock.advance().unwrap_or_else(ollin_clock::now).as_secs();
+        let now = crate::clock::best_time(chain);
         let polled = async { votes.poll(l1.recent_head(now).await?, &attesters).await }.await;
         let (state, error) = match &polled {
             Ok(SlashingKind::Tally) => (SlashingState::Watching, None),

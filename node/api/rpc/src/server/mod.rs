@@ -92,6 +92,11 @@ async fn public(State(served): State<Arc<PortState<PublicViews>>>, request: Requ
                 response::text(StatusCode::NOT_FOUND, "Not Found: this port serves the route if OLLIN_METRICS_KEY_HASH is set")
             }
         },
+        Ok(HttpRoute::ClusterStatus)
+            if attester_metrics.as_ref().is_some_and(|metrics| metrics.key.admits_request(request.headers())) =>
+        {
+            response::uncached(response::json(StatusCode::OK, &views.cluster.borrow().for_monitoring()))
+        }
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &views.cluster.borrow().summary()),
         Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
         Ok(

@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_HEADERS,
-    ALLOW, CONTENT_TYPE, ORIGIN, VARY,
+    ALLOW, CACHE_CONTROL, CONTENT_TYPE, ORIGIN, VARY,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::Response;
@@ -94,6 +94,12 @@ pub(super) fn unauthorized() -> Response {
 /// the header.
 pub(super) fn without_cors(mut response: Response) -> Response {
     response.headers_mut().remove(ACCESS_CONTROL_ALLOW_ORIGIN);
+    response
+}
+
+/// Keeps a reverse proxy from giving a response that needed a key to other readers.
+pub(super) fn uncached(mut response: Response) -> Response {
+    set(&mut response, CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 

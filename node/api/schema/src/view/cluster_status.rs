@@ -9,6 +9,7 @@ use super::catch_up::CatchUpSection;
 use super::decimal;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
+use super::next_duties::{NextDuties, SlotDuties};
 use super::official_nodes::OfficialNodesSection;
 use super::rollup::{RollupSummary, SearchProgress};
 use super::slashing::SlashingSection;
@@ -79,6 +80,12 @@ pub struct ClusterStatus {
     /// The slashing votes against the cluster's attesters, for each rollup that it serves. Absent if the replica does not read L1.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slashing: Vec<SlashingSection>,
+    /// The coming duties. *Only with the admin key or the metrics key.*
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_duties: Option<NextDuties>,
+    /// The last [`RECENT_SLOTS`] slots with a duty since this replica started, oldest first.
+    #[serde(default)]
+    pub last_duties: Vec<SlotDuties>,
     /// The accounts that pay for L1 transactions, with their balances.
     pub publishers: Vec<PublisherBalance>,
     /// The last [`RECENT_SLOTS`] slots for which the cluster sent out signatures, oldest first.
@@ -115,7 +122,7 @@ impl ClusterStatus {
     /// Returns the status for the public port, with replica addresses, endpoint URLs, error texts and the attesters that slashing
     /// votes name removed.
     pub fn summary(&self) -> Self {
-        let mut summary = self.clone();
+        let mut summary = Self { next_duties: None, ..self.clone() };
         for member in &mut summary.members {
             member.address = None;
         }
@@ -140,6 +147,13 @@ impl ClusterStatus {
             }
         }
         summary
+    }
+
+    /// Returns the status for a reader with the metrics key, which adds the coming duties and the nodes' names to the summary.
+    pub fn for_monitoring(&self) -> Self {
+        let mut shown = Self { next_duties: self.next_duties.clone(), ..self.summary() };
+        shown.next_duties.iter_mut().flat_map(|next| &mut next.rollups).for_each(|rollup| rollup.error = None);
+        shown
     }
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod decimal;
 mod duties;
 mod l2_tips;
 mod leadership;
+mod next_duties;
 mod node_description;
 mod official_nodes;
 mod p2p;
@@ -30,6 +31,7 @@ pub use duties::{
 };
 pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
 pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};
+pub use next_duties::{ComingDuty, EpochDuties, NextDuties, RollupDuties, SlotDuties};
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
 pub use p2p::{AttestationTally, P2pSection};

@@ -20,6 +20,8 @@ pub enum DutiesCommand {
     Verify(VerifyArgs),
     /// Show the duties that this cluster's attesters missed, each with its reason
     Missed(MissedArgs),
+    /// Show the duties of the current and the next epoch on every rollup, and until when the cluster is known to have none
+    Next(NextDutiesArgs),
 }
 
 /// The subcommands of `ollin attester`.
@@ -149,6 +151,13 @@ pub struct VerifyArgs {
 pub struct MissedArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
+}
+
+/// The arguments of `ollin duties next`.
+#[derive(Debug, Args)]
+pub struct NextDutiesArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminAccess,
 }
 
 /// The arguments of `ollin attester add`.

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{MissReporters, MissedDutyRecorder, RecorderSources};
-use crate::streak::{AttesterCountsFeed, ReviewSender, StreakFeed, StreakTracker};
+use crate::streak::{AttesterCountsFeed, LastDutiesFeed, ReviewSender, StreakFeed, StreakTracker};
 
 /// A watch channel with the missed duties recorded so far, by the address of their rollup.
 pub type MissedFeed = watch::Receiver<BTreeMap<Address, Arc<MissedDuties>>>;
@@ -29,6 +29,7 @@ pub struct DutyFeeds {
     pub missed: MissedFeed,
     pub streak: StreakFeed,
     pub by_attester: AttesterCountsFeed,
+    pub last_duties: LastDutiesFeed,
 }
 
 /// The channels to which one rollup's recorder sends its results.
@@ -58,7 +59,7 @@ impl DutyMonitor {
         let (first, reporters) =
             MissedDutyRecorder::open(sources.clone(), sources.log.first_rollup(), data_directory, outputs.clone())?;
         let later = LaterRecorders { sources, outputs, data_directory: data_directory.to_owned() };
-        let feeds = DutyFeeds { missed, streak, by_attester: tracker.by_attester() };
+        let feeds = DutyFeeds { missed, streak, by_attester: tracker.by_attester(), last_duties: tracker.last_duties() };
         Ok((Self { first, later, tracker }, reporters, feeds))
     }
 
@@ -85,6 +86,7 @@ impl DutyFeeds {
             missed: watch::channel(BTreeMap::new()).1,
             streak: watch::channel(None).1,
             by_attester: watch::channel(BTreeMap::new()).1,
+            last_duties: watch::channel([].into()).1,
         }
     }
 }

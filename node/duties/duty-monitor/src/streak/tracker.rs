@@ -1,6 +1,6 @@
 //! The task that exchanges the tallies of finished slots with the other replicas, and keeps the count of slots missed in a row.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use alloy_primitives::Address;
@@ -8,11 +8,13 @@ use futures::future::{join, join_all};
 use ollin_consensus::{ServiceLink, SigningLog};
 use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_protocol::units::{ReplicaId, Slot};
-use ollin_schema::view::MissReason;
+use ollin_schema::view::{MissReason, RECENT_SLOTS, SlotDuties};
 use tokio::sync::{mpsc, watch};
 
 use super::tally::Opinions;
-use super::{AttesterCounts, AttesterCountsFeed, DutyCount, MissStreak, SecondOpinion, SlotReview, SlotTally, StreakFeed};
+use super::{
+    AttesterCounts, AttesterCountsFeed, DutyCount, LastDutiesFeed, MissStreak, SecondOpinion, SlotReview, SlotTally, StreakFeed,
+};
 
 /// The service by which a replica asks another for its tally of a slot. The request is a `Slot`. The response is an optional
 /// [`SlotTally`], which is `None` if the replica has not reviewed that slot.
@@ -39,6 +41,7 @@ pub(crate) struct StreakTracker {
     tallies: watch::Receiver<RecentTallies>,
     streak: watch::Sender<Option<MissStreak>>,
     by_attester: watch::Sender<BTreeMap<Address, AttesterCounts>>,
+    last_duties: watch::Sender<VecDeque<SlotDuties>>,
 }
 
 /// The handle with which one rollup's recorder of missed duties submits its reviews.
@@ -61,8 +64,16 @@ impl StreakTracker {
         let (send_reviews, reviews) = mpsc::channel(KEPT_SLOTS);
         let (send_tallies, tallies) = watch::channel(BTreeMap::new());
         let (streak, feed) = watch::channel(None);
-        let tracker =
-            Self { replica: log.replica(), link, requests, reviews, tallies, streak, by_attester: watch::Sender::default() };
+        let tracker = Self {
+            replica: log.replica(),
+            link,
+            requests,
+            reviews,
+            tallies,
+            streak,
+            by_attester: watch::Sender::default(),
+            last_duties: watch::Sender::default(),
+        };
         (tracker, ReviewSender { rollup: None, reviews: send_reviews, tallies: send_tallies }, feed)
     }
 
@@ -70,9 +81,13 @@ impl StreakTracker {
         self.by_attester.subscribe()
     }
 
+    pub(crate) fn last_duties(&self) -> LastDutiesFeed {
+        self.last_duties.subscribe()
+    }
+
     /// Counts the reviewed slots and serves the other replicas, for as long as the signing log runs.
     pub(crate) async fn run(self) {
-        let Self { replica, link, mut requests, mut reviews, tallies, streak, by_attester } = self;
+        let Self { replica, link, mut requests, mut reviews, tallies, streak, by_attester, last_duties } = self;
         let serve = async {
             while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
                 if let Some((rollup, slot)) = decode_request(&bytes) {
@@ -92,6 +107,7 @@ impl StreakTracker {
                     let (tally, recorded_by) = review.conclude(replica, &opinions);
                     add_to_metrics(&tally);
                     by_attester.send_modify(|counts| review.attesters.add_to(counts, &tally));
+                    last_duties.send_modify(|list| append_slot(list, later_rollup, review.slot, &tally));
                     let after = MissStreak::after(before, review.slot, &tally, recorded_by);
                     streaks.extend(after.map(|streak| (later_rollup, MissStreak { later_rollup, ..streak })));
                 }
@@ -153,6 +169,24 @@ async fn request_tally(link: &ServiceLink, replica: ReplicaId, rollup: LaterRoll
             return Some(tally);
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
+    }
+}
+
+/// Appends a slot to the list of the last duties, if anything was owed in it.
+fn append_slot(list: &mut VecDeque<SlotDuties>, rollup: LaterRollup, slot: Slot, tally: &SlotTally) {
+    let SlotTally { proposals, attestations } = *tally;
+    if *tally != SlotTally::default() {
+        list.push_back(SlotDuties {
+            rollup,
+            slot,
+            has_proposal: proposals != DutyCount::default(),
+            done: proposals.done.saturating_add(attestations.done),
+            missed: proposals.missed.saturating_add(attestations.missed),
+            reason: tally.reason(),
+        });
+    }
+    if list.len() > RECENT_SLOTS {
+        list.pop_front();
     }
 }
 

@@ -39,6 +39,16 @@ pub static REPLICA: &[MetricSpec] = &[
          count](trouble.md#missed-duties). Every replica counts all of them, so take the maximum over the replicas and not the \
          sum.",
     ),
+    gauge(
+        "ollin_next_attestation_timestamp_seconds",
+        "At `/metrics/attesters`: the Unix time at which the work on the [next attestation](operate.md#the-next-duties) \
+         begins. It is absent if none is known.",
+    ),
+    gauge("ollin_next_proposal_timestamp_seconds", "The same for the next proposal."),
+    gauge(
+        "ollin_no_duty_until_timestamp_seconds",
+        "At `/metrics/attesters`: the Unix time until which the cluster is known to have no duty, or else the present.",
+    ),
     counter(
         "ollin_attester_duties_total{attester,kind,result}",
         "The duties of `ollin_duties_total` for each attester that is not released. It is served only at `/metrics/attesters`.",

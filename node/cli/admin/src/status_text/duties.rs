@@ -1,0 +1,74 @@
+//! Formats the coming and the last duties, for `ollin status` and `ollin duties next`.
+
+use ollin_schema::view::{ClusterStatus, ComingDuty, EpochDuties, NextDuties, SlotDuties};
+use ollin_stake::display::date;
+
+use super::builder::StatusTextBuilder;
+
+/// Appends what an operator asks first.
+pub(super) fn overview(text: &mut StatusTextBuilder, status: &ClusterStatus) {
+    match &status.next_duties {
+        Some(next) => first_duties(text, next),
+        None => text.line("next duties", "shown with the admin key or the metrics key"),
+    }
+    text.line("last duties", &last_duties(&status.last_duties));
+}
+
+/// Renders the output of `ollin duties next`.
+pub(crate) fn render_next_duties(next: &NextDuties) -> String {
+    let mut text = StatusTextBuilder::default();
+    first_duties(&mut text, next);
+    for rollup in &next.rollups {
+        text.0.push('\n');
+        text.line("rollup", &rollup.rollup.to_string());
+        rollup.error.iter().for_each(|error| text.line("cannot be read", error));
+        epoch(&mut text, "current epoch", &rollup.current, "L1 has not been read yet");
+        epoch(&mut text, "next epoch", &rollup.next, "it is usually decided by the current epoch's first checkpoint");
+        let proposals = [&rollup.current, &rollup.next].into_iter().flat_map(|epoch| epoch.proposals.iter().flatten());
+        let row = |duty: &ComingDuty| {
+            vec![duty.slot.to_string(), date(duty.work_starts_at), date(duty.slot_starts_at), duty.attester.to_string()]
+        };
+        text.table("proposals", &["slot", "work begins", "slot begins", "attester"], &Vec::from_iter(proposals.map(row)));
+    }
+    text.0
+}
+
+fn first_duties(text: &mut StatusTextBuilder, next: &NextDuties) {
+    let outlook = match next.no_duty_until {
+        Some(until) => format!("none until {}", date(until)),
+        None if next.rollups.is_empty() => "unknown, because this replica does not read L1".to_owned(),
+        None if next.attestation.is_some() => "the cluster may be needed now".to_owned(),
+        None => "unknown, so the cluster may be needed now".to_owned(),
+    };
+    text.line("next duties", &outlook);
+    for (kind, duty) in [("attestation", next.attestation), ("proposal", next.proposal)] {
+        duty.iter().for_each(|duty| {
+            text.line("", &format!("{kind} in slot {}, with work from {}", duty.slot, date(duty.work_starts_at)))
+        });
+    }
+}
+
+fn epoch(text: &mut StatusTextBuilder, label: &str, epoch: &EpochDuties, why_unknown: &str) {
+    text.line(label, &format!("{}, with work from {} to {}", epoch.epoch, date(epoch.work_starts_at), date(epoch.ends_at)));
+    match epoch.attesters.as_deref() {
+        None => text.line("", &format!("the committee is unknown: {why_unknown}")),
+        Some([]) => text.line("", "none of the cluster's attesters is on the committee"),
+        Some(attesters) => attesters.iter().for_each(|attester| text.line("", &format!("{attester} is on the committee"))),
+    }
+}
+
+fn last_duties(slots: &[SlotDuties]) -> String {
+    let Some(last) = slots.last() else { return "none since this replica started".to_owned() };
+    let total = |count: fn(&SlotDuties) -> u64| slots.iter().map(count).fold(0, u64::saturating_add);
+    let miss = slots
+        .iter()
+        .rfind(|slot| slot.missed > 0)
+        .map(|slot| format!("; last missed in slot {}, see `ollin duties missed`", slot.slot));
+    format!(
+        "{} done and {} missed up to slot {}{}",
+        total(|slot| slot.done),
+        total(|slot| slot.missed),
+        last.slot,
+        miss.unwrap_or_default()
+    )
+}
