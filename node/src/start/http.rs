@@ -101,8 +101,8 @@ impl HttpPorts {
         let (send, commands) = mpsc::channel(4);
         let status = views.cluster.clone();
         let render: Arc<dyn Fn() -> String + Send + Sync> = Arc::new(move || {
-            let next_duties = status.borrow().next_duties.clone().unwrap_or_default();
-            render_attester_metrics(&log, &by_attester, &next_duties)
+            let status = status.borrow().clone();
+            render_attester_metrics(&log, &by_attester, &status)
         });
         let attester_metrics = config.rpc.metrics_key.map(|key| AttesterMetrics { key, render: Arc::clone(&render) });
         let admin_views = AdminViews {

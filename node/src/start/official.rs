@@ -44,6 +44,7 @@ impl Engines<'_> {
                 l1_publishing_time: self.config.sequencer.l1_publishing_time,
             },
             rollups,
+            data_directory: self.config.data_directory.clone(),
             current_time: Box::new(move || horizon.advance()),
             is_time_confirmed: Box::new(move || clock.read().is_confirmed()),
             draining: Box::new(move || leadership.borrow().draining),

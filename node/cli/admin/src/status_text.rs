@@ -165,6 +165,11 @@ fn official_nodes(text: &mut StatusTextBuilder, section: &OfficialNodesSection) 
     for advice in &section.advice {
         text.line("advice", &advice.message);
     }
+    let known = section.liveness.iter().filter_map(|known| {
+        let state = format!("{}{}", if known.alive { "alive" } else { "SILENT" }, if known.drained { ", drained" } else { "" });
+        Some(vec![known.node.clone()?, state, date(known.heard_at?), known.login.clone().unwrap_or_default()])
+    });
+    text.table("heard by the cluster", &["node", "state", "last", "login"], &known.collect::<Vec<_>>());
     let nodes = section.nodes.iter().map(|node| vec![node.node.clone(), date(node.last_asked_ms / 1000)]);
     text.table("asked here", &["node", "last"], &nodes.collect::<Vec<_>>());
     let standby = section.standby.iter().map(|one| vec![one.node.clone(), one.message.clone()]);

@@ -12,6 +12,7 @@ use ollin_consensus::{LoginName, NodeId};
 use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;
 
+use crate::liveness::{HeardNodes, NodeLiveness};
 use crate::node_events::NodeEvents;
 use crate::standby::StandbyReason;
 use crate::stated_ids::{SharedId, SharedLogin, StatedIds};
@@ -33,6 +34,7 @@ pub struct PortActivity {
     table: Arc<Mutex<ActivityTable>>,
     /// The events that all replicas share. A companion records none.
     pub(crate) events: Arc<Mutex<NodeEvents>>,
+    pub(crate) heard: Arc<Mutex<HeardNodes>>,
 }
 
 /// A point-in-time copy of the [`PortActivity`] at the database and signer ports.
@@ -59,6 +61,10 @@ pub struct PortActivitySnapshot {
     pub login_keys_fault: Option<String>,
     /// The replicas that do not restrict the logins as this replica does.
     pub other_login_keys: Vec<ReplicaId>,
+    /// The nodes that any replica has heard, and whose login still exists.
+    pub liveness: Vec<NodeLiveness>,
+    /// The unreleased drop-in attesters for which no live node may sign, or `None` until the nodes have been judged.
+    pub attesters_without_node: Option<Vec<Address>>,
     /// The nodes that are drained or that any replica has heard recently, each with the reason if it is on standby.
     pub standby: BTreeMap<String, Option<StandbyReason>>,
 }
@@ -96,6 +102,8 @@ struct ActivityTable {
     all_revoked: bool,
     exposed_logins: Vec<String>,
     has_exposed_publisher: bool,
+    liveness: Vec<NodeLiveness>,
+    attesters_without_node: Option<Vec<Address>>,
     stated_ids: StatedIds,
     login_keys_fault: Option<String>,
     other_login_keys: Vec<ReplicaId>,
@@ -130,6 +138,8 @@ impl PortActivity {
             shared_id: book.stated_ids.shared_id(Instant::now()),
             login_keys_fault: book.login_keys_fault.clone(),
             other_login_keys: book.other_login_keys.clone(),
+            liveness: book.liveness.clone(),
+            attesters_without_node: book.attesters_without_node.clone(),
             standby: book.standby.clone(),
         }
     }
@@ -186,6 +196,22 @@ impl PortActivity {
 
     pub(crate) fn set_other_login_keys(&self, replicas: Vec<ReplicaId>) {
         self.table.lock().other_login_keys = replicas;
+    }
+
+    /// Replaces the states of the nodes, and logs each node that has fallen silent or has returned.
+    pub(crate) fn set_liveness(&self, nodes: Vec<NodeLiveness>, attesters_without_node: Vec<Address>) {
+        let mut table = self.table.lock();
+        table.attesters_without_node = Some(attesters_without_node);
+        let before = std::mem::replace(&mut table.liveness, nodes.clone());
+        drop(table);
+        let silent: BTreeSet<_> = before.iter().filter(|node| !node.is_alive).map(|node| (&node.id, &node.login)).collect();
+        for node in nodes.iter().filter(|node| node.is_alive == silent.contains(&(&node.id, &node.login))) {
+            if node.is_alive {
+                tracing::info!(node = %node.id, "an official node is heard again");
+            } else {
+                tracing::warn!(node = %node.id, "an official node has fallen silent");
+            }
+        }
     }
 
     /// Replaces the list of nodes with their reasons for standby, updates their metrics, and logs each change.
@@ -272,6 +298,8 @@ impl Default for ActivityTable {
             all_revoked: false,
             exposed_logins: Vec::new(),
             has_exposed_publisher: false,
+            liveness: Vec::new(),
+            attesters_without_node: None,
             stated_ids: StatedIds::default(),
             login_keys_fault: None,
             other_login_keys: Vec::new(),

@@ -28,6 +28,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) trait SharedRecord: Default + PartialEq + Serialize + DeserializeOwned {
     /// The service between replicas. A request holds the sender's whole record, and the response is empty.
     const SERVICE: Service;
+    /// The version of the rules from which the record is sent, or `None` if it always is.
+    const MIN_RULES: Option<RulesVersion> = Some(RulesVersion::ROLLUPS);
 
     /// Adds another replica's record. The order and the repetition of merges make no difference.
     fn merge(&mut self, other: Self);
@@ -43,7 +45,7 @@ async fn send<R: SharedRecord>(log: &SigningLog, link: &ServiceLink, record: &Mu
     let (mut message, mut delivered) = (Bytes::new(), BTreeMap::<ReplicaId, Instant>::new());
     loop {
         tokio::time::sleep(SEND_INTERVAL).await;
-        if log.rules() < RulesVersion::ROLLUPS || *record.lock() == R::default() {
+        if Some(log.rules()) < R::MIN_RULES || *record.lock() == R::default() {
             continue;
         }
         let previous = std::mem::replace(&mut message, R::SERVICE.encode(&*record.lock()));

@@ -38,6 +38,7 @@ mod database;
 mod drain;
 mod exchange;
 mod listener;
+mod liveness;
 mod login_keys;
 mod node_events;
 mod ports;
@@ -54,6 +55,7 @@ pub use database::{
     CheckedStatement, ReleaseCheck, SchemaFileError, StatementMeaning, database_name, family_of_schema, is_known_column,
 };
 pub use drain::DRAIN_TIMEOUT;
+pub use liveness::NodeLiveness;
 pub use login_keys::{LoginKeysError, report_absent_ports};
 pub use ollin_keystore::SpendingLimits;
 pub use ports::Ports;

@@ -16,7 +16,7 @@ use crate::database::DatabaseState;
 use crate::drain;
 use crate::listener::{AccessControl, PortListener};
 use crate::signing_service::{PortsContext, SigningService};
-use crate::{database, login_keys, signer};
+use crate::{database, liveness, login_keys, signer};
 
 /// The interval at which a replica that serves checks whether it must close its ports. Each request checks availability too.
 const SERVING_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -73,6 +73,7 @@ impl Ports {
                 () = self.serve_and_drain(&service, &stop) => {}
                 never = service.availability.keep_probing() => match never {},
                 never = service.watch_nodes() => match never {},
+                never = liveness::watch_forever(&service, &access) => match never {},
                 never = login_keys::compare_forever(&service.parts.log, access.login_keys.as_ref(), &activity) => match never {},
             }
         };

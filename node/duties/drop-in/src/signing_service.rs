@@ -63,6 +63,7 @@ pub struct PortsContext {
     pub node_timetable: NodeTimetable,
     /// The served rollups, each with the contracts that count its votes.
     pub rollups: ServedRollups,
+    pub data_directory: PathBuf,
     /// A function that returns the current time since the Unix epoch, from the clock that also determines the horizon and
     /// closings (safety rule R7). It returns `None` while the local clock and L1 disagree.
     pub current_time: Box<dyn Fn() -> Option<Duration> + Send + Sync>,

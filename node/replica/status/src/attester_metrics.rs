@@ -4,15 +4,23 @@
 use metrics_exporter_prometheus::PrometheusBuilder;
 use ollin_consensus::SigningLog;
 use ollin_duty_monitor::streak::AttesterCountsFeed;
-use ollin_schema::view::NextDuties;
+use ollin_schema::view::ClusterStatus;
 use ollin_telemetry::metric;
 
 /// Returns the duties of each unreleased attester in Prometheus's text format. Zeros are included, because Prometheus cannot see
 /// the first increase of a counter that it has never seen at zero.
-pub fn render_attester_metrics(log: &SigningLog, counts: &AttesterCountsFeed, next: &NextDuties) -> String {
+pub fn render_attester_metrics(log: &SigningLog, counts: &AttesterCountsFeed, status: &ClusterStatus) -> String {
     let (counts, recorder) = (counts.borrow().clone(), PrometheusBuilder::new().build_recorder());
     metrics::with_local_recorder(&recorder, || {
         metric::describe(metric::REPLICA);
+        for known in status.official_nodes.iter().flat_map(|section| &section.liveness) {
+            // A node that is replacing its secret has two logins, and is alive if either is heard.
+            let alive = metrics::gauge!("ollin_official_node_alive", "node" => known.node.clone().unwrap_or_default());
+            if known.alive {
+                alive.set(1);
+            }
+        }
+        let next = status.next_duties.clone().unwrap_or_default();
         if let Some(duty) = next.attestation {
             metrics::gauge!("ollin_next_attestation_timestamp_seconds").set(duty.work_starts_at as f64);
         }

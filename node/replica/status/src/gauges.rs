@@ -10,7 +10,7 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use ollin_admin::ClusterHealth;
 use ollin_doctor::CertificateValidity;
 use ollin_duty_monitor::streak::{MissStreak, StreakFeed};
-use ollin_schema::view::ClusterStatus;
+use ollin_schema::view::{ClusterStatus, OfficialNodesSection};
 use ollin_telemetry::metric;
 use tokio::sync::watch;
 
@@ -35,6 +35,7 @@ impl StatusGauges {
             set_health(&status, streak);
             set_lag(&status);
             set_slashing(&status);
+            status.official_nodes.iter().for_each(set_nodes);
             if let Some(since) = self.reads_l1_since {
                 set_l1_head(&status, since);
             }
@@ -53,11 +54,23 @@ impl StatusGauges {
 fn set_health(status: &ClusterStatus, streak: Option<MissStreak>) {
     gauge!("ollin_health").set(ClusterHealth::from_status(status).exit_code());
     gauge!("ollin_quorum").set(u8::from(crate::readiness::has_quorum(status)));
+    gauge!("ollin_can_sign").set(u8::from(status.signing.as_ref().is_some_and(|signing| signing.can_sign)));
     for warning in &status.warnings {
         gauge!("ollin_warning", "code" => warning.code.to_string()).set(1);
     }
     let (slots, reason) = streak.map_or((0, "none".to_owned()), |streak| (streak.slots, streak.reason_code()));
     gauge!("ollin_duties_missed_in_a_row", "reason" => reason).set(slots as f64);
+}
+
+/// Sets the gauges of official nodes. A replica that cannot judge the nodes has none, so that it does not overrule the others.
+fn set_nodes(section: &OfficialNodesSection) {
+    let Some(without_node) = &section.without_node else { return };
+    let alive = section.liveness.iter().filter(|node| node.alive).count();
+    let silent = section.liveness.iter().filter(|node| !node.alive && !node.drained).count();
+    gauge!("ollin_official_nodes", "state" => "alive").set(alive as f64);
+    gauge!("ollin_official_nodes", "state" => "silent").set(silent as f64);
+    gauge!("ollin_attesters_without_node").set(without_node.count as f64);
+    gauge!("ollin_committee_attesters_without_node").set(without_node.on_committee as f64);
 }
 
 fn set_lag(status: &ClusterStatus) {

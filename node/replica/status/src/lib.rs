@@ -16,10 +16,12 @@ mod gauges;
 mod keys;
 mod members;
 mod next_duties;
+mod nodes;
 mod official;
 mod p2p;
 mod readiness;
 mod rollup;
+mod signing;
 mod slashing;
 mod transactions;
 mod warnings;
@@ -238,10 +240,14 @@ impl StatusFeed {
         {
             status.warnings.extend(official::warnings(section, now_ms()));
         }
-        status.warnings.extend(self.sources.activity.iter().flat_map(|activity| official::login_warnings(&activity.snapshot())));
+        if let Some(activity) = self.sources.activity.as_ref().map(PortActivity::snapshot) {
+            status.warnings.extend(official::login_warnings(&activity));
+            nodes::add_to(&mut status, &activity);
+        }
         status.warnings.extend(keys::warnings(&self.sources));
         status.warnings.extend(certificates::warnings(&self.sources.certificates));
         status.warnings.extend(self.sources.chain.iter().flat_map(clock::warnings));
+        status.signing = Some(signing::ability(&status));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
@@ -287,6 +293,7 @@ impl StatusFeed {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: Some(view.cluster_id.clone()),
             phase: if view.phase == SetupPhase::Open { "open" } else { "sealed" }.to_owned(),
+            signing: None,
             rules: RulesSection { version: view.rules.get(), supported: versions(view.supported) },
             replica: ReplicaSection {
                 id: view.replica,

@@ -68,6 +68,8 @@ pub(crate) fn section(
         ports_open: closed_because.is_none(),
         closed_because,
         nodes: nodes.into_iter().map(|NodeLastSeen { node, ago }| OfficialNode { node, last_asked_ms: at_ms(ago) }).collect(),
+        liveness: Vec::new(),
+        without_node: None,
         drained: log.drop_in().drained_nodes().iter().map(ToString::to_string).collect(),
         standby: standby.collect(),
         refusals: refusals.into_iter().map(refusal).collect(),

@@ -10,7 +10,7 @@ use super::decimal;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
 use super::next_duties::{NextDuties, SlotDuties};
-use super::official_nodes::OfficialNodesSection;
+use super::official_nodes::{KnownNode, OfficialNodesSection};
 use super::rollup::{RollupSummary, SearchProgress};
 use super::slashing::SlashingSection;
 use super::transactions::TransactionsSection;
@@ -34,6 +34,9 @@ pub struct ClusterStatus {
     /// The phase of the signing log: `sealed` before the cluster is created, and `open` afterwards. Any other value is free-form,
     /// human-readable text.
     pub phase: String,
+    /// The answer to whether a duty that is due now would be signed. Absent in the status of releases up to 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signing: Option<SigningAbility>,
     #[serde(default)]
     pub rules: RulesSection,
     pub replica: ReplicaSection,
@@ -136,6 +139,11 @@ impl ClusterStatus {
             official.drained.clear();
             official.standby.clear();
             official.refusals.clear();
+            official.without_node.iter_mut().for_each(|without| without.attesters.clear());
+            official
+                .liveness
+                .iter_mut()
+                .for_each(|known| *known = KnownNode { node: None, login: None, heard_at: None, ..*known });
         }
         for section in &mut summary.slashing {
             section.error = None;
@@ -144,6 +152,8 @@ impl ClusterStatus {
         for warning in &mut summary.warnings {
             if ADMIN_ONLY_MESSAGES.contains(&warning.code) {
                 ON_THE_ADMIN_PORT.clone_into(&mut warning.message);
+            } else if warning.code == WarningCode::NodeSilent {
+                "an official node has fallen silent, and the admin port names it".clone_into(&mut warning.message);
             }
         }
         summary
@@ -153,8 +163,19 @@ impl ClusterStatus {
     pub fn for_monitoring(&self) -> Self {
         let mut shown = Self { next_duties: self.next_duties.clone(), ..self.summary() };
         shown.next_duties.iter_mut().flat_map(|next| &mut next.rollups).for_each(|rollup| rollup.error = None);
+        if let Some((shown, full)) = shown.official_nodes.as_mut().zip(self.official_nodes.as_ref()) {
+            shown.liveness = full.liveness.iter().map(|known| KnownNode { login: None, ..known.clone() }).collect();
+        }
         shown
     }
+}
+
+/// One replica's judgement of whether the cluster can sign for all of its attesters now.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SigningAbility {
+    pub can_sign: bool,
+    /// The reason why it cannot.
+    pub reason: Option<String>,
 }
 
 /// The cluster's rules version, and the range of versions that this replica supports. The rules version determines how the

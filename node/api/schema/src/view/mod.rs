@@ -23,7 +23,8 @@ pub use admin_config::AdminConfig;
 pub use catch_up::{CatchUpSection, CatchUpStep};
 pub use cluster_status::{
     ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, MemberStatus,
-    ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, StatusWarning,
+    ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, SigningAbility,
+    StatusWarning,
 };
 pub use duties::{
     AttesterChanged, AttesterSummary, AttestersChanged, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason,
@@ -33,7 +34,7 @@ pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
 pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};
 pub use next_duties::{ComingDuty, EpochDuties, NextDuties, RollupDuties, SlotDuties};
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
-pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
+pub use official_nodes::{AttestersWithoutNode, KnownNode, OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
 pub use p2p::{AttestationTally, P2pSection};
 pub use quorum::{MEMBER_TIMEOUT_MS, QuorumLoss};
 pub use rollup::{RollupAdded, RollupSummary, SearchProgress};

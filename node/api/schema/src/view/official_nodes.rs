@@ -23,6 +23,12 @@ pub struct OfficialNodesSection {
     pub closed_because: Option<String>,
     /// The official nodes that have sent requests to this replica, most recent first. *Admin only.*
     pub nodes: Vec<OfficialNode>,
+    /// The official nodes that any replica has heard, and whose login still exists.
+    #[serde(default)]
+    pub liveness: Vec<KnownNode>,
+    /// The attesters for which no live node may sign, or `null` if this replica cannot tell.
+    #[serde(default)]
+    pub without_node: Option<AttestersWithoutNode>,
     /// The names of the official nodes that an operator has drained. *Admin only.*
     #[serde(default)]
     pub drained: Vec<String>,
@@ -48,6 +54,35 @@ pub struct OfficialNode {
     pub node: String,
     /// The Unix time of the node's last request, in milliseconds.
     pub last_asked_ms: u64,
+}
+
+/// An official node that some replica has heard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownNode {
+    /// The node's name, from its `VALIDATOR_HA_NODE_ID` setting. *Only with the admin key or the metrics key.*
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The node's name in the secrets file. *Admin only.*
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<String>,
+    /// True if the node was heard within three of its periods. That shows a running process, and not that it is in sync.
+    pub alive: bool,
+    pub drained: bool,
+    /// The Unix time of the node's last request, in seconds. It is *only shown with a key*, because it reveals a current claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heard_at: Option<u64>,
+    /// The interval of the statement that the node sends even without duties.
+    pub period_s: u64,
+}
+
+/// The unreleased drop-in attesters for which no live node may sign.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AttestersWithoutNode {
+    pub count: usize,
+    /// The number of those that are on a current or a next committee.
+    pub on_committee: usize,
+    /// Their addresses. *Admin only.*
+    pub attesters: Vec<Address>,
 }
 
 /// An official node that is on standby.

@@ -132,6 +132,9 @@ warning_codes! {
     Signer = "signer",
     /// This replica has closed its ports for official nodes, so the nodes must use another replica. The message gives the reason.
     PortsClosed = "ports_closed",
+    /// No replica has heard an official node for three of its periods. [Start it, drain it or remove its
+    /// login](#an-official-node-is-silent).
+    NodeSilent = "node_silent",
     /// In the last ten minutes, this replica refused an official node's request for a reason that needs your action, such as an
     /// attester that was never added to the cluster. The [full status](reference.md#status) has the text of the refusal.
     OfficialRefused = "official_refused",

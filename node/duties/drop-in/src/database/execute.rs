@@ -93,7 +93,7 @@ pub(super) async fn execute(
         Statement::DeleteOtherRollups(_) => select_rollup(service, parameters.rollup()?).await.map(|_| NOTHING_DELETED)?,
         Statement::DeleteStuck(_) => {
             // A node sends this cleanup statement every two slots even without duties, so it serves as a heartbeat.
-            service.record_heartbeat(parameters.node()?, login);
+            service.record_heartbeat(parameters.node()?, login, parameters.cleanup_period());
             NOTHING_DELETED
         }
         Statement::DeleteOld(_) => NOTHING_DELETED,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
+use std::time::Duration;
 
 use alloy_primitives::Address;
 use bytes::Bytes;
@@ -107,6 +108,14 @@ impl<'a> ParameterReader<'a> {
 
     pub(super) fn node(&self) -> Result<NodeId, SqlError> {
         self.parse((DutyColumn::NodeId, "1 to 255 bytes without control characters"), |text| text.to_owned().try_into().ok())
+    }
+
+    /// Returns the age from which a node deletes its stuck duties, which is also the period of that statement. It is the only
+    /// parameter besides the node's id. Any other form yields `None`, because the statement must not fail for it.
+    pub(super) fn cleanup_period(&self) -> Option<Duration> {
+        let [first, second] = self.values else { return None };
+        let value = if self.map.index_of(DutyColumn::NodeId) == Some(0) { second } else { first };
+        str::from_utf8(value.as_ref()?).ok()?.parse().ok().filter(|ms| *ms > 0).map(Duration::from_millis)
     }
 
     fn token(&self) -> Result<HolderToken, SqlError> {

@@ -31,11 +31,13 @@ impl SigningService {
     }
 
     /// Records a statement that a node sends regularly even without duties.
-    pub(crate) fn record_heartbeat(&self, id: NodeId, login: Option<LoginName>) {
+    pub(crate) fn record_heartbeat(&self, id: NodeId, login: Option<LoginName>, period: Option<Duration>) {
         let now = (self.parts.current_time)();
         self.activity.record_request(id.to_string(), now);
         if let Some(now) = now {
-            self.sightings.lock().record_heartbeat(NodeIdentity { id, login }, now);
+            let node = NodeIdentity { id, login };
+            self.activity.heard.lock().record(node.clone(), now, period);
+            self.sightings.lock().record_heartbeat(node, now);
         }
     }
 
@@ -106,6 +108,8 @@ impl SigningService {
             self.activity.events.lock().forget_old(now);
         }
         let (sightings, mut judged) = (self.sightings.lock().clone(), BTreeMap::new());
+        // The sightings include the claims, and the requests to replicas of 0.4.0, which keep no record of heard nodes.
+        sightings.last_heard().for_each(|(node, at)| self.activity.heard.lock().record(node.clone(), at, None));
         for (node, last_insert) in sightings.nodes() {
             let reason = last_insert.and_then(|insert| {
                 let rollup = self.applied_rollup(insert.rollup)?;

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use alloy_primitives::Address;
-use ollin_consensus::{DropIn, Duty, DutyRecord, HoldError};
+use ollin_consensus::{DropIn, Duty, DutyRecord, HoldError, Usage};
 use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
 use ollin_text::comma_separated;
@@ -47,6 +47,15 @@ impl SigningService {
 
     pub(crate) fn rollup_addresses(&self) -> Vec<Address> {
         self.parts.log.rollups().iter().map(|rollup| rollup.address).collect()
+    }
+
+    /// Returns the drop-in attesters that have not been released.
+    pub(crate) fn unreleased_attesters(&self) -> Vec<Address> {
+        let attesters = self.parts.log.attesters().into_iter();
+        attesters
+            .filter(|(_, state)| state.usage == Usage::DropIn && state.released.is_none())
+            .map(|(address, _)| address)
+            .collect()
     }
 
     /// Returns the duties of `keys` among the latest `count` duties of each rollup.

@@ -89,6 +89,10 @@ impl Sightings {
         self.0.iter().map(|(node, sighting)| (node, sighting.last_insert))
     }
 
+    pub(crate) fn last_heard(&self) -> impl Iterator<Item = (&NodeIdentity, Duration)> {
+        self.0.iter().map(|(node, sighting)| (node, sighting.last_heard))
+    }
+
     fn add(&mut self, node: NodeIdentity, new: Sighting) {
         let known = self.0.entry(node).or_insert_with(|| Sighting { first_heard: new.first_heard, ..Sighting::default() });
         known.first_heard = known.first_heard.min(new.first_heard);

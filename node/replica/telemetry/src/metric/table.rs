@@ -12,6 +12,7 @@ pub static REPLICA: &[MetricSpec] = &[
         "The exit code that [`ollin status`](trouble.md) would give: 0 for healthy, 1 for degraded, 2 for no quorum.",
     ),
     gauge("ollin_quorum", "1 while this replica knows a leader with a quorum, and 0 otherwise."),
+    gauge("ollin_can_sign", "1 while, as far as this replica knows, a duty of any attester would be signed now."),
     gauge(
         "ollin_warning{code}",
         "1 for each [warning](trouble.md#warnings) that this replica shows. The series is absent otherwise.",
@@ -136,6 +137,14 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     counter("ollin_official_refusals_total{reason}", "Requests that were refused at the database port or the signer port."),
     gauge("ollin_official_standby{node}", "1 while an official node is on standby for any reason, for the first 64 node ids."),
+    gauge(
+        "ollin_official_nodes{state}",
+        "The official nodes that are `alive`, and those that are [`silent`](trouble.md#an-official-node-is-silent) and not \
+         drained.",
+    ),
+    gauge("ollin_official_node_alive{node}", "At `/metrics/attesters`: 1 while the node is alive."),
+    gauge("ollin_attesters_without_node", "The unreleased drop-in attesters for which no live node may sign."),
+    gauge("ollin_committee_attesters_without_node", "Those of them that are on the current or the next committee."),
     gauge("ollin_official_drained{node}", "1 while an official node is drained, for the first 64 node ids."),
     counter(
         "ollin_official_standby_claims_total{reason}",

@@ -1,0 +1,142 @@
+//! Records when each official node was last heard, so that a dead node is found before its next duty. No claim depends on this.
+//!
+//! A running node deletes its stuck duties periodically, and that statement names the period. All replicas share the record, because
+//! a node may use only one of them.
+
+mod file;
+mod watch;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ollin_consensus::{LoginName, NodeId, RulesVersion};
+use ollin_link::{Audience, Service};
+use serde::{Deserialize, Serialize};
+
+use crate::exchange::SharedRecord;
+use crate::standby::NodeIdentity;
+pub(crate) use watch::watch_forever;
+
+/// The official node's default for `VALIDATOR_HA_MAX_STUCK_DUTIES_AGE_MS`, which is also the period.
+const DEFAULT_PERIOD_S: u64 = 144;
+const MAX_PERIOD_S: u64 = 86_400;
+/// The number of periods after which a node counts as silent.
+const SILENT_PERIODS: u64 = 3;
+/// The maximum number of nodes. It exceeds what a secrets file holds, and limits the ids that clients without a login make up.
+const MAX_NODES: usize = 2_048;
+
+/// The last request of each login, or of each node id if the ports need no login. Times are in Unix seconds. The encoding is stored
+/// and is sent between replicas, so a change needs a new version of both.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HeardNodes(BTreeMap<String, HeardNode>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct HeardNode {
+    id: NodeId,
+    login: Option<LoginName>,
+    heard_at: u64,
+    /// The time of the node's last periodic statement, and the period that it has named.
+    period: Option<(u64, u64)>,
+}
+
+/// The state of an official node that some replica has heard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeLiveness {
+    pub id: NodeId,
+    pub login: Option<LoginName>,
+    /// The Unix time of the node's last request, in seconds.
+    pub heard_at: u64,
+    pub period_s: u64,
+    pub is_alive: bool,
+}
+
+impl HeardNodes {
+    /// Records a request at the time `now`. Only the periodic statement has a `period`.
+    pub(crate) fn record(&mut self, NodeIdentity { id, login }: NodeIdentity, now: Duration, period: Option<Duration>) {
+        let period = period.map(|period| (now.as_secs(), period.as_secs() + u64::from(period.subsec_nanos() > 0)));
+        self.add(HeardNode { id, login, heard_at: now.as_secs(), period });
+    }
+
+    /// Forgets the nodes whose login `exists` no longer, and returns the state of the others.
+    fn judge(&mut self, now: u64, exists: impl Fn(Option<&LoginName>) -> bool) -> Vec<NodeLiveness> {
+        self.0.retain(|_, node| exists(node.login.as_ref()));
+        let judge = |node: &mut HeardNode| {
+            // A time from a clock that was ahead must not keep a dead node alive once that clock is set.
+            if node.heard_at > now.saturating_add(DEFAULT_PERIOD_S) {
+                node.heard_at = now;
+            }
+            let period_s = node.period.map_or(DEFAULT_PERIOD_S, |(_, period_s)| period_s.clamp(1, MAX_PERIOD_S));
+            let is_alive = now.saturating_sub(node.heard_at) <= SILENT_PERIODS * period_s;
+            NodeLiveness { id: node.id.clone(), login: node.login.clone(), heard_at: node.heard_at, period_s, is_alive }
+        };
+        self.0.values_mut().map(judge).collect()
+    }
+
+    fn add(&mut self, new: HeardNode) {
+        let name = new.login.as_ref().map_or_else(|| new.id.to_string(), ToString::to_string);
+        if let Some(known) = self.0.get_mut(&name) {
+            known.period = known.period.max(new.period);
+            if (new.heard_at, &new.id) > (known.heard_at, &known.id) {
+                *known = HeardNode { period: known.period, ..new };
+            }
+        } else if self.0.len() < MAX_NODES {
+            self.0.insert(name, new);
+        }
+    }
+}
+
+impl SharedRecord for HeardNodes {
+    const SERVICE: Service = Service { number: 15, version: 1, audience: Audience::FullMembers, queue: 16 };
+    const MIN_RULES: Option<RulesVersion> = None;
+
+    fn merge(&mut self, other: Self) {
+        other.0.into_values().for_each(|node| self.add(node));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_fuzz::Fuzz;
+
+    use super::*;
+
+    pub(super) fn heard(id: &str, at: u64, period_s: Option<u64>) -> HeardNodes {
+        let node = NodeIdentity { id: id.to_owned().try_into().unwrap(), login: "login".to_owned().try_into().ok() };
+        let mut nodes = HeardNodes::default();
+        nodes.record(node, Duration::from_secs(at), period_s.map(Duration::from_secs));
+        nodes
+    }
+
+    fn alive_at(nodes: &mut HeardNodes, times: [u64; 2]) -> [bool; 2] {
+        times.map(|now| nodes.judge(now, |_| true)[0].is_alive)
+    }
+
+    #[test]
+    fn a_node_is_silent_three_of_its_own_periods_after_its_last_request_to_any_replica() {
+        assert_eq!(alive_at(&mut heard("node", 1_000, None), [1_432, 1_433]), [true, false]);
+        let mut nodes = heard("node", 1_000, Some(10));
+        nodes.merge(heard("renamed", 1_005, None));
+        nodes.merge(heard("node", 900, Some(600)));
+        assert_eq!(alive_at(&mut nodes, [1_035, 1_036]), [true, false]);
+        assert!(matches!(&nodes.judge(100_000, |_| true)[..], [node] if node.id.to_string() == "renamed" && !node.is_alive));
+        assert_eq!(nodes.judge(100_000, |_| false), [], "the login was removed");
+    }
+
+    #[test]
+    fn a_time_in_the_future_does_not_keep_a_node_alive() {
+        assert_eq!(alive_at(&mut heard("node", 90_000, Some(10)), [1_000, 1_031]), [true, false]);
+    }
+
+    #[test]
+    fn a_fuzzed_record_of_heard_nodes_changes_nothing_when_it_is_merged_again() {
+        Fuzz::new("heard-nodes").seeds([HeardNodes::SERVICE.encode(&heard("node", 1_000, Some(10))).to_vec()]).run(|bytes| {
+            let Some(received) = HeardNodes::SERVICE.decode::<HeardNodes>(bytes) else { return };
+            let mut nodes = HeardNodes::default();
+            nodes.merge(received.clone());
+            let once = nodes.clone();
+            nodes.merge(received);
+            assert_eq!(nodes, once);
+            assert_eq!(nodes.judge(1_000, |_| true).len(), once.0.len());
+        });
+    }
+}

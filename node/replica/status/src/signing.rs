@@ -1,0 +1,48 @@
+//! Decides from the rest of the status whether a duty that is due now would be signed.
+
+use ollin_schema::view::{ClusterStatus, FitnessName, SigningAbility, WarningCode};
+
+pub(crate) fn ability(status: &ClusterStatus) -> SigningAbility {
+    let reason = obstacle(status);
+    SigningAbility { can_sign: reason.is_none(), reason }
+}
+
+fn obstacle(status: &ClusterStatus) -> Option<String> {
+    let leader = status.leadership.replicas.iter().find(|replica| Some(replica.id) == status.leader);
+    let official = status.official_nodes.as_ref();
+    let without_node = official.and_then(|section| section.without_node.as_ref()).map_or(0, |without| without.count);
+    // A replica that only signs goes on without L1, although it is then rated as unable to lead.
+    let serves_nodes = status.replica.signs_only && official.is_some_and(|section| section.ports_open);
+    let warns = |code: WarningCode| status.warnings.iter().any(|warning| warning.code == code);
+    if status.halted.is_some() {
+        Some("this replica is halted, so ask another".to_owned())
+    } else if status.phase != "open" {
+        Some("the cluster is not created".to_owned())
+    } else if !crate::readiness::has_quorum(status) {
+        Some("this replica knows no leader with a quorum".to_owned())
+    } else if warns(WarningCode::Doubtful) {
+        Some("the slots that have begun are being closed".to_owned())
+    } else if let Some(leader) = leader.filter(|leader| leader.class == Some(FitnessName::Unable) && !serves_nodes) {
+        Some(format!("the leader cannot work a slot: {}", leader.reasons.join("; ")))
+    } else if warns(WarningCode::Signer) && leader.is_some_and(|leader| leader.class != Some(FitnessName::Fit)) {
+        Some("a key or its signer fails".to_owned())
+    } else if !status.frozen.is_empty() {
+        Some(format!("{} of {} attesters are frozen", status.frozen.len(), status.attesters.len()))
+    } else {
+        (without_node > 0).then(|| format!("{without_node} of {} attesters have no live node", status.attesters.len()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failover::tests::healthy;
+
+    #[test]
+    fn a_cluster_can_sign_without_one_replica_but_not_without_a_leader() {
+        let mut status = healthy();
+        status.members[2].reachable = Some(false);
+        assert_eq!(obstacle(&status), None);
+        assert!(obstacle(&ClusterStatus { leader: None, ..status }).unwrap().contains("no leader"));
+    }
+}
