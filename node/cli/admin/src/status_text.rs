@@ -37,6 +37,9 @@ pub(crate) fn render(status: &ClusterStatus, health: &ClusterHealth, ink: Colour
         text.line("", reason);
     }
     duties::overview(&mut text, status);
+    for advice in status.official_nodes.as_ref().map_or(&status.advice, |section| &section.advice) {
+        text.line("advice", &advice.message);
+    }
     text.line("cluster", status.cluster_id.as_deref().unwrap_or("not created"));
     text.line("phase", or_dash(&status.phase));
     let (oldest, newest) = status.rules.supported;
@@ -161,9 +164,6 @@ fn official_nodes(text: &mut StatusTextBuilder, section: &OfficialNodesSection) 
     text.line("ports", &section.closed_because.as_ref().map_or("open".to_owned(), |reason| format!("closed: {reason}")));
     if !section.looks_for_foreign {
         text.line("evidence", "foreign signatures are not looked for: this replica cannot read the rollup's recent checkpoints");
-    }
-    for advice in &section.advice {
-        text.line("advice", &advice.message);
     }
     let known = section.liveness.iter().filter_map(|known| {
         let state = format!("{}{}", if known.alive { "alive" } else { "SILENT" }, if known.drained { ", drained" } else { "" });

@@ -13,6 +13,7 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;
 
 use crate::liveness::{HeardNodes, NodeLiveness};
+use crate::login_keys::LoginMismatch;
 use crate::node_events::NodeEvents;
 use crate::standby::StandbyReason;
 use crate::stated_ids::{SharedId, SharedLogin, StatedIds};
@@ -65,6 +66,10 @@ pub struct PortActivitySnapshot {
     pub liveness: Vec<NodeLiveness>,
     /// The unreleased drop-in attesters for which no live node may sign, or `None` until the nodes have been judged.
     pub attesters_without_node: Option<Vec<Address>>,
+    /// The replicas whose secrets file differs from this replica's.
+    pub other_secrets: Vec<ReplicaId>,
+    /// The ways in which the login keys file disagrees with the secrets or the attesters.
+    pub login_mismatches: Vec<LoginMismatch>,
     /// The nodes that are drained or that any replica has heard recently, each with the reason if it is on standby.
     pub standby: BTreeMap<String, Option<StandbyReason>>,
 }
@@ -104,6 +109,8 @@ struct ActivityTable {
     has_exposed_publisher: bool,
     liveness: Vec<NodeLiveness>,
     attesters_without_node: Option<Vec<Address>>,
+    other_secrets: Vec<ReplicaId>,
+    login_mismatches: Vec<LoginMismatch>,
     stated_ids: StatedIds,
     login_keys_fault: Option<String>,
     other_login_keys: Vec<ReplicaId>,
@@ -140,6 +147,8 @@ impl PortActivity {
             other_login_keys: book.other_login_keys.clone(),
             liveness: book.liveness.clone(),
             attesters_without_node: book.attesters_without_node.clone(),
+            other_secrets: book.other_secrets.clone(),
+            login_mismatches: book.login_mismatches.clone(),
             standby: book.standby.clone(),
         }
     }
@@ -196,6 +205,14 @@ impl PortActivity {
 
     pub(crate) fn set_other_login_keys(&self, replicas: Vec<ReplicaId>) {
         self.table.lock().other_login_keys = replicas;
+    }
+
+    pub(crate) fn set_other_secrets(&self, replicas: Vec<ReplicaId>) {
+        self.table.lock().other_secrets = replicas;
+    }
+
+    pub(crate) fn set_login_mismatches(&self, mismatches: Vec<LoginMismatch>) {
+        self.table.lock().login_mismatches = mismatches;
     }
 
     /// Replaces the states of the nodes, and logs each node that has fallen silent or has returned.
@@ -300,6 +317,8 @@ impl Default for ActivityTable {
             has_exposed_publisher: false,
             liveness: Vec::new(),
             attesters_without_node: None,
+            other_secrets: Vec::new(),
+            login_mismatches: Vec::new(),
             stated_ids: StatedIds::default(),
             login_keys_fault: None,
             other_login_keys: Vec::new(),

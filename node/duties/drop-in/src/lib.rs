@@ -56,7 +56,7 @@ pub use database::{
 };
 pub use drain::DRAIN_TIMEOUT;
 pub use liveness::NodeLiveness;
-pub use login_keys::{LoginKeysError, report_absent_ports};
+pub use login_keys::{LoginKeysError, LoginMismatch, report_absent_ports};
 pub use ollin_keystore::SpendingLimits;
 pub use ports::Ports;
 pub use secrets::signer_token;

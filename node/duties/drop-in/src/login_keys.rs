@@ -2,6 +2,7 @@
 //! `NAME ADDRESS...`, and a name may have several lines.
 
 mod comparison;
+mod consistency;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +17,8 @@ use parking_lot::Mutex;
 
 pub(crate) use comparison::compare_forever;
 pub use comparison::report_absent_ports;
+pub use consistency::LoginMismatch;
+pub(crate) use consistency::check_forever;
 
 /// The size limit of the file, which is enough for 20,000 addresses.
 const MAX_FILE_BYTES: usize = 1 << 20;

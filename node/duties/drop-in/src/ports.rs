@@ -74,7 +74,8 @@ impl Ports {
                 never = service.availability.keep_probing() => match never {},
                 never = service.watch_nodes() => match never {},
                 never = liveness::watch_forever(&service, &access) => match never {},
-                never = login_keys::compare_forever(&service.parts.log, access.login_keys.as_ref(), &activity) => match never {},
+                never = login_keys::compare_forever(&service.parts.log, &access, &activity) => match never {},
+                never = login_keys::check_forever(&service, &access) => match never {},
             }
         };
         tokio::join!(serving, recorder.run(), refreshing);

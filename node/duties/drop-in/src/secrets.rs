@@ -145,6 +145,11 @@ impl Secrets {
         self.logins.read().is_empty()
     }
 
+    /// Returns a hash of all names and secrets. Comments and the order of lines do not change it.
+    pub(crate) fn fingerprint(&self) -> B256 {
+        keccak256(String::from_iter(self.logins.read().iter().map(|(name, login)| format!("{name} {}\n", login.digest))))
+    }
+
     pub(crate) fn logins(&self) -> Vec<Login> {
         self.logins.read().values().cloned().collect()
     }

@@ -242,11 +242,16 @@ impl StatusFeed {
         }
         if let Some(activity) = self.sources.activity.as_ref().map(PortActivity::snapshot) {
             status.warnings.extend(official::login_warnings(&activity));
+            official::add_login_mismatches(&mut status, &activity);
             nodes::add_to(&mut status, &activity);
         }
         status.warnings.extend(keys::warnings(&self.sources));
         status.warnings.extend(certificates::warnings(&self.sources.certificates));
         status.warnings.extend(self.sources.chain.iter().flat_map(clock::warnings));
+        if let Some(section) = &mut status.official_nodes {
+            section.advice.append(&mut status.advice);
+            status.advice.clone_from(&section.advice);
+        }
         status.signing = Some(signing::ability(&status));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
@@ -321,6 +326,7 @@ impl StatusFeed {
             members: members(view, leads),
             attesters: self.attesters(),
             warnings: self.warnings(view, archiver, &l1),
+            advice: Vec::new(),
             l1,
             l2_tips: archiver.map(|archiver| ollin_rpc::l2_tips(archiver.tips)).unwrap_or_default(),
             catch_up: None,

@@ -4,10 +4,14 @@
 use std::time::Duration;
 
 use ollin_consensus::{RulesVersion, SigningLog, Usage};
-use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedId, SharedLogin, database_name};
+use ollin_drop_in::{
+    LoginMismatch, NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedId, SharedLogin, database_name,
+};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
-use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode, StatusWarning, WarningCode};
+use ollin_schema::view::{
+    ClusterStatus, OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode, StatusWarning, WarningCode,
+};
 use ollin_text::comma_separated;
 
 /// The codes of the refusals of official nodes' duties that recur until an operator acts, and therefore cause a status warning.
@@ -164,7 +168,22 @@ pub(crate) fn login_warnings(activity: &PortActivitySnapshot) -> Vec<StatusWarni
             comma_separated(&activity.other_login_keys)
         ),
     });
-    revoked.into_iter().chain(shared).chain(exposed).chain(invalid).chain(differing).collect()
+    let other_secrets = (!activity.other_secrets.is_empty()).then(|| StatusWarning {
+        code: WarningCode::SecretsDiffer,
+        message: format!(
+            "the logins or their secrets differ from those of replica {}: give all replicas the same OLLIN_PORTS_SECRET_FILE",
+            comma_separated(&activity.other_secrets)
+        ),
+    });
+    revoked.into_iter().chain(shared).chain(exposed).chain(invalid).chain(differing).chain(other_secrets).collect()
+}
+
+/// Adds a warning for each mismatch of the login keys that will cost a duty, and advice for each that may be harmless.
+pub(crate) fn add_login_mismatches(status: &mut ClusterStatus, activity: &PortActivitySnapshot) {
+    for mismatch in &activity.login_mismatches {
+        let list = if matches!(mismatch, LoginMismatch::UnknownAddress(_)) { &mut status.advice } else { &mut status.warnings };
+        list.push(StatusWarning { code: WarningCode::LoginKeysMismatch, message: mismatch.to_string() });
+    }
 }
 
 /// Returns the releases of `family` whose SQL statements the database port supports.

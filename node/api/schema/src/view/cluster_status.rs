@@ -102,6 +102,9 @@ pub struct ClusterStatus {
     pub frozen: Vec<FrozenAttester>,
     /// The problems that need an operator's attention. The list is empty when all is well.
     pub warnings: Vec<StatusWarning>,
+    /// The conditions that need attention, but leave the health as it is, because no restart of a replica has to wait for them.
+    #[serde(default)]
+    pub advice: Vec<StatusWarning>,
     pub p2p: P2pSection,
     /// The most recent change of leader that this replica has seen, or `null` if there was none since it started.
     pub last_failover: Option<LeaderChange>,
@@ -111,13 +114,14 @@ pub struct ClusterStatus {
 
 /// The warnings whose messages the public port hides. Errors from L1 endpoints and remote signers contain host names, and
 /// warnings about official nodes quote what those nodes have sent.
-const ADMIN_ONLY_MESSAGES: [WarningCode; 6] = [
+const ADMIN_ONLY_MESSAGES: [WarningCode; 7] = [
     WarningCode::Signer,
     WarningCode::Archiver,
     WarningCode::ArchiveCopy,
     WarningCode::OfficialRefused,
     WarningCode::SharedLogin,
     WarningCode::LoginKeysFile,
+    WarningCode::LoginKeysMismatch,
 ];
 const ON_THE_ADMIN_PORT: &str = "the admin port says why";
 
@@ -149,7 +153,8 @@ impl ClusterStatus {
             section.error = None;
             section.targets.iter_mut().for_each(|target| target.attester = None);
         }
-        for warning in &mut summary.warnings {
+        let official_advice = summary.official_nodes.iter_mut().flat_map(|section| &mut section.advice);
+        for warning in summary.warnings.iter_mut().chain(&mut summary.advice).chain(official_advice) {
             if ADMIN_ONLY_MESSAGES.contains(&warning.code) {
                 ON_THE_ADMIN_PORT.clone_into(&mut warning.message);
             } else if warning.code == WarningCode::NodeSilent {

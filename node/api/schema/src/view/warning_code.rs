@@ -191,18 +191,25 @@ warning_codes! {
     LoginKeysFile = "login_keys_file",
     /// Another replica ties logins to other keys than this one, or does not restrict them. Give all replicas the same file.
     LoginKeysDiffer = "login_keys_differ",
+    /// A login is in only one of the secrets file and the [login keys file](customers.md), or no login may use an attester. The
+    /// [full status](reference.md#status) names it. Correct the file. A listed address that the cluster does not know is only
+    /// advice.
+    LoginKeysMismatch = "login_keys_mismatch",
+    /// Another replica has other logins or secrets, so a node may be refused after a failover. Give all replicas the same
+    /// secrets file.
+    SecretsDiffer = "secrets_differ",
     /// `OLLIN_AUTO_ADMIT` is set, but a new key was not admitted, for the reason in the message. A follower shows this warning
     /// only for a key in its keystore that has attested elsewhere.
     NotAdmitted = "not_admitted",
     /// A publisher account has less than 0.1 ether. [Send ether to it](run-a-node.md#a-publisher-runs-out-of-ether).
     PublisherBalance = "publisher_balance",
-    /// This is advice in [`official_nodes.advice`](reference.md#status), and does not count as a warning. The signing log's rules
+    /// This is advice, and does not count as a warning. The signing log's rules
     /// are older than version 5, so a node can continue another node's slot by stating its id, and a replica that restarts while
     /// L1 is down does not sign. Run [`ollin cluster upgrade --all`](operate.md#upgrade).
     RulesForLogins = "rules_for_logins",
     /// A node's secret appears in its signer's URL, which the node logs. Replace the secret, and write its
-    /// [signer token](official-nodes.md#secrets-and-tokens) into the URL. This is advice in
-    /// [`official_nodes.advice`](reference.md#status). It is also a warning once an L1 transaction was signed for that node.
+    /// [signer token](official-nodes.md#secrets-and-tokens) into the URL. This is advice.
+    /// It is also a warning once an L1 transaction was signed for that node.
     SecretInUrl = "secret_in_url",
 }
 

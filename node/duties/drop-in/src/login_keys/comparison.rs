@@ -1,7 +1,8 @@
-//! Compares the replicas' login keys files. Each replica applies only its own file, and a client may choose any replica.
+//! Compares the replicas' login keys files and secrets files. Each replica applies only its own, and a client may choose any
+//! replica.
 //!
 //! Only a replica with a file asks, and both sides learn the other's fingerprint. A replica of an earlier release refuses the
-//! request. It restricts no login, so it counts as different.
+//! request. It restricts no login, so its login keys count as different. Nothing is known of its secrets.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -19,8 +20,11 @@ use tokio::time::sleep;
 
 use super::LoginKeys;
 use crate::activity::PortActivity;
+use crate::listener::AccessControl;
+use crate::secrets::Secrets;
 
-const SERVICE: Service = Service { number: 12, version: 1, audience: Audience::FullMembers, queue: 16 };
+const LOGIN_KEYS_SERVICE: Service = Service { number: 12, version: 1, audience: Audience::FullMembers, queue: 16 };
+const SECRETS_SERVICE: Service = Service { number: 16, version: 1, audience: Audience::FullMembers, queue: 16 };
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time for which a difference must last before it is reported, and for which it is remembered without being seen again.
@@ -40,51 +44,69 @@ enum Restrictions {
 #[derive(Default)]
 struct Differences(BTreeMap<ReplicaId, (Instant, Instant)>);
 
-/// Compares `keys` with the files of the other replicas, and publishes the result in `activity`.
-pub(crate) async fn compare_forever(log: &SigningLog, keys: Option<&LoginKeys>, activity: &PortActivity) -> Infallible {
-    let own = || keys.map_or(Restrictions::NoFile, |keys| Restrictions::File(keys.fingerprint()));
-    let ((link, requests), differences) = (log.link(SERVICE), Mutex::new(Differences::default()));
-    let record =
-        |replica: ReplicaId, theirs: Option<Restrictions>| differences.lock().record(replica, own(), theirs, Instant::now());
+/// Compares this replica's files with those of the others, and publishes the result in `activity`.
+pub(crate) async fn compare_forever(log: &SigningLog, access: &AccessControl, activity: &PortActivity) -> Infallible {
+    let login_keys = || access.login_keys.as_ref().map(LoginKeys::fingerprint);
+    let secrets = || access.secrets.as_ref().map(Secrets::fingerprint);
+    tokio::select! {
+        never = compare_file(log, LOGIN_KEYS_SERVICE, login_keys, |replicas| activity.set_other_login_keys(replicas)) => never,
+        never = compare_file(log, SECRETS_SERVICE, secrets, |replicas| activity.set_other_secrets(replicas)) => never,
+    }
+}
+
+async fn compare_file(
+    log: &SigningLog,
+    service: Service,
+    fingerprint: impl Fn() -> Option<B256>,
+    publish: impl Fn(Vec<ReplicaId>),
+) -> Infallible {
+    let own = || fingerprint().map_or(Restrictions::NoFile, Restrictions::File);
+    let ((link, requests), differences) = (log.link(service), Mutex::new(Differences::default()));
+    let record = |replica: ReplicaId, theirs: Option<Restrictions>| {
+        if theirs.is_some() || service.number == LOGIN_KEYS_SERVICE.number {
+            differences.lock().record(replica, own(), theirs, Instant::now());
+        }
+    };
     let asking = async {
         loop {
             sleep(ROUND_INTERVAL).await;
-            if keys.is_some() {
-                ask_all(&link, own()).await.into_iter().for_each(|(replica, theirs)| record(replica, theirs));
+            if own() != Restrictions::NoFile {
+                ask_all(&link, service, own()).await.into_iter().for_each(|(replica, theirs)| record(replica, theirs));
             }
-            activity.set_other_login_keys(differences.lock().lasting(Instant::now()));
+            publish(differences.lock().lasting(Instant::now()));
         }
     };
-    let (never, ()) = tokio::join!(asking, respond(requests, own, record));
+    let (never, ()) = tokio::join!(asking, respond(service, requests, own, record));
     never
 }
 
 /// Tells the other replicas that this one has no ports for official nodes, and therefore needs no login keys file.
 pub async fn report_absent_ports(log: SigningLog) {
-    let (_, requests) = log.link(SERVICE);
-    respond(requests, || Restrictions::NoPorts, |_, _| {}).await;
+    let (_, requests) = log.link(LOGIN_KEYS_SERVICE);
+    respond(LOGIN_KEYS_SERVICE, requests, || Restrictions::NoPorts, |_, _| {}).await;
     std::future::pending().await
 }
 
-async fn ask_all(link: &ServiceLink, own: Restrictions) -> Vec<(ReplicaId, Option<Restrictions>)> {
-    let (replicas, request) = (link.replicas(), SERVICE.encode(&own));
+async fn ask_all(link: &ServiceLink, service: Service, own: Restrictions) -> Vec<(ReplicaId, Option<Restrictions>)> {
+    let (replicas, request) = (link.replicas(), service.encode(&own));
     let responses = join_all(replicas.iter().map(|replica| link.ask(*replica, &request, RESPONSE_TIMEOUT))).await;
     replicas
         .into_iter()
         .zip(responses)
-        .map(|(replica, bytes)| (replica, bytes.ok().and_then(|bytes| SERVICE.decode(&bytes))))
+        .map(|(replica, bytes)| (replica, bytes.ok().and_then(|bytes| service.decode(&bytes))))
         .collect()
 }
 
 async fn respond(
+    service: Service,
     mut requests: mpsc::Receiver<ServiceRequest>,
     own: impl Fn() -> Restrictions,
     record: impl Fn(ReplicaId, Option<Restrictions>),
 ) {
     while let Some(ServiceRequest { from, bytes, reply }) = requests.recv().await {
-        record(from, SERVICE.decode(&bytes));
+        record(from, service.decode(&bytes));
         // An error only means that the other replica has stopped waiting.
-        drop(reply.send(SERVICE.encode(&own())));
+        drop(reply.send(service.encode(&own())));
     }
 }
 
