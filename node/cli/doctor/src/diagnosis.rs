@@ -58,6 +58,8 @@ diagnoses! {
         Warn KeystoreExposed: "let only the replica's user read the file",
         Note FeesLost: "nothing needs to be done; feeRecipient may also hold the address of your Aztec account",
         Fail SignerSilent: "start the remote signer, load the key into it and let it accept this URL (Web3Signer: --http-host-allowlist), or correct remoteSignerUrl",
+        Warn SignerCertificateExpires: "get a new certificate that the remote signer accepts",
+        Fail SignerCertificateDates: "check this host's date; if it is right, get a new certificate that the remote signer accepts",
         Fail ModuleFaulty: "fix what the message names; a running replica then uses the module again by itself",
         Fail ModuleLacksKey: "import the key into the token, or correct the address in the keystore; `ollin keys list` shows the token's addresses",
     }

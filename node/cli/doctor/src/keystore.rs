@@ -34,6 +34,10 @@ pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResu
                 KeystoreWarningCode::Recipient if !settings.signs_only => {
                     Some(Diagnosis::FeesLost.with_message(&warning.message))
                 }
+                KeystoreWarningCode::CertificateExpires => {
+                    Some(Diagnosis::SignerCertificateExpires.with_message(&warning.message))
+                }
+                KeystoreWarningCode::CertificateInvalid => Some(Diagnosis::SignerCertificateDates.with_message(&warning.message)),
                 KeystoreWarningCode::Unused
                 | KeystoreWarningCode::Publisher
                 | KeystoreWarningCode::Coinbase

@@ -1,66 +1,19 @@
-//! Reads the period in which a certificate file is valid. Clients refuse a certificate outside that period, while the server that
-//! presents it notices nothing.
+//! Checks the dates of a replica's own certificate files.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use ollin_consensus::read_certificates;
 use ollin_drop_in::PortsConfig;
-use x509_cert::Certificate;
-use x509_cert::der::{DateTime, Decode};
+use ollin_keystore::CertificateValidity;
 
 use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
 use crate::settings::DoctorSettings;
 
-/// The period in which all certificates of one of a replica's files are valid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CertificateValidity {
-    /// The file's purpose, which is `replica`, `authority` or `ports`.
-    pub name: &'static str,
-    /// The start of the period, in Unix seconds.
-    pub not_before: u64,
-    /// The end of the period, in Unix seconds.
-    pub not_after: u64,
-}
-
-impl CertificateValidity {
-    /// Returns the purpose and the path of each certificate file of a replica with these settings.
-    pub fn files(cluster_directory: &Path, ports: Option<&PortsConfig>) -> Vec<(&'static str, PathBuf)> {
-        let own = [("replica", cluster_directory.join("cert.pem")), ("authority", cluster_directory.join("ca.pem"))];
-        own.into_iter().chain(ports.and_then(|ports| ports.certificate.clone()).map(|path| ("ports", path))).collect()
-    }
-
-    /// Reads a PEM file. Returns `None` if it holds no certificate, or one that cannot be parsed.
-    pub fn read(name: &'static str, path: &Path) -> Option<Self> {
-        let certificates = read_certificates(path).ok()?;
-        let periods = certificates.iter().map(|der| Some(Certificate::from_der(der).ok()?.tbs_certificate.validity));
-        let periods: Vec<_> = periods.collect::<Option<_>>()?;
-        Some(Self {
-            name,
-            not_before: periods.iter().map(|period| period.not_before.to_unix_duration().as_secs()).max()?,
-            not_after: periods.iter().map(|period| period.not_after.to_unix_duration().as_secs()).min()?,
-        })
-    }
-
-    /// Returns a message with the certificate's dates if it is not valid at `now`, which is in Unix seconds.
-    pub fn fault_at(&self, now: u64) -> Option<String> {
-        let state = if now < self.not_before {
-            "is not valid yet"
-        } else if now > self.not_after {
-            "has expired"
-        } else {
-            return None;
-        };
-        let [from, to] = [self.not_before, self.not_after].map(|seconds| {
-            DateTime::from_unix_duration(Duration::from_secs(seconds))
-                .map_or_else(|_| seconds.to_string(), |date| date.to_string())
-        });
-        Some(format!(
-            "the {} certificate {state}, so clients that check it refuse it: it is valid from {from} to {to}",
-            self.name
-        ))
-    }
+/// Returns the purpose and the path of each certificate file of a replica with these settings.
+pub fn certificate_files(cluster_directory: &Path, ports: Option<&PortsConfig>) -> Vec<(&'static str, PathBuf)> {
+    let own = [("replica", cluster_directory.join("cert.pem")), ("authority", cluster_directory.join("ca.pem"))];
+    own.into_iter().chain(ports.and_then(|ports| ports.certificate.clone()).map(|path| ("ports", path))).collect()
 }
 
 /// Returns a failure for each certificate file that is not valid now. Other checks report a file that cannot be read.
@@ -70,40 +23,5 @@ pub(crate) fn examine(settings: &DoctorSettings) -> Vec<CheckResult> {
         let fault = CertificateValidity::read(name, &path)?.fault_at(now)?;
         Some(Diagnosis::CertificateDates.with_message(format!("{}: {fault}", path.display())))
     };
-    CertificateValidity::files(&settings.cluster_directory, settings.ports.as_ref()).into_iter().filter_map(check).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use rcgen::{CertificateParams, KeyPair, date_time_ymd};
-
-    use super::*;
-
-    fn valid_in(from: i32, to: i32) -> String {
-        let mut parameters = CertificateParams::new(Vec::new()).unwrap();
-        (parameters.not_before, parameters.not_after) = (date_time_ymd(from, 1, 1), date_time_ymd(to, 1, 1));
-        parameters.self_signed(&KeyPair::generate().unwrap()).unwrap().pem()
-    }
-
-    fn read(text: &str) -> Option<CertificateValidity> {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), text).unwrap();
-        CertificateValidity::read("ports", file.path())
-    }
-
-    #[test]
-    fn a_certificate_chain_is_valid_only_while_all_its_certificates_are_valid() {
-        let chain = read(&(valid_in(2029, 4096) + &valid_in(2020, 2030))).unwrap();
-        assert_eq!((chain.not_before, chain.not_after), (1_861_920_000, 1_893_456_000));
-        assert_eq!([chain.fault_at(chain.not_before), chain.fault_at(chain.not_after)], [None, None]);
-        for (now, state) in [(chain.not_before - 1, "is not valid yet"), (chain.not_after + 1, "has expired")] {
-            let fault = chain.fault_at(now).unwrap();
-            assert!(fault.contains(state) && fault.ends_with("from 2029-01-01T00:00:00Z to 2030-01-01T00:00:00Z"), "{fault}");
-        }
-    }
-
-    #[test]
-    fn a_file_without_a_readable_certificate_has_no_validity_period() {
-        assert_eq!([read(""), read("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")], [None, None]);
-    }
+    certificate_files(&settings.cluster_directory, settings.ports.as_ref()).into_iter().filter_map(check).collect()
 }

@@ -29,6 +29,7 @@
 //! Sources: npm @aztec/node-keystore 4.1.2, `src/{schemas,loader,keystore_manager,signer}.ts`.
 
 mod attester;
+mod certificate_validity;
 mod device;
 mod failed_signatures;
 mod fault;
@@ -51,6 +52,7 @@ mod transaction;
 mod typed_data;
 
 pub use attester::AttesterEntry;
+pub use certificate_validity::CertificateValidity;
 pub use fault::{KeystoreError, KeystoreFault};
 pub use file::{
     BareAddresses, BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore, attester_addresses,

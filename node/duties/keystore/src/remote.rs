@@ -44,6 +44,8 @@ pub(crate) struct CertifiedClient {
     /// The certificate's file.
     pub(crate) path: PathBuf,
     pub(crate) client: Client,
+    /// The certificate's dates, or `None` if they cannot be parsed.
+    pub(crate) validity: Option<crate::CertificateValidity>,
 }
 
 /// The message hash or the EIP-712 typed data from which a remote signer computes a signing root.

@@ -9,6 +9,7 @@ use alloy_primitives::Address;
 use futures::future::join_all;
 use reqwest::Url;
 
+use crate::certificate_validity::CertificateValidity;
 use crate::key_set::KeySet;
 use crate::keystore::Keystore;
 use crate::outlet::OutletRecord;
@@ -45,6 +46,16 @@ impl Keystore {
         let faults =
             remotes.into_iter().filter_map(|remote| Some((remote.address, (looks(&remote.address) + 1, fault(remote)?))));
         *unreachable = faults.collect();
+    }
+
+    /// Returns the period in which all certificates for remote signers are valid, or `None` if there is no such certificate.
+    pub fn signer_certificates(&self) -> Option<CertificateValidity> {
+        let keys = self.keys();
+        keys.remote_signers().filter_map(|remote| remote.certified.as_ref()?.validity).reduce(|all, one| CertificateValidity {
+            not_before: all.not_before.max(one.not_before),
+            not_after: all.not_after.min(one.not_after),
+            ..all
+        })
     }
 
     /// Returns the reason that signing for this attester would fail now, if any. The outlet record cannot be written, or the

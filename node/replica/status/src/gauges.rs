@@ -3,13 +3,14 @@
 //! They are computed anew for each scrape. The process-wide recorder cannot remove a series, so it would keep reporting a warning
 //! that has ended, or the lag of a follower after this replica has stopped leading.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use metrics::gauge;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use ollin_admin::ClusterHealth;
-use ollin_doctor::CertificateValidity;
 use ollin_duty_monitor::streak::{MissStreak, StreakFeed};
+use ollin_keystore::{CertificateValidity, Keystore};
 use ollin_schema::view::{ClusterStatus, OfficialNodesSection};
 use ollin_telemetry::metric;
 use tokio::sync::watch;
@@ -21,6 +22,7 @@ pub struct StatusGauges {
     pub(crate) status: watch::Receiver<ClusterStatus>,
     pub(crate) streak: StreakFeed,
     pub(crate) certificates: Vec<CertificateValidity>,
+    pub(crate) keystore: Option<Arc<Keystore>>,
     /// The time at which this process began to wait for an L1 head, or `None` if it has no L1 settings.
     pub(crate) reads_l1_since: Option<Instant>,
 }
@@ -43,7 +45,8 @@ impl StatusGauges {
                 let ether = publisher.balance_wei as f64 / WEI_PER_ETHER;
                 gauge!("ollin_publisher_balance_ether", "publisher" => publisher.address.to_string()).set(ether);
             }
-            for CertificateValidity { name, not_after, .. } in &self.certificates {
+            let of_signers = self.keystore.as_ref().and_then(|keystore| keystore.signer_certificates());
+            for CertificateValidity { name, not_after, .. } in self.certificates.iter().chain(&of_signers) {
                 gauge!("ollin_certificate_expiry_timestamp_seconds", "certificate" => *name).set(*not_after as f64);
             }
         });
@@ -112,7 +115,7 @@ mod tests {
         (troubled.members[1].lag, troubled.members[2].reachable) = (Some(7), Some(false));
         let (send, status) = watch::channel(troubled);
         let certificates = vec![CertificateValidity { name: "replica", not_before: 0, not_after: 1_893_456_000 }];
-        let gauges = StatusGauges { status, streak: watch::channel(None).1, certificates, reads_l1_since: None };
+        let gauges = StatusGauges { status, streak: watch::channel(None).1, certificates, keystore: None, reads_l1_since: None };
         let assert_shows = |present: &[&str], absent: &str| {
             let text = gauges.render();
             assert!(present.iter().all(|wanted| text.lines().any(|line| line == *wanted)) && !text.contains(absent), "{text}");

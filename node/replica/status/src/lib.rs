@@ -34,11 +34,11 @@ use alloy_primitives::Address;
 use ollin_archive_copy::CopyStatus;
 use ollin_archiver::{ArchiverHandle, ArchiverView, SlotLookup};
 use ollin_consensus::{ClusterFile, ClusterView, ForeignSignature, MemberKind, Role, SetupPhase, SigningLog, SupportedRules};
-use ollin_doctor::CertificateValidity;
 use ollin_doppelganger::OtherSigners;
 use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::list::duty_name;
 use ollin_duty_monitor::streak::{LastDutiesFeed, StreakFeed};
+use ollin_keystore::CertificateValidity;
 use ollin_l1::L1Block;
 use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
@@ -150,6 +150,7 @@ impl StatusFeed {
             status: cluster_view.clone(),
             streak: sources.streak.clone(),
             certificates: sources.certificates.clone(),
+            keystore: sources.chain.as_ref().map(|chain| chain.keystore.clone()),
             reads_l1_since: (sources.chain.is_some() || sources.started_without_l1).then(Instant::now),
         };
         let mut feed = Self {
@@ -248,6 +249,7 @@ impl StatusFeed {
         status.warnings.extend(keys::warnings(&self.sources));
         status.warnings.extend(certificates::warnings(&self.sources.certificates));
         status.warnings.extend(self.sources.chain.iter().flat_map(clock::warnings));
+        status.advice.extend(self.sources.chain.iter().filter_map(|chain| certificates::signer_advice(&chain.keystore)));
         if let Some(section) = &mut status.official_nodes {
             section.advice.append(&mut status.advice);
             status.advice.clone_from(&section.advice);

@@ -211,6 +211,9 @@ warning_codes! {
     /// [signer token](official-nodes.md#secrets-and-tokens) into the URL. This is advice.
     /// It is also a warning once an L1 transaction was signed for that node.
     SecretInUrl = "secret_in_url",
+    /// This is advice. The certificate for a remote signer expires within 30 days, or is not valid. [Replace
+    /// it](#a-certificate-expires).
+    SignerCertificate = "signer_certificate",
 }
 
 impl fmt::Display for WarningCode {

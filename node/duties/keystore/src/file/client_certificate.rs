@@ -10,7 +10,7 @@ use alloy_primitives::{Address, B256, keccak256};
 use ollin_consensus::certificates::{PemError, PemFile};
 use p12_keystore::error::Error as Pkcs12Error;
 use p12_keystore::{KeyStore, Pkcs12ImportPolicy};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 use zeroize::Zeroizing;
@@ -20,6 +20,7 @@ use super::remote_signer::SignerSettings;
 use super::value;
 use crate::fault::{FieldLocation, KeystoreFault};
 use crate::remote::{self, CertifiedClient, RemoteSigner};
+use crate::{CertificateValidity, KeystoreWarningCode};
 
 const FILE_BYTES_MAX: usize = 1 << 20;
 const EXPECTED: &str = "a PKCS#12 file, or a PEM file with the certificate and its key";
@@ -97,8 +98,17 @@ fn open(place: &FieldLocation, path: &Path, password: &str, reading: &mut LoadDi
     let unreadable = |error| place.fault(value::describe_unreadable(path, &error), EXPECTED, "check path and owner");
     let (metadata, bytes) = read.map_err(|error| reading.report_unreadable(unreadable(error))).ok()?;
     reading.warn_about_mode(path, &metadata);
-    let client = identity(path, &bytes, password).and_then(client).map_err(|error| invalid(place, path, &error));
-    Some(CertifiedClient { path: path.to_owned(), client: reading.ok_or_record(client)? })
+    let identity = reading.ok_or_record(identity(path, &bytes, password).map_err(|error| invalid(place, path, &error)))?;
+    // Wrong dates are no fault, because the replica must still start and sign with its other keys.
+    let validity = CertificateValidity::of_chain("signer", &identity.0);
+    let now = UnixTime::now().as_secs();
+    if let Some(notice) = validity.and_then(|validity| validity.notice_at(now)) {
+        let is_valid = validity.and_then(|validity| validity.fault_at(now)).is_none();
+        let code = if is_valid { KeystoreWarningCode::CertificateExpires } else { KeystoreWarningCode::CertificateInvalid };
+        reading.warn(code, format!("{notice}. Replace {}", path.display()));
+    }
+    let client = client(identity).map_err(|error| invalid(place, path, &error));
+    Some(CertifiedClient { path: path.to_owned(), client: reading.ok_or_record(client)?, validity })
 }
 
 fn invalid(place: &FieldLocation, path: &Path, error: &CertificateError) -> KeystoreFault {

@@ -20,6 +20,10 @@ pub enum KeystoreWarningCode {
     Coinbase,
     /// An attester's fee recipient is zero.
     Recipient,
+    /// The certificate for a remote signer expires within 30 days.
+    CertificateExpires,
+    /// The certificate for a remote signer has expired, or is not valid yet.
+    CertificateInvalid,
 }
 
 impl KeystoreWarning {
@@ -37,6 +41,8 @@ impl KeystoreWarningCode {
             Self::Publisher => "keystore_publisher",
             Self::Coinbase => "keystore_coinbase",
             Self::Recipient => "keystore_recipient",
+            Self::CertificateExpires => "keystore_certificate_expires",
+            Self::CertificateInvalid => "keystore_certificate_invalid",
         }
     }
 }

@@ -23,8 +23,8 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     gauge(
         "ollin_certificate_expiry_timestamp_seconds{certificate}",
-        "The Unix time at which the [certificate](trouble.md#a-certificate-expires) of the `replica`, the `authority` or the \
-         `ports` expires.",
+        "The Unix time at which the [certificate](trouble.md#a-certificate-expires) of the `replica`, the `authority`, the \
+         `ports` or a remote `signer` expires.",
     ),
     gauge("ollin_role_active", "1 while this replica is the active leader, and 0 otherwise."),
     counter("ollin_hand_overs_total", "The number of times that this replica handed over leadership."),
