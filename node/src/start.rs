@@ -219,6 +219,7 @@ impl ReplicaRuntime {
             draft_sender,
             votes: votes.clone(),
             activity: activity.clone(),
+            has_signer_port: config.ports.as_ref().is_some_and(|ports| ports.signer_port.is_some()),
             signs_only: config.signs_only,
             started_without_l1: config.l1.is_some() && chain.is_none(),
             is_keystore_exposed,

@@ -7,6 +7,7 @@
 //! defines the status document, and `ollin-rpc` serves it.
 
 mod attester_metrics;
+mod balances;
 mod catch_up;
 mod certificates;
 mod clock;
@@ -45,8 +46,7 @@ use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_rollup_connector::CanonicalRollup;
 use ollin_schema::view::{
     ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition,
-    MemberStatus, P2pSection, ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName,
-    RulesSection, StatusWarning,
+    MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, StatusWarning,
 };
 use ollin_sequencer::{DraftSender, Protection};
 use ollin_votes::Votes;
@@ -64,8 +64,6 @@ pub use transactions::TransactionsView;
 
 /// The interval at which the status is gathered.
 const GATHER_INTERVAL: Duration = Duration::from_millis(250);
-/// The interval at which the publishers' balances are read from L1.
-const BALANCE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of most recently finished slots whose duties are reread each time the status is gathered. A follower may still be
 /// applying the log entries of those slots.
 const SETTLING_SLOTS: u64 = 2;
@@ -87,6 +85,7 @@ pub struct StatusSources {
     pub votes: Option<Votes>,
     /// The recent activity on the database port and the signer port. `None` if neither is configured.
     pub activity: Option<PortActivity>,
+    pub has_signer_port: bool,
     pub signs_only: bool,
     /// True if L1 is configured but was not usable when this process started, and the log did not hold the rollup's parameters.
     pub started_without_l1: bool,
@@ -128,7 +127,7 @@ pub struct StatusFeed {
     l2_tips: watch::Sender<L2Tips>,
     cluster: watch::Sender<ClusterStatus>,
     ready: watch::Sender<bool>,
-    balances: watch::Sender<BTreeMap<Address, u128>>,
+    balances: watch::Sender<balances::Balances>,
     landed: BTreeMap<Slot, L1BlockNumber>,
     released: BTreeMap<Slot, Vec<DutyName>>,
     leadership: LeaderHistory,
@@ -176,15 +175,18 @@ impl StatusFeed {
 
     /// Gathers the status periodically until `shutdown`.
     pub async fn run(self, shutdown: CancellationToken) {
-        let balances = read_balances(self.sources.chain.clone(), self.balances.clone());
+        let balances = balances::watch_native(self.sources.chain.clone(), self.balances.clone());
         let listed = members::read_cluster_file(self.sources.cluster_file.clone(), self.listed.clone());
         let StatusSources { chain, log, wants_p2p, .. } = &self.sources;
         let committee = committee::watch(chain.clone(), log.clone(), *wants_p2p, self.committee_warning.clone());
         let slashing = slashing::watch(chain.clone(), log.clone(), self.slashing.clone());
         let forecasts = next_duties::watch(chain.clone(), self.forecasts.clone());
+        let of_nodes = chain.clone().filter(|_| self.sources.has_signer_port);
+        let official_balances = balances::watch_official(of_nodes, log.clone(), self.balances.clone());
         // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
+            () = official_balances => {}
             () = listed => {}
             () = committee => {}
             () = slashing => {}
@@ -224,6 +226,7 @@ impl StatusFeed {
         let led = head.and_then(|head| schedule?.slot_of_next_block(head));
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
         let mut status = self.status(&view, role, archiver);
+        self.balances.borrow().add_to(&mut status);
         catch_up::add_to(&mut status, archiver, &self.sources.archive_copy.borrow());
         status.warnings.extend(self.sources.streak.borrow().and_then(|streak| streak.warning()));
         let failover = self.failover.poll(&status, self.sources.reports.is_unreached(), Instant::now());
@@ -339,7 +342,7 @@ impl StatusFeed {
             slashing: self.slashing.borrow().values().map(|report| report.section.clone()).collect(),
             next_duties: Some(next_duties),
             last_duties: self.sources.last_duties.borrow().clone().into(),
-            publishers: self.publishers(),
+            publishers: Vec::new(),
             released: self.released(),
             halted: view.halted.clone(),
             frozen: view.frozen.iter().map(frozen).collect(),
@@ -353,11 +356,6 @@ impl StatusFeed {
     fn attesters(&self) -> Vec<Address> {
         let known = self.sources.log.attesters().into_iter();
         known.filter(|(_, state)| state.released.is_none()).map(|(address, _)| address).collect()
-    }
-
-    fn publishers(&self) -> Vec<PublisherBalance> {
-        let balances = self.balances.borrow();
-        balances.iter().map(|(address, balance_wei)| PublisherBalance { address: *address, balance_wei: *balance_wei }).collect()
     }
 
     /// Records which kinds of duties were claimed in the most recently finished slots. Claims of the `current` slot are never
@@ -421,23 +419,6 @@ impl StatusFeed {
             head_timestamp: head.map(|head| head.timestamp),
             clock_skew_s: skew,
         }
-    }
-}
-
-/// Polls the publishers' balances on L1 forever. Does nothing on a replica that only signs, because such a replica sends no
-/// transactions.
-async fn read_balances(chain: Option<ChainHandles>, balances: watch::Sender<BTreeMap<Address, u128>>) {
-    let Some(ChainHandles { l1, archiver: Some(_), keystore, .. }) = chain else { return std::future::pending().await };
-    let l1 = l1.wait().await;
-    loop {
-        for publisher in keystore.publishers() {
-            if let Ok(balance) = l1.balance(publisher).await {
-                balances.send_modify(|balances| {
-                    balances.insert(publisher, balance.saturating_to());
-                });
-            }
-        }
-        tokio::time::sleep(BALANCE_POLL_INTERVAL).await;
     }
 }
 

@@ -12,8 +12,6 @@ use crate::transactions::TransactionsView;
 
 /// The number of refused proofs, without a single accepted one, from which the status warns.
 const SUSPICIOUS_REFUSALS: u64 = 20;
-/// The publisher balance below which the status warns. It is 0.1 ether, the minimum that the operators' guide recommends.
-const LOW_BALANCE_WEI: u128 = 100_000_000_000_000_000;
 
 impl StatusFeed {
     pub(crate) fn warnings(&self, view: &ClusterView, archiver: Option<&ArchiverView>, l1: &L1Section) -> Vec<StatusWarning> {
@@ -121,9 +119,6 @@ impl StatusFeed {
         let passed_over = l1.endpoints.iter().filter(|endpoint| !endpoint.healthy).count();
         if passed_over > 0 {
             warn(WarningCode::L1Endpoint, format!("{passed_over} of {} L1 endpoints are passed over", l1.endpoints.len()));
-        }
-        for (publisher, balance) in self.balances.borrow().iter().filter(|(_, balance)| **balance < LOW_BALANCE_WEI) {
-            warn(WarningCode::PublisherBalance, format!("publisher {publisher} holds {balance} wei, less than 0.1 ether"));
         }
         warnings
     }

@@ -201,7 +201,8 @@ warning_codes! {
     /// `OLLIN_AUTO_ADMIT` is set, but a new key was not admitted, for the reason in the message. A follower shows this warning
     /// only for a key in its keystore that has attested elsewhere.
     NotAdmitted = "not_admitted",
-    /// A publisher account has less than 0.1 ether. [Send ether to it](run-a-node.md#a-publisher-runs-out-of-ether).
+    /// A publisher account has less than 0.1 ether. [Send ether to it](#a-publisher-runs-out-of-ether). For a publisher of
+    /// official nodes this is advice.
     PublisherBalance = "publisher_balance",
     /// This is advice, and does not count as a warning. The signing log's rules
     /// are older than version 5, so a node can continue another node's slot by stating its id, and a replica that restarts while
@@ -243,7 +244,6 @@ mod tests {
         WarningCode::RulesForVotes,
         WarningCode::GovernancePayload,
         WarningCode::VotePolicy,
-        WarningCode::PublisherBalance,
     ];
 
     fn table_of(is_listed: impl Fn(&WarningCode) -> bool) -> String {

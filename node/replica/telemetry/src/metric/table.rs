@@ -84,7 +84,10 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     counter("ollin_attempts_total", "L1 transactions that this replica recorded for sending while it was the leader."),
     counter("ollin_checkpoints_landed_total", "The cluster's checkpoints that reached L1 while this replica was the leader."),
-    gauge("ollin_publisher_balance_ether{publisher}", "Each publisher's balance. A replica that only signs has no such metric."),
+    gauge(
+        "ollin_publisher_balance_ether{publisher}",
+        "Each publisher's balance. Of those for official nodes, only the 15 poorest and the richest have a series.",
+    ),
     gauge("ollin_l1_head_block", "The number of the latest L1 block that this replica has seen. Until L1 has answered, it is 0."),
     gauge(
         "ollin_l1_head_age_seconds",
