@@ -38,6 +38,12 @@ impl StatusGauges {
             set_lag(&status);
             set_slashing(&status);
             status.official_nodes.iter().for_each(set_nodes);
+            if let Some(stake) = &status.stake {
+                gauge!("ollin_attesters_validating").set(stake.validating as f64);
+                gauge!("ollin_attesters_stopped").set(stake.stopped.len() as f64);
+                // The staking token has 18 decimals, as ether does.
+                gauge!("ollin_stake_lost_tokens").set(stake.lost as f64 / WEI_PER_ETHER);
+            }
             if let Some(since) = self.reads_l1_since {
                 set_l1_head(&status, since);
             }

@@ -24,6 +24,7 @@ mod readiness;
 mod rollup;
 mod signing;
 mod slashing;
+mod stake;
 mod transactions;
 mod warnings;
 
@@ -46,7 +47,8 @@ use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_rollup_connector::CanonicalRollup;
 use ollin_schema::view::{
     ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition,
-    MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, StatusWarning,
+    MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, StakeSection,
+    StatusWarning,
 };
 use ollin_sequencer::{DraftSender, Protection};
 use ollin_votes::Votes;
@@ -137,6 +139,7 @@ pub struct StatusFeed {
     committee_warning: watch::Sender<Option<StatusWarning>>,
     slashing: watch::Sender<slashing::SlashingReports>,
     forecasts: watch::Sender<next_duties::Forecasts>,
+    stake: watch::Sender<Option<StakeSection>>,
 }
 
 impl StatusFeed {
@@ -168,6 +171,7 @@ impl StatusFeed {
             committee_warning: watch::Sender::default(),
             slashing: watch::Sender::default(),
             forecasts: watch::Sender::default(),
+            stake: watch::Sender::default(),
         };
         feed.gather();
         StartedStatusFeed { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view, gauges } }
@@ -183,6 +187,7 @@ impl StatusFeed {
         let forecasts = next_duties::watch(chain.clone(), self.forecasts.clone());
         let of_nodes = chain.clone().filter(|_| self.sources.has_signer_port);
         let official_balances = balances::watch_official(of_nodes, log.clone(), self.balances.clone());
+        let stake = stake::watch(chain.clone(), log.clone(), self.stake.clone());
         // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
@@ -191,6 +196,7 @@ impl StatusFeed {
             () = committee => {}
             () = slashing => {}
             () = forecasts => {}
+            () = stake => {}
             () = self.gather_until(shutdown) => {}
         }
     }
@@ -253,6 +259,7 @@ impl StatusFeed {
         status.warnings.extend(certificates::warnings(&self.sources.certificates));
         status.warnings.extend(self.sources.chain.iter().flat_map(clock::warnings));
         status.advice.extend(self.sources.chain.iter().filter_map(|chain| certificates::signer_advice(&chain.keystore)));
+        status.advice.extend(status.stake.iter().flat_map(stake::advice));
         if let Some(section) = &mut status.official_nodes {
             section.advice.append(&mut status.advice);
             status.advice.clone_from(&section.advice);
@@ -329,7 +336,7 @@ impl StatusFeed {
             watermark: view.watermark,
             rollups: rollup::summaries(&self.sources),
             members: members(view, leads),
-            attesters: self.attesters(),
+            attesters: unreleased_attesters(log),
             warnings: self.warnings(view, archiver, &l1),
             advice: Vec::new(),
             l1,
@@ -340,6 +347,7 @@ impl StatusFeed {
             search_progress: self.sources.chain.as_ref().map(|chain| chain.signers.progress()).unwrap_or_default(),
             votes: self.sources.votes.as_ref().map(Votes::status),
             slashing: self.slashing.borrow().values().map(|report| report.section.clone()).collect(),
+            stake: self.stake.borrow().clone(),
             next_duties: Some(next_duties),
             last_duties: self.sources.last_duties.borrow().clone().into(),
             publishers: Vec::new(),
@@ -350,12 +358,6 @@ impl StatusFeed {
             last_failover: self.leadership.last_change(),
             leadership: self.sources.leadership.borrow().clone(),
         }
-    }
-
-    /// Returns the attesters that the cluster signs for. Released attesters are left out.
-    fn attesters(&self) -> Vec<Address> {
-        let known = self.sources.log.attesters().into_iter();
-        known.filter(|(_, state)| state.released.is_none()).map(|(address, _)| address).collect()
     }
 
     /// Records which kinds of duties were claimed in the most recently finished slots. Claims of the `current` slot are never
@@ -420,6 +422,10 @@ impl StatusFeed {
             clock_skew_s: skew,
         }
     }
+}
+
+fn unreleased_attesters(log: &SigningLog) -> Vec<Address> {
+    log.attesters().into_iter().filter(|(_, state)| state.released.is_none()).map(|(address, _)| address).collect()
 }
 
 fn role_name(view: &ClusterView, leads: bool) -> RoleName {

@@ -46,8 +46,7 @@ async fn watch_rollup(l1: RollupBasics, chain: &ChainHandles, log: &SigningLog, 
     let (mut votes, mut failing_since) = (SlashingWatch::new(l1.clone(), REQUEST_PAUSE), None);
     publish(reports, report(SlashingSection { rollup, ..SlashingSection::default() }, Duration::ZERO));
     loop {
-        let known = log.attesters().into_iter();
-        let attesters = known.filter(|(_, state)| state.released.is_none()).map(|(address, _)| address).collect();
+        let attesters = crate::unreleased_attesters(log).into_iter().collect();
         let now = crate::clock::best_time(chain);
         let polled = async { votes.poll(l1.recent_head(now).await?, &attesters).await }.await;
         let (state, error) = match &polled {

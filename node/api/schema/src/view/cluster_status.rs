@@ -13,6 +13,7 @@ use super::next_duties::{NextDuties, SlotDuties};
 use super::official_nodes::{KnownNode, OfficialNodesSection};
 use super::rollup::{RollupSummary, SearchProgress};
 use super::slashing::SlashingSection;
+use super::stake::StakeSection;
 use super::transactions::TransactionsSection;
 use super::votes::VotesSection;
 use super::warning_code::WarningCode;
@@ -83,6 +84,9 @@ pub struct ClusterStatus {
     /// The slashing votes against the cluster's attesters, for each rollup that it serves. Absent if the replica does not read L1.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slashing: Vec<SlashingSection>,
+    /// The attesters' stake. Absent until it has been read. *Admin only.*
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stake: Option<StakeSection>,
     /// The coming duties. *Only with the admin key or the metrics key.*
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_duties: Option<NextDuties>,
@@ -129,7 +133,7 @@ impl ClusterStatus {
     /// Returns the status for the public port, with replica addresses, endpoint URLs, error texts and the attesters that slashing
     /// votes name removed.
     pub fn summary(&self) -> Self {
-        let mut summary = Self { next_duties: None, ..self.clone() };
+        let mut summary = Self { stake: None, next_duties: None, ..self.clone() };
         for member in &mut summary.members {
             member.address = None;
         }

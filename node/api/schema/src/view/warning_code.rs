@@ -215,6 +215,10 @@ warning_codes! {
     /// This is advice. The certificate for a remote signer expires within 30 days, or is not valid. [Replace
     /// it](#a-certificate-expires).
     SignerCertificate = "signer_certificate",
+    /// This is advice. An attester [has less stake than it began with](#stake-is-lost).
+    StakeFallen = "stake_fallen",
+    /// This is advice. An attester [has been ejected or is exiting](#stake-is-lost).
+    NotValidating = "not_validating",
 }
 
 impl fmt::Display for WarningCode {

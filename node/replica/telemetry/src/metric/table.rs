@@ -82,6 +82,9 @@ pub static REPLICA: &[MetricSpec] = &[
         "ollin_slashing_quorum",
         "The number of votes that slashes the attester of `ollin_slashing_votes`, or 0 without votes.",
     ),
+    gauge("ollin_attesters_validating", "The unreleased attesters that validate on a served rollup. It is read once an epoch."),
+    gauge("ollin_attesters_stopped", "The unreleased attesters that have [stopped validating](trouble.md#stake-is-lost)."),
+    gauge("ollin_stake_lost_tokens", "The stake that the validating attesters have lost."),
     counter("ollin_attempts_total", "L1 transactions that this replica recorded for sending while it was the leader."),
     counter("ollin_checkpoints_landed_total", "The cluster's checkpoints that reached L1 while this replica was the leader."),
     gauge(

@@ -1,0 +1,20 @@
+//! The part of a replica's status that shows what has happened to the attesters' stake.
+
+use alloy_primitives::Address;
+use serde::{Deserialize, Serialize};
+
+use super::decimal;
+
+/// The stake of the unreleased attesters, on all served rollups together.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StakeSection {
+    /// The number of attesters that validate.
+    pub validating: usize,
+    /// The amount that the validating attesters have lost, in the smallest unit of the staking token, as a decimal string.
+    #[serde(with = "decimal")]
+    pub lost: u128,
+    /// The attesters that validate with less than they began with.
+    pub reduced: Vec<Address>,
+    /// The attesters that have stopped validating.
+    pub stopped: Vec<Address>,
+}
