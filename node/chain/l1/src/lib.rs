@@ -95,7 +95,7 @@ pub use rollup::{CheckpointProposed, InboxState, MessageSent, RollupStatus};
 pub use rollup_basics::RollupBasics;
 pub use served::{ServedRollup, ServedRollups};
 pub use simulation::{SimulatedCalls, SimulatedPropose, SimulationError, SimulationMethod};
-pub use slashing::{NamedSeat, RoundOutcome, RoundStage, SlashingKind, SlashingRules, SlashingWatch};
+pub use slashing::{ExecutedSlash, NamedSeat, RoundOutcome, RoundStage, SlashingKind, SlashingRules, SlashingWatch};
 pub use spent_nonce::SpentNonce;
 pub use transaction::{L1Receipt, MarketFees, SendError};
 pub use validators::RollupStake;

@@ -28,7 +28,7 @@ use crate::contract::IRollup;
 use crate::error::L1Error;
 use crate::reader::name_call_error;
 use reader::SlashingReader;
-pub use rounds::{NamedSeat, RoundStage};
+pub use rounds::{ExecutedSlash, NamedSeat, RoundStage};
 pub use watch::{SlashingKind, SlashingWatch};
 
 mod abi {

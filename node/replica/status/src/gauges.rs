@@ -11,7 +11,7 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use ollin_admin::ClusterHealth;
 use ollin_duty_monitor::streak::{MissStreak, StreakFeed};
 use ollin_keystore::{CertificateValidity, Keystore};
-use ollin_schema::view::{ClusterStatus, OfficialNodesSection};
+use ollin_schema::view::{ClusterStatus, OfficialNodesSection, SlashingStage};
 use ollin_telemetry::metric;
 use tokio::sync::watch;
 
@@ -91,11 +91,17 @@ fn set_lag(status: &ClusterStatus) {
     }
 }
 
-/// Sets the gauges of slashing votes. They have no labels, so that their number does not grow with the attesters.
+/// Sets the gauges of slashing votes. Their number does not grow with the attesters.
 fn set_slashing(status: &ClusterStatus) {
     let (votes, quorum) = crate::slashing::most_endangered(&status.slashing).map_or((0, 0), |seat| (seat.votes, seat.quorum));
     gauge!("ollin_slashing_votes").set(votes as f64);
     gauge!("ollin_slashing_quorum").set(quorum as f64);
+    let (votes, quorum) = crate::slashing::most_named(&status.slashing).map_or((0, 0), |seat| (seat.votes, seat.quorum));
+    gauge!("ollin_slashing_open_votes").set(votes as f64);
+    gauge!("ollin_slashing_open_quorum").set(quorum as f64);
+    for seat in status.slashing.iter().flat_map(|section| &section.targets).filter(|seat| seat.stage == SlashingStage::Agreed) {
+        gauge!("ollin_slashing_agreed", "round" => seat.round.to_string()).set(1);
+    }
 }
 
 /// Sets the gauges of L1's head. Until L1 has answered, the block is 0 and its age is the time since `waits_since`, so that the

@@ -242,7 +242,9 @@ impl StatusFeed {
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
         status.warnings.extend(rollup::warning(&self.sources, &self.cluster.borrow().warnings));
         status.warnings.extend(self.committee_warning.borrow().clone());
-        status.warnings.extend(self.slashing.borrow().values().flat_map(|report| report.warnings.clone()));
+        status
+            .warnings
+            .extend(self.slashing.borrow().values().flat_map(|report| &report.warnings).map(|(_, warning)| warning.clone()));
         status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
         status.warnings.extend(self.sources.votes.iter().flat_map(|votes| votes.warnings(view.phase)));
         if let Some(section) =

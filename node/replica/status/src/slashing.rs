@@ -1,12 +1,12 @@
 //! The slashing votes against the cluster's attesters, with their warnings. They need calls to L1, so a task of its own reads them.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_consensus::SigningLog;
-use ollin_l1::{NamedSeat, RollupBasics, RoundStage, SlashingKind, SlashingWatch};
+use ollin_l1::{ExecutedSlash, NamedSeat, RollupBasics, RoundStage, SlashingKind, SlashingWatch};
 use ollin_leader_policy::ChainHandles;
 use ollin_schema::view::{SlashingSection, SlashingStage, SlashingState, SlashingTarget, StatusWarning, WarningCode};
 use tokio::sync::watch;
@@ -24,7 +24,8 @@ pub(crate) type SlashingReports = BTreeMap<Address, SlashingReport>;
 #[derive(Clone, Debug)]
 pub(crate) struct SlashingReport {
     pub(crate) section: SlashingSection,
-    pub(crate) warnings: Vec<StatusWarning>,
+    /// The warnings, each with the round and the stage that it is about, if any.
+    pub(crate) warnings: Vec<(Option<(u64, SlashingStage)>, StatusWarning)>,
 }
 
 /// Watches every rollup that the cluster serves, forever. Does nothing on a replica that does not read L1.
@@ -39,10 +40,17 @@ pub(crate) fn most_endangered(sections: &[SlashingSection]) -> Option<&SlashingT
     targets.filter(|target| target.stage != SlashingStage::Vetoed).max_by_key(|target| danger(target))
 }
 
+/// Returns the seat that is nearest to the quorum in a round that still takes votes, on any rollup.
+pub(crate) fn most_named(sections: &[SlashingSection]) -> Option<&SlashingTarget> {
+    let targets = sections.iter().flat_map(|section| &section.targets);
+    targets.filter(|target| target.stage == SlashingStage::Open).max_by_key(|target| danger(target))
+}
+
 /// Polls once per slot, because a slot has at most one vote.
 async fn watch_rollup(l1: RollupBasics, chain: &ChainHandles, log: &SigningLog, reports: &watch::Sender<SlashingReports>) {
     let rollup = l1.rollup().address;
     let mut ticker = l1.slot_ticker();
+    let mut counted = BTreeSet::new();
     let (mut votes, mut failing_since) = (SlashingWatch::new(l1.clone(), REQUEST_PAUSE), None);
     publish(reports, report(SlashingSection { rollup, ..SlashingSection::default() }, Duration::ZERO));
     loop {
@@ -61,15 +69,22 @@ async fn watch_rollup(l1: RollupBasics, chain: &ChainHandles, log: &SigningLog, 
         let is_current = |seat: &NamedSeat| error.is_none() || !seat.is_over(ollin_clock::now().as_secs());
         let targets = votes.named(&attesters).into_iter().filter(is_current).map(target).collect();
         publish(reports, report(SlashingSection { rollup, state, error, targets, omitted: 0 }, failing_for.unwrap_or_default()));
+        // A slash that a reorg removes and that is executed again counts once.
+        for ExecutedSlash { round, attester, amount, .. } in
+            votes.executed(&attesters).into_iter().filter(|slash| counted.insert(*slash))
+        {
+            tracing::error!(%rollup, round, %attester, %amount, "a slash of one of the cluster's attesters has been executed");
+            metrics::counter!("ollin_slashes_executed_total").increment(1);
+        }
         ticker.after(&polled).await;
     }
 }
 
-/// Replaces a rollup's report, and logs the kinds of warning that the earlier report lacked.
+/// Replaces a rollup's report, and logs the warnings about anything new.
 fn publish(reports: &watch::Sender<SlashingReports>, report: SlashingReport) {
     reports.send_modify(|reports| {
         let earlier = reports.insert(report.section.rollup, report.clone()).map(|old| old.warnings).unwrap_or_default();
-        for new in report.warnings.iter().filter(|new| earlier.iter().all(|old| old.code != new.code)) {
+        for (_, new) in report.warnings.iter().filter(|(subject, _)| earlier.iter().all(|(old, _)| old != subject)) {
             tracing::warn!(code = new.code.as_str(), "{}", new.message);
         }
     });
@@ -77,24 +92,32 @@ fn publish(reports: &watch::Sender<SlashingReports>, report: SlashingReport) {
 
 /// Orders and limits the section's targets, and derives its warnings. They name no attester, because warnings are public.
 fn report(mut section: SlashingSection, failing_for: Duration) -> SlashingReport {
-    section.targets.sort_by_key(|target| Reverse(danger(target)));
+    section.targets.sort_by_key(|target| Reverse((danger(target), target.round)));
+    // Each round's first seat is always listed, so that the seats of agreed rounds cannot hide new votes.
+    let mut rounds = BTreeSet::new();
+    let (first, further): (Vec<_>, Vec<_>) = section.targets.iter().copied().partition(|target| rounds.insert(target.round));
+    section.targets = [first, further].concat();
     section.omitted = section.targets.len().saturating_sub(MAX_TARGETS);
     section.targets.truncate(MAX_TARGETS);
+    section.targets.sort_by_key(|target| Reverse((danger(target), target.round)));
     let (rollup, mut warnings) = (section.rollup, Vec::new());
-    // The alert `OllinSlashingVotes` has the same threshold.
-    if let Some(SlashingTarget { round, votes, quorum, .. }) = section.targets.first().filter(|first| danger(first).0 >= 100) {
-        let message = format!(
-            "in slashing round {round} of rollup {rollup}, {votes} votes name one of the cluster's attesters, and the quorum \
-             is {quorum}. The status on the admin port lists the attesters"
-        );
-        warnings.push(StatusWarning { code: WarningCode::SlashingVotes, message });
+    for (stage, state) in [(SlashingStage::Open, "is open"), (SlashingStage::Agreed, "waits for its execution")] {
+        // The alert `OllinSlashingVotes` has the same threshold.
+        let first = section.targets.iter().find(|target| target.stage == stage && danger(target).0 >= 100);
+        if let Some(SlashingTarget { round, votes, quorum, .. }) = first {
+            let message = format!(
+                "in slashing round {round} of rollup {rollup}, {votes} votes name one of the cluster's attesters, and the quorum \
+                 is {quorum}. The round {state}. The status on the admin port lists the attesters"
+            );
+            warnings.push((Some((*round, stage)), StatusWarning { code: WarningCode::SlashingVotes, message }));
+        }
     }
     if failing_for >= UNREADABLE_GRACE {
         let message = format!(
             "the slashing contract of rollup {rollup} cannot be read, so votes against the cluster's attesters would go \
              unnoticed. The status on the admin port gives the reason"
         );
-        warnings.push(StatusWarning { code: WarningCode::SlashingUnreadable, message });
+        warnings.push((None, StatusWarning { code: WarningCode::SlashingUnreadable, message }));
     }
     SlashingReport { section, warnings }
 }
@@ -146,8 +169,19 @@ mod tests {
     }
 
     #[test]
+    fn agreed_rounds_do_not_hide_new_votes_however_many_seats_they_name() {
+        let agreed =
+            (0..1500).map(|number| SlashingTarget { round: 1 + number / 192, stage: SlashingStage::Agreed, ..seat(65, 65) });
+        let open = SlashingTarget { round: 9, ..seat(7, 65) };
+        let report = report_of(agreed.chain([open]).collect(), Duration::ZERO);
+        let subjects = Vec::from_iter(report.warnings.iter().filter_map(|(subject, _)| *subject));
+        assert_eq!(subjects, [(9, SlashingStage::Open), (8, SlashingStage::Agreed)]);
+        assert_eq!(most_named(&[report.section]), Some(&open));
+    }
+
+    #[test]
     fn a_contract_that_stays_unreadable_causes_a_warning() {
         assert!(report_of(Vec::new(), UNREADABLE_GRACE / 2).warnings.is_empty());
-        assert_eq!(report_of(Vec::new(), UNREADABLE_GRACE).warnings[0].code, WarningCode::SlashingUnreadable);
+        assert_eq!(report_of(Vec::new(), UNREADABLE_GRACE).warnings[0].1.code, WarningCode::SlashingUnreadable);
     }
 }

@@ -82,6 +82,7 @@ pub fn register_alert_metrics(config: &NodeConfig) {
         }
     }
     metrics::counter!("ollin_proposals_skipped_total").increment(0);
+    metrics::counter!("ollin_slashes_executed_total").increment(0);
     if config.ports.is_some() {
         metrics::gauge!("ollin_ports_open").set(0);
         for reason in ["unbound", "transaction"] {

@@ -59,6 +59,18 @@ impl NamedSeat {
     }
 }
 
+/// A slash of a watched attester that has been carried out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ExecutedSlash {
+    /// The contract, its round and the position among the round's slashes, which together identify the slash.
+    pub contract: Address,
+    pub round: u64,
+    pub position: usize,
+    pub attester: Address,
+    /// The amount, in the smallest unit of the staking token.
+    pub amount: U256,
+}
+
 /// The stage of a round, with what is known of a seat in that stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RoundStage {
@@ -74,7 +86,9 @@ enum Round {
     Open(OpenRound),
     /// The round is closed, and its execution would slash somebody.
     Agreed(AgreedRound),
-    /// The round is closed, and has been executed or slashes nobody.
+    /// The round was executed while it was watched, with these slashes.
+    Executed(Vec<(Address, U256)>),
+    /// The round is closed, and slashes nobody or was executed before it was watched.
     Finished,
 }
 
@@ -93,9 +107,15 @@ struct VetoCheck {
 }
 
 impl Round {
+    fn slashes(&self) -> &[(Address, U256)] {
+        match self {
+            Self::Agreed(AgreedRound { slashes, .. }) | Self::Executed(slashes) => slashes,
+            Self::Open(_) | Self::Finished => &[],
+        }
+    }
+
     fn total_amount(&self) -> U256 {
-        let Self::Agreed(agreed) = self else { return U256::ZERO };
-        agreed.slashes.iter().fold(U256::ZERO, |total, (_, amount)| total.saturating_add(*amount))
+        self.slashes().iter().fold(U256::ZERO, |total, (_, amount)| total.saturating_add(*amount))
     }
 }
 
@@ -154,11 +174,20 @@ impl Rounds {
                     let stage = RoundStage::Closed { payload: check.map(|check| check.payload), is_vetoed };
                     named.extend(slashes.iter().map(|(attester, amount)| seat(*attester, *amount, stage)));
                 }
-                Round::Finished => {}
+                Round::Executed(_) | Round::Finished => {}
             }
         }
         named.retain(|seat| attesters.contains(&seat.attester));
         named
+    }
+
+    /// Returns the slashes of the rounds that were executed while they were watched.
+    pub(super) fn executed(&self) -> impl Iterator<Item = ExecutedSlash> {
+        let contract = self.rules.contract;
+        self.rounds.iter().filter(|(_, state)| matches!(state, Round::Executed(_))).flat_map(move |(&round, state)| {
+            let slashes = state.slashes().iter().enumerate();
+            slashes.map(move |(position, &(attester, amount))| ExecutedSlash { contract, round, position, attester, amount })
+        })
     }
 
     async fn count_new_votes(&mut self, poll: &Poll<'_>, round: u64) -> Result<(), L1Error> {
@@ -191,7 +220,10 @@ impl Rounds {
 
     async fn read_closed(&self, poll: &Poll<'_>, round: u64) -> Result<Round, L1Error> {
         let rules = &self.rules;
-        if poll.reader.vote_count(rules, round).await?.is_none_or(|count| count < rules.quorum) {
+        let count = poll.reader.vote_count(rules, round).await?;
+        // A round without a delay can close and be executed between two polls.
+        let was_open = matches!(self.rounds.get(&round), Some(Round::Open(_)));
+        if count.map_or(!was_open, |count| count < rules.quorum) {
             return Ok(Round::Finished);
         }
         let mut committees = poll.reader.committees(rules, round).await?;
@@ -204,7 +236,11 @@ impl Rounds {
             return Err(L1Error::Malformed { call: abi::getTallyCall::SIGNATURE, reason });
         }
         let slashes: Vec<_> = actions.iter().map(|action| (action.validator, action.slashAmount)).collect();
-        Ok(if slashes.is_empty() { Round::Finished } else { Round::Agreed(AgreedRound { slashes, check: None }) })
+        Ok(match count {
+            _ if slashes.is_empty() => Round::Finished,
+            None => Round::Executed(slashes),
+            Some(_) => Round::Agreed(AgreedRound { slashes, check: None }),
+        })
     }
 
     /// Reads the round that has closed last once more, at doubling intervals. An endpoint that lagged may have lacked its last votes.
@@ -241,7 +277,7 @@ impl Rounds {
         let (rules, reader) = (&self.rules, &poll.reader);
         let is_executable = rules.round_of(poll.slot) > round.saturating_add(rules.execution_delay);
         if is_executable && reader.vote_count(rules, round).await?.is_none() {
-            self.rounds.insert(round, Round::Finished);
+            self.rounds.entry(round).and_modify(|state| *state = Round::Executed(state.slashes().to_vec()));
         }
         let Some(Round::Agreed(agreed)) = self.rounds.get_mut(&round) else { return Ok(()) };
         let payload = match agreed.check {

@@ -12,7 +12,7 @@ use ollin_protocol::units::Epoch;
 
 use super::abi;
 use super::reader::SlashingReader;
-use super::rounds::{NamedSeat, Poll, Rounds};
+use super::rounds::{ExecutedSlash, NamedSeat, Poll, Rounds};
 use crate::block::L1Block;
 use crate::contract::IRollup;
 use crate::error::L1Error;
@@ -84,6 +84,12 @@ impl SlashingWatch {
     pub fn named(&self, attesters: &BTreeSet<Address>) -> Vec<NamedSeat> {
         let tallies = self.history.back().into_iter().flat_map(|(_, contracts)| &contracts.tallies);
         tallies.flat_map(|rounds| rounds.named(attesters, &self.l1.schedule())).collect()
+    }
+
+    /// Returns the slashes of `attesters` that the polls have seen executed, until their rounds expire.
+    pub fn executed(&self, attesters: &BTreeSet<Address>) -> Vec<ExecutedSlash> {
+        let tallies = self.history.back().into_iter().flat_map(|(_, contracts)| &contracts.tallies);
+        tallies.flat_map(Rounds::executed).filter(|slash| attesters.contains(&slash.attester)).collect()
     }
 
     /// Forgets the polls whose blocks do not lead to `head`, and returns the result of the latest one that remains.

@@ -82,6 +82,13 @@ pub static REPLICA: &[MetricSpec] = &[
         "ollin_slashing_quorum",
         "The number of votes that slashes the attester of `ollin_slashing_votes`, or 0 without votes.",
     ),
+    gauge("ollin_slashing_open_votes", "Like `ollin_slashing_votes`, but only for rounds that still take votes."),
+    gauge("ollin_slashing_open_quorum", "The quorum for `ollin_slashing_open_votes`."),
+    gauge(
+        "ollin_slashing_agreed{round}",
+        "1 for each round that has agreed to slash an attester of the cluster, and waits for its execution.",
+    ),
+    counter("ollin_slashes_executed_total", "Slashes of the cluster's attesters that this replica has seen executed."),
     gauge("ollin_attesters_validating", "The unreleased attesters that validate on a served rollup. It is read once an epoch."),
     gauge("ollin_attesters_stopped", "The unreleased attesters that have [stopped validating](trouble.md#stake-is-lost)."),
     gauge("ollin_stake_lost_tokens", "The stake that the validating attesters have lost."),
