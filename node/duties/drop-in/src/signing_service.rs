@@ -13,6 +13,7 @@ mod sign;
 mod timeouts;
 mod transaction_context;
 
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
