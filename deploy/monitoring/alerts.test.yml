@@ -191,7 +191,7 @@ tests:
         eval_time: 9m
         exp_alerts:
           - exp_labels: {severity: warning, publisher: "0xa"}
-            exp_annotations: {summary: Publisher 0xa has 0.005 ether., runbook: docs/run-a-node.md#a-publisher-runs-out-of-ether}
+            exp_annotations: {summary: Publisher 0xa has 0.005 ether., runbook: docs/trouble.md#a-publisher-runs-out-of-ether}
       - {alertname: OllinPublishersEmpty, eval_time: 9m}
       - alertname: OllinPublishersEmpty
         eval_time: 16m
@@ -199,7 +199,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: No publisher has 0.01 ether, so the next checkpoint may not be paid for.
-              runbook: docs/run-a-node.md#a-publisher-runs-out-of-ether
+              runbook: docs/trouble.md#a-publisher-runs-out-of-ether
 
   # The test's clock starts at 0, and this certificate expires after 30 days and two minutes.
   - name: a certificate is reported 30 days ahead
@@ -333,3 +333,94 @@ tests:
           - {labels: '{alertname="OllinLogFills"}', value: 1}
           - {labels: '{alertname="OllinLogLinesDropped", instance="unread"}', value: 1}
           - {labels: '{alertname="OllinMostReplicasCannotSign"}', value: 1}
+
+  - name: a dead node is reported, and pages once its attester is on a committee, unless only one replica has lost it
+    interval: 1m
+    input_series:
+      - {series: 'ollin_official_nodes{instance="cut-off", state="silent"}', values: 1x60}
+      - {series: 'ollin_attesters_without_node{instance="cut-off"}', values: 2x60}
+      - {series: 'ollin_committee_attesters_without_node{instance="cut-off"}', values: 1x15 0x45}
+      - {series: 'ollin_warning{instance="cut-off", code="node_silent"}', values: 1x60}
+      - {series: 'ollin_official_nodes{instance="two", state="silent"}', values: 0x19 1x30 0x10}
+      - {series: 'ollin_attesters_without_node{instance="two"}', values: 0x19 2x30 0x10}
+      - {series: 'ollin_committee_attesters_without_node{instance="two"}', values: 0x39 1x10 0x10}
+    promql_expr_test:
+      - expr: &firing 'count by (alertname) (ALERTS{alertstate="firing", alertname!="OllinClusterVanished"})'
+        eval_time: 15m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="OllinNodeSilent"}', value: 1}
+          - {labels: '{alertname="OllinAttesterWithoutNode"}', value: 1}
+      - expr: *firing
+        eval_time: 41m
+        exp_samples:
+          - {labels: '{alertname="OllinNodeSilent"}', value: 1}
+          - {labels: '{alertname="OllinAttesterWithoutNode"}', value: 1}
+          - {labels: '{alertname="OllinDutyWithoutNode"}', value: 1}
+      - expr: *firing
+        eval_time: 55m
+        exp_samples: []
+
+  - name: companions are reported, but not for a restart of a replica or for the upgrade of a drained node
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ollin-companion", node="node-1"}', values: 0x40}
+      - {series: 'ollin_official_drained{job="ollin", node="node-1"}', values: 1x19 0x20}
+      - {series: 'ollin_companion_replica_serves{node="node-2", replica="one"}', values: 1x5 0x4 1x30}
+      - {series: 'ollin_companion_replica_serves{node="node-2", replica="two"}', values: 1x19 0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 36m
+        exp_samples:
+          - {labels: '{alertname="OllinCompanionDown"}', value: 1}
+          - {labels: '{alertname="OllinCompanionLacksReplica"}', value: 1}
+
+  - name: files of logins that stay different and the end of a certificate for a signer are reported
+    interval: 1m
+    input_series:
+      - {series: 'ollin_warning{instance="one", code="secrets_differ"}', values: 1x3 stale}
+      - {series: 'ollin_warning{instance="one", code="login_keys_mismatch"}', values: 1x20}
+      - {series: 'ollin_certificate_expiry_timestamp_seconds{instance="one", certificate="signer"}', values: 2592600x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="OllinLoginsDisagree"}', value: 1}
+          - {labels: '{alertname="OllinCertificateExpires"}', value: 1}
+
+  - name: new votes alert while an agreed round waits, and so do its execution and the loss of stake
+    interval: 1m
+    input_series:
+      - {series: 'ollin_slashing_votes{instance="one"}', values: 65x9 0x10}
+      - {series: 'ollin_slashing_quorum{instance="one"}', values: 65x9 0x10}
+      - {series: 'ollin_slashing_agreed{instance="one", round="7"}', values: 1x9 stale}
+      - {series: 'ollin_slashing_open_votes{instance="one"}', values: 0x4 33x4 0x10}
+      - {series: 'ollin_slashing_open_quorum{instance="one"}', values: 0x4 65x4 0x10}
+      - {series: 'ollin_slashes_executed_total{instance="one"}', values: 0x9 1x10}
+      - {series: 'ollin_stake_lost_tokens{instance="one"}', values: 2000x9 4000x10}
+      - {series: 'ollin_attesters_stopped{instance="one"}', values: 0x9 1x10}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="OllinSlashAgreed"}', value: 1}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="OllinSlashAgreed"}', value: 1}
+          - {labels: '{alertname="OllinSlashingVotes"}', value: 1}
+          - {labels: '{alertname="OllinSlashingLikely"}', value: 1}
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="OllinSlashExecuted"}', value: 1}
+          - {labels: '{alertname="OllinStakeFell"}', value: 1}
+          - {labels: '{alertname="OllinAttesterStopped"}', value: 1}

@@ -1,6 +1,7 @@
 # Prometheus alert rules for Ollin. docs/operate.md#monitor explains how to use them.
 #
-# The rules expect the replicas in the scrape job `ollin`. To watch several clusters, give each cluster's targets a label `cluster`.
+# The rules expect the replicas in the scrape job `ollin`, and the companions in `ollin-companion`. To watch several clusters,
+# give each cluster's targets a label `cluster`.
 # An alert is `critical` if duties or stake are being lost or soon will be, and a `warning` if it can wait for working hours.
 groups:
   - name: ollin
@@ -78,20 +79,91 @@ groups:
           summary: An attester's key has attested outside the cluster, which still signs with it.
           runbook: docs/trouble.md#a-key-signs-elsewhere
 
-      # Any proposer can cast one vote against anybody, so a single vote never alerts, however small the quorum is.
+      # Any proposer can cast one vote against anybody, so a single vote never alerts, however small the quorum is. The second
+      # condition covers replicas of 0.4.0, which do not tell open rounds from agreed ones.
       - alert: OllinSlashingVotes
-        expr: max by (cluster) (ollin_slashing_votes > 1 and 10 * ollin_slashing_votes >= ollin_slashing_quorum)
+        expr: |
+          max by (cluster) (
+            (ollin_slashing_open_votes > 1 and 10 * ollin_slashing_open_votes >= ollin_slashing_open_quorum)
+            or (ollin_slashing_votes > 1 and 10 * ollin_slashing_votes >= ollin_slashing_quorum unless ollin_slashing_open_votes)
+          )
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} votes ask to slash an attester, which is at least a tenth of the quorum."
           runbook: docs/trouble.md#votes-to-slash-an-attester
 
       - alert: OllinSlashingLikely
-        expr: max by (cluster) (ollin_slashing_votes > 1 and 2 * ollin_slashing_votes >= ollin_slashing_quorum)
+        expr: |
+          max by (cluster) (
+            (ollin_slashing_open_votes > 1 and 2 * ollin_slashing_open_votes >= ollin_slashing_open_quorum)
+            or (ollin_slashing_votes > 1 and 2 * ollin_slashing_votes >= ollin_slashing_quorum unless ollin_slashing_open_votes)
+          )
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} votes ask to slash an attester, which is at least half of the quorum."
           runbook: docs/trouble.md#votes-to-slash-an-attester
+
+      - alert: OllinSlashAgreed
+        expr: max by (cluster, round) (ollin_slashing_agreed)
+        labels: {severity: critical}
+        annotations:
+          summary: Round {{ $labels.round }} has agreed to slash an attester, and waits for its execution.
+          runbook: docs/trouble.md#votes-to-slash-an-attester
+
+      - alert: OllinSlashExecuted
+        expr: max by (cluster) (increase(ollin_slashes_executed_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: An attester has been slashed. The replicas' logs name it.
+          runbook: docs/trouble.md#stake-is-lost
+
+      # Lost stake cannot be replaced, so the alert ends after a day.
+      - alert: OllinStakeFell
+        expr: max by (cluster) (ollin_stake_lost_tokens - min_over_time(ollin_stake_lost_tokens[1d])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The attesters have lost {{ $value }} tokens of stake within a day.
+          runbook: docs/trouble.md#stake-is-lost
+
+      - alert: OllinAttesterStopped
+        expr: max by (cluster) (ollin_attesters_stopped) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} attesters have stopped validating."
+          runbook: docs/trouble.md#stake-is-lost
+
+      # A replica that is cut off hears no node, so these three alerts go by the replica with the best news.
+      - alert: OllinNodeSilent
+        expr: min by (cluster) (ollin_official_nodes{state="silent"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} official nodes have fallen silent. `ollin status` names them."
+          runbook: docs/trouble.md#an-official-node-is-silent
+
+      - alert: OllinAttesterWithoutNode
+        expr: min by (cluster) (ollin_attesters_without_node) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: No live node may sign for {{ $value }} attesters.
+          runbook: docs/trouble.md#an-official-node-is-silent
+
+      - alert: OllinDutyWithoutNode
+        expr: max by (cluster) (ollin_committee_attesters_without_node) > 0 and min by (cluster) (ollin_attesters_without_node) > 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: No live node may sign for {{ $value }} attesters of the current or the next committee.
+          runbook: docs/trouble.md#an-official-node-is-silent
+
+      - alert: OllinLoginsDisagree
+        expr: max by (cluster, code) (ollin_warning{code=~"login_keys_mismatch|secrets_differ"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The files of logins disagree ({{ $labels.code }}), so a node may be refused its next duty.
+          runbook: docs/trouble.md#warnings
 
       - alert: OllinPortsClosed
         expr: max by (cluster) (ollin_ports_open) == 0
@@ -136,7 +208,11 @@ groups:
 
       # The codes that are left out have alerts of their own.
       - alert: OllinWarning
-        expr: ollin_warning{code!~"frozen|missed_duties|no_leader|other_signer|publisher_balance|slashing_votes"}
+        expr: |
+          ollin_warning{
+            code!~"frozen|missed_duties|no_leader|other_signer|publisher_balance|slashing_votes",
+            code!~"login_keys_mismatch|node_silent|secrets_differ"
+          }
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -222,7 +298,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Publisher {{ $labels.publisher }} has {{ $value | printf "%.3f" }} ether.
-          runbook: docs/run-a-node.md#a-publisher-runs-out-of-ether
+          runbook: docs/trouble.md#a-publisher-runs-out-of-ether
 
       - alert: OllinPublishersEmpty
         expr: max by (cluster) (ollin_publisher_balance_ether) < 0.01
@@ -230,7 +306,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No publisher has 0.01 ether, so the next checkpoint may not be paid for.
-          runbook: docs/run-a-node.md#a-publisher-runs-out-of-ether
+          runbook: docs/trouble.md#a-publisher-runs-out-of-ether
 
       - alert: OllinCertificateExpires
         expr: ollin_certificate_expiry_timestamp_seconds - time() < 30 * 86400
@@ -238,6 +314,23 @@ groups:
         annotations:
           summary: The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 30 days.
           runbook: docs/trouble.md#a-certificate-expires
+
+      # A companion is stopped together with its node, so that of a drained node may be down.
+      - alert: OllinCompanionDown
+        expr: up{job="ollin-companion"} == 0 unless on (cluster, node) ollin_official_drained == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The companion {{ $labels.instance }} does not respond, so its node may be unable to sign.
+          runbook: docs/trouble.md#a-companion-is-down-or-lacks-replicas
+
+      - alert: OllinCompanionLacksReplica
+        expr: ollin_companion_replica_serves == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The companion {{ $labels.instance }} cannot use the replica {{ $labels.replica }}.
+          runbook: docs/trouble.md#a-companion-is-down-or-lacks-replicas
 
       - alert: OllinCompanionUnanswered
         expr: sum by (cluster, instance) (increase(ollin_companion_unanswered_total[10m])) > 0

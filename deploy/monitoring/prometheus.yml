@@ -11,7 +11,7 @@ scrape_configs:
       - targets: [one.example:8080, two.example:8080, three.example:8080]
         labels: {cluster: main}
 
-  # The duties of each attester. The replicas need OLLIN_METRICS_KEY_HASH. See docs/operate.md#metrics-of-each-attester.
+  # The duties of each attester, and the next duties. The replicas need OLLIN_METRICS_KEY_HASH. See docs/operate.md#the-metrics-key.
   - job_name: ollin-attesters
     metrics_path: /metrics/attesters
     scrape_interval: 60s
@@ -19,3 +19,11 @@ scrape_configs:
     static_configs:
       - targets: [one.example:8080, two.example:8080, three.example:8080]
         labels: {cluster: main}
+
+  # The label `node` is the VALIDATOR_HA_NODE_ID of the companion's node. See docs/companion.md#status-and-metrics.
+  - job_name: ollin-companion
+    static_configs:
+      - targets: [node-1.example:18080]
+        labels: {cluster: main, node: node-1}
+      - targets: [node-2.example:18080]
+        labels: {cluster: main, node: node-2}

@@ -1,5 +1,6 @@
 //! A real Prometheus server that scrapes a test cluster with the configuration and the alert rules of `deploy/monitoring`.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -40,6 +41,14 @@ impl Prometheus {
     /// # Errors
     /// When Prometheus is not installed (Debian: `prometheus`) or does not become ready.
     pub async fn start(parent: &Path, replicas: &[ReplicaProcess]) -> Result<Self> {
+        Self::start_with_companions(parent, replicas, &[]).await
+    }
+
+    /// Starts Prometheus like [`Self::start`], and also scrapes the companions of `node-1` and `node-2`, as far as they are given.
+    ///
+    /// # Errors
+    /// The same as for [`Self::start`].
+    pub async fn start_with_companions(parent: &Path, replicas: &[ReplicaProcess], companions: &[SocketAddr]) -> Result<Self> {
         let (source, directory) = (Path::new(MONITORING_DIRECTORY), parent.join("prometheus"));
         std::fs::create_dir_all(&directory)?;
         std::fs::copy(source.join("alerts.yml"), directory.join("alerts.yml"))?;
@@ -47,6 +56,10 @@ impl Prometheus {
         std::fs::write(directory.join("metrics.key"), format!("{METRICS_KEY}\n"))?;
         for (name, replica) in ["one", "two", "three"].into_iter().zip(replicas) {
             config = config.replace(&format!("{name}.example:8080"), replica.public().url().trim_start_matches("http://"));
+        }
+        for (index, name) in ["node-1", "node-2"].into_iter().enumerate() {
+            config = config
+                .replace(&format!("{name}.example:18080"), &companions.get(index).map(ToString::to_string).unwrap_or_default());
         }
         ensure!(!config.contains(".example"), "the example configuration has a target that is not a test replica:\n{config}");
         std::fs::write(directory.join("prometheus.yml"), config)?;

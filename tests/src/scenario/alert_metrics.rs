@@ -18,8 +18,23 @@ use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
-/// The metrics with a series for each warning, follower or publisher. There may be none, and no alert relies on there being one.
-const WITHOUT_FIXED_SERIES: [&str; 3] = ["ollin_warning", "ollin_member_lag_entries", "ollin_publisher_balance_ether"];
+/// The metrics with a series for each warning, follower, publisher, round or node. There may be none, and no alert relies on there being one.
+const WITHOUT_FIXED_SERIES: [&str; 6] = [
+    "ollin_warning",
+    "ollin_slashing_agreed",
+    "ollin_official_drained",
+    "ollin_companion_replica_serves",
+    "ollin_member_lag_entries",
+    "ollin_publisher_balance_ether",
+];
+/// The metrics that appear only once they are known, because a zero from one replica would silence an alert or fake a change.
+const ABSENT_UNTIL_KNOWN: [&str; 5] = [
+    "ollin_official_nodes",
+    "ollin_attesters_without_node",
+    "ollin_committee_attesters_without_node",
+    "ollin_attesters_stopped",
+    "ollin_stake_lost_tokens",
+];
 const OF_COMPANIONS: [&str; 1] = ["ollin_companion_unanswered_total"];
 const OF_PORTS: [&str; 2] = ["ollin_ports_open", "ollin_official_refusals_total"];
 const OF_BLOCK_BUILDING: [&str; 2] = ["ollin_archiver_l1_block", "ollin_slots_unprotected_total"];
@@ -78,7 +93,7 @@ pub(super) async fn check_alert_metrics(
         ReplicaMode::Signing => OF_BLOCK_BUILDING.to_vec(),
         ReplicaMode::Witness => [OF_PORTS, OF_BLOCK_BUILDING, OF_L1].concat(),
     };
-    let exempt = [&of_other_modes[..], &WITHOUT_FIXED_SERIES, &OF_COMPANIONS].concat();
+    let exempt = [&of_other_modes[..], &WITHOUT_FIXED_SERIES, &ABSENT_UNTIL_KNOWN, &OF_COMPANIONS].concat();
     let rules = std::fs::read_to_string(Path::new(MONITORING_DIRECTORY).join("alerts.yml"))?;
     let words = rules.split(|character: char| !character.is_ascii_alphanumeric() && character != '_');
     let needed = words.filter(|word| word.starts_with("ollin_") && !exempt.contains(word)).collect();

@@ -37,16 +37,21 @@ struct PanelQuery<'a> {
 
 impl PanelQuery<'_> {
     fn should_have_data(&self, prometheus: &Prometheus, replicas: ScrapedReplicas) -> bool {
-        if self.expression.contains("ollin_attester_duties_total") {
-            return prometheus.scrapes_attesters;
-        }
-        replicas == ScrapedReplicas::Native
-            || !self.panel["description"].as_str().is_some_and(|description| description.contains(EMPTY_PANEL_NOTE))
+        let says = |words| self.panel["description"].as_str().is_some_and(|description| description.contains(words));
+        let needs_key = self.expression.contains("ollin_attester_duties_total") || says("needs the metrics key");
+        let is_for_other_mode = says(if replicas == ScrapedReplicas::Native { "official nodes" } else { EMPTY_PANEL_NOTE });
+        (prometheus.scrapes_attesters || !needs_key) && !is_for_other_mode
     }
 
     /// Returns the number of series that the panel shows when the dashboard's variable has the value `cluster`.
     async fn count_series(&self, prometheus: &Prometheus, cluster: &str) -> Result<usize> {
         Ok(prometheus.query(&self.expression.replace("$cluster", cluster)).await?.len())
+    }
+
+    /// Counts like [`Self::count_series`], over the last ten seconds. The next duty may be unknown for a moment when an epoch begins.
+    async fn count_recent_series(&self, prometheus: &Prometheus, cluster: &str) -> Result<usize> {
+        let expression = format!("({0}) or last_over_time(({0})[10s:1s])", self.expression);
+        PanelQuery { panel: self.panel, expression: &expression }.count_series(prometheus, cluster).await
     }
 }
 
@@ -63,7 +68,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     Ok(outcome)
 }
 
-/// Gives replica 1 a metrics key, and checks that the key opens one route only.
+/// Gives replica 1 a metrics key, and checks which keys `/metrics/attesters` and the admin port refuse.
 async fn check_metrics_key(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     world.replica_mut(1).set_env(METRICS_KEY_SETTING, metrics_key_hash());
     world.kill(1)?;
@@ -105,8 +110,8 @@ pub(super) async fn check_queries(
     outcome.check("the panels get their data in time", waited.is_ok());
 
     for query in &queries {
-        let ours = query.count_series(prometheus, CLUSTER).await?;
-        let all = query.count_series(prometheus, all_clusters).await?;
+        let ours = query.count_recent_series(prometheus, CLUSTER).await?;
+        let all = query.count_recent_series(prometheus, all_clusters).await?;
         let other = query.count_series(prometheus, "another").await?;
         let expects_data = query.should_have_data(prometheus, replicas);
         outcome.check(
