@@ -59,7 +59,6 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let told = || async { page(&browser).await.filter(|page| page["health"] == silent) };
     outcome
         .check(format!("the new leader's page says: {silent}"), until(silent.clone(), PAGE_UPDATE_TIMEOUT, told).await.is_ok());
-    keep_screenshot(&browser).await?;
     world.restart(leader).await?;
     check_unreachable_replica(world, &browser, successor, &mut outcome).await?;
     browser.stop().await?;
@@ -150,14 +149,5 @@ async fn check_unreachable_replica(
     world.restart(shown).await?;
     let back = || async { page(browser).await.filter(|page| page["health"] == "healthy") };
     outcome.check("and goes on when it is back", until("the page goes on", PAGE_UPDATE_TIMEOUT, back).await.is_ok());
-    Ok(())
-}
-
-/// Takes a screenshot of the page for the documentation, and saves it if `OLLIN_SCREENSHOT` names a file.
-async fn keep_screenshot(browser: &Browser) -> Result<()> {
-    let picture = browser.screenshot().await?;
-    if let Some(path) = std::env::var_os("OLLIN_SCREENSHOT") {
-        std::fs::write(&path, picture).with_context(|| format!("writing {}", path.display()))?;
-    }
     Ok(())
 }
