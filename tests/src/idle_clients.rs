@@ -7,6 +7,7 @@ use anyhow::Result;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
+use tokio::time::MissedTickBehavior;
 
 /// The time between two attempts of one client. It keeps the clients from using up the processors.
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(2);
@@ -34,6 +35,8 @@ impl IdleClients {
 
 async fn stay_connected(address: SocketAddr, first: TcpStream) {
     let (mut connection, mut pace) = (Some(first), tokio::time::interval(RECONNECT_INTERVAL));
+    // Attempts that are made up for would load a busy machine further, and so delay still more attempts.
+    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         pace.tick().await;
         if let Some(mut stream) = connection {
