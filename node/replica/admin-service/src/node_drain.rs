@@ -1,9 +1,10 @@
 //! The admin command that drains an official node. It returns at once, and the client waits for the node's slots to end.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{DrainRefusal, DropIn, LogError, NodeId, RulesVersion};
-use ollin_drop_in::CONTESTED_DUTIES;
+use ollin_drop_in::{CONTESTED_DUTIES, PortActivity};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 use ollin_schema::{CommandRefused, NodeDrainAction, NodeDrainRequest, NodeDrainState};
@@ -43,19 +44,21 @@ impl AdminContext {
         Ok(NodeDrainState { node: node.to_string(), drained: log.is_drained(&node), busy_for_s })
     }
 
-    /// Refuses a name that is neither drained nor recently heard. After a mistyped name, the operator would stop a node that
+    /// Refuses a name that is not drained and was never heard. After a mistyped name, the operator would stop a node that
     /// still builds.
     async fn require_known_node(&self, node: &NodeId) -> Result<(), CommandRefused> {
         let started = Instant::now();
         loop {
-            let known = self.activity.as_ref().map(|activity| activity.snapshot().standby).unwrap_or_default();
-            if known.contains_key(node.as_str()) || self.log.drop_in().is_drained(node) {
+            let activity = self.activity.as_ref().map(PortActivity::snapshot).unwrap_or_default();
+            let ever_heard = activity.liveness.iter().map(|node| node.id.to_string());
+            let known: BTreeSet<String> = activity.standby.into_keys().chain(ever_heard).collect();
+            if known.contains(node.as_str()) || self.log.drop_in().is_drained(node) {
                 return Ok(());
             }
             if started.elapsed() >= SIGHTING_TIMEOUT {
-                let known = if known.is_empty() { "none".to_owned() } else { Vec::from_iter(known.into_keys()).join(", ") };
+                let known = if known.is_empty() { "none".to_owned() } else { Vec::from_iter(known).join(", ") };
                 let message = format!(
-                    "no node named {node} is drained or has sent a request recently (known nodes: {known}). Give the node's \
+                    "no node named {node} is drained or has sent a request (known nodes: {known}). Give the node's \
                      VALIDATOR_HA_NODE_ID, or add --unseen to drain a node that is not running"
                 );
                 return Err(refused("unknown_node", message));
