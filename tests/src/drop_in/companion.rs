@@ -26,7 +26,7 @@ pub struct CompanionProcess {
     pub access: NodeAccess,
     /// The working directory, with `ca.pem`, `secret` and `log`.
     pub directory: PathBuf,
-    status_port: u16,
+    pub status_port: u16,
     http: reqwest::Client,
 }
 

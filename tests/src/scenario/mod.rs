@@ -2,6 +2,7 @@
 
 mod address_change;
 mod alert_metrics;
+mod before_a_duty;
 mod blocks;
 mod bytecode;
 mod certificates;
