@@ -79,10 +79,9 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 
     let (name, why, seen) = (attester.to_string(), "the test's rogue was killed", shown.slot.get());
     for (case, at, last_seen, reason, exit, words) in [
-        ("a follower says who leads", world.others(leader)[0], seen, why, 3, "leads"),
         ("an answer needs a reason", leader, seen, " ", 3, "reason"),
         ("who signs on is not gone", leader, seen - 1, why, 3, "find what still"),
-        ("the operator's answer", leader, seen, why, 0, "\"slot\""),
+        ("the operator's answer at a follower", world.others(leader)[0], seen, why, 0, "\"slot\""),
         ("there is nothing left to answer", leader, seen, why, 3, "not frozen"),
     ] {
         let arguments = ["attester", "unfreeze", &name, "--last-seen", &last_seen.to_string(), "--reason", reason, "--json"];

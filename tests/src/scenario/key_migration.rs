@@ -45,7 +45,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     step(at, "a release is not moved", &moved, 3, "irrevocably", &mut outcome).await?;
     step(at, "a released attester never comes back", &["attester", "add", other], 3, "irrevocably", &mut outcome).await?;
     let follower = (&world.cluster, TestCluster::ids_starting_with(leader)[1]);
-    step(follower, "a follower says who leads", &["attester", "release", other], 3, "leads", &mut outcome).await?;
+    step(follower, "a follower passes on the leader's refusal", &moved, 3, "irrevocably", &mut outcome).await?;
     step(at, "list", &["duties", "list", "--json"], 0, "\"released\"", &mut outcome).await?;
     let export = [&["duties", "export", "--out", file.as_str()], only.as_slice()].concat();
     step(at, "export", &export, 0, "stop line", &mut outcome).await?;

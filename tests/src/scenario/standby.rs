@@ -95,11 +95,11 @@ async fn wait_for_build_start(rollup: TestRollup, slot: u64) -> Result<u64> {
         .await?)
 }
 
-/// Runs an `ollin` command with `--json` at the leader, which may change on a busy machine.
-async fn at_leader(cluster: &TestCluster, words: &[&str]) -> Result<CommandOutput> {
+/// Runs an `ollin` command with `--json` at a follower, which forwards it to the leader. The leader may change on a busy machine.
+async fn at_follower(cluster: &TestCluster, words: &[&str]) -> Result<CommandOutput> {
     let words = [words, &["--json"]].concat();
     let run = || async {
-        let said = cluster.ollin(cluster.leader().await.ok()?, &words).await.ok()?;
+        let said = cluster.ollin(cluster.leader().await.ok()? % 3 + 1, &words).await.ok()?;
         (said.json["error"]["code"] != "not_leader").then_some(said)
     };
     Ok(until(format!("the leader's answer to {words:?}"), STEP_TIMEOUT, run).await?)

@@ -2,7 +2,8 @@
 //!
 //! `ollin-admin` sends a command, and `ollin-rpc` authenticates and parses it. [`serve`] then checks the command against L1 and the
 //! clock, and passes it to the part in [`AdminContext`] that decides on it. Commands run one at a time, except for requests about
-//! leadership. Every failure reaches the client as a refusal with a code and a message.
+//! leadership. A follower forwards those that only the leader can carry out.
+//! Every failure reaches the client as a refusal with a code and a message.
 //!
 //! [`KeyAdmission`] adds attesters without a command, if the operator allows it.
 
@@ -12,6 +13,7 @@ mod context;
 mod create;
 mod duties;
 mod family;
+mod forwarding;
 mod members;
 mod node_drain;
 mod node_settings;
@@ -34,8 +36,19 @@ pub use context::AdminContext;
 pub async fn serve(
     sources: AdminContext,
     leadership: LeaderPolicyHandle,
-    mut commands: mpsc::Receiver<AdminCommand>,
+    commands: mpsc::Receiver<AdminCommand>,
     shutdown: CancellationToken,
+) {
+    let (local, queued) = mpsc::channel(1);
+    let routing = shutdown.run_until_cancelled(forwarding::route(&sources, commands, local));
+    tokio::join!(routing, execute_in_turn(&sources, leadership, queued, &shutdown));
+}
+
+async fn execute_in_turn(
+    sources: &AdminContext,
+    leadership: LeaderPolicyHandle,
+    mut commands: mpsc::Receiver<AdminCommand>,
+    shutdown: &CancellationToken,
 ) {
     let log = &sources.log;
     loop {
@@ -62,7 +75,7 @@ pub async fn serve(
                 let _ = reply.send(outcome);
             }
             Some(AdminCommand::Duties { request, reply }) => {
-                let _ = reply.send(duties::handle(&sources, request).await);
+                let _ = reply.send(duties::handle(sources, request).await);
             }
             Some(AdminCommand::DrainNode { request, reply }) => {
                 let _ = reply.send(sources.drain_node(request).await);

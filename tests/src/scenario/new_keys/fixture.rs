@@ -35,11 +35,11 @@ impl<'a> KeysFixture<'a> {
         Ok(stage)
     }
 
-    /// Runs a command at the leader, with `--json`.
+    /// Runs a command with `--json` at a follower, which forwards it to the leader.
     pub(super) async fn ollin(&self, line: &str) -> Result<CommandOutput> {
         let words: Vec<_> = line.split(' ').chain(["--json"]).collect();
         retry("an answer of the leader", async || {
-            let output = self.cluster.ollin(self.cluster.leader().await?, &words).await?;
+            let output = self.cluster.ollin(self.cluster.leader().await? % 3 + 1, &words).await?;
             Some(output).filter(|output| output.json["error"]["code"] != "not_leader").context("the leader has changed")
         })
         .await

@@ -8,7 +8,7 @@ use ollin_protocol::official::Family;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{at_leader, wait_for_build_start};
+use super::{at_follower, wait_for_build_start};
 use crate::clock::now_ms;
 use crate::cluster::TestCluster;
 use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, new_lock_token};
@@ -24,14 +24,14 @@ pub(super) async fn run(
     outcome: &mut ScenarioOutcome,
 ) -> Result<()> {
     for (name, code) in [("node1", "unknown_node"), ("", "malformed"), ("a\nb", "malformed"), (&"n".repeat(256), "malformed")] {
-        let said = at_leader(cluster, &["node", "drain", name]).await?;
+        let said = at_follower(cluster, &["node", "drain", name]).await?;
         outcome
             .check(format!("a wrong name is refused: {}", said.json), said.code == Some(3) && said.json["error"]["code"] == code);
     }
     let mut node = SignerClient::new(cluster.access("node-1", &[1, 2, 3]), Family::V5, rollup.contracts)?;
     let begun = rollup.clock.slot_now() + 1;
     node.sign(&TestDuty::new(attester, begun, TestDutyKind::Block(0))).await?;
-    at_leader(cluster, &["node", "drain", "node-1"]).await?.ensure_success()?;
+    at_follower(cluster, &["node", "drain", "node-1"]).await?.ensure_success()?;
     outcome.check("the command returns when the node's slot has ended", rollup.clock.slot_now() > begun);
 
     let mut leaving = SignerClient::new(cluster.access("node-1", &[1, 2, 3]), Family::V5, rollup.contracts)?;
@@ -63,7 +63,7 @@ pub(super) async fn run(
     outcome.check("the claim of a node that has gone away is not granted", row["is_new"] == "t" || !has_left_in_time);
 
     for words in [["node-1", "--undo"], ["alone", "--undo"], ["coming", "--unseen"]] {
-        at_leader(cluster, &[["node", "drain"], words].concat()).await?.ensure_success()?;
+        at_follower(cluster, &[["node", "drain"], words].concat()).await?.ensure_success()?;
     }
     let leader = cluster.leader().await?;
     cluster.replica_mut(leader).kill()?;

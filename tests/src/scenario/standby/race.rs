@@ -6,7 +6,7 @@ use anyhow::Result;
 use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 
-use super::{OWN_SLOTS_PER_ROUND, ROUNDS, at_leader};
+use super::{OWN_SLOTS_PER_ROUND, ROUNDS, at_follower};
 use crate::clock::{SlotClock, now_ms};
 use crate::cluster::TestCluster;
 use crate::drop_in::{CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, new_lock_token};
@@ -94,7 +94,7 @@ impl Race {
     /// Drains the faster node, or lets it leave `slot` unfinished, if its condition says so.
     pub(super) async fn prepare(&mut self, cluster: &TestCluster, slot: u64) -> Result<()> {
         if matches!(self.condition, FastNode::Drained | FastNode::Alone) {
-            at_leader(cluster, &["node", "drain", self.condition.name()]).await?.ensure_success()?;
+            at_follower(cluster, &["node", "drain", self.condition.name()]).await?.ensure_success()?;
         } else if self.condition == FastNode::NeverFinishes {
             self.fast.sign(&TestDuty::new(&self.attester, slot, TestDutyKind::Block(0))).await?;
         }

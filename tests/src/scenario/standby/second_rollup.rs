@@ -5,7 +5,7 @@ use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 use serde_json::json;
 
-use super::at_leader;
+use super::at_follower;
 use crate::cluster::TestCluster;
 use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, digest, new_lock_token, signer_of};
 use crate::report::ScenarioOutcome;
@@ -32,7 +32,7 @@ pub(super) async fn add(
             .check(format!("the {request} on an unknown rollup: {said}"), said.contains(&format!("ollin rollup add {address}")));
     }
 
-    let added = at_leader(cluster, &["rollup", "add", &address, "--accept", "unheard"]).await?.ensure_success()?.json;
+    let added = at_follower(cluster, &["rollup", "add", &address, "--accept", "unheard"]).await?.ensure_success()?.json;
     outcome.check("no request of a node has added the rollup", added["already"] == false);
     node.start().await?;
     rollup.wait_for_slot(added["floor"].as_u64().context("`rollup add` names no floor")?).await?;
