@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod admin_access;
 mod cluster;
 mod doctor;
 mod guide;

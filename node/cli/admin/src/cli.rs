@@ -48,10 +48,11 @@ pub enum OperatorCommand {
 /// The arguments of `ollin status`.
 #[derive(Debug, Args)]
 pub struct ClusterStatusArgs {
-    /// URL of a replica's public port, or of its admin port if --api-key-file is given
-    #[arg(long, visible_alias = "admin-url", default_value = "http://127.0.0.1:8080", value_parser = parse_http_url)]
-    pub(crate) url: Url,
-    /// File that holds the admin key
+    /// URL of a replica's public port or admin port [default: port 8080 of 127.0.0.1, or the admin port if OLLIN_ADMIN_KEY_FILE
+    /// is set]
+    #[arg(long, visible_alias = "admin-url", value_parser = parse_http_url)]
+    pub(crate) url: Option<Url>,
+    /// File that holds the admin key [env: OLLIN_ADMIN_KEY_FILE]
     #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
     pub(crate) api_key_file: Option<PathArgument>,
     /// Print the JSON document as the replica sent it
@@ -166,7 +167,7 @@ enum ReplicaArgumentError {
     Port,
 }
 
-fn parse_http_url(text: &str) -> Result<Url, &'static str> {
+pub(crate) fn parse_http_url(text: &str) -> Result<Url, &'static str> {
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     url.ok_or("expected a URL that starts with http:// or https://")
 }

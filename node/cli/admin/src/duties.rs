@@ -81,7 +81,7 @@ async fn missed(MissedArgs { source }: &MissedArgs) -> Result<ExitCode, CliError
 }
 
 async fn next(admin: &AdminAccess) -> Result<ExitCode, CliError> {
-    let status = fetch_status(&admin.admin_url, admin.api_key_file.as_deref()).await?;
+    let status = fetch_status(admin).await?;
     let next = status.next_duties.context(
         "the replica does not show its coming duties: ask its admin port, or its public port with the metrics key. Releases up to \
          0.4.0 do not know them",

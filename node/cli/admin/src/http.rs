@@ -2,9 +2,9 @@
 
 mod admin_key;
 mod search_progress;
+mod target;
 
 use std::io::{IsTerminal, stdout};
-use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ use crate::health::ClusterHealth;
 use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode};
 pub(crate) use search_progress::with_search_progress;
+use target::TargetPort;
 
 const STATUS_ROUTE: &str = "/cluster/status";
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,8 +40,9 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// If the replica cannot be reached, or its response is not a status. With `--watch`, such errors are printed and polling
 /// continues.
 pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<ExitCode> {
+    let port = TargetPort::of_status(arguments)?;
     if !arguments.watch {
-        let status = fetch(arguments).await?;
+        let status = fetch(&port).await?;
         out!("{}", format_status(&status, arguments)?);
         return Ok(ExitCode::from(ClusterHealth::from_status(&status).exit_code()));
     }
@@ -51,7 +53,7 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
             interrupted = tokio::signal::ctrl_c() => return Ok(interrupted.map(|()| ExitCode::SUCCESS)?),
             _ = tick.tick() => {}
         }
-        let text = match fetch(arguments).await {
+        let text = match fetch(&port).await {
             Ok(status) => format_status(&status, arguments)?,
             Err(error) => secret::hide_arguments(&format!("{error:#}\n")),
         };
@@ -62,15 +64,14 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
     }
 }
 
-async fn fetch(arguments: &ClusterStatusArgs) -> anyhow::Result<ClusterStatus> {
-    fetch_status(&arguments.url, arguments.api_key_file.as_deref()).await
+/// Fetches the status from the admin port of a command.
+pub(crate) async fn fetch_status(admin: &AdminAccess) -> anyhow::Result<ClusterStatus> {
+    fetch(&TargetPort::of_command(admin)?).await
 }
 
-/// Fetches the status from the port at `base`, which may also be the URL of the status itself.
-pub(crate) async fn fetch_status(base: &Url, api_key_file: Option<&Path>) -> anyhow::Result<ClusterStatus> {
-    let is_whole = base.path().trim_end_matches('/').ends_with(STATUS_ROUTE);
-    let url = &if is_whole { base.clone() } else { ollin_http::join(base, STATUS_ROUTE) };
-    let request = with_key(client()?.get(url.clone()), api_key_file)?.timeout(STATUS_TIMEOUT);
+async fn fetch(port: &TargetPort) -> anyhow::Result<ClusterStatus> {
+    let url = &port.status_url();
+    let request = port.authorize(client()?.get(url.clone())).await?.timeout(STATUS_TIMEOUT);
     let response = send(request, url).await?;
     let text = response.text().await.with_context(|| format!("the answer of {url}"))?;
     serde_json::from_str(&text).with_context(|| match quote(&text, url).as_str() {
@@ -149,8 +150,9 @@ pub(crate) async fn post_admin_request<T: DeserializeOwned>(
     order: &impl Serialize,
     undone: &str,
 ) -> Result<T, CliError> {
-    let url = ollin_http::join(&admin.admin_url, path);
-    let request = with_key(client()?.post(url.clone()), admin.api_key_file.as_deref())?;
+    let port = TargetPort::of_command(admin)?;
+    let url = ollin_http::join(&port.url, path);
+    let request = port.authorize(client()?.post(url.clone())).await?;
     let response = send_allowing_error_status(request.json(order).timeout(ADMIN_REQUEST_TIMEOUT), &url).await?;
     let status = response.status();
     let text = response.text().await.with_context(|| format!("the answer of {url}"))?;
@@ -182,9 +184,8 @@ fn client() -> anyhow::Result<Client> {
     ollin_http::direct_client().build().context("an HTTP client")
 }
 
-pub(crate) fn with_key(request: RequestBuilder, file: Option<&Path>) -> anyhow::Result<RequestBuilder> {
-    let Some(file) = file else { return Ok(request) };
-    Ok(request.header(admin_key::HEADER, admin_key::read(file)?))
+fn no_answer(error: reqwest::Error, url: &Url) -> anyhow::Error {
+    anyhow!(error).context(format!("no replica answers at {url}: is it running, and is this its port?"))
 }
 
 async fn send(request: RequestBuilder, url: &Url) -> anyhow::Result<Response> {
@@ -199,10 +200,7 @@ pub(crate) async fn send_allowing_error_status(request: RequestBuilder, url: &Ur
     let (client, request) = request.build_split();
     let request = request.with_context(|| format!("no request can be sent to {url}"))?;
     let key = request.headers().get(admin_key::HEADER).cloned();
-    let response = client
-        .execute(request)
-        .await
-        .with_context(|| format!("no replica answers at {url}: is it running, and is this its port?"))?;
+    let response = client.execute(request).await.map_err(|error| no_answer(error, url))?;
     if response.status() == StatusCode::UNAUTHORIZED {
         bail!("{url} asks for the admin key: {}", admin_key::advice(key.as_ref()));
     }

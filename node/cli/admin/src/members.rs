@@ -187,7 +187,7 @@ async fn send_change(target: &MembershipOptions, change: &MemberChange) -> Resul
 }
 
 async fn status(target: &MembershipOptions) -> anyhow::Result<ClusterStatus> {
-    http::fetch_status(&target.admin.admin_url, target.admin.api_key_file.as_deref()).await
+    http::fetch_status(&target.admin).await
 }
 
 impl NewReplicaArgs {

@@ -117,8 +117,8 @@ const KEY_VARIABLES: [&str; 7] = [
 ];
 
 /// The `OLLIN_` environment variables that are accepted without an "unknown variable" warning, although they are not settings.
-/// They name the build cache and the configuration file.
-const NON_SETTING_VARIABLES: [&str; 2] = ["OLLIN_CACHE", "OLLIN_CONFIG"];
+/// They name the build cache and the configuration file, or are read by the operator's commands.
+const NON_SETTING_VARIABLES: [&str; 4] = ["OLLIN_CACHE", "OLLIN_CONFIG", "OLLIN_ADMIN_URL", "OLLIN_ADMIN_KEY_FILE"];
 
 /// Returns a warning for each variable that is set but has no effect. Variables that must not be ignored are added to `faults`
 /// instead.

@@ -116,7 +116,11 @@ async fn public(State(served): State<Arc<PortState<PublicViews>>>, request: Requ
 async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Request) -> Response {
     let AdminViews { views, key, commands, .. } = &served.views;
     if !HttpRoute::is_exempt_from_key(&request) && !key.admits(request.headers()) {
-        tracing::warn!("admin request without a valid key refused");
+        // Commands send such a request first, to learn whether the port needs the key.
+        let has_no_key = ["x-api-key", "authorization"].iter().all(|header| !request.headers().contains_key(*header));
+        if !(has_no_key && request.method() == "HEAD") {
+            tracing::warn!("admin request without a valid key refused");
+        }
         return response::unauthorized();
     }
     let mut response = match HttpRoute::of(&request, HttpRoute::ADMIN) {

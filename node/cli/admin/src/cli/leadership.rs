@@ -8,11 +8,11 @@ use reqwest::Url;
 /// The arguments shared by all commands that use a replica's admin port.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct AdminAccess {
-    /// URL of a replica's admin port. Use the leader for `attester` and `duties import`, the recovering replica for
-    /// `proceed-without`, and any replica otherwise
-    #[arg(long, visible_alias = "url", default_value = "http://127.0.0.1:8880", value_parser = super::parse_http_url)]
-    pub(crate) admin_url: Url,
-    /// File that holds the admin key
+    /// URL of a replica's admin port. Use the leader for `duties import`, the recovering replica for `proceed-without`, and any
+    /// full replica otherwise [default: port 8880 of 127.0.0.1] [env: OLLIN_ADMIN_URL]
+    #[arg(long, visible_alias = "url", value_parser = super::parse_http_url)]
+    pub(crate) admin_url: Option<Url>,
+    /// File that holds the admin key [env: OLLIN_ADMIN_KEY_FILE]
     #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
     pub(crate) api_key_file: Option<PathArgument>,
     /// Print the result, or the error, as one JSON object

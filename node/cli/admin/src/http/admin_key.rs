@@ -17,13 +17,14 @@ pub(super) fn read(file: &Path) -> Result<HeaderValue> {
         let text = ollin_text::decode(&bytes)?.trim();
         HeaderValue::from_str(text).ok().with_context(|| format!("it holds {}, expected only the key", describe(text)))
     };
-    key().with_context(|| format!("the admin key in {}{}", file.display(), sought_in(file)))
+    // The operator may have given the key in place of its file.
+    key().with_context(|| format!("the admin key in {}{}", ollin_console::secret::hide(&file.to_string_lossy()), sought_in(file)))
 }
 
 /// Returns the advice for a request that was refused as unauthorised. `sent` is the key that the request had.
 pub(super) fn advice(sent: Option<&HeaderValue>) -> String {
     let Some(key) = sent else {
-        return "give it with --api-key-file (the replica showed it once, at its first start)".to_owned();
+        return "give it with --api-key-file or OLLIN_ADMIN_KEY_FILE (the replica showed it once, at its first start)".to_owned();
     };
     format!(
         "it refuses the key in --api-key-file, which holds {}. Write only this replica's key into that file, and not the key's hash",

@@ -17,7 +17,7 @@ pub(crate) async fn with_search_progress<T>(admin: &AdminAccess, request: impl F
         loop {
             tokio::time::sleep(REPORT_INTERVAL).await;
             // If the replica cannot be reached, the request itself reports that.
-            let Ok(status) = fetch_status(&admin.admin_url, admin.api_key_file.as_deref()).await else { continue };
+            let Ok(status) = fetch_status(admin).await else { continue };
             for SearchProgress { rollup, read, total } in status.search_progress {
                 errln!("searching rollup {rollup} for other signers: {read} of {total} checkpoints read");
             }

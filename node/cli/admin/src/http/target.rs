@@ -1,0 +1,82 @@
+//! Decides which port a command asks, and whether the admin key goes along. A flag overrides its variable.
+
+use std::path::PathBuf;
+
+use anyhow::{Result, anyhow};
+use reqwest::{RequestBuilder, StatusCode, Url};
+
+use super::{STATUS_ROUTE, STATUS_TIMEOUT, admin_key, client, no_answer};
+use crate::cli::{AdminAccess, ClusterStatusArgs, parse_http_url};
+
+const URL_VARIABLE: &str = "OLLIN_ADMIN_URL";
+const KEY_FILE_VARIABLE: &str = "OLLIN_ADMIN_KEY_FILE";
+const DEFAULT_ADMIN_URL: &str = "http://127.0.0.1:8880";
+const DEFAULT_PUBLIC_URL: &str = "http://127.0.0.1:8080";
+
+/// A port of a replica, with the key for it.
+pub(crate) struct TargetPort {
+    pub(super) url: Url,
+    key: Option<KeyFile>,
+}
+
+enum KeyFile {
+    /// The operator has named this file for this port. It may hold the metrics key, which is meant for a public port.
+    ForThisPort(PathBuf),
+    /// The file holds the admin key, which is sent only if the port refuses a request without it.
+    IfDemanded(PathBuf),
+}
+
+impl TargetPort {
+    pub(crate) fn of_command(admin: &AdminAccess) -> Result<Self> {
+        let key = admin.api_key_file.as_deref().map(|file| KeyFile::ForThisPort(file.to_owned())).or_else(key_from_variable);
+        Ok(Self { url: admin.admin_url.clone().map_or_else(admin_url, Ok)?, key })
+    }
+
+    /// Without `--url`, the status comes from the admin port if there is a key and a variable is set, and else from the public port.
+    pub(crate) fn of_status(arguments: &ClusterStatusArgs) -> Result<Self> {
+        let named = arguments.api_key_file.clone().map(PathBuf::from);
+        if let Some(url) = arguments.url.clone() {
+            return Ok(Self { url, key: named.map(KeyFile::ForThisPort).or_else(key_from_variable) });
+        }
+        let key = named.map(KeyFile::IfDemanded).or_else(key_from_variable);
+        let uses_admin_port = key.is_some() && variable(URL_VARIABLE).or_else(|| variable(KEY_FILE_VARIABLE)).is_some();
+        Ok(Self { url: if uses_admin_port { admin_url()? } else { DEFAULT_PUBLIC_URL.parse()? }, key })
+    }
+
+    /// Returns the URL of the status, which the operator may have given in place of the port's.
+    pub(super) fn status_url(&self) -> Url {
+        let is_whole = self.url.path().trim_end_matches('/').ends_with(STATUS_ROUTE);
+        if is_whole { self.url.clone() } else { ollin_http::join(&self.url, STATUS_ROUTE) }
+    }
+
+    /// Adds the key to `request`, if this port may have it.
+    pub(super) async fn authorize(&self, request: RequestBuilder) -> Result<RequestBuilder> {
+        let (file, is_meant) = match &self.key {
+            None => return Ok(request),
+            Some(KeyFile::ForThisPort(file)) => (file, true),
+            Some(KeyFile::IfDemanded(file)) => (file, self.demands_key().await?),
+        };
+        Ok(if is_meant { request.header(admin_key::HEADER, admin_key::read(file)?) } else { request })
+    }
+
+    async fn demands_key(&self) -> Result<bool> {
+        let url = self.status_url();
+        let response = client()?.head(url.clone()).timeout(STATUS_TIMEOUT).send().await;
+        Ok(response.map_err(|error| no_answer(error, &url))?.status() == StatusCode::UNAUTHORIZED)
+    }
+}
+
+fn admin_url() -> Result<Url> {
+    // The value is not shown, because it may be a key that was pasted into the wrong variable.
+    parse_http_url(variable(URL_VARIABLE).as_deref().unwrap_or(DEFAULT_ADMIN_URL))
+        .map_err(|rule| anyhow!("{URL_VARIABLE} is invalid, {rule}, such as {DEFAULT_ADMIN_URL}"))
+}
+
+fn key_from_variable() -> Option<KeyFile> {
+    variable(KEY_FILE_VARIABLE).map(|file| KeyFile::IfDemanded(file.into()))
+}
+
+/// Reads a variable like a setting of a replica: quotes are stripped, and an empty value counts as unset.
+fn variable(name: &str) -> Option<String> {
+    Some(ollin_text::unquoted(&std::env::var_os(name)?.to_string_lossy())).filter(|value| !value.is_empty())
+}
