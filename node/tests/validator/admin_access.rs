@@ -49,3 +49,9 @@ async fn a_key_that_was_pasted_into_a_variable_is_refused_without_being_shown() 
     shell.with("OLLIN_ADMIN_URL", url).run("status").await.assert_exit(1).assert_contains("admin key in").assert_omits(KEY);
     shell.with("OLLIN_ADMIN_URL", KEY).run("status").await.assert_exit(1).assert_contains("OLLIN_ADMIN_URL").assert_omits(KEY);
 }
+
+#[tokio::test]
+async fn the_wait_for_a_replica_ends_at_its_timeout_with_the_obstacle() {
+    let said = OperatorShell::new().run("status --wait --timeout 1 --url http://127.0.0.1:1").await.assert_exit(1);
+    said.assert_contains("do not stop another host").assert_contains("no replica answers");
+}

@@ -61,6 +61,13 @@ pub struct ClusterStatusArgs {
     /// Refresh the status every second until interrupted
     #[arg(long)]
     pub(crate) watch: bool,
+    /// Wait until this replica can take over, so that the next host may be stopped. The exit code is then 0, even with warnings
+    /// that do not concern a restart
+    #[arg(long, conflicts_with = "watch")]
+    pub(crate) wait: bool,
+    /// The time after which --wait fails
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, requires = "wait")]
+    pub(crate) timeout: u32,
 }
 
 /// The subcommands of `ollin cluster`.

@@ -73,13 +73,13 @@ impl ClusterHealth {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use ollin_protocol::units::ReplicaId;
     use ollin_schema::view::{DutyState, MEMBER_TIMEOUT_MS, MemberStatus, ReplicaFitness, RoleName, StatusWarning};
 
     use super::*;
 
-    fn well() -> ClusterStatus {
+    pub(crate) fn well() -> ClusterStatus {
         let member = |id| MemberStatus {
             id: ReplicaId::new(id),
             raft_id: id,

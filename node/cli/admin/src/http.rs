@@ -1,6 +1,7 @@
 //! The HTTP client for a running replica's ports, and the commands `ollin status` and `ollin cluster create`.
 
 mod admin_key;
+mod restart_wait;
 mod search_progress;
 mod target;
 
@@ -41,6 +42,11 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// continues.
 pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<ExitCode> {
     let port = TargetPort::of_status(arguments)?;
+    if arguments.wait {
+        let status = restart_wait::until_next_host_may_stop(&port, Duration::from_secs(arguments.timeout.into())).await?;
+        out!("{}", format_status(&status, arguments)?);
+        return Ok(ExitCode::SUCCESS);
+    }
     if !arguments.watch {
         let status = fetch(&port).await?;
         out!("{}", format_status(&status, arguments)?);

@@ -40,6 +40,10 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     outcome.check("the full status names the dead node", said.code == Some(1) && said.text.contains("node-1"));
     outcome.check("the public status does not", !cluster.replica(3).public().text("/cluster/status").await?.contains("node-1"));
     cluster.restart_gracefully(3).await?;
+    outcome.check(
+        "the dead node does not hold a rolling restart up",
+        cluster.ollin(3, &["status", "--wait"]).await?.code == Some(0),
+    );
     outcome.check("a restarted replica warns too", cluster.wait_for_warning("node_silent").await.is_ok());
 
     cluster.ollin(cluster.leader().await?, &["node", "drain", "node-1"]).await?.ensure_success()?;

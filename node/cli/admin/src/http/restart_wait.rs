@@ -1,0 +1,115 @@
+//! Implements `ollin status --wait`, which waits until the cluster would keep signing if another host were stopped.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use ollin_console::{errln, secret};
+use ollin_schema::view::{ClusterStatus, FitnessName, WarningCode};
+
+use super::{TargetPort, WATCH_INTERVAL, fetch};
+
+/// The warnings with which this replica, or the quorum with it, may be unable to sign. No other warning holds a restart up, because
+/// a restart of the next host is harmless then, and may be the remedy.
+const BLOCKING_WARNINGS: &[WarningCode] = &[
+    WarningCode::NotCreated,
+    WarningCode::NotReached,
+    WarningCode::Unreachable,
+    WarningCode::PathFails,
+    WarningCode::Behind,
+    WarningCode::Recovering,
+    WarningCode::Doubtful,
+    WarningCode::Diverged,
+    WarningCode::L1Missing,
+    WarningCode::TimeBorrowed,
+    WarningCode::Certificate,
+    WarningCode::AuthorityCertificate,
+    WarningCode::CatchingUp,
+    WarningCode::Signer,
+    WarningCode::HardwareModule,
+    WarningCode::KeyRemoved,
+    WarningCode::PortsClosed,
+    WarningCode::SecretsRevoked,
+];
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Returns the first status without an obstacle, and meanwhile prints the obstacle to standard error.
+pub(super) async fn until_next_host_may_stop(port: &TargetPort, timeout: Duration) -> Result<ClusterStatus> {
+    let (started, mut next_report) = (Instant::now(), Duration::ZERO);
+    loop {
+        let obstacle = match fetch(port).await.map(|status| (first_obstacle(&status), status)) {
+            Ok((None, status)) => return Ok(status),
+            Ok((Some(obstacle), _)) => obstacle,
+            Err(error) => secret::hide_arguments(&format!("{error:#}")),
+        };
+        ensure!(started.elapsed() < timeout, "do not stop another host. After {} s, {obstacle}", timeout.as_secs());
+        if started.elapsed() >= next_report {
+            errln!("waiting: {obstacle}");
+            next_report = started.elapsed() + REPORT_INTERVAL;
+        }
+        tokio::time::sleep(WATCH_INTERVAL).await;
+    }
+}
+
+fn first_obstacle(status: &ClusterStatus) -> Option<String> {
+    let halt = status.halted.as_ref().map(|reason| format!("this replica is halted: {reason}"));
+    let warning = status.warnings.iter().find(|warning| BLOCKING_WARNINGS.contains(&warning.code));
+    let silent_voter = status.silent_members().find(|member| member.voter);
+    halt.or_else(|| warning.map(|warning| format!("this replica warns of {}: {}", warning.code, warning.message)))
+        .or_else(|| status.quorum_loss().map(|loss| loss.to_string()))
+        .or_else(|| silent_voter.map(|member| format!("replica {} does not answer", member.id)))
+        .or_else(|| own_obstacle(status))
+}
+
+fn own_obstacle(status: &ClusterStatus) -> Option<String> {
+    let Some(member) = status.members.iter().find(|member| member.raft_id == status.replica.raft_id) else {
+        return Some("this replica is not a member yet".to_owned());
+    };
+    let fitness = status.leadership.replicas.iter().find(|replica| replica.id == member.id);
+    let never_leads = member.witness || !member.voter;
+    if never_leads || fitness.is_some_and(|fitness| fitness.class == Some(FitnessName::Fit)) {
+        return None;
+    }
+    let reason = fitness.and_then(|fitness| fitness.reasons.first()).map_or("it has just started", String::as_str);
+    Some(format!("this replica is not fit to lead: {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_protocol::units::ReplicaId;
+    use ollin_schema::view::{ReplicaFitness, StatusWarning};
+
+    use super::*;
+
+    fn obstacle_after(change: impl FnOnce(&mut ClusterStatus)) -> Option<String> {
+        let mut status = crate::health::tests::well();
+        let (id, class) = (ReplicaId::new(1), Some(FitnessName::Fit));
+        status.replica.raft_id = 1;
+        status.leadership.replicas.push(ReplicaFitness { id, class, reasons: Vec::new(), age_ms: Some(0), round_trip_us: None });
+        change(&mut status);
+        first_obstacle(&status)
+    }
+
+    #[test]
+    fn warnings_about_official_nodes_or_unfit_followers_do_not_hold_a_restart_up() {
+        let blocks =
+            |code| obstacle_after(|status| status.warnings.push(StatusWarning { code, message: String::new() })).is_some();
+        let harmless =
+            [WarningCode::NodeSilent, WarningCode::OfficialRefused, WarningCode::SecretsDiffer, WarningCode::NoSuccessor];
+        assert_eq!(harmless.map(blocks), [false; 4]);
+        assert_eq!([WarningCode::Recovering, WarningCode::PortsClosed].map(blocks), [true; 2]);
+    }
+
+    #[test]
+    fn a_restart_waits_for_all_voters_and_for_the_fitness_of_a_replica_that_may_lead() {
+        assert!(obstacle_after(|status| status.members[2].reachable = Some(false)).unwrap().contains("replica 3"));
+        assert!(obstacle_after(|status| status.leader = None).is_some());
+        assert!(obstacle_after(|status| status.replica.raft_id = 9).unwrap().contains("not a member"));
+        for is_witness in [false, true] {
+            let obstacle = obstacle_after(|status| {
+                status.leadership.replicas[0].class = Some(FitnessName::Unable);
+                status.members[0].witness = is_witness;
+            });
+            assert_eq!(obstacle.is_none(), is_witness);
+        }
+    }
+}
