@@ -3,6 +3,7 @@
 
 mod bad_input;
 mod failures;
+mod hosts_file;
 mod nearest;
 mod schemas;
 mod settings;
@@ -39,6 +40,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut setup =
         CompanionScenario { site, cluster, attesters, companions: 0, outcome: ScenarioOutcome::new("companion", &[]) };
     whole_slot(&mut setup).await?;
+    hosts_file::run_scenario(&mut setup).await?;
     settings::run_scenario(&mut setup).await?;
     bad_input::run_scenario(&mut setup).await?;
     nearest::run_scenario(&mut setup).await?;

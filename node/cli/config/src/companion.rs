@@ -15,8 +15,7 @@ use crate::setting::SettingNature::{self, Endpoints, InputFile, Portable, Publis
 use crate::setting::{SettingFlags, SettingSpec, SettingsTable, text};
 use crate::{parse, print};
 
-/// The maximum number of replica hosts that a companion accepts.
-const MAX_REPLICA_HOSTS: usize = 16;
+const MAX_REPLICA_HOSTS: usize = CompanionConfig::MAX_REPLICA_HOSTS;
 const REPLICA_SIGNER_PORT: &str = "companion.replica_signer_port";
 /// The `OLLIN_` environment variables that a companion accepts without an "unknown variable" warning, although they are not among
 /// its settings. They name the configuration file, the build cache, and a directory that Ollin's container image sets.
@@ -36,6 +35,14 @@ pub(crate) static SETTINGS: SettingsTable = &[
     .list()
     .flag("replica-hosts")
     .when_unset("required"),
+    setting(
+        "companion.replica_hosts_file",
+        "OLLIN_REPLICA_HOSTS_FILE",
+        InputFile,
+        "A file with one host on each line, which overrides `OLLIN_REPLICA_HOSTS` once it exists. The companion follows a change \
+         within two seconds. If the file becomes invalid or vanishes, it logs a warning and keeps its list.",
+    )
+    .when_unset("`replica-hosts`, beside the secret file"),
     setting(
         "companion.replica_database_port",
         "OLLIN_REPLICA_DATABASE_PORT",
@@ -171,6 +178,8 @@ impl CompanionSettings {
 
 fn read(reader: &mut SettingsReader<'_>) -> Option<CompanionConfig> {
     let replica_hosts = reader.required("companion.replica_hosts", hosts);
+    let hosts_file =
+        reader.optional("companion.replica_hosts_file", |text| existing_file(text, "write the replicas' hosts into it"));
     let replica_database_port = reader.required("companion.replica_database_port", parse::port);
     let replica_signer_port = reader.optional(REPLICA_SIGNER_PORT, parse::port);
     if replica_signer_port.is_some() && replica_signer_port == replica_database_port {
@@ -185,6 +194,7 @@ fn read(reader: &mut SettingsReader<'_>) -> Option<CompanionConfig> {
         distinct_ports(reader, ["ports.database_port", "ports.signer_port", "rpc.port"]);
     Some(CompanionConfig {
         replica_hosts: replica_hosts?,
+        hosts_file: hosts_file.unwrap_or(secret_file.as_ref()?.with_file_name(CompanionConfig::HOSTS_FILE_NAME)),
         replica_database_port: replica_database_port?,
         replica_signer_port,
         database_name: database_name?,

@@ -32,6 +32,7 @@ mod forwarder;
 mod frame;
 #[cfg(test)]
 mod fuzz;
+mod hosts_file;
 mod latency;
 mod path_check;
 mod pool;
@@ -62,6 +63,7 @@ use crate::secrets::Secrets;
 pub use config::{CompanionConfig, CompanionError, InvalidReplicaHost, ReplicaHost};
 use database_connection::DatabaseConnection;
 use forwarder::Forwarder;
+use hosts_file::HostsFile;
 use pool::ReplicaConnection;
 use signed_nonces::SignedNonces;
 use signer_connection::SignerConnection;
@@ -75,6 +77,7 @@ pub struct Companion {
     signer: PortListener,
     status: PortListener,
     shared: Arc<CompanionState>,
+    hosts_file: HostsFile,
     /// The tasks that serve the node's connections.
     connections: JoinSet<()>,
     /// The tasks that serve `/status` and `/metrics`. Shutdown does not wait for them.
@@ -99,10 +102,11 @@ impl Companion {
     /// # Errors
     /// [`CompanionError`] names the setting that cannot be used.
     pub async fn open(config: &CompanionConfig, render_metrics: RenderMetrics) -> Result<Self, CompanionError> {
+        let (secrets, hosts_file) = (config.secrets()?, HostsFile::open(config)?);
         let shared = CompanionState {
-            access: Arc::new(AccessControl { tls: None, secrets: Some(config.secrets()?), login_keys: None }),
+            access: Arc::new(AccessControl { tls: None, secrets: Some(secrets), login_keys: None }),
             database_name: config.database_name.clone(),
-            forwarder: Forwarder::new(config.replicas()?),
+            forwarder: Forwarder::new(hosts_file.replicas()?),
             activity: PortActivity::default(),
             last_use: LastUse::default(),
             signed_nonces: SignedNonces::default(),
@@ -118,6 +122,7 @@ impl Companion {
             signer: listen("OLLIN_SIGNER_PORT", config.replica_signer_port.and(Some(config.signer_port))).await?,
             status: listen("AZTEC_PORT", Some(config.status_port)).await?,
             shared: Arc::new(shared),
+            hosts_file,
             connections: JoinSet::new(),
             status_requests: JoinSet::new(),
         })
@@ -132,6 +137,7 @@ impl Companion {
             metrics::counter!("ollin_companion_unanswered_total", "port" => port).increment(0);
         }
         let shared = Arc::clone(&self.shared);
+        let probing = self.hosts_file.clone().probe_and_follow(&shared.forwarder, shared.secrets());
         let serve_and_drain = async {
             tokio::select! {
                 () = stop => {}
@@ -141,7 +147,7 @@ impl Companion {
         };
         tokio::select! {
             () = serve_and_drain => {}
-            never = shared.forwarder.probe_forever(shared.secrets()) => match never {},
+            never = probing => match never {},
             never = shared.access.refresh_forever(&shared.activity) => match never {},
         }
     }

@@ -21,9 +21,10 @@ const MAX_SECRETS: usize = 2;
 /// A companion's settings: the replicas that it forwards to, and the ports that it offers to its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompanionConfig {
-    /// The replicas' hosts (`OLLIN_REPLICA_HOSTS`). Requests go to the first host at startup, and later to the replica that
-    /// responded most recently.
+    /// The replicas' hosts (`OLLIN_REPLICA_HOSTS`). Among equally near replicas, the first is preferred.
     pub replica_hosts: Vec<ReplicaHost>,
+    /// The file whose hosts replace `replica_hosts` once it exists (`OLLIN_REPLICA_HOSTS_FILE`).
+    pub hosts_file: PathBuf,
     /// The database port of the replicas (`OLLIN_REPLICA_DATABASE_PORT`).
     pub replica_database_port: u16,
     /// The signer port of the replicas (`OLLIN_REPLICA_SIGNER_PORT`). If `None`, the companion opens no signer port.
@@ -65,6 +66,8 @@ pub enum CompanionError {
     /// The certificate authority's PEM file cannot be read.
     #[error("OLLIN_PORTS_AUTHORITY must name the cluster's ca.pem, but {} cannot be used", path.display())]
     AuthorityFile { path: PathBuf, source: PemError },
+    #[error("the list of replicas in {} cannot be used: {fault}. Write one host on each line, without a port", path.display())]
+    HostsFile { path: PathBuf, fault: String },
     /// The secrets file cannot be used, or a port cannot be opened.
     #[error(transparent)]
     Ports(#[from] PortsError),
@@ -75,6 +78,9 @@ impl CompanionConfig {
     pub const DEFAULT_DATABASE_PORT: u16 = 15432;
     /// The default of `OLLIN_SIGNER_PORT`.
     pub const DEFAULT_SIGNER_PORT: u16 = 19000;
+    /// The name of the default `OLLIN_REPLICA_HOSTS_FILE`, which lies beside the secret file.
+    pub const HOSTS_FILE_NAME: &str = "replica-hosts";
+    pub const MAX_REPLICA_HOSTS: usize = 16;
 
     pub(super) fn secrets(&self) -> Result<Secrets, PortsError> {
         Secrets::open(&self.secret_file, MAX_SECRETS)
@@ -82,9 +88,16 @@ impl CompanionConfig {
             .map_err(|source| PortsError::Secrets { path: self.secret_file.clone(), source })
     }
 
-    pub(super) fn replicas(&self) -> Result<Vec<ReplicaClient>, CompanionError> {
-        let tls = self.authority.as_deref().map(connector).transpose()?;
-        if let Some(host) = self.replica_hosts.iter().find(|host| tls.is_none() && !host.is_loopback()) {
+    pub(super) fn tls(&self) -> Result<Option<TlsConnector>, CompanionError> {
+        self.authority.as_deref().map(connector).transpose()
+    }
+
+    pub(super) fn replicas(
+        &self,
+        hosts: &[ReplicaHost],
+        tls: Option<&TlsConnector>,
+    ) -> Result<Vec<ReplicaClient>, CompanionError> {
+        if let Some(host) = hosts.iter().find(|host| tls.is_none() && !host.is_loopback()) {
             return Err(CompanionError::NoAuthority { host: host.clone() });
         }
         let endpoint = |host: &ReplicaHost| ReplicaEndpoint {
@@ -92,9 +105,9 @@ impl CompanionConfig {
             database_port: self.replica_database_port,
             signer_port: self.replica_signer_port,
             database_name: self.database_name.clone(),
-            tls: tls.clone(),
+            tls: tls.cloned(),
         };
-        Ok(self.replica_hosts.iter().map(endpoint).map(ReplicaClient::new).collect())
+        Ok(hosts.iter().map(endpoint).map(ReplicaClient::new).collect())
     }
 }
 

@@ -25,7 +25,8 @@ use crate::secrets::{Login, Secrets};
 
 /// The companion's client for all replicas of the cluster. Each of its locks is held for a single read or update.
 pub(super) struct Forwarder {
-    pub(super) replicas: Vec<Arc<ReplicaClient>>,
+    /// The current replicas. A request keeps the list with which it began.
+    replicas: Mutex<Arc<[Arc<ReplicaClient>]>>,
     latency: Mutex<Latency>,
     /// The tasks that read and discard responses that arrive after another replica has served the same request, so that their
     /// connections can be reused.
@@ -42,8 +43,25 @@ pub(super) struct NoFinalResponse {
 
 impl Forwarder {
     pub(super) fn new(replicas: Vec<ReplicaClient>) -> Self {
-        let replicas = replicas.into_iter().map(Arc::new).collect();
+        let replicas = Mutex::new(replicas.into_iter().map(Arc::new).collect());
         Self { replicas, latency: Mutex::default(), late_copies: Mutex::default() }
+    }
+
+    pub(super) fn replicas(&self) -> Arc<[Arc<ReplicaClient>]> {
+        Arc::clone(&self.replicas.lock())
+    }
+
+    /// Replaces the list of replicas. Those that stay keep their connections and their rating.
+    pub(super) fn replace_replicas(&self, listed: Vec<ReplicaClient>) {
+        let old = self.replicas();
+        for removed in old.iter().filter(|old| listed.iter().all(|new| new.endpoint.host != old.endpoint.host)) {
+            // A series cannot be deleted, and a 0 would raise an alert.
+            metrics::gauge!("ollin_companion_replica_serves", "replica" => removed.endpoint.host.to_string()).set(f64::NAN);
+        }
+        let reuse = |new: ReplicaClient| {
+            old.iter().find(|old| old.endpoint.host == new.endpoint.host).cloned().unwrap_or_else(|| Arc::new(new))
+        };
+        *self.replicas.lock() = listed.into_iter().map(reuse).collect();
     }
 
     /// Sends `request` to one replica after another, and returns the first response other than "this replica is unavailable".
@@ -53,14 +71,15 @@ impl Forwarder {
         login: &Login,
         request: Bytes,
     ) -> Result<C::Answer, NoFinalResponse> {
-        let (order, started, answered) = (self.order(), Instant::now(), CancellationToken::new());
+        let replicas = self.replicas();
+        let (order, started, answered) = (Self::order(&replicas), Instant::now(), CancellationToken::new());
         let mut dispatch = Dispatch::new(order.len(), self.copy_delay() + upload_time(&request));
         let (mut copies, mut failures, mut answer) = (FuturesUnordered::new(), vec![None; order.len()], None);
         let (mut is_first, mut local_refusal) = (true, None);
         loop {
             match dispatch.next(started.elapsed()) {
                 DispatchAction::Send(turn) => {
-                    let replica = Arc::clone(&self.replicas[order[turn]]);
+                    let replica = Arc::clone(&replicas[order[turn]]);
                     let host = replica.endpoint.host.to_string();
                     if is_first {
                         metrics::counter!("ollin_companion_requests_total", "replica" => host, "port" => C::PORT).increment(1);
@@ -95,16 +114,16 @@ impl Forwarder {
                 return Ok(refusal);
             }
             metrics::counter!("ollin_companion_unanswered_total", "port" => C::PORT).increment(1);
-            let hosts = order.iter().map(|index| self.replicas[*index].endpoint.host.to_string());
+            let hosts = order.iter().map(|index| replicas[*index].endpoint.host.to_string());
             return Err(NoFinalResponse { failures: hosts.zip(failures).collect() });
         };
         // All replicas delay a standby node's claim alike, so it says nothing about them which one responds first.
         let is_delayed = C::is_delayed_on_purpose(&answer);
         for earlier in (0..turn).filter(|earlier| !is_delayed || failures[*earlier].is_some()) {
-            self.replicas[order[earlier]].rating.lock().record_fault();
+            replicas[order[earlier]].rating.lock().record_fault();
         }
         if !is_delayed {
-            self.replicas[order[turn]].rating.lock().record_answer();
+            replicas[order[turn]].rating.lock().record_answer();
             self.latency.lock().record(sent, Instant::now());
         }
         Ok(answer)
@@ -112,25 +131,23 @@ impl Forwarder {
 
     /// Checks whether at least one replica passed its latest health probe.
     pub(super) fn has_healthy_replica(&self) -> bool {
-        self.replicas.iter().any(|replica| replica.rating.lock().serves() == Some(true))
+        self.replicas().iter().any(|replica| replica.rating.lock().serves() == Some(true))
     }
 
     /// Returns the indexes of the replicas in the order in which a request tries them.
-    pub(super) fn order(&self) -> Vec<usize> {
-        rank(&self.replicas.iter().map(|replica| replica.rating.lock().clone()).collect::<Vec<_>>())
+    pub(super) fn order(replicas: &[Arc<ReplicaClient>]) -> Vec<usize> {
+        rank(&replicas.iter().map(|replica| replica.rating.lock().clone()).collect::<Vec<_>>())
     }
 
     fn copy_delay(&self) -> Duration {
-        let farthest = self.replicas.iter().filter_map(|replica| replica.rating.lock().distance()).max();
+        let farthest = self.replicas().iter().filter_map(|replica| replica.rating.lock().distance()).max();
         self.latency.lock().copy_delay(farthest.unwrap_or_default())
     }
 
     pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
-        let mut probes: FuturesUnordered<_> = self
-            .replicas
-            .iter()
-            .map(|replica| join(replica.probe_forever(secrets), replica.check_path_forever(secrets)))
-            .collect();
+        let replicas = self.replicas();
+        let mut probes: FuturesUnordered<_> =
+            replicas.iter().map(|replica| join(replica.probe_forever(secrets), replica.check_path_forever(secrets))).collect();
         match probes.next().await {
             Some((never, _)) => never,
             None => std::future::pending().await,

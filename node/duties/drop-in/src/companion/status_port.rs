@@ -13,6 +13,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 
 use super::CompanionState;
+use super::forwarder::Forwarder;
 use super::replica::ReplicaClient;
 use crate::listener::AcceptedConnection;
 use crate::signer::{JSON, MAX_HEADER_BYTES, TEXT, response};
@@ -38,9 +39,9 @@ fn respond(request: &Request<Incoming>, shared: &CompanionState) -> Response<Ful
 }
 
 fn status(shared: &CompanionState) -> Response<Full<Bytes>> {
-    let (forwarder, serves) = (&shared.forwarder, shared.forwarder.has_healthy_replica());
-    let preferred = forwarder.order().first().map(|index| forwarder.replicas[*index].endpoint.host.to_string());
-    let replicas: Vec<Value> = forwarder.replicas.iter().map(|replica| describe(replica)).collect();
+    let (replicas, serves) = (shared.forwarder.replicas(), shared.forwarder.has_healthy_replica());
+    let preferred = Forwarder::order(&replicas).first().map(|index| replicas[*index].endpoint.host.to_string());
+    let replicas: Vec<Value> = replicas.iter().map(|replica| describe(replica)).collect();
     let status = json!({
         "serves": serves,
         "database": shared.database_name,

@@ -106,10 +106,10 @@ impl CompanionFixture {
 
     /// Records that each replica has passed a probe with the given round trip, and returns the resulting order.
     fn pass_probes(&self, round_trips_ms: [u64; 3]) -> Vec<usize> {
-        for (replica, ms) in self.shared.forwarder.replicas.iter().zip(round_trips_ms) {
+        for (replica, ms) in self.shared.forwarder.replicas().iter().zip(round_trips_ms) {
             replica.rating.lock().record_passed_probe(Duration::from_millis(ms));
         }
-        self.shared.forwarder.order()
+        Forwarder::order(&self.shared.forwarder.replicas())
     }
 
     async fn next_request(&mut self) -> Received {
@@ -174,7 +174,7 @@ async fn the_companion_retries_a_request_unchanged_and_then_prefers_the_replica_
         [Some([error("ERROR", "57P03"), ready()].concat()), None, Some(done("UPDATE 1"))][received.replica].clone()
     });
     assert_eq!(answer.await, done("UPDATE 1"));
-    assert_eq!(setup.shared.forwarder.order(), [2, 0, 1]);
+    assert_eq!(Forwarder::order(&setup.shared.forwarder.replicas()), [2, 0, 1]);
 }
 
 #[tokio::test]
@@ -192,7 +192,7 @@ async fn the_companion_leaves_the_nearest_replica_when_it_hangs_and_returns_when
 #[tokio::test]
 async fn the_path_check_reports_a_port_that_loses_large_requests() {
     let mut setup = CompanionFixture::new(1).await;
-    let replica = Arc::clone(&setup.shared.forwarder.replicas[0]);
+    let replica = Arc::clone(&setup.shared.forwarder.replicas()[0]);
     let login = Login::new("node-1", SECRET);
     let (error, lost) = tokio::join!(replica.check_path(&login), setup.next_request());
     assert!(lost.request.len() > 1500);
@@ -207,7 +207,7 @@ async fn the_wait_of_a_node_on_standby_does_not_move_the_companion() {
     setup.pass_probes([20, 10, 1]);
     setup.send(&query("insert")).await;
     assert_eq!(setup.answer(|received| (received.replica == 0).then(|| delayed.clone())).await, delayed);
-    assert_eq!(setup.shared.forwarder.order(), [2, 1, 0]);
+    assert_eq!(Forwarder::order(&setup.shared.forwarder.replicas()), [2, 1, 0]);
 }
 
 #[tokio::test]
@@ -218,7 +218,7 @@ async fn the_companion_withdraws_a_waiting_request_when_its_node_goes_away() {
     drop(setup.node);
     for mut copy in copies {
         timeout(TEST_TIMEOUT, copy.answer.closed()).await.unwrap();
-        let replica = &setup.shared.forwarder.replicas[copy.replica];
+        let replica = &setup.shared.forwarder.replicas()[copy.replica];
         assert!(replica.last_error.lock().is_none(), "the connection was closed only by its timeout");
     }
 }

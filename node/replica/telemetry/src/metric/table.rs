@@ -208,7 +208,10 @@ pub static REPLICA: &[MetricSpec] = &[
 
 /// The metrics of a companion.
 pub static COMPANION: &[MetricSpec] = &[
-    gauge("ollin_companion_replica_serves{replica}", "1 while the replica passes the companion's health probes."),
+    gauge(
+        "ollin_companion_replica_serves{replica}",
+        "1 while the replica passes the companion's health probes, and NaN once it is no longer listed.",
+    ),
     counter("ollin_companion_requests_total{replica,port}", "The node's requests, counted at the replica that was tried first."),
     counter(
         "ollin_companion_copies_total{replica,port}",
