@@ -55,6 +55,7 @@ pub use proofs::ProofsConfig;
 pub use request::{Environment, Modules, StartRequest};
 pub use section::{ClusterConfig, L1Config, LogConfig, PublishingConfig, RpcConfig, SequencerConfig};
 pub use setting::{SettingFlags, SettingNature};
+pub use unused::is_read_by_replica;
 pub use value_check::environment;
 
 use layer::MergedSettings;

@@ -120,6 +120,12 @@ const KEY_VARIABLES: [&str; 7] = [
 /// They name the build cache and the configuration file, or are read by the operator's commands.
 const NON_SETTING_VARIABLES: [&str; 4] = ["OLLIN_CACHE", "OLLIN_CONFIG", "OLLIN_ADMIN_URL", "OLLIN_ADMIN_KEY_FILE"];
 
+/// Checks whether a released replica reads the variable `name`, either as a setting or in order to refuse it.
+pub fn is_read_by_replica(name: &str) -> bool {
+    SETTINGS.iter().any(|setting| setting.env == name && !setting.is_test_only)
+        || CONFLICTING_VARIABLES.iter().chain(&RENAMED).any(|(variable, _)| *variable == name)
+}
+
 /// Returns a warning for each variable that is set but has no effect. Variables that must not be ignored are added to `faults`
 /// instead.
 pub(crate) fn check(environment: &Environment, faults: &mut Vec<ConfigFault>) -> Vec<String> {

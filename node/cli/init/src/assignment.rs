@@ -4,7 +4,6 @@ use anyhow::{Result, bail, ensure};
 use ollin_config::{LIST_REMEDY, SettingNature, is_bracketed_list};
 
 use crate::arguments::Host;
-use crate::folders::COMPOSE_FILE;
 use crate::runtime::Runtime;
 use crate::settings::{AUTO_ADMIT, COMPOSE_VARIABLES, CONTAINER_KEYSTORE};
 
@@ -58,8 +57,7 @@ impl Assignment {
         if name == AUTO_ADMIT {
             bail!("{flag} names {name}: give --only-signer instead, if nothing else signs with the official nodes' keys");
         }
-        // The Compose file passes on every setting of a replica, so it serves as their list.
-        let is_known = [":", "-"].iter().any(|after| COMPOSE_FILE.contains(&format!("${{{name}{after}")));
+        let is_known = ollin_config::is_read_by_replica(name) || COMPOSE_VARIABLES.contains(&name) || name == CONTAINER_KEYSTORE;
         let is_for_compose_only = runtime == Runtime::Systemd && COMPOSE_VARIABLES.contains(&name);
         ensure!(is_known && !is_for_compose_only, "{flag} names {name}, which is not a setting: see docs/reference.md#settings");
         // The replica's reader judges a list without quotes and spaces. Any other list cannot be written into `.env`.

@@ -17,7 +17,7 @@ use crate::checks::keystore_files;
 use crate::publishers;
 use crate::settings::{self, DATABASE_PORT, HostSettings, SIGNER_PORT, SharedValues};
 
-pub(crate) const COMPOSE_FILE: &str = include_str!("../../../../deploy/compose.operator.yml");
+const COMPOSE_FILE: &str = include_str!("../../../../deploy/compose.operator.yml");
 const COMPOSE_SIGNING: &str = include_str!("../../../../deploy/compose.signing.yml");
 const COMPOSE_COMPANION: &str = include_str!("../../../../deploy/compose.companion.yml");
 const COMPOSE_START: &str = include_str!("../../../../deploy/init/start-compose");

@@ -76,13 +76,10 @@ fn a_setting_that_is_parsed_as_a_path_or_an_address_is_declared_as_one() {
 }
 
 #[test]
-fn the_operators_compose_file_passes_on_every_setting() {
-    let file = include_str!("../../../../../deploy/compose.operator.yml");
-    let lines = file.lines().filter_map(|line| line.split('#').next());
-    let substitutions = lines.flat_map(|line| line.split("${").skip(1));
-    let passed: Vec<_> = substitutions.filter_map(|rest| rest.split(['-', ':', '}']).next()).collect();
-    for SettingSpec { env, .. } in released_settings() {
-        assert!(passed.contains(env), "add {env} to the environment in deploy/compose.operator.yml");
+fn the_operators_compose_file_overrides_every_variable_that_it_uses_for_the_host() {
+    let (host, container) = include_str!("../../../../../deploy/compose.operator.yml").split_once("env_file: .env").unwrap();
+    for variable in host.split("${").skip(1).filter_map(|rest| rest.split(['-', ':', '}']).next()) {
+        assert!(container.contains(&format!(" {variable}: ")), "give {variable} its value for the container");
     }
 }
 
