@@ -1,4 +1,4 @@
-# An example of a Prometheus configuration that scrapes one cluster. See docs/operate.md#monitor.
+# A Prometheus configuration that scrapes one cluster. See docs/operate.md#monitor.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -175,3 +175,17 @@ async fn completions_and_man_pages_cover_the_subcommands() {
     shell.run("man-pages man").await.assert_exit(0);
     assert!(shell.read("man/ollin-cluster-init.1").contains("keystore"));
 }
+
+#[tokio::test]
+async fn cluster_init_makes_a_metrics_key_unless_the_operator_has_one() {
+    let (shell, line) = (OperatorShell::new(), format!("{CLUSTER} {HOSTS} --use signing"));
+    shell.run(&line).await.assert_exit(0);
+    let setting = format!("OLLIN_METRICS_KEY_HASH={}", hex::encode(Sha256::digest(shell.read("metrics.key"))));
+    assert!(shell.read("host-3/.env").contains(&setting));
+    let config = shell.read("prometheus.yml");
+    assert_eq!(config.matches(r#"["one.example:8080", "10.0.0.2:8080", "[fd00::3]:8080"]"#).count(), 2, "{config}");
+    assert!(config.contains("\n#  - job_name: ollin-companion"), "{config}");
+
+    shell.run(&format!("{line} --out second --set {setting}")).await.assert_exit(0);
+    assert!(shell.read("second/host-1/.env").contains(&setting) && !shell.path("second/metrics.key").exists());
+}

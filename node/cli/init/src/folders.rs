@@ -14,8 +14,8 @@ use sha2::{Digest, Sha256};
 
 use crate::arguments::{ClusterUse, InitArgs};
 use crate::checks::keystore_files;
-use crate::publishers;
 use crate::settings::{self, DATABASE_PORT, HostSettings, SIGNER_PORT, SharedValues};
+use crate::{monitoring, publishers};
 
 const COMPOSE_FILE: &str = include_str!("../../../../deploy/compose.operator.yml");
 const COMPOSE_SIGNING: &str = include_str!("../../../../deploy/compose.signing.yml");
@@ -30,7 +30,7 @@ const SYSTEMD_START_COMPANION: &str = include_str!("../../../../deploy/init/star
 /// The beginning of the script `start-hosts`, to which a line for each host is appended.
 const START_HOSTS: &str = include_str!("../../../../deploy/init/start-hosts");
 
-const FILE_MODE: u32 = 0o600;
+pub(crate) const FILE_MODE: u32 = 0o600;
 /// The mode of scripts and folders.
 const EXECUTABLE_MODE: u32 = 0o700;
 
@@ -61,7 +61,11 @@ pub(crate) fn write(root: &Path, arguments: &InitArgs, chain_id: u64) -> Result<
     }
     let admin_key = random_secret();
     write_file(&root.join("admin.key"), FILE_MODE, &admin_key)?;
-    let shared = SharedValues { chain_id, admin_key_hash: hex::encode(Sha256::digest(&admin_key)) };
+    let shared = SharedValues {
+        chain_id,
+        admin_key_hash: hex::encode(Sha256::digest(&admin_key)),
+        metrics_key_hash: monitoring::write(root, arguments)?,
+    };
     let nodes: Vec<_> = arguments.node_names().into_iter().map(|name| Node { name, secret: random_secret() }).collect();
 
     let mut written = Vec::new();
@@ -171,7 +175,7 @@ impl Node<'_> {
     }
 }
 
-fn random_secret() -> String {
+pub(crate) fn random_secret() -> String {
     hex::encode(rand::random::<[u8; 32]>())
 }
 
@@ -180,7 +184,7 @@ fn copy_into(file: &Path, folder: &Path) -> Result<()> {
 }
 
 /// Creates a file that does not exist yet, with the folders above it.
-fn write_file(path: &Path, mode: u32, contents: impl AsRef<[u8]>) -> Result<()> {
+pub(crate) fn write_file(path: &Path, mode: u32, contents: impl AsRef<[u8]>) -> Result<()> {
     let write = || {
         DirBuilder::new().recursive(true).mode(EXECUTABLE_MODE).create(path.parent().unwrap_or(path))?;
         let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;

@@ -15,6 +15,7 @@ mod checks;
 mod file;
 mod folders;
 mod merge;
+mod monitoring;
 mod publishers;
 mod report;
 mod runtime;

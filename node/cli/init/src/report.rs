@@ -69,6 +69,7 @@ impl fmt::Display for InitReport {
             writeln!(f, "If the nodes keep those keys, delete the written files and run this again with --without-publishers.")?;
         }
         writeln!(f, "Keep {} off the hosts. You need it only to add or replace a replica.", self.ca_key.display())?;
+        writeln!(f, "prometheus.yml scrapes these hosts, once it can reach their port 8080. See docs/operate.md#monitor.")?;
         let first = if self.is_for_systemd { "Install Ollin on each host. Then run" } else { "Run" };
         writeln!(f, "\n{first} this script, which copies the files to the hosts by SSH as root, and starts the replicas:\n")?;
         let script = self.start_script.to_string_lossy();

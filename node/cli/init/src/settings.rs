@@ -8,6 +8,7 @@ use crate::address;
 use crate::arguments::{ClusterUse, DEFAULT_CLUSTER_PORT, Host, InitArgs};
 use crate::assignment::Assignment;
 use crate::file::{self, CopiedFile};
+use crate::monitoring::METRICS_KEY_HASH;
 use crate::runtime::Runtime;
 
 pub(crate) const DATABASE_PORT: u16 = 5432;
@@ -29,6 +30,7 @@ pub(crate) type Variables = Vec<(String, String)>;
 pub(crate) struct SharedValues {
     pub(crate) chain_id: u64,
     pub(crate) admin_key_hash: String,
+    pub(crate) metrics_key_hash: Option<String>,
 }
 
 /// The variables of one host, with the files that they need and the warnings about them.
@@ -74,7 +76,8 @@ pub(crate) fn of_host(arguments: &InitArgs, shared: &SharedValues, id: u64, host
     }
     let all_interfaces = if host.is_ipv6() { "::" } else { "0.0.0.0" };
     let ports_address = (arguments.usage == ClusterUse::Signing).then_some(("OLLIN_PORTS_LISTEN_ADDRESS", all_interfaces));
-    for (name, default) in [("OLLIN_LISTEN_ADDRESS", "127.0.0.1")].into_iter().chain(ports_address) {
+    let metrics_key = shared.metrics_key_hash.as_deref().map(|hash| (METRICS_KEY_HASH, hash));
+    for (name, default) in [("OLLIN_LISTEN_ADDRESS", "127.0.0.1")].into_iter().chain(ports_address).chain(metrics_key) {
         if !settings.has(name) {
             settings.variables.push((name.to_owned(), default.to_owned()));
         }
