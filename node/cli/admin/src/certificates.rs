@@ -1,20 +1,16 @@
 //! Implements `ollin cluster certificates`, which generates the replicas' TLS keys and certificates.
 
 use std::io::ErrorKind;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
-use ollin_consensus::certificates::{self, NewReplica, PemFile};
+use ollin_consensus::certificates::{self, NewReplica};
 use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
 use ollin_console::{errln, outln};
+use ollin_init::port_names::{host_names, shared_names};
 use ollin_protocol::units::ReplicaId;
 use serde::Serialize;
-use x509_cert::Certificate;
-use x509_cert::der::Decode;
-use x509_cert::ext::pkix::SubjectAltName;
-use x509_cert::ext::pkix::name::GeneralName;
 
 use crate::cli::CertificatesArgs;
 use crate::refusal::{CliError, exit};
@@ -116,7 +112,12 @@ fn write_certificates(arguments: &CertificatesArgs, new: &[NewReplica]) -> anyho
             certificates::renew(out, replica)?
         }
         (None, CertificatesArgs { ports: true, out, .. }) => ClusterFile::load(&out.join("cluster.json"))?,
-        (None, CertificatesArgs { extend: true, out, .. }) => certificates::extend(out, new)?,
+        (None, CertificatesArgs { extend: true, out, .. }) => {
+            if port_names.is_empty() {
+                port_names = shared_names(out).context("repair that file, or give each name with --port-name")?;
+            }
+            certificates::extend(out, new)?
+        }
         (None, CertificatesArgs { out, .. }) => certificates::create(out, new)?,
     };
     let is_new = |id| renewed == Some(id) || new.iter().any(|new| new.replica == id);
@@ -150,22 +151,6 @@ fn old_port_names(out: &Path, replica: ReplicaId) -> anyhow::Result<Vec<String>>
     })
 }
 
-/// Returns the DNS names and IP addresses for which the first certificate in a PEM file is valid.
-fn host_names(path: &Path) -> anyhow::Result<Vec<String>> {
-    let certificate = Certificate::from_der(&PemFile::read(path)?.first_certificate()?)?;
-    let no_names = "its first certificate names no host, so it is an authority's, or the chain is in the wrong order";
-    let (_, SubjectAltName(names)) = certificate.tbs_certificate.get()?.context(no_names)?;
-    let as_text = |name: &GeneralName| {
-        if let GeneralName::DnsName(name) = name {
-            return Some(name.to_string());
-        }
-        let GeneralName::IpAddress(address) = name else { return None };
-        let (version_4, version_6) = (<[u8; 4]>::try_from(address.as_bytes()), <[u8; 16]>::try_from(address.as_bytes()));
-        Some(version_4.map(IpAddr::from).or(version_6.map(IpAddr::from)).ok()?.to_string())
-    };
-    Ok(names.iter().filter_map(as_text).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use clap::Parser;
@@ -179,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewed_ports_certificate_keeps_its_host_names() {
+    fn renewed_and_new_ports_certificates_have_the_names_by_which_nodes_reach_the_replicas() {
         let out = tempfile::tempdir().unwrap();
         let run = |flags: &str| {
             let words = ["certificates", "--out", out.path().to_str().unwrap()].into_iter().chain(flags.split(' '));
@@ -189,5 +174,7 @@ mod tests {
         let first = run("--replica 1=10.0.0.1:7000 --port-name ollin.example --port-name fd00::1");
         assert_ne!(run("--renew 1"), first);
         assert_eq!(host_names(&out.path().join("replica-1/ports-cert.pem")).unwrap(), ["10.0.0.1", "ollin.example", "fd00::1"]);
+        run("--extend --replica 2=10.0.0.2:7000");
+        assert_eq!(host_names(&out.path().join("replica-2/ports-cert.pem")).unwrap(), ["10.0.0.2", "ollin.example", "fd00::1"]);
     }
 }

@@ -16,6 +16,7 @@ mod file;
 mod folders;
 mod merge;
 mod monitoring;
+pub mod port_names;
 mod publishers;
 mod report;
 mod runtime;
