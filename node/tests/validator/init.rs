@@ -1,5 +1,6 @@
 //! Tests `ollin cluster init` without an L1. `tests/manual` and `tests/package` start the folders that it writes.
 
+mod extend;
 mod merge;
 mod settings;
 

@@ -75,6 +75,8 @@ pub struct ClusterStatusArgs {
 pub enum ClusterCommand {
     /// Write a ready folder for each host of a new cluster, and for each official node
     Init(ollin_init::InitArgs),
+    /// Add a host or an official node to the folder of `cluster init`, or change a host's address, and print the remaining steps
+    Extend(ollin_init::ExtendArgs),
     /// Generate the certificates and the cluster.json for new replicas
     Certificates(CertificatesArgs),
     /// Create the cluster. Run this once, against the admin port of one running replica

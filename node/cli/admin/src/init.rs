@@ -1,16 +1,26 @@
-//! Runs `ollin cluster init`, and prints its result.
+//! Runs `ollin cluster init` and `ollin cluster extend`, and prints their results.
 
+use std::fmt::Display;
 use std::process::ExitCode;
 
 use ollin_console::outln;
-use ollin_init::InitArgs;
+use ollin_init::{ExtendArgs, InitArgs};
+use serde::Serialize;
 
 use crate::refusal::{CliError, exit};
 
 pub(crate) async fn run(arguments: &InitArgs) -> ExitCode {
-    let printed = ollin_init::run(arguments).await.map(|report| {
-        outln!("{}", if arguments.json { serde_json::json!(report).to_string() } else { report.to_string() });
+    print(ollin_init::run(arguments).await, arguments.json)
+}
+
+pub(crate) fn extend(arguments: &ExtendArgs) -> ExitCode {
+    print(ollin_init::extend(arguments), arguments.json)
+}
+
+fn print(result: anyhow::Result<impl Display + Serialize>, json: bool) -> ExitCode {
+    let printed = result.map(|report| {
+        outln!("{}", if json { serde_json::json!(report).to_string() } else { report.to_string() });
         ExitCode::SUCCESS
     });
-    exit(arguments.json, printed.map_err(|error| CliError::new("init", format!("{error:#}"))))
+    exit(json, printed.map_err(|error| CliError::new("init", format!("{error:#}"))))
 }

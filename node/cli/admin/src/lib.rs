@@ -54,6 +54,7 @@ impl OperatorCommand {
             Self::Node(NodeCommand::Check(arguments)) => node_check::check(arguments),
             Self::Archive(command) => archive::run(command),
             Self::Cluster(ClusterCommand::Init(arguments)) => init::run(arguments).await,
+            Self::Cluster(ClusterCommand::Extend(arguments)) => init::extend(arguments),
             Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),
             Self::Cluster(ClusterCommand::Create(arguments)) => http::create_cluster(arguments).await,
             Self::Cluster(ClusterCommand::Transfer(arguments)) => leadership::transfer(arguments).await,

@@ -18,6 +18,8 @@ use crate::cli::{AddMemberArgs, MemberArgs, MembersCommand, MembershipOptions, N
 use crate::refusal::{CliError, exit};
 use crate::{discard, http};
 
+const NOTE_AFTER_MOVE: &str = "note: official nodes accept the replica under a new name only if its ports-cert.pem has that name. \
+                               `ollin cluster extend --moves` makes such a certificate";
 /// The delay before a temporarily refused membership change is retried.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum time for which a request is retried after a temporary refusal, such as during a leader change or just after a
@@ -51,7 +53,8 @@ pub(crate) async fn run(command: &MembersCommand) -> ExitCode {
         }
         MembersCommand::Move(arguments) => {
             let change = MemberChange::Move { replica: arguments.member.replica, address: arguments.address.clone() };
-            (arguments.member.target.admin.json, change_member("moved", &arguments.member, change).await)
+            let moved = change_member("moved", &arguments.member, change).await;
+            (arguments.member.target.admin.json, moved.inspect(|_| errln!("{NOTE_AFTER_MOVE}")))
         }
         MembersCommand::Replace(arguments) => (arguments.target.admin.json, replace(arguments).await),
         MembersCommand::Heal(arguments) => (arguments.target.admin.json, heal(arguments).await),

@@ -211,7 +211,7 @@ fn parse_host_name(text: &str) -> Result<String, &'static str> {
 }
 
 /// Parses a node's name, which is both its user at the replicas and the name of its folder.
-fn parse_node_name(text: &str) -> Result<String, &'static str> {
+pub(crate) fn parse_node_name(text: &str) -> Result<String, &'static str> {
     refuse_json_list(text)?;
     let is_plain = text.starts_with(|first: char| first.is_ascii_alphanumeric())
         && text.len() <= 32

@@ -30,10 +30,14 @@ impl CopiedFile {
         (may_copy && is_small_file).then(|| Self { variable: assignment.variable.clone(), source })
     }
 
-    /// Returns the name of the copy. It is made from the variable, so it differs from every other name in the folder.
     pub(crate) fn name(&self) -> String {
-        self.variable.to_ascii_lowercase().replace('_', "-")
+        name_of_copy(&self.variable)
     }
+}
+
+/// Returns the name of a copied file. It is made from the variable, so it differs from every other name in the folder.
+pub(crate) fn name_of_copy(variable: &str) -> String {
+    variable.to_ascii_lowercase().replace('_', "-")
 }
 
 /// Checks the path of a file that belongs to one host and is not copied. Returns a warning if there is one.

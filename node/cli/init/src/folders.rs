@@ -12,8 +12,9 @@ use ollin_drop_in::{CompanionConfig, database_name, signer_token};
 use ollin_protocol::units::ReplicaId;
 use sha2::{Digest, Sha256};
 
-use crate::arguments::{ClusterUse, InitArgs};
+use crate::arguments::{ClusterUse, Host, InitArgs};
 use crate::checks::keystore_files;
+use crate::runtime::Runtime;
 use crate::settings::{self, DATABASE_PORT, HostSettings, SIGNER_PORT, SharedValues};
 use crate::{monitoring, publishers};
 
@@ -32,7 +33,7 @@ const START_HOSTS: &str = include_str!("../../../../deploy/init/start-hosts");
 
 pub(crate) const FILE_MODE: u32 = 0o600;
 /// The mode of scripts and folders.
-const EXECUTABLE_MODE: u32 = 0o700;
+pub(crate) const EXECUTABLE_MODE: u32 = 0o700;
 
 pub(crate) struct WrittenCluster {
     pub(crate) id: String,
@@ -41,9 +42,17 @@ pub(crate) struct WrittenCluster {
 }
 
 /// An official node with the secret by which it logs in.
-struct Node<'a> {
-    name: &'a str,
-    secret: String,
+pub(crate) struct Node<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) secret: String,
+}
+
+/// The facts about the cluster from which a node's folder is written.
+pub(crate) struct NodeLayout {
+    pub(crate) hosts: Vec<String>,
+    pub(crate) database: String,
+    pub(crate) has_signer: bool,
+    pub(crate) runtime: Runtime,
 }
 
 /// Writes `admin.key`, `certificates`, `start-hosts`, a folder `host-N` for each host, and a folder for each official node into
@@ -83,21 +92,35 @@ pub(crate) fn write(root: &Path, arguments: &InitArgs, chain_id: u64) -> Result<
         }
         written.push(own);
     }
+    let layout = NodeLayout {
+        hosts: arguments.hosts.iter().map(|host| host.name.clone()).collect(),
+        database: database_name(&cluster.cluster_id),
+        has_signer: arguments.keystore.is_some(),
+        runtime: arguments.runtime(),
+    };
     for node in &nodes {
         let folder = root.join(node.name);
         copy_into(&authority.join("ca.pem"), &folder.join("companion"))?;
-        write_node_files(&folder, arguments, node, &database_name(&cluster.cluster_id))?;
+        write_node_files(&folder, &layout, node)?;
     }
-    write_file(&root.join("start-hosts"), EXECUTABLE_MODE, start_hosts_script(arguments))?;
+    write_file(
+        &root.join("start-hosts"),
+        EXECUTABLE_MODE,
+        start_hosts_script((1..).zip(&arguments.hosts), arguments.usage, arguments.runtime()),
+    )?;
     Ok(WrittenCluster { id: cluster.cluster_id, settings: written })
 }
 
 /// Returns the script that copies the folders to the hosts. A host's name needs no quotes, because it is a DNS name or an IP
 /// address.
-fn start_hosts_script(arguments: &InitArgs) -> String {
-    let (remote, image) = (arguments.usage.remote_folder(), if arguments.systemd { "" } else { " ollin:latest" });
+pub(crate) fn start_hosts_script<'a>(
+    hosts: impl IntoIterator<Item = (u64, &'a Host)>,
+    usage: ClusterUse,
+    runtime: Runtime,
+) -> String {
+    let (remote, image) = (usage.remote_folder(), if runtime == Runtime::Systemd { "" } else { " ollin:latest" });
     let mut lines = vec![START_HOSTS.to_owned()];
-    for (id, host) in (1..).zip(&arguments.hosts) {
+    for (id, host) in hosts {
         lines.push(format!("start_replica {} host-{id} {remote}{image}\n", host.name.trim_matches(['[', ']'])));
     }
     lines.concat()
@@ -134,9 +157,8 @@ fn write_host_files(folder: &Path, arguments: &InitArgs, nodes: &[Node<'_>]) -> 
 }
 
 /// Writes the files of a node's companion, and the node's own settings.
-fn write_node_files(folder: &Path, arguments: &InitArgs, node: &Node<'_>, database: &str) -> Result<()> {
-    let hosts = arguments.hosts.iter().map(|host| host.name.as_str()).collect::<Vec<_>>().join(",");
-    let has_signer = arguments.keystore.is_some();
+pub(crate) fn write_node_files(folder: &Path, layout: &NodeLayout, node: &Node<'_>) -> Result<()> {
+    let (hosts, database, has_signer) = (layout.hosts.join(","), &layout.database, layout.has_signer);
     let signer_port = if has_signer { format!("OLLIN_REPLICA_SIGNER_PORT={SIGNER_PORT}\n") } else { String::new() };
     let companion_settings = format!(
         "OLLIN_REPLICA_HOSTS={hosts}\nOLLIN_REPLICA_DATABASE_PORT={DATABASE_PORT}\n{signer_port}OLLIN_DATABASE_NAME={database}\n\
@@ -144,14 +166,15 @@ fn write_node_files(folder: &Path, arguments: &InitArgs, node: &Node<'_>, databa
     );
     write_file(&folder.join("companion/companion.env"), FILE_MODE, companion_settings)?;
     write_file(&folder.join("companion/secret"), FILE_MODE, node.secret_line())?;
-    if arguments.systemd {
+    if layout.runtime == Runtime::Systemd {
         write_file(&folder.join("start-companion"), EXECUTABLE_MODE, SYSTEMD_START_COMPANION)?;
     } else {
         write_file(&folder.join("start-companion"), EXECUTABLE_MODE, COMPOSE_START_COMPANION)?;
         write_file(&folder.join("docker-compose.override.yml"), FILE_MODE, COMPOSE_COMPANION)?;
     }
 
-    let (Node { name, secret }, companion) = (node, if arguments.systemd { "127.0.0.1" } else { "ollin-companion" });
+    let (Node { name, secret }, companion) =
+        (node, if layout.runtime == Runtime::Systemd { "127.0.0.1" } else { "ollin-companion" });
     let mut lines = vec![
         "# Give the node these settings only after the import from its old database. See docs/official-nodes.md.".to_owned(),
         "VALIDATOR_HA_SIGNING_ENABLED=true".to_owned(),
@@ -170,7 +193,7 @@ fn write_node_files(folder: &Path, arguments: &InitArgs, node: &Node<'_>, databa
 
 impl Node<'_> {
     /// Returns the node's line in a secret file.
-    fn secret_line(&self) -> String {
+    pub(crate) fn secret_line(&self) -> String {
         format!("{} {}\n", self.name, self.secret)
     }
 }
@@ -179,7 +202,7 @@ pub(crate) fn random_secret() -> String {
     hex::encode(rand::random::<[u8; 32]>())
 }
 
-fn copy_into(file: &Path, folder: &Path) -> Result<()> {
+pub(crate) fn copy_into(file: &Path, folder: &Path) -> Result<()> {
     write_file(&folder.join(file.file_name().context("the file has no name")?), FILE_MODE, fs::read(file)?)
 }
 

@@ -7,11 +7,14 @@
 //! 3. `validation` reads those files as the replicas and the companions will. `publishers` then gives the nodes fee ceilings
 //!    that fit the replicas' caps.
 //! 4. The finished folders are moved into place, so a command that is refused leaves no files.
+//!
+//! `ollin cluster extend` later adds a host or an official node to those folders.
 
 mod address;
 mod arguments;
 mod assignment;
 mod checks;
+mod extend;
 mod file;
 mod folders;
 mod merge;
@@ -29,6 +32,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, ensure};
 pub use arguments::InitArgs;
+pub use extend::{ExtendArgs, ExtendReport, extend};
 use merge::MergedKeystores;
 pub use report::InitReport;
 

@@ -1,0 +1,71 @@
+//! Tests `ollin cluster extend` on the folder of a cluster for official nodes.
+
+use ollin_consensus::certificates::PemFile;
+
+use super::{CLUSTER, HOSTS, OperatorShell, shell_with_keystore};
+
+async fn initialized() -> OperatorShell {
+    let shell = shell_with_keystore();
+    let flags = "--use signing --keystore keystore.json --port-name ollin.example --set-on 2:OLLIN_LISTEN_ADDRESS=10.0.0.2";
+    shell.run(&format!("{CLUSTER} {HOSTS} {flags}")).await.assert_exit(0);
+    shell
+}
+
+fn certificate_has(shell: &OperatorShell, host: &str, name: &str) -> bool {
+    let certificate = PemFile::read(&shell.path(host).join("cluster/ports-cert.pem")).unwrap().first_certificate().unwrap();
+    String::from_utf8_lossy(&certificate).contains(name)
+}
+
+#[tokio::test]
+async fn a_new_host_gets_the_files_of_the_replaced_one_without_its_identity_or_data() {
+    let shell = initialized().await;
+    std::fs::create_dir(shell.path("host-2/data")).unwrap();
+    shell.write("host-2/data/log", "");
+    let printed = shell.run("cluster extend --host four.example --replaces 2").await.assert_exit(0);
+    printed.assert_contains("cluster replace 2 4").assert_contains("OLLIN_LISTEN_ADDRESS belongs to host-2");
+    for file in ["cluster/secrets", "cluster/ca.pem", "keys/keystore.json", "admin.key", "start", "docker-compose.override.yml"] {
+        assert_eq!(shell.read(&format!("host-4/{file}")), shell.read(&format!("host-2/{file}")), "{file}");
+    }
+    assert_eq!(shell.read("host-4/.env"), shell.read("host-1/.env").replace("OLLIN_REPLICA_ID=1", "OLLIN_REPLICA_ID=4"));
+    assert_eq!(shell.read("host-4/cluster/key.pem"), shell.read("certificates/replica-4/key.pem"));
+    assert!(!shell.path("host-4/data").exists() && !shell.path("host-4/cluster/ca-key.pem").exists());
+    assert_eq!(
+        ["four.example", "ollin.example", "one.example"].map(|name| certificate_has(&shell, "host-4", name)),
+        [true, true, false]
+    );
+    assert_eq!(shell.read("node-2/companion/replica-hosts"), "one.example\n[fd00::3]\nfour.example\n");
+    assert!(shell.read("start-host-4").ends_with("\n\nstart_replica four.example host-4 ollin ollin:latest\n"));
+}
+
+#[tokio::test]
+async fn a_moved_host_keeps_its_key_and_its_names_and_a_later_node_uses_its_new_name() {
+    let shell = initialized().await;
+    let (key, secrets) = (shell.read("host-1/cluster/key.pem"), shell.read("host-3/cluster/secrets"));
+    shell.run("cluster extend --host new.example --moves 1").await.assert_exit(0).assert_contains("move 1 new.example:7000");
+    assert_eq!(shell.read("host-1/cluster/key.pem"), key);
+    assert!(["new.example", "one.example", "ollin.example"].iter().all(|name| certificate_has(&shell, "host-1", name)));
+    assert_eq!(shell.read_json("host-3/cluster/cluster.json")["replicas"][0]["address"], "new.example:7000");
+
+    shell.run("cluster extend --node node-3").await.assert_exit(0);
+    assert_eq!(shell.read("host-3/cluster/secrets"), secrets + &shell.read("node-3/companion/secret"));
+    let expected = shell.read("node-1/companion/companion.env").replace("one.example,", "").replace("::3]", "::3],new.example");
+    assert_eq!(shell.read("node-3/companion/companion.env"), expected);
+    assert!(shell.read("node-3/node.env").contains("VALIDATOR_HA_NODE_ID=node-3\n"));
+}
+
+#[tokio::test]
+async fn a_refused_extension_names_its_cause_and_changes_nothing() {
+    let shell = initialized().await;
+    shell.write("node-2/companion/replica-hosts", "one.example:7000");
+    let before = shell.read("certificates/cluster.json");
+    for (flags, cause) in [
+        ("--host one.example", "has the address"),
+        ("--host four.example --replaces 7", "no folder host-7"),
+        ("--host four.example", "entry 1"),
+        ("--node node-1", "exists already"),
+        ("--node node-3 --out host-1", "--out"),
+    ] {
+        shell.refused(&format!("cluster extend {flags}"), "init").await.assert_contains(cause);
+    }
+    assert!(shell.read("certificates/cluster.json") == before && !shell.path("host-4").exists());
+}
