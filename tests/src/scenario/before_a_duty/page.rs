@@ -46,7 +46,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     page.check_shows("nodes", &["node-1alive", "node-2silent"]).await?;
     page.check_shows("next", &[&format!("{:#x}", validator.address)[..6], "slot "]).await?;
     page.check_shows("duties", &["1 done"]).await?;
-    page.check_shows("advice", &["0.1 ETH"]).await?;
+    page.check_shows("advice", &["0.1 ether"]).await?;
     if let Some(path) = std::env::var_os("OLLIN_SCREENSHOT") {
         std::fs::write(&path, page.browser.screenshot().await?).with_context(|| format!("writing {}", path.display()))?;
     }
