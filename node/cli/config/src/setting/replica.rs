@@ -116,7 +116,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "OLLIN_METRICS_KEY_HASH",
         Portable,
         "The SHA-256 hash of the metrics key, as 64 lower-case hexadecimal digits. That key only reads \
-         [`/metrics/attesters`](operate.md#metrics-of-each-attester) on the public port.",
+         [the coming duties and the metrics of each attester](operate.md#the-metrics-key) on the public port.",
     )
     .hidden()
     .when_unset("only the admin port serves that route"),
