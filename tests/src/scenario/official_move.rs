@@ -29,7 +29,7 @@ const PAIR: [&str; 2] = ["node-1", "node-2"];
 /// Shell functions that stand in for `ollin` and `aztec` when the test runs the manual's commands. The manual assumes that they
 /// run on a replica's host and gives no admin address, so the `ollin` function adds `--admin-url`.
 const PROGRAMS: &str = r#"
-ollin() { if [[ $* == *--api-key-file* ]]; then "$OLLIN" "$@" --admin-url "$ADMIN_URL"; else "$OLLIN" "$@"; fi; }
+ollin() { OLLIN_ADMIN_URL=${ADMIN_URL:-} OLLIN_ADMIN_KEY_FILE=admin.key "$OLLIN" "$@"; }
 aztec() { "$AZTEC" "$@"; }
 "#;
 
