@@ -104,6 +104,7 @@ impl ManualRunner<'_> {
         let (site, section) = (self.site, ManualSection::read("Move from PostgreSQL")?);
         self.set("ADMIN_URL", self.cluster.replica(2).admin().url().to_owned());
         self.set("POSTGRES", old.url());
+        self.set("KEYSTORE", "host-2/keys".to_owned());
         let ([commands], begun_s) = (section.blocks("sh")?, now_ms() / 1000);
         let said = self.run_shell(&commands).await?;
         let (bound_s, created_s) = (self.pause_end_s(&section)?, now_ms() / 1000);
