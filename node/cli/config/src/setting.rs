@@ -35,7 +35,7 @@ pub(crate) struct SettingSpec {
     /// The description in the manual, in Markdown. `--help` shows its first sentence.
     description: &'static str,
     /// True if only a test build accepts the setting. `--help` and the manual leave such a setting out.
-    is_test_only: bool,
+    pub(crate) is_test_only: bool,
 }
 
 /// The kind of a setting's value, which determines how it is written in the TOML file.
