@@ -84,10 +84,12 @@ impl ManualRunner<'_> {
             let settings = variables(&std::fs::read_to_string(format!("{folder}/.env"))?, &own);
             // Take only the `OLLIN_` settings from the page. The harness keeps its own admin key, and has already set the L1
             // settings. The port substitution above could corrupt those, because their numbers may contain one of the page's
-            // ports. Only Compose reads `OLLIN_CLUSTER_PORT`.
+            // ports. So may the metrics key's hash. Only Compose reads `OLLIN_CLUSTER_PORT`.
             settings
                 .into_iter()
-                .filter(|(name, _)| name.starts_with("OLLIN_") && name != "OLLIN_CLUSTER_PORT")
+                .filter(|(name, _)| {
+                    name.starts_with("OLLIN_") && !["OLLIN_CLUSTER_PORT", "OLLIN_METRICS_KEY_HASH"].contains(&name.as_str())
+                })
                 .for_each(|(name, value)| replica.set_env(&name, value));
             replica.set_env("OLLIN_CLUSTER_DIRECTORY", format!("{folder}/cluster"));
             replica.set_env("OLLIN_CLUSTER_LISTEN", format!("{}:{replica_port}", access.hosts[0]));
