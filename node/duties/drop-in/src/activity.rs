@@ -216,9 +216,9 @@ impl PortActivity {
     }
 
     /// Replaces the states of the nodes, and logs each node that has fallen silent or has returned.
-    pub(crate) fn set_liveness(&self, nodes: Vec<NodeLiveness>, attesters_without_node: Vec<Address>) {
+    pub(crate) fn set_liveness(&self, nodes: Vec<NodeLiveness>, attesters_without_node: Option<Vec<Address>>) {
         let mut table = self.table.lock();
-        table.attesters_without_node = Some(attesters_without_node);
+        table.attesters_without_node = attesters_without_node;
         let before = std::mem::replace(&mut table.liveness, nodes.clone());
         drop(table);
         let silent: BTreeSet<_> = before.iter().filter(|node| !node.is_alive).map(|node| (&node.id, &node.login)).collect();
@@ -229,6 +229,10 @@ impl PortActivity {
                 tracing::warn!(node = %node.id, "an official node has fallen silent");
             }
         }
+    }
+
+    pub(crate) fn are_ports_closed(&self) -> bool {
+        self.table.lock().closed_because.is_some()
     }
 
     /// Replaces the list of nodes with their reasons for standby, updates their metrics, and logs each change.

@@ -35,8 +35,14 @@ struct HeardNode {
     id: NodeId,
     login: Option<LoginName>,
     heard_at: u64,
-    /// The time of the node's last periodic statement, and the period that it has named.
-    period: Option<(u64, u64)>,
+    period: Option<StatedPeriod>,
+}
+
+/// The period that a node's last periodic statement has named. Of two values, the later one is the greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct StatedPeriod {
+    stated_at: u64,
+    seconds: u64,
 }
 
 /// The state of an official node that some replica has heard.
@@ -53,7 +59,10 @@ pub struct NodeLiveness {
 impl HeardNodes {
     /// Records a request at the time `now`. Only the periodic statement has a `period`.
     pub(crate) fn record(&mut self, NodeIdentity { id, login }: NodeIdentity, now: Duration, period: Option<Duration>) {
-        let period = period.map(|period| (now.as_secs(), period.as_secs() + u64::from(period.subsec_nanos() > 0)));
+        let period = period.map(|period| StatedPeriod {
+            stated_at: now.as_secs(),
+            seconds: period.as_secs() + u64::from(period.subsec_nanos() > 0),
+        });
         self.add(HeardNode { id, login, heard_at: now.as_secs(), period });
     }
 
@@ -65,7 +74,7 @@ impl HeardNodes {
             if node.heard_at > now.saturating_add(DEFAULT_PERIOD_S) {
                 node.heard_at = now;
             }
-            let period_s = node.period.map_or(DEFAULT_PERIOD_S, |(_, period_s)| period_s.clamp(1, MAX_PERIOD_S));
+            let period_s = node.period.map_or(DEFAULT_PERIOD_S, |period| period.seconds.clamp(1, MAX_PERIOD_S));
             let is_alive = now.saturating_sub(node.heard_at) <= SILENT_PERIODS * period_s;
             NodeLiveness { id: node.id.clone(), login: node.login.clone(), heard_at: node.heard_at, period_s, is_alive }
         };
