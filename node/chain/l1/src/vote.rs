@@ -46,6 +46,18 @@ impl VoteCounted {
 }
 
 impl L1 {
+    /// Returns the contracts that currently count votes. A lookup that reverts is an error, so that a scan skips no votes.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn vote_contracts_to_scan(&self) -> Result<VoteContracts, L1Error> {
+        let (reader, contracts) = (&self.inner.reader, self.contracts());
+        Ok(VoteContracts {
+            governance: Some(governance_proposer(reader, contracts.registry).await?),
+            slashing: Some(slashing_proposer(reader, contracts.rollup).await?),
+        })
+    }
+
     /// Returns the votes that `contracts` have counted in L1 blocks `from..=to`, in log order.
     ///
     /// # Errors

@@ -209,7 +209,7 @@ impl EvidenceScan {
         }
         // Governance can replace the contracts. The blocks that are read again cover the time until that is noticed.
         if self.vote_contracts_read_at.is_none_or(|read| read.get().abs_diff(head.number.get()) >= OVERLAP_BLOCKS) {
-            self.vote_contracts = rollup.vote_contracts().await?;
+            self.vote_contracts = self.l1.vote_contracts_to_scan().await?;
             self.vote_contracts_read_at = Some(head.number);
         }
         self.frozen = self.frozen();

@@ -54,7 +54,8 @@ struct SearchedRollup {
 
 struct RecordState {
     record: SignerRecord,
-    /// The proposals that the latest complete update has found in the pending chain. The record also keeps removed ones.
+    /// The proposals that the latest complete update has found in the pending chain, newest first. The record also keeps
+    /// removed ones.
     in_chain: Vec<CheckpointProposed>,
     /// False if the rollup's release lacks the functions that the search needs.
     is_searchable: bool,
