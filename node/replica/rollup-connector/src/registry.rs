@@ -182,10 +182,9 @@ fn attester_at_work(rollup: Address, found: Option<RecentUse>) -> Result<Option<
         (None, Some((&attester, &reason @ Uncertainty::InClosedSlot { .. }))) => {
             Err(NotServed::PossiblyForgotten { rollup, attester, reason })
         }
-        (
-            None,
-            Some((_, &reason @ (Uncertainty::MissingLogs | Uncertainty::L1Fails | Uncertainty::HiddenAttestations { .. }))),
-        ) => Err(NotServed::Unreadable { rollup, reason }),
+        (None, Some((_, &reason @ (Uncertainty::MissingLogs | Uncertainty::L1Fails)))) => {
+            Err(NotServed::Unreadable { rollup, reason })
+        }
         (None, Some((_, reason))) => Err(NotServed::Inconclusive(*reason)),
     }
 }
