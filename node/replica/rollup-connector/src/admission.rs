@@ -49,7 +49,7 @@ impl RollupAdmission<'_> {
         let (schedule, circuits) = found.ok_or(RollupAdmissionError::NotARollup { address })?;
         check_schedule(&schedule, ollin_clock::now().as_secs())?;
         let l1 = self.chain.rollup.for_rollup(address, schedule, circuits);
-        // The vote contracts are read again in every slot, so a failure here need not keep the rollup out.
+        // The vote contracts are read again later, so a failure here need not keep the rollup out.
         let votes = l1.vote_contracts().await.unwrap_or_default();
         let parameters = parameters(&l1, votes).ok_or(RollupAdmissionError::NotARollup { address })?;
         self.log.check_new_rollup(address, &parameters).map_err(|refusal| RollupAdmissionError::Log(refusal.into()))?;

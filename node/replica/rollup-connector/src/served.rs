@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
+use futures::future::join_all;
 use ollin_clock::HorizonUpdater;
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
@@ -55,8 +56,8 @@ impl ServedRollupsUpdater {
         let rollups = self.rollups();
         tokio::select! {
             never = follow_log => never,
-            never = rollups.for_each(|l1| self.read_votes_each_epoch(l1, &clock)), if self.has_signer_port => never,
-            never = self.read_votes_on_request(&clock) => never,
+            never = rollups.for_each(|l1| self.read_vote_contracts_each_epoch(l1, &clock)), if self.has_signer_port => never,
+            never = self.read_vote_contracts_on_request(&clock) => never,
         }
     }
 
@@ -76,19 +77,19 @@ impl ServedRollupsUpdater {
     }
 
     /// Reads a rollup's vote contracts once an epoch, forever. After a failure it tries again in the next slot.
-    async fn read_votes_each_epoch(&self, l1: RollupBasics, clock: &HorizonUpdater) {
+    async fn read_vote_contracts_each_epoch(&self, l1: RollupBasics, clock: &HorizonUpdater) {
         let mut ticker = l1.slot_ticker();
         let mut slots = 1;
         loop {
             for _ in 0..slots {
                 ticker.next_slot().await;
             }
-            slots = if self.read_votes(&l1, clock).await { l1.schedule().epoch_duration } else { 1 };
+            slots = if self.read_vote_contracts(&l1, clock).await { l1.schedule().epoch_duration } else { 1 };
         }
     }
 
     /// Reads the vote contracts of all rollups whenever a node names an unknown one, but at most once in an L1 block's time.
-    async fn read_votes_on_request(&self, clock: &HorizonUpdater) -> Infallible {
+    async fn read_vote_contracts_on_request(&self, clock: &HorizonUpdater) -> Infallible {
         let block_time = Duration::from_secs(self.first.schedule().ethereum_slot_duration);
         let mut requests = self.wants_vote_contracts.subscribe();
         let mut read_at: Option<Instant> = None;
@@ -97,16 +98,14 @@ impl ServedRollupsUpdater {
             let _ = requests.wait_for(|is_wanted| *is_wanted).await;
             if read_at.is_none_or(|at| at.elapsed() >= block_time) {
                 read_at = Some(Instant::now());
-                for rollup in self.rollups().all().iter().rev() {
-                    self.read_votes(&rollup.l1, clock).await;
-                }
+                join_all(self.rollups().all().iter().map(|rollup| self.read_vote_contracts(&rollup.l1, clock))).await;
             }
             self.wants_vote_contracts.send_replace(false);
         }
     }
 
     /// Reads a rollup's vote contracts from L1. If that fails, it takes those that the leader has recorded, and returns false.
-    async fn read_votes(&self, l1: &RollupBasics, clock: &HorizonUpdater) -> bool {
+    async fn read_vote_contracts(&self, l1: &RollupBasics, clock: &HorizonUpdater) -> bool {
         let address = l1.rollup().address;
         let on_l1 = if clock.is_schedule_confirmed() { l1.vote_contracts().await.ok() } else { None };
         if let Some(votes) = on_l1.or_else(|| self.votes_in_log(address)) {
