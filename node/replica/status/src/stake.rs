@@ -43,8 +43,9 @@ pub(crate) async fn watch(chain: Option<ChainHandles>, log: SigningLog, section:
                 retry_slots = 1;
             }
             Err(error) => {
-                if retry_slots == 1 {
-                    tracing::warn!(%error, "cannot read the attesters' stakes, retrying");
+                tracing::warn!(%error, "cannot read the attesters' stakes, retrying");
+                if retry_slots >= epoch_slots {
+                    section.send_replace(None);
                 }
                 pause_slots = retry_slots.min(epoch_slots);
                 retry_slots = retry_slots.saturating_mul(2);
