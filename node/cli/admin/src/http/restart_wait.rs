@@ -22,7 +22,6 @@ const BLOCKING_WARNINGS: &[WarningCode] = &[
     WarningCode::L1Missing,
     WarningCode::TimeBorrowed,
     WarningCode::Certificate,
-    WarningCode::AuthorityCertificate,
     WarningCode::CatchingUp,
     WarningCode::Signer,
     WarningCode::HardwareModule,
@@ -64,9 +63,17 @@ fn own_obstacle(status: &ClusterStatus) -> Option<String> {
     let Some(member) = status.members.iter().find(|member| member.raft_id == status.replica.raft_id) else {
         return Some("this replica is not a member yet".to_owned());
     };
-    let fitness = status.leadership.replicas.iter().find(|replica| replica.id == member.id);
-    let never_leads = member.witness || !member.voter;
-    if never_leads || fitness.is_some_and(|fitness| fitness.class == Some(FitnessName::Fit)) {
+    if status.members.iter().filter(|member| member.voter).count() == 2 {
+        return Some("the cluster needs both of its two voters: add a third with `ollin cluster promote`".to_owned());
+    }
+    let replicas = &status.leadership.replicas;
+    if member.witness || !member.voter {
+        let able = replicas.iter().filter(|other| other.id != member.id && other.class > Some(FitnessName::Unable));
+        return (able.count() < 2).then(|| "fewer than two replicas are able to lead".to_owned());
+    }
+    let fitness = replicas.iter().find(|replica| replica.id == member.id);
+    // A degraded replica may lack keys, or in drop-in mode all of L1.
+    if fitness.is_some_and(|fitness| fitness.class == Some(FitnessName::Fit)) {
         return None;
     }
     let reason = fitness.and_then(|fitness| fitness.reasons.first()).map_or("it has just started", String::as_str);
@@ -82,9 +89,16 @@ mod tests {
 
     fn obstacle_after(change: impl FnOnce(&mut ClusterStatus)) -> Option<String> {
         let mut status = crate::health::tests::well();
-        let (id, class) = (ReplicaId::new(1), Some(FitnessName::Fit));
         status.replica.raft_id = 1;
-        status.leadership.replicas.push(ReplicaFitness { id, class, reasons: Vec::new(), age_ms: Some(0), round_trip_us: None });
+        for (id, class) in (1..=3).map(|id| (ReplicaId::new(id), Some(FitnessName::Fit))) {
+            status.leadership.replicas.push(ReplicaFitness {
+                id,
+                class,
+                reasons: Vec::new(),
+                age_ms: Some(0),
+                round_trip_us: None,
+            });
+        }
         change(&mut status);
         first_obstacle(&status)
     }
@@ -104,6 +118,7 @@ mod tests {
         assert!(obstacle_after(|status| status.members[2].reachable = Some(false)).unwrap().contains("replica 3"));
         assert!(obstacle_after(|status| status.leader = None).is_some());
         assert!(obstacle_after(|status| status.replica.raft_id = 9).unwrap().contains("not a member"));
+        assert!(obstacle_after(|status| status.members[0].voter = false).unwrap().contains("two voters"));
         for is_witness in [false, true] {
             let obstacle = obstacle_after(|status| {
                 status.leadership.replicas[0].class = Some(FitnessName::Unable);
