@@ -32,14 +32,14 @@ impl TargetPort {
         Ok(Self { url: admin.admin_url.clone().map_or_else(admin_url, Ok)?, key })
     }
 
-    /// Without `--url`, the status comes from the admin port if there is a key and a variable is set, and else from the public port.
+    /// Without `--url`, the status comes from the admin port if either variable is set, and else from the public port.
     pub(crate) fn of_status(arguments: &ClusterStatusArgs) -> Result<Self> {
         let named = arguments.api_key_file.clone().map(PathBuf::from);
         if let Some(url) = arguments.url.clone() {
             return Ok(Self { url, key: named.map(KeyFile::ForThisPort).or_else(key_from_variable) });
         }
         let key = named.map(KeyFile::IfDemanded).or_else(key_from_variable);
-        let uses_admin_port = key.is_some() && variable(URL_VARIABLE).or_else(|| variable(KEY_FILE_VARIABLE)).is_some();
+        let uses_admin_port = variable(URL_VARIABLE).or_else(|| variable(KEY_FILE_VARIABLE)).is_some();
         Ok(Self { url: if uses_admin_port { admin_url()? } else { DEFAULT_PUBLIC_URL.parse()? }, key })
     }
 
