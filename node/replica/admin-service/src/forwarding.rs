@@ -118,7 +118,9 @@ impl Forwarder {
             let advice = "it may still carry the command out, so list the duties before asking again";
             refused("unknown", format!("replica {leader} leads, and has not answered: {advice}"))
         })?;
-        let (done, mut progress) = (result?, self.log.applied());
+        let done =
+            result.map_err(|refusal| refused(&refusal.code, format!("replica {leader} leads, and says: {}", refusal.message)))?;
+        let mut progress = self.log.applied();
         let is_applied = timeout(APPLY_TIMEOUT, progress.wait_for(|own| *own >= applied)).await.is_ok_and(|seen| seen.is_ok());
         is_applied.then_some(done).ok_or_else(|| {
             refused(
