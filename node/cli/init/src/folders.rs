@@ -18,12 +18,12 @@ use crate::runtime::Runtime;
 use crate::settings::{self, DATABASE_PORT, HostSettings, SIGNER_PORT, SharedValues};
 use crate::{monitoring, publishers};
 
-const COMPOSE_FILE: &str = include_str!("../../../../deploy/compose.operator.yml");
+pub(crate) const COMPOSE_FILE: &str = include_str!("../../../../deploy/compose.operator.yml");
 const COMPOSE_SIGNING: &str = include_str!("../../../../deploy/compose.signing.yml");
 const COMPOSE_COMPANION: &str = include_str!("../../../../deploy/compose.companion.yml");
 const COMPOSE_START: &str = include_str!("../../../../deploy/init/start-compose");
 /// The script that runs `ollin` from the image.
-const OLLIN_SCRIPT: &str = include_str!("../../../../deploy/ollin");
+pub(crate) const OLLIN_SCRIPT: &str = include_str!("../../../../deploy/ollin");
 const SYSTEMD_START: &str = include_str!("../../../../deploy/init/start-systemd");
 const SYSTEMD_SIGNING: &str = include_str!("../../../../deploy/init/signing.conf");
 const COMPOSE_START_COMPANION: &str = include_str!("../../../../deploy/init/start-companion-compose");

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use ollin_config::SettingNature;
-use ollin_consensus::ReplicaAddress;
 use ollin_consensus::certificates::{self, NewReplica};
+use ollin_consensus::{ClusterFile, ReplicaAddress};
 use ollin_drop_in::CompanionConfig;
 use ollin_protocol::units::ReplicaId;
 
@@ -16,7 +16,7 @@ use super::ExtendReport;
 use super::cluster_folder::{ClusterFolder, assignment, entry_names, value_of};
 use crate::arguments::{DEFAULT_CLUSTER_PORT, Host};
 use crate::file::name_of_copy;
-use crate::folders::{EXECUTABLE_MODE, FILE_MODE, copy_into, start_hosts_script, write_file};
+use crate::folders::{COMPOSE_FILE, EXECUTABLE_MODE, FILE_MODE, OLLIN_SCRIPT, copy_into, start_hosts_script, write_file};
 use crate::port_names::{host_names, shared_names};
 use crate::runtime::Runtime;
 
@@ -47,7 +47,8 @@ pub(super) fn add(folder: &ClusterFolder, host: &Host, replaced: Option<u64>) ->
     let replica = cluster.replica(ReplicaId::new(id)).context("the new replica is not listed")?;
     finish_certificates(folder, replica, &shared_names(&folder.path("certificates"))?)?;
 
-    let settings = derive_settings(folder, &model, id, host)?;
+    let mut settings = derive_settings(folder, &model, id, host)?;
+    settings.warnings.extend(write_compose_files(folder, &model, &name)?);
     write_file(&folder.staged(&name).join(".env"), FILE_MODE, settings.lines.join("\n") + "\n")?;
     // A copy of a signing log must never reach another replica.
     let private =
@@ -68,6 +69,7 @@ pub(super) fn add(folder: &ClusterFolder, host: &Host, replaced: Option<u64>) ->
         format!("{name} is made from {model}. Add the keys, secrets and settings that you have changed only on the hosts."),
         format!("{install}Run ./{script}, which copies the folder to {} and starts the replica.", host.name),
         format!("Copy certificates/cluster.json to a host that stays. There, run {command}."),
+        distribute_cluster_file(folder, &cluster)?,
     ];
     steps.extend(update_clients(folder, old_host.as_ref(), host)?);
     Ok(ExtendReport { directory: folder.path(name), warnings: settings.warnings, steps })
@@ -84,13 +86,11 @@ pub(super) fn change_address(folder: &ClusterFolder, id: u64, host: &Host) -> Re
     replica.address.clone_from(&address);
     stage_authority(folder)?;
     finish_certificates(folder, replica, &names)?;
-    for holder in folder.host_ids.iter().map(|id| format!("host-{id}/cluster")).chain(["certificates".to_owned()]) {
-        write_file(&folder.staged(holder).join("cluster.json"), PUBLIC_MODE, serde_json::to_string_pretty(&cluster)? + "\n")?;
-    }
+    write_cluster_file(folder, "certificates", &cluster)?;
 
     let remote = folder.remote_cluster_folder();
     let mut steps = vec![
-        format!("Overwrite {remote}/cluster.json on every host with certificates/cluster.json."),
+        distribute_cluster_file(folder, &cluster)?,
         format!(
             "On the host of replica {id}, also overwrite the two files ports-*.pem with those in {name}/cluster. Keep their owner."
         ),
@@ -104,6 +104,28 @@ pub(super) fn change_address(folder: &ClusterFolder, id: u64, host: &Host) -> Re
     Ok(ExtendReport { directory: folder.path(name), warnings: Vec::new(), steps })
 }
 
+/// Gives a new host this release's files for Compose, because older ones drop newer variables. Returns a warning if there is one.
+fn write_compose_files(folder: &ClusterFolder, model: &str, name: &str) -> Result<Option<String>> {
+    if folder.runtime() == Runtime::Systemd {
+        return Ok(None);
+    }
+    write_file(&folder.staged(name).join("ollin"), EXECUTABLE_MODE, OLLIN_SCRIPT)?;
+    write_file(&folder.staged(name).join("docker-compose.yml"), FILE_MODE, COMPOSE_FILE)?;
+    let differs = folder.read(format!("{model}/docker-compose.yml"))? != COMPOSE_FILE;
+    Ok(differs.then(|| format!("{name} has this release's docker-compose.yml: carry over your own changes from that of {model}")))
+}
+
+/// Writes `cluster` into the existing hosts' folders, and returns the step that does so on the hosts. A replica that has lost its
+/// data finds the others through that file.
+fn distribute_cluster_file(folder: &ClusterFolder, cluster: &ClusterFile) -> Result<String> {
+    folder.host_ids.iter().try_for_each(|id| write_cluster_file(folder, &format!("host-{id}/cluster"), cluster))?;
+    Ok(format!("Overwrite {}/cluster.json on every host with certificates/cluster.json.", folder.remote_cluster_folder()))
+}
+
+fn write_cluster_file(folder: &ClusterFolder, holder: &str, cluster: &ClusterFile) -> Result<()> {
+    write_file(&folder.staged(holder).join("cluster.json"), PUBLIC_MODE, serde_json::to_string_pretty(cluster)? + "\n")
+}
+
 /// Returns the address of `host`, unless a replica other than `owner` has it.
 fn unused_address(folder: &ClusterFolder, owner: u64, host: &Host) -> Result<String> {
     let address = format!("{}:{}", host.name, host.port);
@@ -112,7 +134,7 @@ fn unused_address(folder: &ClusterFolder, owner: u64, host: &Host) -> Result<Str
     {
         bail!(
             "replica {id} has the address {address} already: name another host or port. To rebuild that replica's host, start it \
-             with the folder host-{id} and run `ollin cluster heal {id}`"
+             from its backup, and run `ollin cluster heal {id}`"
         );
     }
     Ok(address)
@@ -208,7 +230,11 @@ fn update_clients(folder: &ClusterFolder, old: Option<&Host>, new: &Host) -> Res
         files.push(file.display().to_string());
     }
     if !files.is_empty() {
-        steps.push(format!("Put each companion's new list beside its file `secret`. No restart is needed: {}", files.join(", ")));
+        steps.push(format!(
+            "Put each companion's new list beside its file `secret`: {}. A companion of 0.4.0 or earlier needs \
+             the list in OLLIN_REPLICA_HOSTS, and a restart.",
+            files.join(", ")
+        ));
     }
     steps.push(format!("Let Prometheus scrape {}:8080.", new.name));
     Ok(steps)
