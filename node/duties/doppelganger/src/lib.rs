@@ -168,7 +168,7 @@ impl EvidenceScan {
                 _ = tick.tick() => {}
             }
             let look = async {
-                self.scan_with_backoff(rollup).await;
+                self.scan_with_backoff().await;
                 self.read_missed_checkpoints(rollup, search).await;
                 self.report().await;
                 self.other_signers.report().await;
@@ -180,11 +180,11 @@ impl EvidenceScan {
         }
     }
 
-    async fn scan_with_backoff(&mut self, rollup: &RollupBasics) {
+    async fn scan_with_backoff(&mut self) {
         if !self.backoff.is_over() {
             return;
         }
-        let error = self.scan_to_head(rollup).await.err().map(|error| error.to_string());
+        let error = self.scan_to_head().await.err().map(|error| error.to_string());
         if let Some(error) = &error {
             self.backoff.record_failure();
             if self.last_logged_error.as_ref() != Some(error) {
@@ -198,7 +198,7 @@ impl EvidenceScan {
 
     /// Scans from the last scanned block up to the L1 head. If a retry is due, it then scans one older block range again, for
     /// which logs or traces were missing.
-    async fn scan_to_head(&mut self, rollup: &RollupBasics) -> Result<(), L1Error> {
+    async fn scan_to_head(&mut self) -> Result<(), L1Error> {
         let Some(head) = self.head.latest() else { return Ok(()) };
         if self.read_to.as_ref().is_some_and(|read_to| read_to.hash == head.hash) {
             return Ok(());
