@@ -45,7 +45,7 @@ pub(crate) async fn watch_official(chain: Option<ChainHandles>, log: SigningLog,
     let Some(ChainHandles { rollup: l1, keystore, .. }) = chain else { return std::future::pending().await };
     let mut ticker = l1.slot_ticker();
     loop {
-        let accounts = keystore.node_senders(&log);
+        let accounts = keystore.node_publishers(&log);
         let read =
             l1.balances(&accounts).await.inspect_err(|error| tracing::debug!(%error, "cannot read the publishers' balances"));
         let Ok(found) = read else {
@@ -62,7 +62,7 @@ pub(crate) async fn watch_official(chain: Option<ChainHandles>, log: SigningLog,
         balances.send_modify(|balances| balances.official = official);
         for _ in 0..OFFICIAL_POLL_SLOTS * (1 + accounts.len() / 500) {
             ticker.next_slot().await;
-            if keystore.node_senders(&log) != accounts {
+            if keystore.node_publishers(&log) != accounts {
                 break;
             }
         }

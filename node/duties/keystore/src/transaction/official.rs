@@ -70,6 +70,12 @@ impl Keystore {
         NodeSenders::new(&self.keys(), &LoggedAccounts::of(log)).addresses()
     }
 
+    /// Returns the accounts of [`Self::node_senders`] that publish checkpoints.
+    pub fn node_publishers(&self, log: &SigningLog) -> Vec<Address> {
+        let keys = self.keys();
+        self.node_senders(log).into_iter().filter(|sender| keys.publishers.contains_key(sender)).collect()
+    }
+
     /// Signs an official node's transaction, and counts its cost in `ledger`. Returns it in the encoding of EIP-2718, without
     /// blobs. Repeating a request at this replica gives the same bytes, and costs nothing more.
     ///
