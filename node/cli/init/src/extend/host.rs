@@ -88,7 +88,6 @@ pub(super) fn change_address(folder: &ClusterFolder, id: u64, host: &Host) -> Re
     finish_certificates(folder, replica, &names)?;
     write_cluster_file(folder, "certificates", &cluster)?;
 
-    let remote = folder.remote_cluster_folder();
     let mut steps = vec![
         distribute_cluster_file(folder, &cluster)?,
         format!(
