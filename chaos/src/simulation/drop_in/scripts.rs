@@ -95,12 +95,13 @@ fn the_slots_that_had_begun_when_a_key_was_added_by_a_lagging_clock_are_closed()
 fn a_floor_from_a_lagging_leader_is_corrected_while_l1_is_late_for_the_right_clocks() {
     let lagging = SimulatedFault::WrongClock { host: HostId(1), by_ms: -4_000 };
     let late = endpoints(None, ENDPOINT_COUNT, EndpointFault::Lags(4), 18);
-    for story in play([(8, lagging), (8, late), (15, ADD_KEY)]) {
-        let is_refused = |told: &TimedEvent| {
-            matches!(&told.event, SimulationEvent::NotGranted { why, .. } if why.contains("closed"))
-                && (16..26).contains(&told.at.as_secs())
+    // The clock goes back when the late blocks are new again, so that the leader can add the key before it hands over.
+    for story in play([(8, late), (13, lagging), (14, ADD_KEY)]) {
+        let shows_closing = |told: &TimedEvent| {
+            matches!(&told.event, SimulationEvent::Sampled { state, .. } if state.lines.closed.is_some())
+                && told.at.as_secs() < 20
         };
-        assert!(story.events.iter().any(is_refused), "no slot is closed while L1 is late");
+        assert!(story.events.iter().any(shows_closing), "no slot is closed while L1 is late");
     }
 }
 
