@@ -67,7 +67,10 @@ mod tests {
         let path = directory.path().join(FILE_NAME);
         assert_eq!(load(&path).unwrap(), HeardNodes::default());
         save(&path, &heard("node", 7, Some(3))).unwrap();
-        assert_eq!(fs::read_to_string(&path).unwrap(), r#"{"login":{"id":"node","login":"login","heard_at":7,"period":[7,3]}}"#);
+        assert_eq!(
+            fs::read_to_string(&path).unwrap(),
+            r#"{"login":{"id":"node","login":"login","heard_at":7,"period":{"stated_at":7,"seconds":3}}}"#
+        );
         assert_eq!(load(&path).unwrap(), heard("node", 7, Some(3)));
     }
 }
