@@ -145,6 +145,8 @@ enum Body {
     InWorld(Replicas, fn(&mut World, ScenarioOptions) -> Running<'_>),
     /// The function gets only an L1, and starts its own clusters of replicas that only sign.
     OnChain(fn(&TestChain, ScenarioOptions) -> Running<'_>),
+    /// Like `OnChain`, but no duty is due, so the oracles have nothing to judge.
+    WithoutDuties(fn(&TestChain) -> Running<'_>),
 }
 
 /// The state of the native replicas when a scenario begins.
@@ -179,6 +181,7 @@ impl Scenario {
                 Verdict::of_drop_in_clusters(&site)?.record(&mut outcome);
                 outcome
             }
+            Body::WithoutDuties(play) => play(&TestChain::start(self.rollup, directory).await?).await?,
             Body::InWorld(replicas, play) => {
                 let mut world = replicas.start(self.rollup, directory).await.context("the test cluster did not start")?;
                 let mut outcome = play(&mut world, options).await?;

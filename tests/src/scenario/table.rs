@@ -2,7 +2,7 @@
 
 use ollin_dev_l1::RollupProfile::{Committee, Demo, Failover, Prune, Real, Timetable, Votes};
 
-use super::Body::{InWorld, OnChain};
+use super::Body::{InWorld, OnChain, WithoutDuties};
 use super::Replicas::{Following, NeverSigning, Signing, SigningWithProver, Unstarted, UnstartedOnSepolia};
 use super::mainnet::TestVersion;
 use super::providers_year::OllinRelease;
@@ -167,10 +167,10 @@ pub const SCENARIOS: &[Scenario] = &[
         body: OnChain(|chain, _| Box::pin(health::run_official(chain))) },
     Scenario { name: "silent-node", suite: Clusters, weight: Heavy, needs: &[OfficialNode], rollup: Failover,
         shows: "Every replica warns while an official node is dead, and not while it runs or is drained",
-        body: OnChain(|chain, _| Box::pin(before_a_duty::silent_node::run_scenario(chain))) },
-    Scenario { name: "duty-alert", suite: Clusters, weight: Light, needs: &[Prometheus], rollup: Real,
+        body: WithoutDuties(|chain| Box::pin(before_a_duty::silent_node::run_scenario(chain))) },
+    Scenario { name: "duty-alert", suite: Ci, weight: Light, needs: &[Prometheus], rollup: Real,
         shows: "The critical alert fires before an attester without a live node has its first duty",
-        body: OnChain(|chain, _| Box::pin(before_a_duty::alert::run_scenario(chain))) },
+        body: WithoutDuties(|chain| Box::pin(before_a_duty::alert::run_scenario(chain))) },
     Scenario { name: "nodes-page", suite: Clusters, weight: Light, needs: &[Browser], rollup: Demo,
         shows: "The status page of a drop-in cluster shows nodes, duties and advice, and hides names without the key",
         body: OnChain(|chain, _| Box::pin(before_a_duty::page::run_scenario(chain))) },
