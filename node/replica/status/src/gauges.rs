@@ -114,7 +114,7 @@ fn set_l1_head(status: &ClusterStatus, waits_since: Instant) {
 #[cfg(test)]
 mod tests {
     use alloy_primitives::Address;
-    use ollin_schema::view::{PublisherBalance, StatusWarning, WarningCode};
+    use ollin_schema::view::{PublisherBalance, SlashingSection, SlashingTarget, StatusWarning, WarningCode};
 
     use super::*;
     use crate::failover::tests::healthy;
@@ -149,5 +149,18 @@ mod tests {
         assert_shows(&["ollin_health 2", "ollin_quorum 0"], "ollin_member_lag_entries");
         send.send_replace(ClusterStatus { halted: Some("its store is empty".to_owned()), ..healthy() });
         assert_shows(&["ollin_health 1", "ollin_quorum 0"], "ollin_warning");
+    }
+
+    #[test]
+    fn an_agreed_slashing_round_and_new_votes_have_separate_gauges() {
+        let agreed = SlashingTarget { round: 3, stage: SlashingStage::Agreed, votes: 65, quorum: 65, ..Default::default() };
+        let open = SlashingTarget { round: 9, stage: SlashingStage::Open, votes: 7, ..agreed };
+        let slashing = vec![SlashingSection { targets: vec![agreed, open], ..Default::default() }];
+        let recorder = PrometheusBuilder::new().build_recorder();
+        metrics::with_local_recorder(&recorder, || set_slashing(&ClusterStatus { slashing, ..healthy() }));
+        let text = recorder.handle().render();
+        for wanted in ["ollin_slashing_votes 65", "ollin_slashing_open_votes 7", r#"ollin_slashing_agreed{round="3"} 1"#] {
+            assert!(text.lines().any(|line| line == wanted), "{text}");
+        }
     }
 }

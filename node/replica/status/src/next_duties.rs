@@ -43,8 +43,10 @@ pub(crate) async fn watch(chain: Option<ChainHandles>, forecasts: watch::Sender<
 pub(crate) fn section(chain: &ChainHandles, log: &SigningLog, forecasts: &Forecasts) -> NextDuties {
     let now = crate::clock::best_time(chain);
     let unread = Forecast::default();
+    // A replica that has not received the log yet would find none of the cluster's attesters on any committee.
+    let knows_attesters = log.drop_in().ready().is_ok();
     let calendars = chain.rollups.all().into_iter().map(|served| {
-        let forecast = forecasts.get(&served.address()).unwrap_or(&unread);
+        let forecast = forecasts.get(&served.address()).filter(|_| knows_attesters).unwrap_or(&unread);
         let in_log = log.on_rollup(served.address());
         let members = forecast.committees.iter().flat_map(|epoch| &epoch.committee);
         RollupCalendar {

@@ -1,6 +1,6 @@
 //! Decides from the rest of the status whether a duty that is due now would be signed.
 
-use ollin_schema::view::{ClusterStatus, FitnessName, SigningAbility, WarningCode};
+use ollin_schema::view::{ClusterStatus, FitnessName, OfficialNodesSection, SigningAbility, WarningCode};
 
 pub(crate) fn ability(status: &ClusterStatus) -> SigningAbility {
     let reason = obstacle(status);
@@ -24,17 +24,27 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
         Some("the slots that have begun are being closed".to_owned())
     } else if let Some(leader) = leader.filter(|leader| leader.class == Some(FitnessName::Unable) && !serves_nodes) {
         Some(format!("the leader cannot work a slot: {}", leader.reasons.join("; ")))
-    } else if warns(WarningCode::Signer) && leader.is_some_and(|leader| leader.class != Some(FitnessName::Fit)) {
-        Some("a key or its signer fails".to_owned())
+    } else if warns(WarningCode::Signer) {
+        Some("a key or its signer fails at this replica".to_owned())
     } else if !status.frozen.is_empty() {
         Some(format!("{} of {} attesters are frozen", status.frozen.len(), status.attesters.len()))
+    } else if official.is_some_and(is_node_liveness_unknown) {
+        Some("this replica cannot tell whether each attester has a live official node".to_owned())
     } else {
         (without_node > 0).then(|| format!("{without_node} of {} attesters have no live node", status.attesters.len()))
     }
 }
 
+/// Checks whether some attester may lack a live node although this replica counts none, as on a witness or just after a start.
+fn is_node_liveness_unknown(section: &OfficialNodesSection) -> bool {
+    !section.attesters.is_empty() && section.without_node.is_none()
+}
+
 #[cfg(test)]
 mod tests {
+    use alloy_primitives::Address;
+    use ollin_schema::view::{AttestersWithoutNode, StatusWarning};
+
     use super::*;
     use crate::failover::tests::healthy;
 
@@ -44,5 +54,22 @@ mod tests {
         status.members[2].reachable = Some(false);
         assert_eq!(obstacle(&status), None);
         assert!(obstacle(&ClusterStatus { leader: None, ..status }).unwrap().contains("no leader"));
+    }
+
+    #[test]
+    fn a_failing_signer_is_an_obstacle_although_the_leader_is_fit() {
+        let mut status = healthy();
+        status.warnings.push(StatusWarning { code: WarningCode::Signer, message: String::new() });
+        assert!(obstacle(&status).unwrap().contains("signer"));
+    }
+
+    #[test]
+    fn a_replica_that_has_not_judged_the_official_nodes_does_not_say_that_the_cluster_can_sign() {
+        let with = |without_node| {
+            let section = OfficialNodesSection { attesters: vec![Address::ZERO], without_node, ..Default::default() };
+            obstacle(&ClusterStatus { official_nodes: Some(section), ..healthy() })
+        };
+        assert!(with(None).unwrap().contains("cannot tell"));
+        assert_eq!(with(Some(AttestersWithoutNode::default())), None);
     }
 }

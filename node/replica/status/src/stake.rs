@@ -39,7 +39,9 @@ pub(crate) async fn watch(chain: Option<ChainHandles>, log: SigningLog, section:
         match read(&chain, &attesters).await {
             Ok(reading) => {
                 let new = history.judge(&reading);
-                log_changes(&section.send_replace(Some(new.clone())).unwrap_or_default(), &new);
+                // A replica without the log must not report a loss of 0, because an old loss would then seem to be new.
+                let shown = (!attesters.is_empty()).then(|| new.clone());
+                log_changes(&section.send_replace(shown).unwrap_or_default(), &new);
                 retry_slots = 1;
             }
             Err(error) => {

@@ -29,7 +29,7 @@ pub(crate) fn render_next_duties(next: &NextDuties) -> String {
         text.0.push('\n');
         text.line("rollup", &rollup.rollup.to_string());
         rollup.error.iter().for_each(|error| text.line("cannot be read", error));
-        epoch(&mut text, "current epoch", &rollup.current, "L1 has not been read yet");
+        epoch(&mut text, "current epoch", &rollup.current, "this replica has not read L1 or the signing log yet");
         epoch(&mut text, "next epoch", &rollup.next, "it is usually decided by the current epoch's first checkpoint");
         let proposals = [&rollup.current, &rollup.next].into_iter().flat_map(|epoch| epoch.proposals.iter().flatten());
         let row = |duty: &ComingDuty| {

@@ -17,14 +17,20 @@ const JUDGE_INTERVAL: Duration = Duration::from_secs(1);
 /// Shares and stores the record of heard nodes, and publishes what follows from it.
 pub(crate) async fn watch_forever(service: &SigningService, access: &AccessControl) -> Infallible {
     let judging = async {
-        let mut closed_at = Instant::now();
+        let mut outage = PortOutage { began: None, ended: Instant::now() };
+        let mut were_closed = true;
         loop {
             tokio::time::sleep(JUDGE_INTERVAL).await;
-            if service.activity.are_ports_closed() {
-                closed_at = Instant::now();
+            let are_closed = service.activity.are_ports_closed();
+            if are_closed {
+                outage =
+                    PortOutage { began: if were_closed { outage.began } else { Some(Instant::now()) }, ended: Instant::now() };
             }
-            let (nodes, without_node) = judge(service, access, closed_at.elapsed()).unzip();
-            service.activity.set_liveness(nodes.unwrap_or_default(), without_node);
+            were_closed = are_closed;
+            let (nodes, without_node) = judge(service, access).unzip();
+            let nodes = nodes.unwrap_or_default();
+            let without_node = without_node.filter(|_| !nodes.iter().any(|node| outage.may_explain(node, Instant::now())));
+            service.activity.set_liveness(nodes, without_node);
         }
     };
     let nodes = &service.activity.heard;
@@ -35,9 +41,10 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
     }
 }
 
-/// Returns the nodes and the attesters without a live node, or `None` if this replica cannot tell. An outdated verdict would
-/// overrule those of the other replicas in the alerts.
-fn judge(service: &SigningService, access: &AccessControl, open_for: Duration) -> Option<(Vec<NodeLiveness>, Vec<Address>)> {
+/// Returns the nodes and the attesters without a live node, or `None` if this replica lacks the time or the cluster's
+/// attesters. The alerts take the minimum over all replicas, so a count of zero from here would silence them.
+fn judge(service: &SigningService, access: &AccessControl) -> Option<(Vec<NodeLiveness>, Vec<Address>)> {
+    service.log.ready().ok()?;
     let now = (service.parts.current_time)()?;
     let exists = |login: Option<&LoginName>| match (&access.secrets, login) {
         (Some(secrets), Some(login)) => secrets.login(&login.to_string()).is_some(),
@@ -50,12 +57,24 @@ fn judge(service: &SigningService, access: &AccessControl, open_for: Duration) -
         let keys = access.keys_of(login.as_ref());
         without_node.retain(|attester| !keys.contains(attester));
     }
-    (!may_follow_outage(&nodes, open_for)).then_some((nodes, without_node))
+    Some((nodes, without_node))
 }
 
-/// Checks whether the nodes may be silent only because the whole cluster was down. They get one period to be heard again.
-fn may_follow_outage(nodes: &[NodeLiveness], open_for: Duration) -> bool {
-    nodes.iter().all(|node| !node.is_alive) && nodes.iter().any(|node| open_for.as_secs() <= node.period_s)
+/// The last time during which this replica's ports were closed.
+#[derive(Clone, Copy)]
+struct PortOutage {
+    /// The start, or `None` if it lies before the start of this process.
+    began: Option<Instant>,
+    ended: Instant,
+}
+
+impl PortOutage {
+    /// Checks whether `node` may be silent only because the whole cluster was down. The status names such a node at once, but the
+    /// alerts give it one period to be heard again.
+    fn may_explain(self, node: &NodeLiveness, now: Instant) -> bool {
+        let was_long = self.began.is_none_or(|began| self.ended.saturating_duration_since(began).as_secs() >= node.period_s);
+        !node.is_alive && was_long && now.saturating_duration_since(self.ended).as_secs() <= node.period_s
+    }
 }
 
 #[cfg(test)]
@@ -63,13 +82,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn after_an_outage_the_nodes_have_one_period_to_be_heard_again() {
-        let waits = |(now, open_s)| {
-            may_follow_outage(
-                &crate::liveness::tests::heard("node", 1_000, None).judge(now, |_| true),
-                Duration::from_secs(open_s),
-            )
-        };
-        assert_eq!([(1_100, 0), (9_000, 144), (9_000, 145)].map(waits), [false, true, false]);
+    fn after_a_start_or_a_long_outage_a_silent_node_has_one_period_to_be_heard_again() {
+        let start = Instant::now();
+        let at = |second| start + Duration::from_secs(second);
+        let node_at = |unix_time| crate::liveness::tests::heard("node", 1_000, None).judge(unix_time, |_| true).remove(0);
+        let (alive, silent) = (node_at(1_100), node_at(9_000));
+        for began in [None, Some(at(0))] {
+            let outage = PortOutage { began, ended: at(200) };
+            assert_eq!([344, 345].map(|second| outage.may_explain(&silent, at(second))), [true, false]);
+            assert!(!outage.may_explain(&alive, at(200)));
+        }
+        let election = PortOutage { began: Some(at(198)), ended: at(200) };
+        assert!(!election.may_explain(&silent, at(200)));
     }
 }
