@@ -76,6 +76,24 @@ pub(super) async fn keystore(patient: &DoctorFixture) {
     patient.expect_diagnoses(host, &[Diagnosis::KeystoreExposed, Diagnosis::FeesLost, Diagnosis::SignerSilent]).await;
 }
 
+pub(super) async fn signer_certificate(patient: &DoctorFixture) {
+    let host = &patient.host.with("KEY_STORE_DIRECTORY", "certified.json");
+    let url = patient.cluster.url(1, UNUSED).replace("http:", "https:");
+    let remote = json!({"address": Address::repeat_byte(1), "remoteSignerUrl": url, "certPath": host.path("client.pem")});
+    let validator = json!({"attester": remote, "publisher": B256::repeat_byte(1), "feeRecipient": B256::ZERO});
+    host.write("certified.json", json!({"schemaVersion": 1, "validators": [validator]}));
+    let day = Duration::from_secs(86_400);
+    let now = rcgen::date_time_ymd(1970, 1, 1) + ollin_clock::now();
+    for (end, diagnosis) in [(now + day, Diagnosis::SignerCertificateExpires), (now - day, Diagnosis::SignerCertificateDates)] {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut parameters = rcgen::CertificateParams::new(Vec::new()).unwrap();
+        parameters.not_after = end;
+        host.write("client.pem", key.serialize_pem() + &parameters.self_signed(&key).unwrap().pem());
+        patient.expect_diagnoses(host, &[diagnosis]).await.assert_contains("client.pem");
+        host.run("keys check certified.json").await.assert_contains("the signer certificate");
+    }
+}
+
 pub(super) async fn certificates(patient @ DoctorFixture { host, .. }: &DoctorFixture) {
     let from = |folder: &str| host.with("OLLIN_CLUSTER_DIRECTORY", folder);
     patient

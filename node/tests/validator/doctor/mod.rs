@@ -18,6 +18,7 @@ async fn the_doctor_command_detects_every_known_problem_and_suggests_a_fix() {
     let running = replicas::before_the_first_checkpoint(&patient).await;
     files::settings_and_disk(&patient).await;
     files::keystore(&patient).await;
+    files::signer_certificate(&patient).await;
     hardware_module::diagnose(&patient).await;
     files::certificates(&patient).await;
     p2p::key_ports_and_peers(&patient).await;
