@@ -52,7 +52,10 @@ impl ModuleClient {
 
     /// Returns the reason why no key of the module can sign now, if there is one.
     pub fn fault(&self) -> Option<Arc<ModuleError>> {
-        self.require_answer_within(ANSWER_TIMEOUT).err().or_else(|| self.state.lock().fault.clone())
+        self.require_answer_within(ANSWER_TIMEOUT).err().or_else(|| {
+            let state = self.state.lock();
+            state.fault.clone().or_else(|| state.keys.is_none().then(|| Arc::new(ModuleError::Listing)))
+        })
     }
 
     /// Returns the reason why the next start could not read the PIN, if there is one.
@@ -89,7 +92,7 @@ impl ModuleClient {
     ) -> Result<Signature, Arc<ModuleError>> {
         let (reply, answer) = oneshot::channel();
         self.require_answer_within(ANSWER_TIMEOUT)?;
-        // Retries for a missing key would keep breaking off the search for it.
+        // Retries for a missing key would delay the search for it.
         self.fault_of(&signer).filter(|_| self.state.lock().lacks(&signer)).map_or(Ok(()), Err)?;
         self.requests.try_send(Request::Sign { signer, root, reply }).map_err(|_| ModuleError::Timeout)?;
         tokio::time::timeout(timeout, answer).await.ok().and_then(Result::ok).ok_or(ModuleError::Timeout)?

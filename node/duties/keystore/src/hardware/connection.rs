@@ -14,13 +14,12 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
 use parking_lot::Mutex;
 
-use super::error::{SESSION_ERRORS, TokenLabels};
+use super::error::TokenLabels;
 use super::pin::PinFile;
 use super::{ModuleError, ModuleSettings, encoding};
 
 /// The answers to a login that the same PIN would get again.
-const PIN_REFUSALS: [RvError; 5] =
-    [RvError::PinIncorrect, RvError::PinInvalid, RvError::PinLenRange, RvError::PinExpired, RvError::PinLocked];
+const PIN_REFUSALS: [RvError; 4] = [RvError::PinIncorrect, RvError::PinInvalid, RvError::PinLenRange, RvError::PinExpired];
 
 /// The number of handles that one call fetches. A module may return fewer than requested, which the crate `cryptoki` takes for the
 /// end of the search. Only with this number does the search go on until a call returns none.
@@ -40,7 +39,8 @@ pub(super) struct TokenAccess {
 pub(super) struct Connection {
     /// This field comes first, so that the session is closed before the library.
     session: Session,
-    _library: Arc<InitializedLibrary>,
+    library: Arc<InitializedLibrary>,
+    slot: Slot,
 }
 
 /// A library that is finalized when dropped. Some libraries notice a token's return only after that.
@@ -74,29 +74,30 @@ impl TokenAccess {
         let initialized = self.initialize(library)?;
         let slot = find_token(library, &self.settings.token_label)?;
         let before = library.get_token_info(slot)?;
+        if before.user_pin_locked() {
+            return Err(ModuleError::Locked);
+        }
         // Other replicas may share the token, and each has a try of its own.
         if before.user_pin_final_try() {
             return Err(ModuleError::FinalTry);
         }
-        let session = library.open_ro_session(slot).or_else(|error| library.open_rw_session(slot).map_err(|_| error))?;
-        // Some modules report a wrong PIN with a general error, and show only in this flag that they have counted it. Somebody
-        // else may have caused the flag earlier.
-        let has_counted_try = |code| {
-            let is_unrelated =
-                before.user_pin_count_low() && (SESSION_ERRORS.contains(&code) || self.pin_file.lock().has_worked(&version));
-            !is_unrelated && library.get_token_info(slot).is_ok_and(|token| token.user_pin_count_low())
-        };
+        let session = open_session(library, slot)?;
+        // Some modules report a wrong PIN with a general error, and show only in this flag that they have counted it. A flag that
+        // was set before says nothing about this PIN.
+        let has_counted_try =
+            || !before.user_pin_count_low() && library.get_token_info(slot).is_ok_and(|token| token.user_pin_count_low());
         match session.login(UserType::User, Some(&pin)) {
             Ok(()) => self.pin_file.lock().record_success(pin, version),
             Err(LibraryError::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => {}
-            Err(LibraryError::Pkcs11(code, _)) if PIN_REFUSALS.contains(&code) || has_counted_try(code) => {
+            Err(LibraryError::Pkcs11(RvError::PinLocked, _)) => return Err(ModuleError::Locked),
+            Err(LibraryError::Pkcs11(code, _)) if PIN_REFUSALS.contains(&code) || has_counted_try() => {
                 self.pin_file.lock().record_refusal(version);
                 return Err(ModuleError::PinRefused);
             }
             Err(LibraryError::Pkcs11(code, _)) => return Err(self.pin_file.lock().record_failure(version, code)),
             Err(error) => return Err(error.into()),
         }
-        Ok(Connection { session, _library: initialized })
+        Ok(Connection { session, library: initialized, slot })
     }
 
     fn load(&self) -> Result<&'static Pkcs11, ModuleError> {
@@ -121,13 +122,18 @@ impl TokenAccess {
 }
 
 impl Connection {
+    /// Opens a further session, which shares this one's login and handles.
+    pub(super) fn open_another(&self) -> Result<Self, ModuleError> {
+        Ok(Self { session: open_session(&self.library.0, self.slot)?, library: Arc::clone(&self.library), slot: self.slot })
+    }
+
     pub(super) fn sign(&self, key: ObjectHandle, signer: Address, root: &SigningRoot) -> Result<Signature, ModuleError> {
         let r_and_s = self.session.sign(&Mechanism::Ecdsa, key, root.get().as_slice())?;
         encoding::signature(&r_and_s, root, signer).ok_or(ModuleError::Signature)
     }
 
-    /// Returns the elliptic-curve keys of a class, or `None` once `may_go_on` returns false. The search ends before this returns,
-    /// because some modules accept no other call meanwhile.
+    /// Returns the elliptic-curve keys of a class, or `None` once `may_go_on` returns false. Some modules accept no other
+    /// call in this session meanwhile.
     pub(super) fn find_keys(
         &self,
         class: ObjectClass,
@@ -167,6 +173,11 @@ impl Drop for InitializedLibrary {
             tracing::debug!(%error, "the PKCS#11 library was not closed properly");
         }
     }
+}
+
+/// Opens a read-only session, or a writable one if the token accepts no other.
+fn open_session(library: &Pkcs11, slot: Slot) -> Result<Session, LibraryError> {
+    library.open_ro_session(slot).or_else(|error| library.open_rw_session(slot).map_err(|_| error))
 }
 
 fn template(class: ObjectClass) -> Vec<Attribute> {

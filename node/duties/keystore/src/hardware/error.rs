@@ -31,7 +31,7 @@ pub enum ModuleError {
     PinFile(#[source] io::Error),
     #[error(
         "the token has refused the PIN. Further tries could lock it, so the next is made only when OLLIN_PKCS11_PIN_FILE is \
-         written again: correct the PIN, or unlock the token"
+         written again: correct the PIN"
     )]
     PinRefused,
     #[error(
@@ -41,6 +41,10 @@ pub enum ModuleError {
     LoginFailed { code: String, wait_s: u64 },
     #[error("one more wrong PIN would lock the token, so none is tried: log in once with the vendor's tool")]
     FinalTry,
+    #[error("the token is locked after too many wrong PINs: unlock it with the vendor's tool")]
+    Locked,
+    #[error("the keys of the hardware module are still being listed: wait until the log says that they were")]
+    Listing,
     #[error("the hardware module has failed with {} in {function}: check the module and the connection to it", standard_name(*code))]
     Call { function: String, code: RvError },
     #[error("the PKCS#11 library has given an answer that cannot be used: check the module and its library")]

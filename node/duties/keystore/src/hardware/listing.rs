@@ -23,21 +23,20 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    /// Makes one search or reads one key, and returns the pairs once the listing is complete. A search is broken off when
-    /// `may_go_on` returns false, and the next step repeats it.
-    pub(super) fn step(
-        &mut self,
-        connection: &Connection,
-        may_go_on: impl FnMut() -> bool,
-    ) -> Result<Option<KeyPairs>, ModuleError> {
-        let (found, class) = match (&mut self.public, &mut self.private) {
-            (found @ None, _) => (found, ObjectClass::PUBLIC_KEY),
-            (_, found @ None) => (found, ObjectClass::PRIVATE_KEY),
-            (Some(_), Some(_)) => return self.read_next(connection),
-        };
-        *found = connection.find_keys(class, may_go_on)?;
-        self.unread.extend(found.iter().flatten().filter(|handle| !self.objects.contains_key(&handle.handle())));
-        Ok(None)
+    /// Returns the class of the keys that must be searched for next, or `None` if only their attributes remain to be read.
+    pub(super) const fn next_search(&self) -> Option<ObjectClass> {
+        match (&self.public, &self.private) {
+            (None, _) => Some(ObjectClass::PUBLIC_KEY),
+            (_, None) => Some(ObjectClass::PRIVATE_KEY),
+            (Some(_), Some(_)) => None,
+        }
+    }
+
+    /// Adds the result of the search that [`Self::next_search`] has asked for.
+    pub(super) fn add_found(&mut self, handles: Vec<ObjectHandle>) {
+        self.unread.extend(handles.iter().filter(|handle| !self.objects.contains_key(&handle.handle())));
+        let found = if self.public.is_none() { &mut self.public } else { &mut self.private };
+        *found = Some(handles);
     }
 
     /// Makes the next listing read the attributes of a pair again, because the operator may have corrected them.
@@ -45,7 +44,8 @@ impl Listing {
         self.objects.retain(|_, key| key.address != Some(address));
     }
 
-    fn read_next(&mut self, connection: &Connection) -> Result<Option<KeyPairs>, ModuleError> {
+    /// Reads one key, and returns the pairs once the listing is complete.
+    pub(super) fn read_next(&mut self, connection: &Connection) -> Result<Option<KeyPairs>, ModuleError> {
         let Some(handle) = self.unread.pop() else { return Ok(Some(self.finish())) };
         match connection.read_key(handle) {
             Ok(key) => drop(self.objects.insert(handle.handle(), key)),

@@ -67,7 +67,7 @@ impl PinFile {
         read(&self.path).err().map(ModuleError::PinFile)
     }
 
-    pub(super) fn has_worked(&self, version: &FileVersion) -> bool {
+    fn has_worked(&self, version: &FileVersion) -> bool {
         self.accepted.as_ref().is_some_and(|(_, accepted)| accepted == version)
     }
 

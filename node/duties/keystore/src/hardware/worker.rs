@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use cryptoki::object::ObjectHandle;
+use cryptoki::object::{ObjectClass, ObjectHandle};
 use ollin_consensus::format_error_chain;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
@@ -22,6 +22,8 @@ use super::{ModuleError, probe_root};
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of keys whose presence is checked in each interval.
 const KEYS_PER_POLL: usize = 16;
+/// The number of other keys that must fail too before a key's fault is blamed on the session.
+const SESSION_PROBE_KEYS: usize = 3;
 /// The shortest time between two new sessions. One faulty key must not delay all others.
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// The factor by which a pause exceeds the check, or the listing's longest step, that it follows. A slow module stays mostly free.
@@ -191,7 +193,9 @@ impl Worker {
         if let Err(error) = &outcome
             && may_be_session
         {
-            if !error.is_about_key() && self.connected_at.is_none_or(|at| at.elapsed() >= RECONNECT_INTERVAL) {
+            let may_reconnect = self.connected_at.is_none_or(|at| at.elapsed() >= RECONNECT_INTERVAL);
+            // A session that works must be kept, because the next login may be slow or fail.
+            if !error.is_about_key() && may_reconnect && !self.another_key_signs(address) {
                 self.reconnect();
             }
             outcome = self.try_key(address, &call);
@@ -215,6 +219,16 @@ impl Worker {
         outcome
     }
 
+    /// Checks whether the session still works, by signing with a key other than `failed`.
+    fn another_key_signs(&mut self, failed: Address) -> bool {
+        let others = self.parts.with_state(|state| {
+            let keys = state.keys.iter().flat_map(BTreeMap::keys).copied();
+            Vec::from_iter(keys.filter(|key| *key != failed && !state.failed_keys.contains_key(key)).take(SESSION_PROBE_KEYS))
+        });
+        let signs = |other| self.try_key(other, |connection, key| connection.sign(key, other, &probe_root())).is_ok();
+        others.into_iter().flatten().any(signs)
+    }
+
     /// Runs `call` once. A handle is kept only while it works, and is otherwise searched for by the key's name.
     fn try_key<T>(
         &mut self,
@@ -231,23 +245,19 @@ impl Worker {
         Ok(result)
     }
 
-    /// Takes one step of the current listing. Returns the request for which a search was broken off, if there was one.
+    /// Makes one search of the current listing, or reads one key. Returns the request for which a search was broken off, if any.
     fn continue_listing(&mut self) -> Option<Request> {
         let earlier_steps = self.longest_listing_step?;
         let session = self.session.as_mut().filter(|_| self.parts.begin_call())?;
         let can_sign = self.parts.with_state(|state| state.keys.is_some())?;
         let started = Instant::now();
-        let mut request = None;
-        let listed = session.listing.step(&session.connection, || {
-            let is_current = self.parts.begin_call();
-            request = (is_current && can_sign).then(|| self.parts.requests.lock().try_recv().ok()).flatten();
-            is_current && request.is_none()
-        });
+        let mut unserved = None;
+        let listed = match session.listing.next_search() {
+            Some(class) => self.search(class, &mut unserved).map(|()| None),
+            None => session.listing.read_next(&session.connection),
+        };
         let longest = earlier_steps.max(started.elapsed());
         self.next_listing = Instant::now() + longest * PAUSE_FACTOR;
-        if request.is_some() {
-            self.next_step = Instant::now() + POLL_INTERVAL.min(started.elapsed() * PAUSE_FACTOR);
-        }
         self.longest_listing_step = matches!(listed, Ok(None)).then_some(longest);
         match listed {
             Ok(None) => {}
@@ -256,7 +266,46 @@ impl Worker {
             Err(error) if can_sign => tracing::warn!(%error, "the keys of the hardware module cannot be listed"),
             Err(error) => self.set_session(Err(error)),
         }
-        request
+        unserved
+    }
+
+    /// Finds the keys of a class for the listing. Once keys can sign, the search has a session of its own, and requests are served
+    /// between its calls. It is broken off for a request that cannot be served so, which it leaves in `unserved`.
+    fn search(&mut self, class: ObjectClass, unserved: &mut Option<Request>) -> Result<(), ModuleError> {
+        let Some(session) = &self.session else { return Ok(()) };
+        let found = if self.parts.with_state(|state| state.keys.is_some()) == Some(true) {
+            session.connection.open_another()?.find_keys(class, || {
+                *unserved = self.serve_during_search();
+                unserved.is_none() && self.parts.begin_call()
+            })?
+        } else {
+            session.connection.find_keys(class, || self.parts.begin_call())?
+        };
+        if let Some((session, handles)) = self.session.as_mut().zip(found) {
+            session.listing.add_found(handles);
+        }
+        Ok(())
+    }
+
+    /// Serves the waiting requests and the rest of their batch. Returns a request that may need the library to be closed, which is
+    /// not possible while the search has its session.
+    fn serve_during_search(&mut self) -> Option<Request> {
+        let mut pause = Duration::ZERO;
+        while self.parts.begin_call() {
+            let request = self.parts.requests.lock().recv_timeout(pause).ok()?;
+            let Request::Sign { signer, root, reply } = request else { return Some(request) };
+            // During a listing, a key that has failed before causes no new session.
+            let outcome = if self.parts.with_state(|state| state.failed_keys.contains_key(&signer)) == Some(true) {
+                self.sign(signer, &root)
+            } else if let Ok(signature) = self.try_key(signer, |connection, key| connection.sign(key, signer, &root)) {
+                Ok(signature)
+            } else {
+                return Some(Request::Sign { signer, root, reply });
+            };
+            drop(reply.send(outcome));
+            pause = PAUSE_AFTER_REQUEST;
+        }
+        None
     }
 
     /// Adds the result of a listing. The name of a key that it lacks is kept, so that the key is found as soon as it is back.
