@@ -294,7 +294,7 @@ impl Keystore {
         let message @ (NonDutyMessage::Authentication(hash) | NonDutyMessage::Transactions(hash)) = non_duty_grant.message();
         let root = message.root(self.target_rollup().chain_id, non_duty_grant.rollup());
         let address = non_duty_grant.attester();
-        let request = DeviceRequest { address, root, grant: None, requester, urgency: Urgency::OtherMessage, deadline };
+        let request = DeviceRequest { address, root, grant: None, requester, urgency: Urgency::of_message(&message), deadline };
         match signer(&self.keys(), address)? {
             Signer::Deterministic(key) => key.sign(&root).map_err(|error| local_sign_error(key, &error)),
             Signer::InModule(_) => self.sign_in_module(request).await,
@@ -456,11 +456,12 @@ impl Keystore {
         &self,
         key: &SenderKey,
         root: SigningRoot,
+        login: &str,
         deadline: Instant,
     ) -> Result<Signature, SignError> {
         match key {
             SenderKey::Local(key) => key.sign(&root).map_err(|error| local_sign_error(key, &error)),
-            SenderKey::InModule(address) => self.sign_transaction_in_module(*address, root, deadline).await,
+            SenderKey::InModule(address) => self.sign_transaction_in_module(*address, root, login, deadline).await,
         }
     }
 
@@ -474,7 +475,7 @@ impl Keystore {
         let keys = self.keys();
         let key = keys.publishers.get(&request.publisher).ok_or(SignError::NoKey { address: request.publisher })?;
         let content = unsigned.root();
-        let signature = self.sign_as_sender(key, content, deadline).await?;
+        let signature = self.sign_as_sender(key, content, &Requester::default().name, deadline).await?;
         let signed = unsigned.signed(&signature, attempt);
         let place = AttemptIdentity {
             publisher: request.publisher,

@@ -83,19 +83,20 @@ impl Keystore {
         self.module.as_ref()?.client.fault_of(address)
     }
 
-    /// Signs the root of an L1 transaction in the module, unless this process has done so lately.
+    /// Signs the root of an L1 transaction in the module, unless this process has done so lately. In the queue, the request
+    /// counts as one of `login`.
     pub(crate) async fn sign_transaction_in_module(
         &self,
         address: Address,
         root: SigningRoot,
+        login: &str,
         deadline: Instant,
     ) -> Result<Signature, SignError> {
         let transactions = &self.module.as_ref().ok_or(SignError::NoKey { address })?.transactions;
         if let Some((_, signature)) = transactions.lock().iter().find(|(signed, _)| *signed == (address, root)) {
             return Ok(*signature);
         }
-        // Each sender takes turns like a login.
-        let requester = &Requester { name: address.to_string(), kind: RequesterKind::Direct };
+        let requester = &Requester { name: login.to_owned(), kind: RequesterKind::Direct };
         let request = DeviceRequest { address, root, grant: None, requester, urgency: Urgency::DutyOrTransaction, deadline };
         let signature = self.sign_in_module(request).await?;
         let mut transactions = transactions.lock();

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use futures::future::BoxFuture;
-use ollin_consensus::runtime;
+use ollin_consensus::{NonDutyMessage, runtime};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
 use parking_lot::Mutex;
@@ -70,6 +70,16 @@ pub enum RequesterKind {
 pub(crate) enum Urgency {
     DutyOrTransaction,
     OtherMessage,
+}
+
+impl Urgency {
+    /// Returns the urgency of a message that is no duty. A proposal cannot be sent without the signature of its transactions.
+    pub(crate) const fn of_message(message: &NonDutyMessage) -> Self {
+        match message {
+            NonDutyMessage::Transactions(_) => Self::DutyOrTransaction,
+            NonDutyMessage::Authentication(_) => Self::OtherMessage,
+        }
+    }
 }
 
 /// The queue of one device. Clones share the same state, whose lock is never held across a call.
@@ -247,8 +257,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn duties_go_before_other_messages() {
-        let order = served(&[[("busy", OtherMessage); 5], [("quiet", DutyOrTransaction); 5]].concat()).await;
+    async fn duties_and_the_transactions_of_a_proposal_go_before_other_messages() {
+        let [transactions, authentication] = [NonDutyMessage::Transactions, NonDutyMessage::Authentication]
+            .map(|message| Urgency::of_message(&message(Default::default())));
+        let urgent = [&[("quiet", DutyOrTransaction); 3][..], &[("quiet", transactions); 2]].concat();
+        let order = served(&[vec![("busy", authentication); 5], urgent].concat()).await;
         assert_eq!(order[..5], ["quiet"; 5]);
     }
 }

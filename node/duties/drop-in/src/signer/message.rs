@@ -48,7 +48,7 @@ pub(super) async fn sign_typed_data(
     Ok(service.sign(&rollup, attester, message, Some(text), &requester(caller)).await?)
 }
 
-fn requester(caller: &Caller) -> Requester {
+pub(super) fn requester(caller: &Caller) -> Requester {
     let kind = if caller.kind == ClientKind::Companion { RequesterKind::Companion } else { RequesterKind::Direct };
     Requester { name: caller.login.as_ref().map(|login| login.holder_name().to_string()).unwrap_or_default(), kind }
 }

@@ -36,7 +36,8 @@ pub(super) async fn sign(
     } else {
         (TransactionContext::default(), Ok(()))
     };
-    let signed = keystore.sign_for_node(transaction, &context, &service.parts.log, &service.parts.spending).await;
+    let login = super::message::requester(caller).name;
+    let signed = keystore.sign_for_node((transaction, &context), &login, &service.parts.log, &service.parts.spending).await;
     if let Err(NodeTransactionError::Spending(_)) = signed {
         // A refusal is final for the node, so it must not rest on a state that may lack the node's duty, or on a wrong clock.
         caught_up.map_err(SignRequestError::from)?;

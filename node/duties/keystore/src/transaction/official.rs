@@ -83,17 +83,18 @@ impl Keystore {
     /// [`NodeTransactionError`], in which case no transaction has been released.
     pub async fn sign_for_node(
         &self,
-        transaction: &NodeTransaction,
-        context: &TransactionContext,
+        (transaction, context): (&NodeTransaction, &TransactionContext),
+        login: &str,
         log: &SigningLog,
         ledger: &SpendingLedger,
     ) -> Result<Bytes, NodeTransactionError> {
-        self.sign_for_node_at((transaction, context), &LoggedAccounts::of(log), ledger, Instant::now()).await
+        self.sign_for_node_at((transaction, context), login, &LoggedAccounts::of(log), ledger, Instant::now()).await
     }
 
     async fn sign_for_node_at(
         &self,
         (transaction, context): (&NodeTransaction, &TransactionContext),
+        login: &str,
         logged: &LoggedAccounts,
         ledger: &SpendingLedger,
         now: Instant,
@@ -105,7 +106,7 @@ impl Keystore {
         let key = NodeSenders::new(&keys, logged).key_for(transaction)?;
         ledger.charge(transaction, context, &logged.rollups, now)?;
         let unsigned = transaction.build(chain_id);
-        let signed = self.sign_as_sender(key, unsigned.root(), now + MODULE_TIMEOUT).await;
+        let signed = self.sign_as_sender(key, unsigned.root(), login, now + MODULE_TIMEOUT).await;
         let signature = signed.map_err(|error| NodeTransactionError::KeyFailed(Box::new(error)))?;
         let raw = match unsigned.into_envelope(&signature) {
             SignedEnvelope::Blob(signed) => encode(&signed),

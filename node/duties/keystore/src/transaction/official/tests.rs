@@ -217,7 +217,7 @@ async fn a_nodes_transaction_is_signed_exactly_if_the_model_permits_it() {
             let now = start + Duration::from_secs(86_400) * step / REQUESTS_PER_DAY;
             let broken = violation(&request, step, &signed);
             *outcomes.entry(broken).or_default() += 1;
-            match (keystore.sign_for_node_at((&request, &PROPOSING), &logged, &ledger, now).await, broken) {
+            match (keystore.sign_for_node_at((&request, &PROPOSING), "node", &logged, &ledger, now).await, broken) {
                 (Ok(_), Some(part)) => panic!("signed despite {part}, with seed {seed}: {request:?}"),
                 (Err(error), None) => panic!("refused without cause, with seed {seed}: {error}"),
                 (Err(_), Some(_)) => {}
@@ -265,7 +265,7 @@ async fn the_recorded_calls_of_nodes_of_version_5_get_the_same_answers_as_from_e
     for call in recorded["calls"].as_array().unwrap() {
         let request = recorded_request(&call["request"]);
         let context = TransactionContext { has_proposer_duty: request.value_wei == 0, ..TransactionContext::default() };
-        let signed = keystore.sign_for_node_at((&request, &context), &logged, &ledger, Instant::now()).await;
+        let signed = keystore.sign_for_node_at((&request, &context), "node", &logged, &ledger, Instant::now()).await;
         assert_eq!(json!(signed.as_ref().ok()), call["signed"], "{}: {signed:?}", call["name"]);
     }
 }
