@@ -52,6 +52,10 @@ impl Wire for TlsWire {
         Box::pin(self.dialer.carry(outgoing))
     }
 
+    fn look_up<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(dialer::look_up(address))
+    }
+
     fn listen(&self, handler: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<ServeFuture>> {
         Box::pin(async move {
             let listener = TcpListener::bind(self.listen).await?;

@@ -116,6 +116,11 @@ pub trait Wire: Send + Sync + 'static {
         Box::pin(async { Ok(WireResponse { body: body.await?, remembered: None }) })
     }
 
+    /// Waits for a lookup of the host name in `address`, so that the timeout of a later request need not cover a slow name server.
+    fn look_up<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
+
     /// Binds this replica's listening address and returns a future that serves it until `stop` is cancelled. Each request is
     /// passed to `handler` with the fingerprint of its sender's authenticated certificate.
     fn listen(&self, handler: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<ServeFuture>>;

@@ -250,8 +250,11 @@ impl Survivor<'_> {
     /// An unreadable response is an error, because the replica that sent it is running and may be signing.
     async fn ask_others(&self, held: &SurvivorState, own: RaftId, wire: &dyn Wire) -> Result<BTreeSet<RaftId>, RecoverError> {
         let others = held.membership.members.iter().filter(|(id, _)| **id != own);
-        let asked = others
-            .map(|(id, member)| async move { (*id, member.name, request_certificate_report(wire, member, QUERY_TIMEOUT).await) });
+        let asked = others.map(|(id, member)| async move {
+            // A slow name server must not make a running voter seem silent.
+            wire.look_up(&member.address).await;
+            (*id, member.name, request_certificate_report(wire, member, QUERY_TIMEOUT).await)
+        });
         let mut answering = BTreeSet::new();
         for (id, replica, answer) in join_all(asked).await {
             let answer = match answer {

@@ -145,6 +145,13 @@ impl Dialer {
     }
 }
 
+/// Puts the name in `address` into the cache. A failure is reported by the request that follows.
+pub(super) async fn look_up(address: &str) {
+    if let Some((host, port)) = host_and_port(address) {
+        drop(NameCache::system().resolve(host, port).await);
+    }
+}
+
 /// Waits until `host` has none of the `dialled` addresses any more. The old address of a restarted container drops all packets.
 async fn until_moved(host: &str, port: u16, dialled: &[SocketAddr]) {
     let has_moved = |now: ResolvedName| now.addresses.iter().all(|address| !dialled.contains(address));

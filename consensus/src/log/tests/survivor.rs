@@ -1,6 +1,7 @@
 //! Tests continuing from one surviving replica after the others are lost (safety rule R12).
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -286,6 +287,41 @@ async fn survivor_recovery_is_refused_if_a_peer_sends_an_unreadable_response() {
         let refused = recover_with(&config, parts, &confirmed(&[1, 2]), None).await.unwrap_err();
         assert!(matches!(refused, RecoverError::Unreadable { replica, .. } if replica == name(1)), "{refused}");
     }
+    cluster.shutdown().await;
+}
+
+/// A mock transport on which no request arrives in time unless a name was looked up before. Replica 1 then responds.
+#[derive(Default)]
+struct SlowNamesWire {
+    is_looked_up: AtomicBool,
+}
+
+impl Wire for SlowNamesWire {
+    fn fingerprint(&self) -> Fingerprint {
+        [0; 32]
+    }
+
+    fn look_up<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async { self.is_looked_up.store(true, Ordering::SeqCst) })
+    }
+
+    fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
+        let responds = outgoing.name == name(1) && self.is_looked_up.load(Ordering::SeqCst);
+        Box::pin(async move { if responds { Ok(Bytes::new()) } else { std::future::pending().await } })
+    }
+
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<ServeFuture>> {
+        Box::pin(async { Err(std::io::Error::other("nobody is served")) })
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn survivor_recovery_finds_a_running_voter_behind_a_slow_name_server() {
+    let (cluster, _) = stopped().await;
+    let config = cluster.config(3);
+    let parts = SigningLogParts { wire: Arc::new(SlowNamesWire::default()), ..SigningLogParts::of(&config).unwrap() };
+    let refused = recover_with(&config, parts, &confirmed(&[1, 2]), None).await.unwrap_err();
+    assert!(matches!(refused, RecoverError::Unreadable { replica, .. } if replica == name(1)), "{refused}");
     cluster.shutdown().await;
 }
 
