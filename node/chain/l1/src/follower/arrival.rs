@@ -12,6 +12,9 @@ use tokio::time::Instant;
 const STEPS_PER_BLOCK: u32 = 24;
 /// The number of times that the pause between repeated requests doubles, starting from one step.
 const MAX_DOUBLINGS: u32 = 3;
+/// The number of times that a failed request is repeated quickly. The endpoint is then asked once a block, because it may be over
+/// its quota.
+const MAX_QUICK_RETRIES: u32 = 3;
 /// The number of hits in a row after which the requests move earlier twice as fast.
 const HITS_PER_DOUBLING: u32 = 8;
 
@@ -29,6 +32,8 @@ pub(super) struct ArrivalSchedule {
     early_requests_from: Instant,
     hits: u32,
     misses: u32,
+    /// The number of requests in a row that have failed.
+    failures: u32,
 }
 
 impl ArrivalSchedule {
@@ -42,6 +47,7 @@ impl ArrivalSchedule {
             early_requests_from: now,
             hits: 0,
             misses: 0,
+            failures: 0,
         }
     }
 
@@ -61,7 +67,10 @@ impl ArrivalSchedule {
         let advance_s = head_time.zip(self.head_time).map_or(0, |(new, old)| new.saturating_sub(old));
         self.head_time = head_time.or(self.head_time);
         let was_early = self.early_request.take().is_some();
-        if advance_s > 0 {
+        self.failures = if head_time.is_some() { 0 } else { self.failures.saturating_add(1) };
+        if self.failures > MAX_QUICK_RETRIES {
+            self.next_request = sent + self.block_time;
+        } else if advance_s > 0 {
             self.record_new_block(sent, Duration::from_secs(advance_s));
         } else if was_early {
             // This endpoint is really later than the other replica's, so the next two blocks get no early request.
@@ -156,5 +165,16 @@ mod tests {
     #[test]
     fn a_replica_with_a_quicker_endpoint_causes_one_request_in_three_blocks() {
         assert!(matches!(follow(|_| Some(6_000), |_| Some(1_000)), (130..=160, ..=500)));
+    }
+
+    #[test]
+    fn an_endpoint_that_keeps_failing_is_asked_once_a_block() {
+        let mut schedule = ArrivalSchedule::new(Duration::from_millis(BLOCK_MS), Instant::now());
+        let mut pause_after = |head_time| {
+            let sent = schedule.next_request();
+            schedule.record_answer(sent, head_time);
+            (schedule.next_request() - sent).as_millis()
+        };
+        assert_eq!([None, None, None, None, None, Some(12)].map(&mut pause_after), [500, 500, 500, 12_000, 12_000, 500]);
     }
 }
