@@ -5,6 +5,7 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::units::{CheckpointNumber, Epoch, Slot};
 
+use crate::block::L1Block;
 use crate::client::L1;
 use crate::committee_cache::CacheValidity;
 use crate::contract::IRollup;
@@ -138,8 +139,9 @@ impl L1 {
     async fn cache_validity(&self, epoch: Epoch) -> Result<CacheValidity, L1Error> {
         let known = *self.inner.last_head.lock();
         let head = match known {
-            Some(head) => head,
-            None => self.head().await?,
+            Some(head) => L1Block { number: head.number, hash: head.hash, timestamp: head.timestamp },
+            // A replica that only signs needs no fees, and its endpoint may refuse the request for them.
+            None => self.follower().head().await?,
         };
         let schedule = self.schedule();
         let current = schedule.slot_at(head.timestamp).map(|slot| schedule.epoch_of(slot));
