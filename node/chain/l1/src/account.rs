@@ -54,3 +54,40 @@ impl RollupBasics {
         name_call_error("eth_gasPrice", self.reader.provider().get_gas_price().await)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use ollin_protocol::schedule::Schedule;
+    use ollin_test_servers::json_rpc;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::{L1ClientConfig, RollupId};
+
+    #[tokio::test]
+    async fn a_transaction_count_is_read_at_the_block_whose_time_it_gets() {
+        // A load balancer sends the request for the count to a node that is still syncing.
+        let answer = |request: &Value| match (request["method"].as_str(), request["params"][1].as_str()) {
+            (Some("eth_getTransactionCount"), Some("0x64")) => json!("0x28"),
+            (Some("eth_getTransactionCount"), _) => json!("0x1"),
+            _ => json!({"number": "0x64", "hash": alloy::primitives::B256::ZERO, "timestamp": "0x4b0"}),
+        };
+        let config = L1ClientConfig {
+            rpc_urls: vec![json_rpc::serve_results(answer).await],
+            trace_urls: Vec::new(),
+            consensus_urls: Vec::new(),
+            blob_file_store_urls: Vec::new(),
+            registry: Address::ZERO,
+            rollup_version: None,
+            expected_chain_id: None,
+            ethereum_slot_duration: 12,
+            request_timeout: Duration::from_secs(10),
+        };
+        let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
+        let rollup = RollupId { chain_id: 1, address: Address::ZERO };
+        let l1 = RollupBasics::of_known_rollup(config, rollup, schedule, Default::default()).unwrap();
+        assert_eq!(l1.transaction_count(Address::ZERO).await.unwrap(), TransactionCount { count: 40, timestamp: 1_200 });
+    }
+}
