@@ -130,6 +130,10 @@ pub struct EvidenceScan {
     gaps: Gaps,
     vote_contracts: VoteContracts,
     vote_contracts_read_at: Option<L1BlockNumber>,
+    /// True if the last lookup of the vote contracts has reverted.
+    lacks_vote_contracts: bool,
+    /// The first block that was scanned without them. The blocks from there on are scanned again once a lookup succeeds.
+    votes_unread_from: Option<L1BlockNumber>,
     backoff: RetryBackoff,
     last_logged_error: Option<String>,
 }
@@ -154,6 +158,8 @@ impl EvidenceScan {
             gaps: Gaps::default(),
             vote_contracts: VoteContracts::default(),
             vote_contracts_read_at: None,
+            lacks_vote_contracts: false,
+            votes_unread_from: None,
             last_logged_error: None,
         }
     }
@@ -209,12 +215,17 @@ impl EvidenceScan {
         }
         // Governance can replace the contracts. The blocks that are read again cover the time until that is noticed.
         if self.vote_contracts_read_at.is_none_or(|read| read.get().abs_diff(head.number.get()) >= OVERLAP_BLOCKS) {
-            self.vote_contracts = self.l1.vote_contracts_to_scan().await?;
+            self.read_vote_contracts().await?;
             self.vote_contracts_read_at = Some(head.number);
         }
         self.frozen = self.frozen();
         let ours: BTreeSet<Address> = self.log.attesters().into_iter().map(|(attester, _)| attester).collect();
         let mut from = self.next_block(&head, view.floor).await?;
+        if self.lacks_vote_contracts {
+            self.votes_unread_from.get_or_insert(from);
+        } else if let Some(unread_from) = self.votes_unread_from.take() {
+            self.gaps.note(unread_from, head.number, Instant::now());
+        }
         while from <= head.number {
             let to = from.saturating_add(MAX_BLOCKS_PER_REQUEST - 1).min(head.number);
             // Fetch the block before its logs. If a reorg replaces it in between, the next scan sees a different hash and reads
@@ -241,6 +252,23 @@ impl EvidenceScan {
             if self.read_blocks(from, to, LogCheck::DetectPruning, &ours).await? == ScanOutcome::Whole {
                 self.gaps.close();
             }
+        }
+        Ok(())
+    }
+
+    /// Looks up the vote contracts. A lookup that reverts must not keep the scan from the checkpoints.
+    async fn read_vote_contracts(&mut self) -> Result<(), L1Error> {
+        match self.l1.vote_contracts_to_scan().await {
+            Ok(contracts) => {
+                self.vote_contracts = contracts;
+                self.lacks_vote_contracts = false;
+            }
+            Err(error) if error.is_revert_or_missing_contract() => {
+                if !std::mem::replace(&mut self.lacks_vote_contracts, true) {
+                    tracing::warn!(%error, "cannot find the vote contracts, so foreign votes may go unnoticed");
+                }
+            }
+            Err(error) => return Err(error),
         }
         Ok(())
     }
