@@ -16,6 +16,7 @@ use crate::blob_source::file_store::parse_file;
 use crate::blob_source::parse_blob;
 use crate::contract::{CallResult, IInbox, IRollup, propose_position};
 use crate::logged_transaction::L1Transaction;
+use crate::logs::LogFields;
 use crate::probe::head_of;
 use crate::revert::RevertReason;
 use crate::rollup::{CheckpointProposed, MessageSent};
@@ -186,12 +187,12 @@ fn fuzzed_l1_rpc_responses_cause_no_panic() {
         if let Ok((transaction, _)) = L1Transaction::parse(&String::from_utf8_lossy(bytes)) {
             assert!(transaction.input.len() <= bytes.len());
         }
-        if let Ok(log) = serde_json::from_slice::<Log>(bytes) {
+        if let Ok(log) = serde_json::from_slice::<LogFields>(bytes).map(|fields| fields.to_log()) {
             let _ = (CheckpointProposed::read(&log), MessageSent::read(&log));
         }
         if let Ok(receipt) = serde_json::from_slice::<ReceiptFields>(bytes) {
             for log in &receipt.logs {
-                let _ = CheckpointProposed::read(log);
+                let _ = CheckpointProposed::read(&log.to_log());
             }
         }
     });

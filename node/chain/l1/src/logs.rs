@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use alloy::eips::BlockId;
-use alloy::primitives::{Bloom, U64};
+use alloy::primitives::{Address, B256, Bloom, Bytes, LogData, U64};
 use alloy::providers::Provider;
 use alloy::rpc::types::{Filter, Log};
 use ollin_protocol::units::L1BlockNumber;
@@ -31,6 +31,8 @@ const QUIET_BLOCKS: u64 = 16;
 const UNSETTLED_BLOCKS: u64 = 2;
 /// The number of consecutive blocks in which the check for pruned logs expects a log, if their headers have no bloom filter.
 const BLOCKS_WITHOUT_BLOOM: u64 = 3;
+/// The number of transactions from which a block is expected to have a log, so that a bloom filter of zeros is not believed.
+const BUSY_BLOCK_TRANSACTIONS: usize = 16;
 
 /// The level of checking applied to an endpoint's response to a log query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,11 +56,48 @@ pub struct FoundEvents<T> {
     pub is_partial: bool,
 }
 
-/// A header's bloom filter, which a fork may empty or remove (EIP-7668).
+/// The fields of a log that Ollin reads.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct BloomField {
+pub(crate) struct LogFields {
+    address: Address,
+    topics: Vec<B256>,
+    data: Bytes,
+    block_number: Option<U64>,
+    block_hash: Option<B256>,
+    transaction_hash: Option<B256>,
+    removed: Option<bool>,
+}
+
+impl LogFields {
+    pub(crate) fn to_log(&self) -> Log {
+        let data = LogData::new_unchecked(self.topics.clone(), self.data.clone());
+        Log {
+            inner: alloy::primitives::Log { address: self.address, data },
+            block_number: self.block_number.map(|number| number.to()),
+            block_hash: self.block_hash,
+            transaction_hash: self.transaction_hash,
+            removed: self.removed == Some(true),
+            ..Log::default()
+        }
+    }
+}
+
+/// The fields of a block that show whether it has logs.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct BloomFields {
     logs_bloom: Option<Box<RawValue>>,
+    transactions: Option<Vec<IgnoredAny>>,
+}
+
+impl BloomFields {
+    /// Returns the bloom filter, unless a fork has removed it, emptied it or filled it with zeros (EIP-7668).
+    fn bloom(&self) -> Option<Bloom> {
+        let bloom: Bloom = serde_json::from_str(self.logs_bloom.as_ref()?.get()).ok()?;
+        let is_busy = self.transactions.as_ref().is_some_and(|all| all.len() >= BUSY_BLOCK_TRANSACTIONS);
+        (!is_busy || !bloom.is_zero()).then_some(bloom)
+    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -187,7 +226,9 @@ impl L1 {
 
     /// Fetches the logs of `from..=to` in one request. A response with logs of other blocks or addresses is rejected.
     async fn logs_in_one_request(&self, filter: &Filter, from: u64, to: u64) -> Result<Vec<Log>, L1Error> {
-        let logs = name_call_error(CALL, self.provider().get_logs(&filter.clone().from_block(from).to_block(to)).await)?;
+        let request = self.provider().client().request(CALL, (filter.clone().from_block(from).to_block(to),));
+        let fields: Vec<LogFields> = name_call_error(CALL, request.await)?;
+        let logs = Vec::from_iter(fields.iter().map(LogFields::to_log));
         let asked = |log: &Log| {
             log.block_number.is_some_and(|block| (from..=to).contains(&block)) && filter.address.matches(&log.address())
         };
@@ -201,10 +242,10 @@ impl L1 {
     /// contract, and requests that block's logs.
     async fn keeps_logs(&self, blocks: std::ops::Range<u64>) -> Result<bool, L1Error> {
         for number in blocks.clone() {
-            let Some(block) = self.inner.reader.block_fields::<BloomField>(BlockId::number(number)).await? else {
+            let Some(block) = self.inner.reader.block_fields::<BloomFields>(BlockId::number(number)).await? else {
                 return Ok(false);
             };
-            let Some(bloom) = block.logs_bloom.and_then(|json| serde_json::from_str::<Bloom>(json.get()).ok()) else {
+            let Some(bloom) = block.bloom() else {
                 return self.has_logs_up_to(number).await;
             };
             if !bloom.is_zero() {

@@ -67,6 +67,23 @@ impl L1 {
         Ok(PendingTip { checkpoint, archive: self.archive_at(block, checkpoint).await? })
     }
 
+    /// Checks whether any log of the rollup in the L1 blocks `from..=to` names the archive root of `tip`. This also finds the
+    /// proposal of a release whose event has another signature.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn has_log_with_archive_root(
+        &self,
+        tip: PendingTip,
+        (from, to): (L1BlockNumber, L1BlockNumber),
+    ) -> Result<bool, L1Error> {
+        let found = self.logs(Filter::new().address(self.contracts().rollup), from, to, LogCheck::Trust).await?;
+        let names_tip = |log: &Log| {
+            log.topics().contains(&tip.archive) || log.data().data.chunks(32).any(|word| word == tip.archive.as_slice())
+        };
+        Ok(found.events.iter().any(names_tip))
+    }
+
     /// Returns the changes of the tip in the L1 blocks `from..=to`, in log order. If `is_complete` rejects an endpoint's list, the
     /// next endpoint is asked. The result is partial if no list was accepted.
     ///

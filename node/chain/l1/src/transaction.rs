@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use alloy::eips::{BlockId, BlockNumberOrTag};
 use alloy::primitives::{Address, B256, Bytes, U64, U128, U256};
 use alloy::providers::Provider;
-use alloy::rpc::types::Log;
 use alloy::transports::{RpcError, TransportError};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -15,6 +14,7 @@ use serde::Deserialize;
 use crate::block::L1Block;
 use crate::client::L1;
 use crate::error::L1Error;
+use crate::logs::LogFields;
 use crate::pool::PoolExhausted;
 use crate::reader::name_call_error;
 use crate::rollup::CheckpointProposed;
@@ -155,7 +155,7 @@ pub(crate) struct ReceiptFields {
     status: U64,
     gas_used: U64,
     effective_gas_price: Option<U128>,
-    pub(crate) logs: Vec<Log>,
+    pub(crate) logs: Vec<LogFields>,
 }
 
 impl L1 {
@@ -279,8 +279,8 @@ impl L1 {
     }
 
     fn read_receipt(&self, receipt: &ReceiptFields) -> L1Receipt {
-        let logs = receipt.logs.iter().filter(|log| log.address() == self.contracts().rollup);
-        let proposed: Vec<CheckpointProposed> = logs.filter_map(|log| CheckpointProposed::read(log).ok()).collect();
+        let logs = receipt.logs.iter().map(LogFields::to_log).filter(|log| log.address() == self.contracts().rollup);
+        let proposed: Vec<CheckpointProposed> = logs.filter_map(|log| CheckpointProposed::read(&log).ok()).collect();
         L1Receipt {
             transaction: receipt.transaction_hash,
             block: L1BlockNumber::new(receipt.block_number.to()),

@@ -46,7 +46,8 @@ pub(super) struct RecordFollower {
     l1: Option<L1>,
     /// The L1 blocks of the latest complete updates, oldest first, each with the rollup's tip at that block.
     known_tips: VecDeque<(L1Block, PendingTip)>,
-    /// The block and the tip of the latest complete update. Unlike `known_tips`, it stays when the record is filled again.
+    /// The block and the tip of the latest complete update. If the tip has advanced without an event, they are those from
+    /// before that. Unlike `known_tips`, they stay when the record is filled again.
     last_tip: Option<(L1Block, PendingTip)>,
     /// The number of updates in a row whose events have not explained the tip.
     unexplained: u32,
@@ -99,7 +100,7 @@ impl RecordFollower {
             };
             tokio::select! {
                 () = pause => {}
-                _ = requests.changed() => ticker = follower.rollup.l1.slot_ticker(),
+                _ = requests.changed() => {}
             }
         }
     }
@@ -208,7 +209,12 @@ impl RecordFollower {
     }
 
     /// Checks whether L1's state shows a proposal after the block `start`, although the logs have no event there.
-    async fn has_gained_checkpoint(&self, l1: &L1, start: L1Block, (head, tip): (L1Block, PendingTip)) -> Result<bool, L1Error> {
+    async fn has_gained_checkpoint(
+        &mut self,
+        l1: &L1,
+        start: L1Block,
+        (head, tip): (L1Block, PendingTip),
+    ) -> Result<bool, L1Error> {
         let has_gained = |before: PendingTip| before.checkpoint <= tip.checkpoint && !explains_tip(Some(before), &[], tip);
         if tip.checkpoint.get() == 0 || start.number <= l1.constants().l1_start_block {
             return Ok(tip.checkpoint.get() > 0);
@@ -222,7 +228,13 @@ impl RecordFollower {
         // Many endpoints lack old state. Their logs were checked up to the last few blocks, and every endpoint has that state.
         let recent =
             l1.block_before(head.timestamp.saturating_sub(RECENT_STATE_BLOCKS * l1.schedule().ethereum_slot_duration), head);
-        Ok(has_gained(l1.pending_tip(recent.await?.hash).await?))
+        let recent = recent.await?;
+        let before = l1.pending_tip(recent.hash).await?;
+        if has_gained(before) {
+            self.last_tip = Some((recent, before));
+            return Ok(true);
+        }
+        l1.has_log_with_archive_root(tip, (start.number.saturating_add(1), head.number)).await
     }
 
     /// Returns the proposals whose signers the record lacks. Hidden attestations are tried again only if a request is waiting.

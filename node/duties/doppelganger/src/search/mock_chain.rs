@@ -47,6 +47,8 @@ pub(super) struct MockChain {
     pub(super) requests: u64,
     /// The value that a fork has put in the place of the headers' bloom filter, if any.
     pub(super) bloom: Option<Value>,
+    /// True if the rollup's release has another signature for the event of a proposal.
+    pub(super) has_changed_event: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,6 +125,7 @@ impl MockChain {
     fn block(&self, block: u64) -> Value {
         let header = json!({
             "number": U64::from(block), "hash": word(block), "timestamp": U64::from(block * SCHEDULE.ethereum_slot_duration),
+            "transactions": vec![B256::ZERO; 20],
             "logsBloom": self.bloom.clone().unwrap_or_else(|| json!(Bloom::repeat_byte(1))),
         });
         if block <= self.head { header } else { Value::Null }
@@ -156,7 +159,7 @@ impl MockChain {
         let log = |block: u64, topics: &[B256], words: &[B256]| {
             json!({
                 "address": ROLLUP, "topics": topics, "data": Bytes::from(words.concat()), "blockNumber": U64::from(block),
-                "blockHash": word(block), "transactionHash": word(block), "transactionIndex": "0x0", "logIndex": "0x0", "removed": false,
+                "blockHash": word(block), "transactionHash": word(block), "blockTimestamp": "an unused field",
             })
         };
         if query["address"].is_null() {
@@ -164,6 +167,10 @@ impl MockChain {
             return blocks.map(|block| log(block, &[], &[])).collect();
         }
         let events = self.events.iter().enumerate().filter(|(_, (block, _))| blocks.contains(block));
+        if self.has_changed_event {
+            let unfiltered = events.filter(|_| query["topics"][0].is_null());
+            return unfiltered.map(|(_, &(block, _))| log(block, &[keccak256("another event")], &[word(block)])).collect();
+        }
         let of_event = |(position, &(block, event)): (usize, &(u64, MockEvent))| {
             let tip = self.pending_chain(position).len() as u64;
             if event == MockEvent::Invalidated {

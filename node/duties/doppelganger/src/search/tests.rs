@@ -1,6 +1,6 @@
 //! Tests of the search against mock L1 endpoints on loopback.
 
-use alloy_primitives::{B256, U256};
+use alloy_primitives::{B256, Bloom, U256};
 use ollin_l1::{L1, L1Error};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -159,7 +159,14 @@ async fn headers_without_a_bloom_filter_are_read_and_hide_no_missing_logs() {
         let lagging = SearchFixture::start([MockChain { log_lag_blocks: 60, ..forked }]).await;
         assert_eq!(lagging.verdicts(RECENT_SLOTS).await, [KeyUse::Uncertain(Uncertainty::MissingLogs); 2]);
     };
-    futures::future::join_all([json!("0x"), Value::Null, json!(B256::ZERO), json!({})].map(check)).await;
+    futures::future::join_all([json!("0x"), Value::Null, json!(B256::ZERO), json!(Bloom::ZERO), json!({})].map(check)).await;
+}
+
+#[tokio::test]
+async fn no_key_is_idle_on_a_release_with_another_event_even_without_old_state_or_a_recent_checkpoint() {
+    let events = [(500, ProposedByStranger), (3, ProposedByKnownKey)];
+    let fixture = SearchFixture::start([MockChain { has_changed_event: true, ..chain(&events) }]).await;
+    assert_eq!(fixture.verdicts(RECENT_SLOTS).await, [KeyUse::Uncertain(Uncertainty::MissingLogs); 2]);
 }
 
 #[tokio::test]
