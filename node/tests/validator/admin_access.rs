@@ -37,7 +37,8 @@ async fn the_key_from_the_variable_goes_to_an_admin_port_and_never_to_a_public_p
         for command in ["status", "duties next", "cluster transfer"] {
             shell.with("OLLIN_ADMIN_URL", &url).run(command).await;
             shell.with("OLLIN_ADMIN_URL", "the flag wins").run(&format!("{command} --url {url}")).await;
-            assert_eq!(Vec::from_iter(had_key.try_iter()), [false, is_admin_port].repeat(2), "{command}");
+            shell.with("OLLIN_ADMIN_URL", &url).run(&format!("{command} --api-key-file admin.key")).await;
+            assert_eq!(Vec::from_iter(had_key.try_iter()), [false, is_admin_port].repeat(3), "{command}");
         }
     }
 }

@@ -28,7 +28,9 @@ enum KeyFile {
 
 impl TargetPort {
     pub(crate) fn of_command(admin: &AdminAccess) -> Result<Self> {
-        let key = admin.api_key_file.as_deref().map(|file| KeyFile::ForThisPort(file.to_owned())).or_else(key_from_variable);
+        let is_url_from_variable = admin.admin_url.is_none() && variable(URL_VARIABLE).is_some();
+        let key_file = if is_url_from_variable { KeyFile::IfDemanded } else { KeyFile::ForThisPort };
+        let key = admin.api_key_file.as_deref().map(|file| key_file(file.to_owned())).or_else(key_from_variable);
         Ok(Self { url: admin.admin_url.clone().map_or_else(admin_url, Ok)?, key })
     }
 
