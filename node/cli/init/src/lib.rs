@@ -54,6 +54,7 @@ async fn write_cluster(arguments: &InitArgs, merged: Option<&MergedKeystores>) -
     let senders = checks::keystore(arguments, &mut warnings)?;
     warnings.extend(checks::compose(arguments));
     warnings.extend(checks::local_host(arguments));
+    warnings.extend(monitoring::warnings(arguments));
     let chain_id = checks::chain_id(arguments, &mut warnings).await?;
 
     let out: &Path = &arguments.out;

@@ -69,3 +69,35 @@ async fn a_refused_extension_names_its_cause_and_changes_nothing() {
     }
     assert!(shell.read("certificates/cluster.json") == before && !shell.path("host-4").exists());
 }
+
+#[tokio::test]
+async fn a_move_names_the_settings_and_the_lists_that_may_have_an_old_address() {
+    let shell = initialized().await;
+    shell.write("node-1/companion/replica-hosts", "one.example\nearlier.example\n");
+    let printed = shell.run("cluster extend --host 10.0.1.2 --moves 2").await.assert_exit(0);
+    printed
+        .assert_contains("OLLIN_LISTEN_ADDRESS is 10.0.0.2")
+        .assert_contains("node-1 lists earlier.example")
+        .assert_omits("node-2 lists");
+}
+
+#[tokio::test]
+async fn a_folder_of_an_earlier_release_without_its_nodes_is_extended_and_the_companions_are_not_forgotten() {
+    let shell = initialized().await;
+    ["node-1", "node-2"].iter().for_each(|node| std::fs::remove_dir_all(shell.path(node)).unwrap());
+    ["metrics.key", "prometheus.yml", "alerts.yml"].iter().for_each(|file| std::fs::remove_file(shell.path(file)).unwrap());
+    shell.write("host-1/docker-compose.yml", "services: {}\n");
+    let printed = shell.run("cluster extend --host four.example --replaces 1").await.assert_exit(0);
+    printed.assert_contains("four.example to each companion's file").assert_contains("this release's docker-compose.yml");
+}
+
+#[tokio::test]
+async fn a_new_cluster_keeps_the_operators_own_files_for_prometheus() {
+    let shell = shell_with_keystore();
+    let own_files = ["prometheus.yml", "alerts.yml", "metrics.key"];
+    own_files.iter().for_each(|file| shell.write(file, "own"));
+    let printed = shell.run(&format!("{CLUSTER} {HOSTS} --use signing --keystore keystore.json")).await.assert_exit(0);
+    printed.assert_contains("metrics.key exists already");
+    assert_eq!(own_files.map(|file| shell.read(file)), ["own"; 3]);
+    assert!(!shell.read("host-1/.env").contains("OLLIN_METRICS_KEY_HASH"));
+}

@@ -96,6 +96,23 @@ impl ClusterFolder {
         hosts.iter().map(|host| Ok(Host::parse(&host.to_string()).map_err(anyhow::Error::msg)?.name)).collect()
     }
 
+    /// Returns a warning for each node's folder that lists a host which no replica has. The operator may have edited the list on
+    /// the node's host, so this folder's copy may be outdated.
+    pub(super) fn outdated_list_warnings(&self) -> Result<Vec<String>> {
+        let replicas = self.cluster.replicas.iter().filter_map(|replica| Host::parse(&replica.address).ok());
+        let known = Vec::from_iter(replicas.map(|host| host.name));
+        let mut warnings = Vec::new();
+        for node in &self.nodes {
+            if let Some(unknown) = self.companion_hosts(node)?.iter().find(|host| !known.contains(host)) {
+                warnings.push(format!(
+                    "{} lists {unknown}, which is no replica's address: check each new list of hosts before you use it",
+                    node.display()
+                ));
+            }
+        }
+        Ok(warnings)
+    }
+
     /// Moves the staged files into place.
     pub(super) fn commit(self) -> Result<()> {
         merge(self.staging.path(), &self.root)

@@ -14,7 +14,7 @@ use ollin_protocol::units::ReplicaId;
 
 use super::ExtendReport;
 use super::cluster_folder::{ClusterFolder, assignment, entry_names, value_of};
-use crate::arguments::{DEFAULT_CLUSTER_PORT, Host};
+use crate::arguments::{ClusterUse, DEFAULT_CLUSTER_PORT, Host};
 use crate::file::name_of_copy;
 use crate::folders::{COMPOSE_FILE, EXECUTABLE_MODE, FILE_MODE, OLLIN_SCRIPT, copy_into, start_hosts_script, write_file};
 use crate::port_names::{host_names, shared_names};
@@ -72,6 +72,8 @@ pub(super) fn add(folder: &ClusterFolder, host: &Host, replaced: Option<u64>) ->
         distribute_cluster_file(folder, &cluster)?,
     ];
     steps.extend(update_clients(folder, old_host.as_ref(), host)?);
+    steps.extend(replaced.map(|old| format!("Move host-{old} out of this folder, so that later commands do not use it.")));
+    settings.warnings.extend(folder.outdated_list_warnings()?);
     Ok(ExtendReport { directory: folder.path(name), warnings: settings.warnings, steps })
 }
 
@@ -97,10 +99,17 @@ pub(super) fn change_address(folder: &ClusterFolder, id: u64, host: &Host) -> Re
     if host.port != old_host.port && folder.runtime() == Runtime::Compose {
         steps.push(format!("Set OLLIN_CLUSTER_PORT={} in that host's .env.", host.port));
     }
+    for (variable, value) in folder.read(format!("{name}/.env"))?.lines().filter_map(assignment) {
+        let is_address =
+            matches!(SettingNature::of(variable, &value), Some(SettingNature::ListenAddress | SettingNature::PublishedAddress));
+        if is_address && belongs_to_one_host(variable, &value) {
+            steps.push(format!("{variable} is {value} in that host's .env: correct it if that address changes."));
+        }
+    }
     steps.push(format!("Restart replica {id} with its own data. It must be reachable at {address}."));
     steps.push(format!("While all other voters are running, run `ollin cluster move {id} {address}` on another host."));
     steps.extend(update_clients(folder, Some(&old_host), host)?);
-    Ok(ExtendReport { directory: folder.path(name), warnings: Vec::new(), steps })
+    Ok(ExtendReport { directory: folder.path(name), warnings: folder.outdated_list_warnings()?, steps })
 }
 
 /// Gives a new host this release's files for Compose, because older ones drop newer variables. Returns a warning if there is one.
@@ -132,8 +141,8 @@ fn unused_address(folder: &ClusterFolder, owner: u64, host: &Host) -> Result<Str
         folder.cluster.replicas.iter().find(|replica| replica.address == address && replica.id.get() != owner)
     {
         bail!(
-            "replica {id} has the address {address} already: name another host or port. To rebuild that replica's host, start it \
-             from its backup, and run `ollin cluster heal {id}`"
+            "replica {id} has the address {address} already: name another host or port. If that replica is still a member, you can \
+             instead start it from its backup, and run `ollin cluster heal {id}`"
         );
     }
     Ok(address)
@@ -234,6 +243,9 @@ fn update_clients(folder: &ClusterFolder, old: Option<&Host>, new: &Host) -> Res
              the list in OLLIN_REPLICA_HOSTS, and a restart.",
             files.join(", ")
         ));
+    } else if folder.usage() == ClusterUse::Signing {
+        let in_place_of = old.map(|old| format!(", in place of {}", old.name)).unwrap_or_default();
+        steps.push(format!("Add {} to each companion's file `{}`{in_place_of}.", new.name, CompanionConfig::HOSTS_FILE_NAME));
     }
     steps.push(format!("Let Prometheus scrape {}:8080.", new.name));
     Ok(steps)

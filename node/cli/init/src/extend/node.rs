@@ -47,7 +47,7 @@ pub(super) fn add(folder: &ClusterFolder, name: &str) -> Result<ExtendReport> {
         format!("Copy the files in {name} to the node's host, and run `start-companion` there."),
         "Start the node with the settings in node.env, and with publishers that no other node uses.".to_owned(),
     ];
-    Ok(ExtendReport { directory: folder.path(name), warnings: Vec::new(), steps })
+    Ok(ExtendReport { directory: folder.path(name), warnings: folder.outdated_list_warnings()?, steps })
 }
 
 /// Gives the new node the fee ceilings of another one, which fit the replicas' caps.
