@@ -14,4 +14,5 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false}
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile default
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
+      # The tests need root to install packages and to make network namespaces.
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run

@@ -13,6 +13,7 @@ jobs:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0, persist-credentials: false}
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: sudo apt-get update && sudo apt-get install --yes clang libclang-dev pkg-config
       - run: mkdir "$RUNNER_TEMP/release" && deploy/package --yes --out "$RUNNER_TEMP/release"
       - run: docker build --file deploy/Dockerfile --tag ollin:latest .
       - working-directory: ${{ runner.temp }}/release
