@@ -95,8 +95,14 @@ impl SigningLog {
     }
 
     /// Confirms with a quorum that this replica is still the leader. Without this check, a leader that resumes after a pause
-    /// would respond from an outdated state.
-    async fn confirm_leadership(&self, deadline: Instant) -> Result<(), HoldError> {
+    /// would respond from an outdated state, or compute a slot limit from an outdated time.
+    ///
+    /// # Errors
+    /// [`LogError::NotLeader`], also if no quorum has answered by `deadline`, or [`LogError::Halted`].
+    pub async fn confirm_leadership<R>(&self, deadline: Instant) -> Result<(), LogError<R>> {
+        if let Some(reason) = self.inner.shared.halt.reason() {
+            return Err(LogError::Halted { reason });
+        }
         let confirmed = runtime::timeout_at(deadline, self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
         if matches!(confirmed, Ok(Ok(_))) { Ok(()) } else { Err(self.inner.writer.not_leader()) }
     }

@@ -1,5 +1,6 @@
 //! The commands with which a simulated operator adds rollups and keys, and releases a key.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use alloy_primitives::Address;
@@ -50,6 +51,9 @@ impl SimulatedCluster {
 impl SigningReplica {
     /// Executes a command as the admin port does, and returns true if it has succeeded.
     async fn execute(&self, command: OperatorCommand, in_use_since: Option<Duration>) -> bool {
+        if self.log.confirm_leadership::<Infallible>(deadline()).await.is_err() {
+            return false;
+        }
         let (Some(time), Ok(limit)) = (self.horizon.advance(), self.horizon.slot_limit(Usage::DropIn)) else { return false };
         if let OperatorCommand::AddKey(key) = command
             && !self.sources.first_view().is_some_and(|view| is_idle(key, in_use_since, view, time.as_secs()))

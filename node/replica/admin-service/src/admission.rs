@@ -106,7 +106,7 @@ impl KeyAdmission {
         // The keys at work must be remembered even if there is no time for a floor below.
         self.policy.remember_at_work(&used);
         // Read the time again, because a slot may have begun during the search.
-        let begun = self.context.begun_slot(Usage::DropIn).await?;
+        let begun = self.context.begun_slot_as_leader(Usage::DropIn).await?;
         let Some((attesters, floor)) = self.policy.conclude(selected, &used, begun) else { return Ok(()) };
         self.context.bind_attesters(&attesters, Usage::DropIn, floor).await
     }
@@ -121,7 +121,7 @@ impl KeyAdmission {
         if inserts.is_empty() && !keystore.iter().any(|attester| self.is_waiting(attester)) {
             return Ok(None);
         }
-        let (begun, schedule) = (self.context.begun_slot(Usage::DropIn).await?, chain.rollup.schedule());
+        let (begun, schedule) = (self.context.begun_slot_as_leader(Usage::DropIn).await?, chain.rollup.schedule());
         let (known, room) = (log.attesters().into_iter().collect(), self.context.room_for_attesters());
         Ok(Some(AdmissionRound { term, schedule, begun, known, room, keystore, inserts }))
     }

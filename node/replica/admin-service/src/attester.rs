@@ -47,7 +47,9 @@ impl AdminContext {
 
     /// Returns the last slot of a release, which is the `requested` slot or else the latest slot that may have begun.
     async fn last_slot(&self, requested: Option<Slot>) -> Result<Slot, CommandRefused> {
-        match (requested, self.begun_slot(Usage::Native).await) {
+        match (requested, self.begun_slot_as_leader(Usage::Native).await) {
+            // The write could still succeed a moment later, and would then have skipped the checks below.
+            (_, Err(refusal)) if refusal.code == "not_leader" => Err(refusal),
             // Refuse a slot far in the future. A release cannot be undone, and its last slot becomes the floor of the cluster
             // that takes over the key.
             (Some(last_slot), Ok(begun)) if last_slot > begun.saturating_add(self.slots_per_day()) => {
@@ -96,7 +98,7 @@ impl AdminContext {
         last_seen: Slot,
         reason: String,
     ) -> Result<AttesterChanged, CommandRefused> {
-        let floor = self.begun_slot(Usage::Native).await?;
+        let floor = self.begun_slot_as_leader(Usage::Native).await?;
         let deadline = Instant::now() + COMMAND_TIMEOUT;
         self.log
             .unfreeze(attester, floor, last_seen, reason.clone(), deadline)

@@ -1,6 +1,7 @@
 //! The parts of the replica that admin commands use, and the queries that several commands share.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_config::is_public_chain;
@@ -14,7 +15,10 @@ use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_schema::CommandRefused;
 use ollin_votes::Votes;
 
-use crate::refusal::refused;
+use crate::refusal::{from_command_error, refused};
+
+/// The time that a quorum gets to confirm that this replica leads.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The handles to the running replica that admin commands need.
 #[derive(Clone)]
@@ -64,8 +68,21 @@ impl AdminContext {
     /// Returns the latest slot for which any signer may have started work (rule R7). The look-ahead is added if the cluster signs
     /// for official nodes, or if `usage` shows that it is about to.
     pub(crate) async fn begun_slot(&self, usage: Usage) -> Result<Slot, CommandRefused> {
-        let chain = self.chain()?;
+        self.limit_by_clock(usage, self.require_agreement_with_l1().await)
+    }
+
+    /// Returns [`Self::begun_slot`] for a command that only the leader can write. Every limit is shared with the other replicas, so
+    /// one from a leader that was paused and replaced would make them close slots.
+    pub(crate) async fn begun_slot_as_leader(&self, usage: Usage) -> Result<Slot, CommandRefused> {
+        self.chain()?;
         let agreement = self.require_agreement_with_l1().await;
+        self.log.confirm_leadership(Instant::now() + CONFIRM_TIMEOUT).await.map_err(|error| from_command_error(&error))?;
+        self.limit_by_clock(usage, agreement)
+    }
+
+    /// Computes the limit. `agreement` says whether the clock has just agreed with L1's head.
+    fn limit_by_clock(&self, usage: Usage, agreement: Result<(), CommandRefused>) -> Result<Slot, CommandRefused> {
+        let chain = self.chain()?;
         // Read the clock after L1's head, so that the reading covers that head too.
         let reading = chain.horizon.read();
         if !chain.horizon.is_schedule_confirmed() {

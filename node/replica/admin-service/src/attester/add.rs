@@ -132,7 +132,7 @@ impl AdminContext {
         if let Some(attester) = new.iter().find(|attester| !stop_lines.is_empty() && !stop_lines.contains_key(*attester)) {
             return Err(refused("file", format!("the file of --after does not list attester {attester}: add it separately")));
         }
-        self.begun_slot(Usage::Native).await
+        self.begun_slot_as_leader(Usage::Native).await
     }
 
     /// Looks for another signer of the keys, records the family, and returns the latest slot that may have begun. This replica
@@ -145,7 +145,7 @@ impl AdminContext {
         accept: &[String],
     ) -> Result<Slot, CommandRefused> {
         let binding = &self.binding(new.iter().map(|attester| (*attester, Usage::DropIn)))?;
-        let begun = self.begun_slot(Usage::DropIn).await?;
+        let begun = self.begun_slot_as_leader(Usage::DropIn).await?;
         if let Some(oldest) = new.iter().filter_map(|attester| stop_lines.get(attester)).min() {
             self.require_recent(*oldest, begun, accept)?;
         }
@@ -156,7 +156,7 @@ impl AdminContext {
             .await?;
         self.log.drop_in().declare_family(self.family(order)?).await.map_err(not_added)?;
         // Read the time again, because slots may have begun during the search.
-        self.begun_slot(Usage::DropIn).await
+        self.begun_slot_as_leader(Usage::DropIn).await
     }
 
     /// Returns the number of attesters that can still be added.
