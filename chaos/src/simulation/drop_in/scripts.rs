@@ -10,8 +10,8 @@ use super::{EndpointFault, EndpointSelection, LEAVING_KEY, NEW_KEYS, OperatorCom
 use crate::simulation::plan::founding_hosts;
 use crate::simulation::verdict::one_root;
 use crate::simulation::{
-    HostId, SimulatedFault, SimulatedMode, SimulationEvent, SimulationOptions, SimulationPlan, SimulationTrace, TimedEvent,
-    run_plan,
+    HostId, Outage, SimulatedFault, SimulatedMode, SimulationEvent, SimulationOptions, SimulationPlan, SimulationTrace,
+    TimedEvent, run_plan,
 };
 
 const SEEDS: Range<u64> = 0..3;
@@ -111,6 +111,15 @@ fn a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1() {
     for (second, host) in [(8, Some(FOLLOWER)), (18, None)] {
         let outage = (second, endpoints(host, ENDPOINT_COUNT, EndpointFault::Down, 20));
         play([drift.clone(), (17, ADD_KEY), outage]).iter().for_each(assert_key_added_without_closing);
+    }
+}
+
+#[test]
+fn a_follower_whose_clocks_drift_ahead_costs_no_slot_although_one_of_its_paths_is_broken() {
+    let drift = (8, SimulatedFault::Drift { host: FOLLOWER, by: Duration::from_secs(8) });
+    for outage in [Outage::OneWay { from: FOLLOWER, to: HostId(2) }, Outage::OneWay { from: HostId(2), to: FOLLOWER }] {
+        let cut = (8, SimulatedFault::Cut { outage, down: Duration::from_secs(20) });
+        play([drift.clone(), cut, (17, ADD_KEY)]).iter().for_each(assert_key_added_without_closing);
     }
 }
 

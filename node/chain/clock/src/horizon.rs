@@ -137,18 +137,28 @@ impl HorizonUpdater {
     /// Compares this replica's time with the times in `responses`, and gives it up if it is outvoted (safety rule R36).
     pub(crate) fn compare_time(&self, responses: &[TimeResponse]) {
         let mut clock = self.clock.lock();
-        let now = runtime::now();
-        let Some(time) = clock.read(self.sources.wall_clock(), now, &self.sources.head_times()).time else { return };
-        let own = ReportedDuration { replica: self.log.replica(), least: time, most: time };
-        let others: Vec<_> = responses.iter().filter_map(|response| response.time_at(now)).collect();
-        let slot = Duration::from_secs(self.sources.schedule().slot_duration);
-        let comparison = compare_times(own, &others, slot, &|replicas| self.log.is_quorum(replicas));
+        let Some(comparison) = self.compare_with_responses(&mut clock, responses) else { return };
         // A replica that is cut off has compared nothing. The only voter of a cluster needs no response.
         let has_compared = !responses.is_empty() || comparison == TimeComparison::Agreed;
         if has_compared && clock.record_comparison(comparison) {
             self.log.forget_slot_horizon();
             self.log.forget_unconfirmed_slots();
         }
+    }
+
+    /// Checks whether this replica has a time, and no quorum among it and `responses` agrees on any.
+    pub(crate) fn is_undecided(&self, responses: &[TimeResponse]) -> bool {
+        self.compare_with_responses(&mut self.clock.lock(), responses) == Some(TimeComparison::Undecided)
+    }
+
+    /// Compares the time of `clock` with `responses`. Returns `None` if the clock has no time.
+    fn compare_with_responses(&self, clock: &mut VerifiedClock, responses: &[TimeResponse]) -> Option<TimeComparison> {
+        let now = runtime::now();
+        let time = clock.read(self.sources.wall_clock(), now, &self.sources.head_times()).time?;
+        let own = ReportedDuration { replica: self.log.replica(), least: time, most: time };
+        let others: Vec<_> = responses.iter().filter_map(|response| response.time_at(now)).collect();
+        let slot = Duration::from_secs(self.sources.schedule().slot_duration);
+        Some(compare_times(own, &others, slot, &|replicas| self.log.is_quorum(replicas)))
     }
 
     /// Records that a quorum has answered requests for the limits' ages that were sent at `sent` or later.

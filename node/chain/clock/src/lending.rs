@@ -4,10 +4,13 @@
 //! The signing log cannot vouch for the time, because a restored disk and a clock that was set back agree with each other. A
 //! replica that is running can, because it has followed its monotonic clock since the time was last verified.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{RulesVersion, ServiceLink, runtime};
+use bytes::Bytes;
+use futures::future::join_all;
+use ollin_consensus::{LinkError, MemberKind, RulesVersion, ServiceLink, SigningLog, runtime};
 use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use tokio::sync::{Notify, mpsc};
@@ -18,8 +21,12 @@ use crate::horizon::HorizonUpdater;
 /// The service between replicas. A request is a random number. The response repeats it, and adds the time since the Unix epoch if
 /// the replica has a time. That time may itself be borrowed.
 const TIME: Service = Service { number: 8, version: 1, audience: Audience::FullMembers, queue: 16 };
+/// The service that asks a third replica for its time. A request adds that replica's id, and the response is like that of `TIME`.
+const RELAYED_TIME: Service = Service { number: 18, ..TIME };
 /// The time after which a response is discarded, because the time in it would be too old.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that the third replica gets to answer. The relayed response must still arrive in time.
+const RELAY_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Another replica's response to a request for the time.
@@ -42,7 +49,9 @@ impl TimeResponse {
 /// Answers other replicas' requests for the time, and asks for theirs whenever `lacks_confirmation` is notified.
 pub(crate) async fn exchange_time(horizon: &HorizonUpdater, lacks_confirmation: &Notify) -> Infallible {
     let (link, requests) = horizon.log.link(TIME);
-    tokio::join!(ask(horizon, &link, lacks_confirmation), lend(horizon, requests)).0
+    let (relay_link, relay_requests) = horizon.log.link(RELAYED_TIME);
+    let asking = ask(horizon, &link, &relay_link, lacks_confirmation);
+    tokio::join!(asking, lend(horizon, requests), relay(&link, relay_requests)).0
 }
 
 async fn lend(horizon: &HorizonUpdater, mut requests: mpsc::Receiver<ServiceRequest>) {
@@ -56,26 +65,68 @@ async fn lend(horizon: &HorizonUpdater, mut requests: mpsc::Receiver<ServiceRequ
     }
 }
 
-async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, lacks_confirmation: &Notify) -> Infallible {
-    loop {
-        runtime::sleep(RETRY_INTERVAL).await;
-        lacks_confirmation.notified().await;
-        let responses =
-            futures::future::join_all(link.replicas().into_iter().map(|replica| ask_one(horizon, link, replica))).await;
-        horizon.compare_time(&Vec::from_iter(responses.into_iter().flatten()));
+/// Asks third replicas for their times, on behalf of replicas that cannot reach them.
+async fn relay(link: &ServiceLink, mut requests: mpsc::Receiver<ServiceRequest>) {
+    while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
+        if let Some((nonce, replica)) = RELAYED_TIME.decode::<(u64, ReplicaId)>(&bytes).filter(|_| !reply.is_closed()) {
+            let time = ask_directly(link, replica, RELAY_TIMEOUT).await.and_then(|response| response.time);
+            drop(reply.send(TIME.encode(&(nonce, time))));
+        }
     }
 }
 
+async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, relay_link: &ServiceLink, lacks_confirmation: &Notify) -> Infallible {
+    loop {
+        runtime::sleep(RETRY_INTERVAL).await;
+        lacks_confirmation.notified().await;
+        let responses = join_all(link.replicas().into_iter().map(|replica| ask_and_borrow(horizon, link, replica))).await;
+        let mut responses = Vec::from_iter(responses.into_iter().flatten());
+        // One broken path must not keep a drifted clock from being outvoted.
+        if let Some(via) = responses.first().map(|response| response.replica).filter(|_| horizon.is_undecided(&responses)) {
+            let silent = silent_replicas(&horizon.log, &responses);
+            let relayed = join_all(silent.into_iter().map(|replica| ask_through(relay_link, via, replica))).await;
+            responses.extend(relayed.into_iter().flatten());
+        }
+        horizon.compare_time(&responses);
+    }
+}
+
+/// Returns the other full replicas that have given none of the `responses`.
+fn silent_replicas(log: &SigningLog, responses: &[TimeResponse]) -> BTreeSet<ReplicaId> {
+    let full = log.leadership().members().into_iter().filter(|member| member.kind == MemberKind::Full).map(|member| member.id);
+    full.filter(|id| *id != log.replica() && responses.iter().all(|response| response.replica != *id)).collect()
+}
+
 /// Asks one replica for its time, and borrows that time if this replica has none.
-async fn ask_one(horizon: &HorizonUpdater, link: &ServiceLink, replica: ReplicaId) -> Option<TimeResponse> {
-    let (nonce, sent) = (runtime::random(), runtime::now());
-    let response = link.ask(replica, &TIME.encode(&nonce), RESPONSE_TIMEOUT).await.ok()?;
-    let received = runtime::now();
-    let time = lent_time(&response, nonce, received.saturating_duration_since(sent));
-    if let Some(time) = time.filter(|_| horizon.log.rules() >= RulesVersion::LOGINS_AND_TIME) {
+async fn ask_and_borrow(horizon: &HorizonUpdater, link: &ServiceLink, replica: ReplicaId) -> Option<TimeResponse> {
+    let response = ask_directly(link, replica, RESPONSE_TIMEOUT).await?;
+    if let Some(time) = response.time.filter(|_| horizon.log.rules() >= RulesVersion::LOGINS_AND_TIME) {
         horizon.borrow(time);
     }
-    Some(TimeResponse { replica, time, sent, received })
+    Some(response)
+}
+
+async fn ask_directly(link: &ServiceLink, replica: ReplicaId, timeout: Duration) -> Option<TimeResponse> {
+    let nonce = runtime::random();
+    request_time(replica, nonce, link.ask(replica, &TIME.encode(&nonce), timeout)).await
+}
+
+/// Asks `via` for the time of `replica`. A `via` of release 0.4.0 or earlier does not respond.
+async fn ask_through(relay_link: &ServiceLink, via: ReplicaId, replica: ReplicaId) -> Option<TimeResponse> {
+    let nonce = runtime::random();
+    request_time(replica, nonce, relay_link.ask(via, &RELAYED_TIME.encode(&(nonce, replica)), RESPONSE_TIMEOUT)).await
+}
+
+/// Sends `request`, and reads the time of `replica` from the response.
+async fn request_time(
+    replica: ReplicaId,
+    nonce: u64,
+    request: impl Future<Output = Result<Bytes, LinkError>>,
+) -> Option<TimeResponse> {
+    let sent = runtime::now();
+    let response = request.await.ok()?;
+    let received = runtime::now();
+    Some(TimeResponse { replica, time: lent_time(&response, nonce, received.saturating_duration_since(sent)), sent, received })
 }
 
 /// Returns the time in the response to the request `nonce`. The delay `took` is checked again here, because a timeout does not
