@@ -9,7 +9,7 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{MemberKind, RecentLimit, SigningLog, runtime};
+use ollin_consensus::{MemberKind, MemberView, RecentLimit, SigningLog, runtime};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
@@ -72,12 +72,18 @@ impl LimitCheck {
     }
 }
 
-/// Checks whether the other full replicas form a quorum. A witness knows no limits.
+/// Checks whether the other replicas that may tell the age of a limit form a quorum.
 fn can_be_overruled(log: &SigningLog) -> bool {
-    let members = log.leadership().members().into_iter();
+    let others = log.leadership().members().into_iter().filter(|member| member.id != log.replica());
     log.is_quorum(
-        &members.filter(|member| member.kind == MemberKind::Full && member.id != log.replica()).map(|member| member.id).collect(),
+        &others.filter(|member| can_report_limit_ages(member.kind, member.last_answer)).map(|member| member.id).collect(),
     )
+}
+
+/// Checks whether a member is worth waiting for. A witness knows no limits, and the wait for a member that has fallen silent would
+/// only prolong the time in which a lagging leader grants claims.
+fn can_report_limit_ages(kind: MemberKind, last_answer: Option<Duration>) -> bool {
+    kind == MemberKind::Full && last_answer.is_none_or(|ago| ago < MemberView::SILENCE_TIMEOUT)
 }
 
 /// Returns the limits whose slots may still be claimed on any rollup. `schedule` is that of the cluster's first rollup.
@@ -110,6 +116,13 @@ mod tests {
         assert_eq!([10, 2_009, 2_010].map(|ms| check.awaits_ages(after(ms))), [true, true, false]);
         check.ages_compared_at = Some(after(20));
         assert!(!check.awaits_ages(after(30)));
+    }
+
+    #[test]
+    fn a_demand_waits_for_no_witness_and_no_member_that_has_fallen_silent() {
+        let last_answers = [None, Some(Duration::ZERO), Some(MemberView::SILENCE_TIMEOUT)];
+        assert_eq!(last_answers.map(|ago| can_report_limit_ages(MemberKind::Full, ago)), [true, true, false]);
+        assert!(!can_report_limit_ages(MemberKind::Witness, Some(Duration::ZERO)));
     }
 
     #[test]
