@@ -78,6 +78,9 @@ pub struct HealthReport {
     /// The fault of the replica's network. The receiver derives it from all members' network reports, so it is not sent.
     #[serde(skip)]
     pub network_problem: Option<NetworkProblem>,
+    /// True if the replica builds blocks, and its archiver lacks an L1 block that the current slot needs. It is not sent.
+    #[serde(skip)]
+    pub awaits_l1: bool,
 }
 
 impl HealthReport {
@@ -199,7 +202,8 @@ pub enum FitnessProblem {
 /// The cluster-wide baseline that each replica's health report is compared with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClusterBaseline {
-    /// The newest L1 block that any replica has seen.
+    /// The newest L1 block seen by a replica that can grant. A replica whose endpoint is far ahead has no verified time, so it
+    /// does not make the others seem to lag.
     pub l1_head: Option<u64>,
     /// The median, over all replicas, of the delay between an L1 block's timestamp and the time the replica first saw it. It is
     /// `None` unless at least two replicas report a delay.
@@ -227,7 +231,7 @@ impl ClusterBaseline {
                 .map(|report| report.clock_offset_ms)
                 .collect::<Option<_>>()
                 .and_then(clock::majority_offset_ms),
-            l1_head: reports.filter_map(|report| report.l1_head).max(),
+            l1_head: reports.filter(|report| report.can_grant).filter_map(|report| report.l1_head).max(),
             l1_slot_ms,
             sync_limit_ms,
             only_signs: false,

@@ -62,6 +62,8 @@ impl HealthCollector {
             self.head = self.head.max(Some(number));
         }
         let (endpoints, l1_head) = (chain.rollup.endpoints(), head.map(|head| head.number.get()));
+        let schedule = chain.rollup.schedule();
+        let next_block = view.as_ref().and_then(|view| schedule.slot_of_next_block(view.synced_at?.timestamp));
         let count = |number: usize| u16::try_from(number).unwrap_or(u16::MAX);
         HealthReport {
             // For a replica that builds blocks, a missing L1 head is reported as a separate problem, so it does not count here.
@@ -73,6 +75,7 @@ impl HealthCollector {
             l1_head_delay_ms: self.head_delays.least_ms(),
             // A replica without an archiver has nothing to sync, so it reports no lag.
             archiver_block: view.as_ref().map_or(l1_head, |view| view.synced_at.map(|head| head.number.get())),
+            awaits_l1: view.is_some() && next_block < ollin_clock::slot_to_build(&schedule),
             archiver_fault: view.is_some_and(|view| view.fault.is_some()),
             peers: chain.peers.as_ref().map(|peers| count(*peers.borrow())),
             ..own

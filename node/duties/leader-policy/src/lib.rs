@@ -19,6 +19,7 @@ pub mod fitness;
 mod fuzz;
 mod handle;
 mod health_collector;
+mod l1_wait;
 mod leader_history;
 mod leader_progress;
 mod measure;

@@ -14,6 +14,7 @@ use crate::fitness::{
     Assessment, ClusterBaseline, DebounceDelays, DebouncedClass, FitnessClass, HandOverDecision, HandOverHistory, HandOverInputs,
     HandOverRules, HealthReport, LeaveIntent, NetworkProblem, decide, should_skip_election,
 };
+use crate::l1_wait::L1Wait;
 use crate::leader_progress::{LeaderFailure, LeaderProgress};
 use crate::path_check::PathChecker;
 use crate::reports::{HealthReports, MemberHealth};
@@ -33,6 +34,7 @@ pub struct LeaderSelector {
     /// The replicas that failed to take over, each with the time until which it is not chosen again.
     declined: BTreeMap<ReplicaId, Instant>,
     progress: LeaderProgress,
+    l1_wait: L1Wait,
     /// The failure of this replica's work as leader at the last poll.
     failure: Option<LeaderFailure>,
     /// The reason why this replica last gave way, and the time. It is unable to lead for one slot afterwards.
@@ -82,6 +84,7 @@ impl LeaderSelector {
             debounced: BTreeMap::new(),
             declined: BTreeMap::new(),
             progress: LeaderProgress::default(),
+            l1_wait: L1Wait::default(),
             failure: None,
             gave_way: None,
             started: runtime::now(),
@@ -166,6 +169,14 @@ impl LeaderSelector {
         others.retain(|other| self.declined.get(&other.id).is_none_or(|until| runtime::now() >= *until));
         if let Some(failure) = &self.failure {
             others.retain(|other| failure.successors.contains(&other.id));
+        }
+        if self.l1_wait.is_overdue(runtime::now()) {
+            let own_block = self.reports.own().archiver_block;
+            let has_later_block =
+                |peer: &MemberHealth| peer.report.as_ref().is_some_and(|(report, _)| report.archiver_block > own_block);
+            others.retain(|other| classes.others.iter().any(|(peer, ..)| peer.id == other.id && has_later_block(peer)));
+        }
+        if self.failure.is_some() {
             // The fault may prevent entries from reaching a successor, and its health reports from reaching this replica.
             let network = self.reports.network();
             for other in &mut others {
@@ -193,13 +204,18 @@ impl LeaderSelector {
         let own = self.reports.own();
         let peers = self.reports.peers();
         let baseline = self.baseline(&own, &peers);
-        let assessment = Assessment::of(&own, &baseline);
+        let mut assessment = Assessment::of(&own, &baseline);
+        let l1_wait_problem =
+            self.l1_wait.poll(&own, fresh_reports(&peers, &self.rules).filter(|_| !baseline.only_signs), runtime::now());
         let works = Assessment::of(&HealthReport { leaving: LeaveIntent::No, ..own }, &baseline).class > FitnessClass::Unable;
         // Take the better of our debounced and current class, so that we hand over only for a lasting problem that still exists.
         // For other replicas take the worse, so that a successor must be healthy both lately and now.
         let class = self.debounce(self.log.replica(), &assessment).max(assessment.class);
         // A failure of the leader's work has lasted for some seconds by the time it is found, so it is not debounced.
-        let class = if self.failure.is_some() { FitnessClass::Unable } else { class };
+        let class = if self.failure.is_some() || l1_wait_problem.is_some() { FitnessClass::Unable } else { class };
+        if assessment.reasons.is_empty() {
+            assessment.reasons.extend(l1_wait_problem);
+        }
         let mut others = Vec::new();
         for peer in peers {
             let assessment = peer.report.as_ref().map(|(report, _)| Assessment::of(report, &baseline));
@@ -218,8 +234,7 @@ impl LeaderSelector {
     }
 
     fn baseline(&self, own: &HealthReport, peers: &[MemberHealth]) -> ClusterBaseline {
-        let reports = peers.iter().filter_map(|peer| peer.report.as_ref());
-        let fresh = reports.filter(|(_, age)| millis(*age) <= self.rules.max_report_age_ms).map(|(report, _)| report);
+        let fresh = fresh_reports(peers, &self.rules);
         let sync_limit_ms = u32::try_from(self.settings.sync_limit.as_millis()).unwrap_or(u32::MAX);
         let is_native = |state: &AttesterState| state.usage == Usage::Native && state.released.is_none();
         let only_signs = self.log.drop_in().family().is_some() && !self.log.attesters().iter().any(|(_, state)| is_native(state));
@@ -228,4 +243,13 @@ impl LeaderSelector {
             ..ClusterBaseline::of(fresh.chain([own]), self.settings.l1_slot.map_or(0, millis), sync_limit_ms)
         }
     }
+}
+
+fn fresh_reports<'a>(
+    peers: &'a [MemberHealth],
+    rules: &HandOverRules,
+) -> impl Iterator<Item = &'a HealthReport> + Clone + use<'a> {
+    let max_age_ms = rules.max_report_age_ms;
+    let reports = peers.iter().filter_map(|peer| peer.report.as_ref());
+    reports.filter(move |(_, age)| millis(*age) <= max_age_ms).map(|(report, _)| report)
 }

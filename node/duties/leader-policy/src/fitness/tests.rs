@@ -43,6 +43,15 @@ fn class_of(change: impl FnOnce(&mut HealthReport)) -> (FitnessClass, Vec<Fitnes
 }
 
 #[test]
+fn an_endpoint_that_is_far_ahead_counts_only_against_its_own_replica() {
+    let ahead = HealthReport { can_grant: false, l1_head: Some(400), ..well() };
+    let reports = [ahead, well(), well()];
+    let baseline = ClusterBaseline::of(reports.iter(), 12_000, 100);
+    let classes = reports.map(|report| Assessment::of(&report, &baseline).class);
+    assert_eq!(classes, [FitnessClass::Unable, FitnessClass::Fit, FitnessClass::Fit]);
+}
+
+#[test]
 fn health_report_values_map_to_the_expected_fitness_class_and_problem() {
     assert_eq!(class_of(|_| ()), (FitnessClass::Fit, vec![]));
     assert_eq!(class_of(|report| report.can_grant = false), (FitnessClass::Unable, vec![FitnessProblem::NoGrants]));
