@@ -1,5 +1,6 @@
 //! The `chaos simulate` subcommand. It runs one cluster simulation per seed, by default on one thread per processor.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -69,8 +70,16 @@ pub(crate) fn simulate(arguments: &SimulateArguments) -> anyhow::Result<ExitCode
         }
     });
     let seconds = started.elapsed().as_secs_f64();
-    let SimulationTotals { runs, failed, events, frames, signatures, longest_pause } = totals;
+    let SimulationTotals { runs, failed, events, frames, signatures, pauses } = totals;
     if arguments.lasting {
+        for (fault, pauses) in &pauses {
+            println!(
+                "{:4.1} s at most in {:4} runs: {fault}",
+                pauses.iter().max().unwrap_or(&Duration::ZERO).as_secs_f64(),
+                pauses.len()
+            );
+        }
+        let longest_pause = pauses.into_values().flatten().max().unwrap_or_default();
         println!("the longest pause of the signing took {:.1} s", longest_pause.as_secs_f64());
     }
     println!("{runs} seeds, {failed} with violations; {events} events, {frames} frames, {signatures} signatures");
@@ -85,7 +94,8 @@ struct SimulationTotals {
     events: usize,
     frames: u64,
     signatures: usize,
-    longest_pause: Duration,
+    /// The signing's pause in each run with a faulty host, by the description of the host's fault.
+    pauses: BTreeMap<String, Vec<Duration>>,
 }
 
 impl SimulationTotals {
@@ -95,8 +105,10 @@ impl SimulationTotals {
         self.events += run.story.events.len();
         self.frames += run.story.frame_count;
         self.signatures += run.story.signatures();
-        self.longest_pause =
-            self.longest_pause.max(signing_pause(&run.story).map(|pause| pause.end - pause.start).unwrap_or_default());
+        if let Some(faulty) = run.story.faulty_host {
+            let pause = signing_pause(&run.story).map(|pause| pause.end - pause.start).unwrap_or_default();
+            self.pauses.entry(faulty.describe(&run.story)).or_default().push(pause);
+        }
     }
 }
 

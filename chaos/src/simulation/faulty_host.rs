@@ -11,7 +11,7 @@ use super::host::SLOT;
 use super::l1::L1EndpointFault;
 use super::mode::SimulatedMode;
 use super::plan::{FaultGenerator, FaultSchedule, SimulationPlan, founding_hosts};
-use super::trace::HostId;
+use super::trace::{HostId, SimulationTrace};
 
 /// The duration of a fault that outlasts every run.
 const FOREVER: Duration = Duration::from_secs(3600);
@@ -24,6 +24,35 @@ pub struct FaultyHost {
     pub since: Duration,
     /// The time at which the run ends.
     pub until: Duration,
+}
+
+impl FaultyHost {
+    /// Describes the kind of fault that this host has in `story`, and the host's role before it.
+    pub fn describe(&self, story: &SimulationTrace) -> String {
+        // A later fault is only the correction of a paused machine's clock.
+        let is_initial = |at: &Duration| *at < self.since + Duration::from_millis(100);
+        let faults = Vec::from_iter(story.faults().filter(|(at, _)| is_initial(at)).filter_map(|(_, fault)| kind_of(fault)));
+        let kind = if let [only] = faults[..] { only } else { "two faults" };
+        format!("{kind}, at {}", if self.host == HostId(1) { "the leader" } else { "a follower" })
+    }
+}
+
+/// Names the kind of a lasting fault. Returns `None` for an operator's command.
+#[allow(clippy::wildcard_enum_match_arm, reason = "runs with a faulty host have no other faults")]
+fn kind_of(fault: &SimulatedFault) -> Option<&'static str> {
+    Some(match fault {
+        SimulatedFault::Cut { outage: Outage::Filter { drops: DroppedTraffic::LargerThan(_), .. }, .. } => {
+            "large packets are lost"
+        }
+        SimulatedFault::Cut { outage: Outage::Filter { .. }, .. } => "a firewall",
+        SimulatedFault::Cut { .. } => "a broken link",
+        SimulatedFault::WrongClock { .. } => "a clock that jumps",
+        SimulatedFault::Drift { .. } => "a clock that drifts",
+        SimulatedFault::MachinePause { .. } => "a paused machine",
+        SimulatedFault::SlowDisk { .. } => "a slow disk",
+        SimulatedFault::L1 { .. } | SimulatedFault::Endpoints { .. } => "faulty L1 endpoints",
+        _ => return None,
+    })
 }
 
 impl FaultGenerator {
