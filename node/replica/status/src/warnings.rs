@@ -60,8 +60,7 @@ impl StatusFeed {
             let Duty { attester, slot, .. } = *duty;
             let message = format!(
                 "attester {attester} is frozen, because its key has signed elsewhere: {duty}, root {root} ({seen}). Somebody else holds \
-                 the key. When that copy is gone for good: `ollin attester unfreeze {attester} --last-seen {slot} --reason TEXT` \
-                 at the leader"
+                 the key. When that copy is gone for good: `ollin attester unfreeze {attester} --last-seen {slot} --reason TEXT`"
             );
             warn(WarningCode::Frozen, message);
         }
