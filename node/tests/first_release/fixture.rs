@@ -67,23 +67,29 @@ impl UnpackedFixture {
             fs::remove_file(self.data(replica).join("consensus/replica.marker")).unwrap();
             for anchor in fs::read_dir(self.path(&format!("anchor-{replica}"))).unwrap() {
                 let anchor = anchor.unwrap();
-                fs::write(self.anchors().join(anchor.file_name()), with_current_boot_id(&fs::read(anchor.path()).unwrap()))
-                    .unwrap();
+                let bytes = fs::read(anchor.path()).unwrap();
+                let is_limits = anchor.path().extension().is_some_and(|extension| extension == "limits");
+                let adapted = if is_limits { with_current_boot_id(&bytes) } else { anchor_with_current_boot_id(&bytes) };
+                fs::write(self.anchors().join(anchor.file_name()), adapted).unwrap();
             }
         }
     }
 }
 
-/// Returns the anchor with its boot id replaced by this machine's current one, because an anchor is valid only until the next
-/// reboot. The format is `length (4) ‖ version (1) ‖ SHA-256 of version and body (32) ‖ body`, and the body begins with the boot
-/// id.
-fn with_current_boot_id(anchor: &[u8]) -> Vec<u8> {
-    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
+/// Adapts an anchor's file, in which four bytes of length precede the record.
+fn anchor_with_current_boot_id(anchor: &[u8]) -> Vec<u8> {
     let (length, record) = anchor.split_first_chunk::<4>().unwrap();
     let record = &record[..usize::try_from(u32::from_be_bytes(*length)).unwrap()];
+    [length.as_slice(), &with_current_boot_id(record)].concat()
+}
+
+/// Returns the record with its boot id replaced by this machine's current one, because it is valid only until the next reboot. The
+/// format is `version (1) ‖ SHA-256 of version and body (32) ‖ body`, and the body begins with the boot id.
+fn with_current_boot_id(record: &[u8]) -> Vec<u8> {
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
     let (version, mut body) = (record[0], record[33..].to_vec());
     let name = 1..=usize::from(body[0]);
     body[name].copy_from_slice(boot.trim().as_bytes());
     let checksum = Sha256::new().chain_update([version]).chain_update(&body).finalize();
-    [length.as_slice(), &[version], &checksum, &body].concat()
+    [&[version], &checksum[..], &body].concat()
 }

@@ -41,6 +41,8 @@ struct StoredCluster {
     watermark: Slot,
     /// The number of checkpoints on L1. They fill the slots that follow the floor.
     checkpoints: u64,
+    /// The number of further checkpoints, of one empty block each, that were archived after the leader's last responses.
+    later_checkpoints: u64,
     duties: usize,
     /// The highest slot with a bound duty.
     last_claimed: Slot,
@@ -48,26 +50,30 @@ struct StoredCluster {
     last_index: u64,
     audit_records: u64,
     audit_head: &'static str,
-    /// The first and the last slot that replicas 2 and 3 had judged for missed duties.
-    judged: [[u64; 2]; 2],
+    /// The first and the last slot that each replica had judged for missed duties, if any.
+    judged: [Option<[u64; 2]>; 3],
+    /// True if the replicas had stored recent limits beside their anchors.
+    has_limits: bool,
     /// The number of mined transactions whose bodies are in each replica's pool, starting with replica 1. That replica had stored
     /// only a part of the 18. A replica without an entry has no archive or pool in the fixture.
     mined_bodies: &'static [usize],
 }
 
-const FIXTURES: [StoredCluster; 3] = [
+const FIXTURES: [StoredCluster; 4] = [
     StoredCluster {
         file: "rules-2.tar.gz",
         rules: RulesVersion::DROP_IN,
         floor: Slot::new(441),
         watermark: Slot::new(381),
         checkpoints: 4,
+        later_checkpoints: 0,
         duties: 20,
         last_claimed: Slot::new(446),
         last_index: 62,
         audit_records: 25,
         audit_head: "057b9b124cf82d7dda2a73b5f1e0d3fffe1aa7d80d1f92cfb8bd255d3fd1bad2",
-        judged: [[441, 444], [441, 444]],
+        judged: [None, Some([441, 444]), Some([441, 444])],
+        has_limits: false,
         mined_bodies: &[15, 18],
     },
     StoredCluster {
@@ -76,12 +82,14 @@ const FIXTURES: [StoredCluster; 3] = [
         floor: Slot::new(1633),
         watermark: Slot::new(1573),
         checkpoints: 4,
+        later_checkpoints: 0,
         duties: 20,
         last_claimed: Slot::new(1638),
         last_index: 64,
         audit_records: 25,
         audit_head: "72ba2a67a5e46c408d36687225be7cdfcb4ddf0c5119b3803fe61785f606e341",
-        judged: [[1634, 1636], [1634, 1637]],
+        judged: [None, Some([1634, 1636]), Some([1634, 1637])],
+        has_limits: false,
         mined_bodies: &[16, 18],
     },
     StoredCluster {
@@ -90,12 +98,30 @@ const FIXTURES: [StoredCluster; 3] = [
         floor: Slot::new(521),
         watermark: Slot::new(462),
         checkpoints: 6,
+        later_checkpoints: 0,
         duties: 31,
         last_claimed: Slot::new(527),
         last_index: 83,
         audit_records: 36,
         audit_head: "1cb83950c4e1da2dc27d3cf3ab9320d9fabcb934a93ece26b416ceabeb8b9d60",
-        judged: [[522, 526], [522, 526]],
+        judged: [None, Some([522, 526]), Some([522, 526])],
+        has_limits: false,
+        mined_bodies: &[12, 18, 18],
+    },
+    StoredCluster {
+        file: "release-0.4.0.tar.gz",
+        rules: RulesVersion::ROLLUPS,
+        floor: Slot::new(387),
+        watermark: Slot::new(334),
+        checkpoints: 13,
+        later_checkpoints: 1,
+        duties: 67,
+        last_claimed: Slot::new(401),
+        last_index: 157,
+        audit_records: 73,
+        audit_head: "6b49a8f5c1638d6d98d554d343bbed9c3db3e9463ad1543208d96799d40fe270",
+        judged: [Some([388, 400]); 3],
+        has_limits: true,
         mined_bodies: &[12, 18, 18],
     },
 ];
@@ -142,7 +168,7 @@ fn signing_logs_of_past_releases_keep_their_rules_attesters_and_duties() {
             assert_eq!(log.state().rules(), stored.rules);
             assert_eq!(
                 log.state().attempts().publisher(PUBLISHER).next_nonce,
-                Some(stored.checkpoints),
+                Some(stored.checkpoints + stored.later_checkpoints),
                 "each checkpoint spent one nonce"
             );
         }
@@ -165,10 +191,8 @@ fn audit_logs_of_past_releases_verify_against_the_expected_head_hash() {
 fn missed_duty_records_of_past_releases_are_still_readable() {
     for (stored, kept) in fixtures() {
         let read = |replica| serde_json::from_str::<MissedDuties>(&duties("missed", &kept.data(replica), &["--json"])).unwrap();
-        let [restarted, others @ ..] = REPLICAS.map(read);
-        assert_eq!((restarted.since, restarted.missed), (None, Vec::new()), "replica 1 had judged no slot");
-        for (record, judged) in others.into_iter().zip(stored.judged) {
-            assert_eq!([record.since, record.until], judged.map(|slot| Some(Slot::new(slot))));
+        for (record, judged) in REPLICAS.map(read).into_iter().zip(stored.judged) {
+            assert_eq!([record.since, record.until], [0, 1].map(|end| judged.map(|slots| Slot::new(slots[end]))));
             let missed: Vec<_> = record.missed.iter().map(|missed| (missed.slot, missed.reason)).collect();
             let at_floor = (record.since == Some(stored.floor)).then_some((stored.floor, MissReason::Floor));
             assert_eq!(missed, at_floor.as_slice());
@@ -188,6 +212,7 @@ async fn replicas_of_past_releases_restart_and_refuse_equivocation_after_a_rules
             assert_eq!(*log.recovery_status().borrow(), RecoveryStatus::Whole);
             assert!(log.is_drop_in(&DROP_IN_ATTESTER) && log.view().family.is_some());
         }
+        assert_eq!(cluster.logs.iter().any(|log| !log.recent_limits(Duration::MAX).is_empty()), stored.has_limits);
         cluster.allow_elections();
         tokio::time::timeout(WAIT_TIMEOUT, raise_to_newest_rules(&cluster.logs[0])).await.expect("the rules are not raised");
 
@@ -209,12 +234,13 @@ async fn replicas_of_past_releases_restart_and_refuse_equivocation_after_a_rules
 async fn archives_of_past_releases_keep_every_checkpoint_block_and_transaction() {
     for (stored, kept) in fixtures() {
         let answers: Vec<Value> = read_json(&kept, "blocks.json");
+        let later = stored.later_checkpoints;
         for replica in stored.with_chain() {
             let (_, archive) = open_archive(&kept, replica).await;
             let tip = archive.view().borrow().tip.clone();
             assert_eq!(
                 (tip.checkpoint, tip.slot),
-                (CheckpointNumber::new(stored.checkpoints), Some(stored.last_landed())),
+                (CheckpointNumber::new(stored.checkpoints + later), Some(stored.last_landed().saturating_add(later))),
                 "the archive was begun anew"
             );
 
@@ -227,7 +253,7 @@ async fn archives_of_past_releases_keep_every_checkpoint_block_and_transaction()
             }
 
             let blocks = blocks(&archive);
-            assert_eq!(blocks.len(), answers.len());
+            assert_eq!(blocks.len() as u64, answers.len() as u64 + later);
             for ((block, effects), answer) in blocks.iter().zip(&answers) {
                 assert_eq!(json!(block.archive.root), answer["archive"]["root"]);
                 assert_eq!(json!(block.checkpoint), answer["checkpointNumber"]);
@@ -250,6 +276,7 @@ async fn archives_of_past_releases_keep_every_checkpoint_block_and_transaction()
 async fn world_states_of_past_releases_keep_the_trees_of_every_block() {
     for (fixture, kept) in fixtures() {
         let last_block = BlockNumber::new(read_json::<Vec<Value>>(&kept, "blocks.json").len().try_into().unwrap());
+        let last_block = last_block.saturating_add(fixture.later_checkpoints);
         for replica in fixture.with_chain() {
             let (_, archive) = open_archive(&kept, replica).await;
             assert_eq!(archive.state().tip().unwrap().block(), last_block, "the world state was begun anew");
