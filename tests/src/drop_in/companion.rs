@@ -36,7 +36,15 @@ impl CompanionProcess {
     /// # Errors
     /// When the companion does not reach them all within [`STEP_TIMEOUT`].
     pub async fn start(replicas: &NodeAccess, directory: &Path) -> Result<Self> {
-        let companion = Self::launch(replicas, directory, Self::prepare(replicas, directory)?)?;
+        Self::start_program(program("ollin")?, replicas, directory).await
+    }
+
+    /// Starts a companion like [`Self::start`], from the program of any release.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub async fn start_program(ollin: PathBuf, replicas: &NodeAccess, directory: &Path) -> Result<Self> {
+        let companion = Self::launch_command(replicas, directory, Self::prepare(replicas, directory)?, vec![ollin.into()])?;
         companion.wait_for_replicas().await?;
         Ok(companion)
     }
@@ -47,7 +55,8 @@ impl CompanionProcess {
     /// As for [`Self::start`].
     pub async fn start_with_collector(replicas: &NodeAccess, directory: &Path) -> Result<(Self, LogCollector)> {
         let (settings, collector) = (Self::prepare(replicas, directory)?, LogCollector::start(&directory.join("log"))?);
-        let companion = Self::launch_with_prefix(replicas, directory, settings, collector.prefix()?)?;
+        let companion =
+            Self::launch_command(replicas, directory, settings, [collector.prefix()?, vec![program("ollin")?.into()]].concat())?;
         companion.wait_for_replicas().await?;
         Ok((companion, collector))
     }
@@ -76,14 +85,15 @@ impl CompanionProcess {
     /// # Errors
     /// When the program cannot be started.
     pub fn launch(replicas: &NodeAccess, directory: &Path, settings: BTreeMap<String, String>) -> Result<Self> {
-        Self::launch_with_prefix(replicas, directory, settings, Vec::new())
+        Self::launch_command(replicas, directory, settings, vec![program("ollin")?.into()])
     }
 
-    fn launch_with_prefix(
+    /// Runs `command`, whose last word is the program `ollin`, as a companion.
+    fn launch_command(
         replicas: &NodeAccess,
         directory: &Path,
         mut settings: BTreeMap<String, String>,
-        prefix: Vec<OsString>,
+        command: Vec<OsString>,
     ) -> Result<Self> {
         let mut ports = port::free(3)?;
         for (name, port) in ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT", "AZTEC_PORT"].into_iter().zip(&mut ports) {
@@ -92,8 +102,7 @@ impl CompanionProcess {
         let child = Child::start(ProcessSpec {
             name: format!("companion of {}", replicas.user),
             program: which("env")?,
-            arguments: [vec!["--chdir".into(), directory.into()], prefix, vec![program("ollin")?.into(), "companion".into()]]
-                .concat(),
+            arguments: [vec!["--chdir".into(), directory.into()], command, vec!["companion".into()]].concat(),
             environment: settings,
             log: directory.join("log"),
         })?;

@@ -2,6 +2,7 @@
 
 mod leader_change;
 mod mixed;
+mod round_trip;
 
 use std::path::{Path, PathBuf};
 
@@ -10,6 +11,7 @@ use ollin_schema::view::ProtectionName;
 
 use self::leader_change::LeaderChange;
 pub(super) use self::mixed::{run_fourth, run_previous};
+pub(super) use self::round_trip::run_round_trip;
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
 use super::members::{COMMAND_TIMEOUT, status};
