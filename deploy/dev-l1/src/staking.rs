@@ -48,10 +48,18 @@ impl DevL1 {
     /// [`DevL1Error::Transaction`], [`DevL1Error::Rpc`].
     pub async fn slash(&self, attester: Address, amount: U256) -> Result<(), DevL1Error> {
         let rollup = self.info().rollup;
-        let slasher = IRollup::new(rollup, self.rpc().provider()).getSlasher().call().await.map_err(failed("getSlasher"))?;
+        let slasher = self.slasher().await?;
         self.rpc().request::<_, ()>("anvil_impersonateAccount", (slasher,)).await?;
         self.set_balance(slasher, Unit::ETHER.wei()).await?;
         self.send_as(slasher, rollup, IRollup::slashCall { attester, amount }).await
+    }
+
+    /// Returns the address of the rollup's slasher.
+    ///
+    /// # Errors
+    /// [`DevL1Error::Rpc`].
+    pub async fn slasher(&self) -> Result<Address, DevL1Error> {
+        IRollup::new(self.info().rollup, self.rpc().provider()).getSlasher().call().await.map_err(failed("getSlasher"))
     }
 
     /// Mines a block with the given future timestamp. L1 then stays ahead of the wall clock, so replicas can no longer use it.

@@ -1,12 +1,13 @@
 //! The scenario in which a second cluster (the "rogue") signs with our attester's key while our cluster is down.
 //!
-//! On restart, the replicas must find that signature on L1 and freeze the attester, even if their first endpoint returns no logs.
-//! The attester must sign again after an operator runs `ollin attester unfreeze`.
+//! On restart, the replicas must find that signature on L1 and freeze the attester, even if their first endpoint returns no logs
+//! and the rollup's slasher reverts. The attester must sign again after an operator runs `ollin attester unfreeze`.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ollin_schema::view::{DutyName, FrozenAttester, MissReason};
+use serde_json::{Value, json};
 
 use super::missed::wait_for_missed_duty;
 use crate::chain::LandedCheckpoint;
@@ -21,6 +22,8 @@ use crate::world::World;
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of slots to wait for a checkpoint to land on L1.
 const SLOTS_TO_LAND: u32 = 6;
+/// The code of a contract that reverts every call.
+const REVERTING_CODE: &str = "0x60006000fd";
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("foreign-signer", &[]);
@@ -45,6 +48,10 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let pruned = L1Proxy::start(world.l1_info()).await?;
     pruned.set(L1ProxyMode::NoLogs);
     world.set_env("ETHEREUM_HOSTS", &format!("{},{good}", pruned.url()));
+    let l1 = world.site.rpc()?;
+    let slasher = world.site.l1.slasher().await?;
+    let slashers_code: Value = l1.call("eth_getCode", json!([slasher, "latest"])).await?;
+    let _: Value = l1.call("anvil_setCode", json!([slasher, REVERTING_CODE])).await?;
     world.start().await?;
     world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let mut shown = None;
@@ -52,6 +59,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         let look = || async { world.find_replica(id)?.status().await?.frozen.into_iter().find(|one| one.attester == attester) };
         shown = Some(until(format!("replica {id} to show the frozen attester"), DETECTION_TIMEOUT, look).await?);
     }
+    let _: Value = l1.call("anvil_setCode", json!([slasher, slashers_code])).await?;
     let shown: FrozenAttester = shown.context("no replicas")?;
     let kinds = [DutyName::Attestation, DutyName::AttestationsAndSigners];
     let transaction = landed.fact.transaction.to_string();
