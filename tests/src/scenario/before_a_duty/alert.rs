@@ -48,6 +48,11 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     let public: Value = cluster.replica(2).public().get("/cluster/status").await?;
     outcome.check("a stranger sees no coming duty", public["next_duties"].is_null());
 
+    let text = cluster.ollin(2, &["duties", "next"]).await?.text;
+    outcome.check("the text names the committee's attesters", expected.iter().all(|member| text.contains(&member.to_string())));
+    let counted = wait_for_series(&prometheus, r#"ollin_l1_requests_total{method="eth_call"} > 0"#).await;
+    outcome.check("the requests to L1 are counted by method", counted.is_ok());
+
     wait_for_series(&prometheus, ALERT).await?;
     let lead_s = duties["no_duty_until"].as_u64().unwrap_or_default().saturating_sub(now_ms() / 1_000);
     outcome.check(format!("the critical alert fires {lead_s} s before the work on the first duty begins"), lead_s > 0);

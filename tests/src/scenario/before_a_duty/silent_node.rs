@@ -45,6 +45,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
         cluster.ollin(3, &["status", "--wait"]).await?.code == Some(0),
     );
     outcome.check("a restarted replica warns too", cluster.wait_for_warning("node_silent").await.is_ok());
+    outcome.check("and does not say that the cluster can sign", cluster.status(3).await["signing"]["can_sign"] == false);
 
     cluster.ollin(cluster.leader().await?, &["node", "drain", "node-1"]).await?.ensure_success()?;
     outcome.check("a drain ends the warning", cluster.wait_for_end_of_warning("node_silent").await.is_ok());

@@ -59,6 +59,10 @@ pub(super) async fn run_scenario(
     let names_third = |status: &Value| status["warnings"].to_string().contains("same keys here as at replica 3");
     cluster.wait_for_status(1, "a warning about the replica without a file", names_third).await?;
     differing_files(&mut cluster, &text).await?;
+    outcome.check(
+        "a login without a line is reported before any duty",
+        cluster.wait_for_warning("login_keys_mismatch").await.is_ok(),
+    );
     site.wait_for_slot(floor).await?;
 
     let mut probe = PortProbe::new(site, &cluster, Family::V5, outcome)?;
