@@ -115,6 +115,8 @@ impl FaultGenerator {
         match self.random.random_range(0..5) {
             0 => faults.push((since, SimulatedFault::WrongClock { host, by_ms: if self.coin() { by_ms } else { -by_ms } })),
             1 | 2 => faults.push((since, SimulatedFault::Drift { host, by })),
+            // A machine cannot be paused twice at once.
+            _ if faults.iter().any(|(_, fault)| matches!(fault, SimulatedFault::MachinePause { .. })) => {}
             _ => {
                 faults.push((since, SimulatedFault::MachinePause { host, down: by }));
                 if self.coin() {
@@ -171,6 +173,13 @@ mod tests {
             assert!(matches!(hand_overs(&run)[..], [0..6]), "{filter:?}: {:?}", hand_overs(&run));
             assert!(hand_overs(&play(&[3], filter)).is_empty(), "{filter:?}");
         }
+    }
+
+    #[test]
+    fn a_leader_gives_way_if_only_its_heartbeats_and_the_smallest_responses_pass() {
+        let run = play(&[1], (TrafficDirection::Incoming, DroppedTraffic::LargerThan(101)));
+        assert_eq!(run.findings, []);
+        assert!(matches!(hand_overs(&run)[..], [0..8]), "{:?}", hand_overs(&run));
     }
 
     #[test]

@@ -47,6 +47,7 @@ impl LeaderProgress {
         let now = runtime::now();
         let mut followers = reports.members_without_requests();
         followers.extend(network.followers_without_response(log.replica()).filter(|_| !planted(Fault::StuckLeaderStays)));
+        followers.extend(unheard_followers(log, &network).filter(|_| !planted(Fault::StuckLeaderStays)));
         let is_unreached = log.is_quorum(&followers) && !planted(Fault::UnreachedLeaderStays);
         self.unreached_since = is_unreached.then(|| self.unreached_since.unwrap_or(now));
         let problem = if self.is_stuck(log.leadership().uncommitted_entries(), log.leadership().append_timeout(), now)
@@ -74,6 +75,12 @@ impl LeaderProgress {
     }
 }
 
+/// Returns the followers that are known to run, although their responses do not reach this leader.
+fn unheard_followers(log: &SigningLog, network: &NetworkView) -> impl Iterator<Item = ReplicaId> {
+    let others = log.leadership().members().into_iter().filter(|member| member.id != log.replica());
+    others.filter(|member| !member.is_responsive() && network.shows_running(member.id)).map(|member| member.id)
+}
+
 fn successors(log: &SigningLog, network: &NetworkView) -> BTreeSet<ReplicaId> {
     let mut voters = log.leadership().members();
     voters.retain(|member| member.voter && member.id != log.replica());
@@ -86,7 +93,7 @@ fn successors(log: &SigningLog, network: &NetworkView) -> BTreeSet<ReplicaId> {
     };
     voters
         .iter()
-        .filter(|voter| voter.kind == MemberKind::Full && voter.is_responsive())
+        .filter(|voter| voter.kind == MemberKind::Full && (voter.is_responsive() || network.has_report_of(voter.id)))
         .filter(has_quorum)
         .map(|voter| voter.id)
         .collect()

@@ -176,7 +176,7 @@ impl LeaderSelector {
                 |peer: &MemberHealth| peer.report.as_ref().is_some_and(|(report, _)| report.archiver_block > own_block);
             others.retain(|other| classes.others.iter().any(|(peer, ..)| peer.id == other.id && has_later_block(peer)));
         }
-        if self.failure.is_some() {
+        if self.failure.is_some() || self.reports.own().network_problem.is_some() {
             // The fault may prevent entries from reaching a successor, and its health reports from reaching this replica.
             let network = self.reports.network();
             for other in &mut others {

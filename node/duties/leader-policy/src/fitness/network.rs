@@ -73,6 +73,11 @@ impl NetworkView {
         self.0.contains_key(&replica)
     }
 
+    /// Checks whether `replica` has sent a report lately, or has responded to a replica that has.
+    pub(crate) fn shows_running(&self, replica: ReplicaId) -> bool {
+        self.has_report_of(replica) || self.0.values().any(|report| report.responsive.contains(&replica))
+    }
+
     /// Checks whether `to` responds to `from`. Returns `None` without a report of `from`.
     pub(crate) fn responds(&self, from: ReplicaId, to: ReplicaId) -> Option<bool> {
         Some(from == to || self.0.get(&from)?.responsive.contains(&to))
