@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use ollin_protocol::units::ReplicaId;
+use ollin_protocol::units::{ReplicaId, Slot};
 
 use super::SimulationViolation;
 use crate::simulation::drop_in::rollup::START;
@@ -21,13 +21,17 @@ const NAMING_DELAY: Duration = Duration::from_secs(10);
 /// Checks the pause, the refusals, the closed slots and the status of a run with a faulty host.
 pub fn one_faulty_host(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let Some(faulty) = story.faulty_host else { return Vec::new() };
+    let excused_closing = excused_closing(story);
     let pause = signing_pause(story).filter(|pause| pause.end - pause.start > MAX_PAUSE);
     let refusal = story.events.iter().find_map(|told| match told.event {
-        SimulationEvent::PunctualClaimRefused { duty } => Some(SimulationViolation::NeedlessRefusal { duty, at: told.at }),
+        SimulationEvent::PunctualClaimRefused { duty } if Some(duty.slot) > excused_closing => {
+            Some(SimulationViolation::NeedlessRefusal { duty, at: told.at })
+        }
         _ => None,
     });
     let pause = pause.map(|pause| SimulationViolation::LongPause { from: pause.start, until: pause.end });
-    [pause, refusal, needless_closing(story, faulty), unnamed_fault(story, faulty)].into_iter().flatten().collect()
+    let closing = needless_closing(story, faulty).filter(|_| excused_closing.is_none());
+    [pause, refusal, closing, unnamed_fault(story, faulty)].into_iter().flatten().collect()
 }
 
 /// Returns the time from the first to the last claim that a faulty host has held up. In native mode, that is the time from the first
@@ -48,6 +52,14 @@ pub fn signing_pause(story: &SimulationTrace) -> Option<Range<Duration>> {
         pauses.extend(missed.map(|slot| start_of(slot)..start_of(slot) + SLOT));
     }
     Some(pauses.first()?.start..pauses.last()?.end)
+}
+
+/// Returns the closed slot of a run whose host was paused and has a faulty network too. That host may reach no quorum that could
+/// correct the age of a limit, and must then demand a closing. `docs/reliability.md` lists this case under "Not promised".
+fn excused_closing(story: &SimulationTrace) -> Option<Slot> {
+    story.faults().find(|(_, fault)| matches!(fault, SimulatedFault::MachinePause { .. }))?;
+    story.faults().find(|(_, fault)| matches!(fault, SimulatedFault::Cut { .. }))?;
+    story.final_limits(ROLLUP).closed
 }
 
 fn needless_closing(story: &SimulationTrace, faulty: FaultyHost) -> Option<SimulationViolation> {
