@@ -315,6 +315,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::LimitsUncheckedWithoutL1), rule: "R36", place: "node/chain/clock/src/lagging_limit.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::a_floor_from_a_lagging_leader_is_corrected_while_l1_is_late_for_the_right_clocks", "no slot is closed"),
+        DropInSeeds(785..790, "R28:"),
     ] },
     Exhibit { fault: Switch(Fault::OutvotedTimeKept), rule: "R36", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1", "no claim was lost"),
@@ -332,6 +333,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::StuckLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
         Test(Chaos, "simulation::faulty_host::tests::a_leader_behind_a_firewall_or_a_small_mtu_gives_way_once_and_such_a_follower_deposes_nobody", "LongPause"),
+        LastingSeeds(115..120, "V4: the signing pauses"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_members_new_process_is_trusted_only_once_confirmed_at_the_members_address", "right: Other"),
