@@ -97,6 +97,8 @@ async fn run_leader_policy(site: Arc<ProcessContext>, log: SigningLog) {
             l1_endpoints: 1,
             l1_endpoints_up: u16::from(l1_head.is_some()),
             l1_head,
+            // A block is seen at once, so its delay is the clock's error. That decides if only two replicas can compare their clocks.
+            l1_head_delay_ms: l1_head.map(|_| site.clock.error_ms().saturating_mul(POLICY_SCALE.into())),
             archiver_block: l1_head,
             ..HealthReport::default()
         }

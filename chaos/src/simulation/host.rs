@@ -206,6 +206,11 @@ impl TrueTime {
 }
 
 impl HostClock {
+    /// Returns the milliseconds by which this clock is ahead of the true time.
+    pub(super) fn error_ms(&self) -> i64 {
+        self.wrong_by_ms.load(Ordering::Relaxed)
+    }
+
     pub(super) fn set_wrong_by(&self, ms: i64) {
         self.wrong_by_ms.store(ms, Ordering::Relaxed);
     }
