@@ -62,6 +62,8 @@ pub(crate) struct EndpointHealth {
     paused_until: Option<Instant>,
     /// True if the pause is as long as the endpoint has requested, so that a request is likely to succeed after it.
     is_pause_sufficient: bool,
+    /// True if the latest failure was a request for a pause, such as "too many requests".
+    has_requested_pause: bool,
     last_error: Option<String>,
     head: Option<EndpointHead>,
     /// The timestamp of the newest block in the endpoint's latest response, whether to a probe or to any other request.
@@ -119,6 +121,7 @@ impl EndpointHealth {
         self.failures = self.failures.saturating_add(1);
         self.probe_at = Some(now + MAX_BACKOFF.min(INITIAL_BACKOFF.saturating_mul(1 << doublings)));
         self.last_error = Some(reason);
+        self.has_requested_pause = false;
         was_up
     }
 
@@ -128,6 +131,7 @@ impl EndpointHealth {
         self.probe_at = self.probe_at.max(Some(now + asked.min(MAX_BACKOFF)));
         self.paused_until = Some(now + asked.min(LAST_RESORT_BACKOFF));
         self.is_pause_sufficient = asked <= LAST_RESORT_BACKOFF;
+        self.has_requested_pause = true;
     }
 
     /// Returns the end of a running pause that is worth waiting for, such as the pause after "too many requests".
@@ -160,6 +164,11 @@ impl EndpointHealth {
     /// Checks whether the endpoint has failed and no request to it has succeeded since.
     pub(crate) fn is_down(&self) -> bool {
         self.failures > 0
+    }
+
+    /// Checks whether the endpoint is up, or counts as down only because it has requested a pause.
+    pub(crate) fn is_working(&self) -> bool {
+        !self.is_down() || self.has_requested_pause
     }
 
     /// Checks whether the endpoint may be probed, because it is up or its backoff has ended.

@@ -29,8 +29,8 @@ pub(crate) struct Exchange<'a> {
     pub(crate) client: &'a reqwest::Client,
     pub(crate) url: &'a Url,
     pub(crate) packet: &'a RequestPacket,
-    /// True if the endpoint has answered the previous request.
-    pub(crate) is_up: bool,
+    /// True if the endpoint has answered the previous request, or has only requested a pause.
+    pub(crate) is_working: bool,
 }
 
 impl Exchange<'_> {
@@ -50,7 +50,7 @@ impl Exchange<'_> {
     async fn send(&self) -> Result<ResponsePacket, HttpError> {
         match self.receive().await {
             // As a JSON-RPC error, the refusal makes the caller halve the range, and the endpoint does not count as down.
-            Err(error) if self.is_up && may_refuse_range(&error) && self.asks_for_log_range() => {
+            Err(error) if self.is_working && may_refuse_range(&error) && self.asks_for_log_range() => {
                 let payload = ErrorPayload { code: LIMIT_EXCEEDED, message: error.to_string().into(), data: None };
                 let id = self.packet.requests().first().map_or(Id::None, |request| request.id().clone());
                 Ok(ResponsePacket::Single(Response { id, payload: ResponsePayload::Failure(payload) }))

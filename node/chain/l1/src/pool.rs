@@ -216,11 +216,11 @@ impl EndpointPool {
         if let Some(said) = resting.filter(|_| packet.method_names().all(|method| method != SEND_METHOD)) {
             return Err(HttpError::Paused { said });
         }
-        let is_up = !endpoint.health.lock().is_down();
+        let is_working = endpoint.health.lock().is_working();
         // A pool of one endpoint does not wait if its caller has another endpoint to ask.
         let is_last_resort = self.inner.max_waits > 0 && !self.has_other_up(endpoint);
-        let retries = if is_up && is_last_resort { MAX_RETRIES } else { 0 };
-        let exchange = Exchange { client: &self.inner.client, url: &endpoint.url, packet, is_up };
+        let retries = if is_working && is_last_resort { MAX_RETRIES } else { 0 };
+        let exchange = Exchange { client: &self.inner.client, url: &endpoint.url, packet, is_working };
         let answer = with_timeout(&endpoint.url, self.inner.request_timeout, exchange.with_retries(retries)).await;
         match &answer {
             Ok(answer) => {

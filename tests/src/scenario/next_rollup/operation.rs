@@ -47,7 +47,9 @@ pub(super) async fn retire_second_rollup(stage: &mut RollupFixture<'_>, cluster:
     stage.deploy(THIRD).await?;
     let checks = report["checks"].as_array().into_iter().flatten().filter(|check| check["subject"] == "rollup");
     let verdicts: Vec<_> = checks.filter_map(|check| check["verdict"].as_str()).collect();
-    stage.outcome.check("the doctor compares each rollup's schedule with L1", verdicts == ["ok", "ok", "fail"]);
+    stage
+        .outcome
+        .check(format!("the doctor compares each rollup's schedule with L1: {verdicts:?}"), verdicts == ["ok", "ok", "fail"]);
     Ok(())
 }
 

@@ -336,6 +336,27 @@ async fn the_only_endpoint_gets_a_request_again_after_a_random_failure_and_does_
     }
 }
 
+/// Returns a pool whose only endpoint has limited the rate of requests, and whose pause has ended.
+fn pool_after_rate_limit(server: &Server) -> RootProvider {
+    let (pool, provider) = pool(vec![server.url.clone()]);
+    let mut health = pool.endpoints()[0].health.lock();
+    health.record_failure("too many requests".to_owned(), Instant::now());
+    health.record_pause(Duration::ZERO, Instant::now());
+    provider
+}
+
+#[tokio::test]
+async fn an_endpoint_that_has_only_limited_the_rate_still_gets_retries_and_may_refuse_a_range() {
+    let internal_error = r#"{"jsonrpc":"2.0","id":ID,"error":{"code":-32603,"message":"internal error"}}"#;
+    for (status, body) in [(502, "Bad Gateway"), (200, internal_error)] {
+        let server = Server::start(ServerBehavior::FailsAtFirst { times: 2, status, body }).await;
+        assert_eq!(pool_after_rate_limit(&server).get_chain_id().await.unwrap(), 1, "HTTP {status}");
+    }
+    let server = Server::start(ServerBehavior::Status(413)).await;
+    let range = alloy::rpc::types::Filter::new().from_block(1).to_block(20);
+    assert!(pool_after_rate_limit(&server).get_logs(&range).await.unwrap_err().is_error_resp());
+}
+
 #[tokio::test]
 async fn a_request_is_not_repeated_at_an_endpoint_that_is_down() {
     let server = Server::start(ServerBehavior::Status(502)).await;
