@@ -342,10 +342,15 @@ impl Recovery {
         self.inner.heard.lock().get(&raft_id).and_then(KnownProcess::durable_state)
     }
 
+    /// Returns the boot nonce of the latest process that has taken part under `raft_id`.
+    pub(crate) fn current_boot(&self, raft_id: RaftId) -> Option<u64> {
+        self.inner.heard.lock().get(&raft_id).map(KnownProcess::boot)
+    }
+
     /// Checks whether `boot` is the boot nonce of the latest process seen under `raft_id`.
     #[cfg(test)]
     pub(crate) fn has_heard(&self, raft_id: RaftId, boot: u64) -> bool {
-        self.inner.heard.lock().get(&raft_id).is_some_and(|heard| heard.boot() == boot)
+        self.current_boot(raft_id) == Some(boot)
     }
 
     /// Returns true if recovery has progressed far enough for this replica to campaign.

@@ -157,6 +157,7 @@ impl TransportClient {
         let address = member.address.clone();
         let name = member.name;
         let outgoing = WireRequest { name, address: member.address, fingerprint: member.fingerprint, lane, route, frame };
+        let boot_before = self.shared.recovery.current_boot(to);
         let answer = self.wire.carry_with_address(outgoing).await.map_err(|error| match error {
             WireError::Unreachable { reason } => unreachable(address, reason),
             WireError::Broken { reason } => TransportCallError::Broken { callee, reason },
@@ -166,6 +167,9 @@ impl TransportClient {
         validation::response(&frame).map_err(|nonsense| broken(nonsense.to_string()))?;
         if !self.is_at_members_address(Incarnation { raft_id: to, boot: frame.boot }, &answer).await {
             return Err(broken("a new process answers at its last address, and DNS does not confirm that address".to_owned()));
+        }
+        if self.shared.is_overtaken(Incarnation { raft_id: to, boot: frame.boot }, boot_before) {
+            return Err(broken("another process of that replica was heard meanwhile".to_owned()));
         }
         self.accept(to, name, frame)
     }

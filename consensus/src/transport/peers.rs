@@ -213,6 +213,20 @@ impl TransportState {
         self.replace(Incarnation { raft_id, boot });
     }
 
+    /// Checks whether a process other than `sender` has been heard under its Raft id after `since`.
+    pub(super) fn has_heard_another(&self, sender: Incarnation, since: Instant) -> bool {
+        self.heard.lock().get(&sender.raft_id).is_some_and(|last| last.boot != sender.boot && last.at > since)
+    }
+
+    /// Checks whether a third process has become current under the sender's Raft id since the boot nonce `before` was current.
+    ///
+    /// A frame that was under way meanwhile may come from a process that has ended. It must not be recorded, because the third
+    /// process would then count as replaced, and halt.
+    pub(super) fn is_overtaken(&self, sender: Incarnation, before: Option<u64>) -> bool {
+        let current = self.recovery.current_boot(sender.raft_id);
+        current != before && current != Some(sender.boot)
+    }
+
     /// Checks whether the given process was the last to respond at its member's address (safety rule R8).
     pub(super) fn is_confirmed(&self, Incarnation { raft_id, boot }: Incarnation) -> bool {
         self.confirmed.lock().get(&raft_id) == Some(&boot)

@@ -99,6 +99,25 @@ async fn a_replica_refuses_a_wrong_certificate_a_wrong_cluster_id_and_a_duplicat
     cluster.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_late_request_of_an_ended_process_does_not_replace_the_process_that_answers_at_its_address() {
+    let cluster = Cluster::steady().await;
+    let leader = cluster.leader().await.replica().get();
+    let (receiver, restarted) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let shared = cluster.log(receiver).inner.shared.clone();
+    let (ended, _) = intruder(shared.me.cluster, restarted, cluster.config(restarted).cluster_directory, shared.members());
+    // Repeat if the live process is heard before the request arrives, because the request is then refused as a duplicate.
+    cluster::eventually("the request is refused as late", async || {
+        // The receiver last heard a third process, which ran before both of these.
+        shared.confirm_process(incarnation(restarted, 76));
+        let error = refused(&ended, receiver, FrameRequest::Hello).await;
+        matches!(error, TransportCallError::Refused { refused: FrameRefusal::NotServing { .. }, .. }).then_some(())
+    })
+    .await;
+    assert!(!shared.recovery.has_heard(RaftId::new(restarted), 77));
+    cluster.shutdown().await;
+}
+
 /// Checks that idle connections without a certificate cannot lock members out by using up a replica's connection limit, although
 /// each stays open for five seconds before its handshake times out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -84,6 +84,29 @@ impl Wire for SupersededPeer {
     }
 }
 
+/// A mock follower (replica 2) that restarts at once, and whose next process is heard by `leader` before the response arrives.
+struct RestartingPeer {
+    shared: TransportState,
+    leader: TransportState,
+}
+
+impl Wire for RestartingPeer {
+    fn fingerprint(&self) -> Fingerprint {
+        Fingerprint::default()
+    }
+
+    fn carry(&self, _parcel: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
+        let answer = self.shared.frame(RaftId::new(1), FrameResponse::Hello);
+        let successor = ReplicaFrame { boot: 99, ..self.shared.frame(RaftId::new(1), ()) };
+        self.leader.record_sender(&successor.sender_report()).unwrap();
+        Box::pin(async move { Ok(answer.encode()) })
+    }
+
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<ServeFuture>> {
+        Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
+    }
+}
+
 /// A mock peer (replica 2) that falsely responds that the replica under test has been elected leader of `term`.
 struct FalseElectionPeer {
     shared: TransportState,
@@ -158,6 +181,15 @@ async fn an_append_response_from_a_superseded_process_is_treated_as_a_network_er
     let peer = replication_client(SupersededPeer { shared: shared(2) });
     let answer = peer.append(append(1), false).await;
     assert!(matches!(answer, Err(RPCError::Network(_))), "the answer counts: {answer:?}");
+}
+
+#[tokio::test]
+async fn a_late_response_of_an_ended_process_does_not_replace_its_successor() {
+    let leader = shared(1);
+    let wire = RestartingPeer { shared: shared(2), leader: leader.clone() };
+    let client = TransportClient::new(leader.clone(), Arc::new(wire), RetiredMark::default());
+    assert!(client.hello(RaftId::new(2), Duration::from_secs(5)).await.is_err());
+    assert!(leader.recovery.has_heard(RaftId::new(2), 99));
 }
 
 #[tokio::test]

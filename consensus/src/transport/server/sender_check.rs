@@ -10,6 +10,7 @@ use ollin_text::comma_separated;
 use super::FrameServer;
 use crate::primitives::incarnation::RaftId;
 use crate::recovery::{RecoveryStatus, SenderReport, roll_call_response};
+use crate::runtime;
 use crate::transport::frame::{FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame};
 use crate::transport::peers::SenderProcess;
 use crate::transport::{permission, validation};
@@ -50,7 +51,15 @@ impl FrameServer {
             return shared.halt.reason().map_or(Ok(FrameResponse::Hello), |reason| Err(self.halted(reason)));
         }
         if let SenderProcess::Other { boot } = shared.record_contact(frame.sender()) {
+            let arrived = runtime::now();
+            let boot_before = shared.recovery.current_boot(frame.from);
             self.refuse_duplicate(frame.from, boot, member.address).await?;
+            // This may be a late frame of a process that has ended. It must not replace its successor, which would then halt.
+            if shared.has_heard_another(frame.sender(), arrived) || shared.is_overtaken(frame.sender(), boot_before) {
+                return Err(FrameRefusal::NotServing {
+                    reason: "another process of this replica was heard meanwhile".to_owned(),
+                });
+            }
             shared.replace(frame.sender());
         }
         if let Some(position) = &frame.last {
