@@ -112,6 +112,18 @@ mod tests {
     }
 
     #[test]
+    fn a_leader_does_not_give_way_for_an_append_that_was_lost_while_it_had_no_quorum() {
+        let ms = Duration::from_millis;
+        let faults = vec![
+            (ms(2440), SimulatedFault::Cut { outage: Outage::Alone(HostId(2)), down: ms(2250) }),
+            (ms(2460), SimulatedFault::Wiped { host: HostId(3), down: ms(2200), power: fault::Power::Lost }),
+        ];
+        let plan = SimulationPlan::generate(0, SimulationOptions::default()).without_faults();
+        let wrong = wrong(&SimulationPlan { faults, timer_scale: 3, ..plan });
+        assert!(wrong.is_empty(), "{wrong:?}");
+    }
+
+    #[test]
     fn old_duties_are_pruned_after_the_whole_cluster_is_suspended_for_80_slots() {
         let faults = vec![(Duration::from_millis(3200), SimulatedFault::Standstill { slots: 80 })];
         let run =

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use ollin_link::{Lane, transfer_timeout};
 use ollin_protocol::units::ReplicaId;
+use openraft::Instant as _;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, watch};
 
@@ -163,6 +164,11 @@ impl Leadership {
             .filter_map(|voter| self.inner.shared.contacts.append_timeout(voter))
             .min()
             .unwrap_or_else(|| transfer_timeout(0))
+    }
+
+    /// Checks whether this leader's heartbeats have not reached a quorum for half of its lease.
+    pub fn misses_heartbeats(&self) -> bool {
+        self.metrics().last_quorum_acked.is_none_or(|acknowledged| acknowledged.elapsed() > self.inner.lease / 2)
     }
 
     /// Returns the leader if this replica has relayed requests to it for `timeout` without any response.
