@@ -1,8 +1,8 @@
-//! Tests `ollin cluster extend` on the folder of a cluster for official nodes.
+//! Tests `ollin cluster extend` on the folders that `ollin cluster init` writes.
 
 use ollin_consensus::certificates::PemFile;
 
-use super::{CLUSTER, HOSTS, OperatorShell, shell_with_keystore};
+use super::{CLUSTER, HOSTS, OperatorShell, SEQUENCER, shell_with_keystore};
 
 async fn initialized() -> OperatorShell {
     let shell = shell_with_keystore();
@@ -35,6 +35,25 @@ async fn a_new_host_gets_the_files_of_the_replaced_one_without_its_identity_or_d
     );
     assert_eq!(shell.read("node-2/companion/replica-hosts"), "one.example\n[fd00::3]\nfour.example\n");
     assert!(shell.read("start-host-4").ends_with("\n\nstart_replica four.example host-4 ollin ollin:latest\n"));
+}
+
+#[tokio::test]
+async fn a_new_host_has_the_use_and_the_runtime_of_its_cluster() {
+    for (flags, remote_folder, start_line) in [
+        ("--use signing --keystore keystore.json --systemd".to_owned(), "/etc/ollin/cluster", "host-4 ollin\n"),
+        (format!("{SEQUENCER} --systemd"), "/etc/ollin/cluster", "host-4 aztec-sequencer\n"),
+        (SEQUENCER.to_owned(), "~/aztec-sequencer/cluster", "host-4 aztec-sequencer ollin:latest\n"),
+    ] {
+        let shell = shell_with_keystore();
+        shell.run(&format!("{CLUSTER} {HOSTS} {flags}")).await.assert_exit(0);
+        shell.run("cluster extend --host four.example").await.assert_exit(0).assert_contains(remote_folder);
+        assert!(shell.read("start-host-4").ends_with(start_line), "{flags}");
+        assert_eq!(shell.read("host-4/start"), shell.read("host-3/start"), "{flags}");
+        assert_eq!(shell.path("host-4/docker-compose.yml").exists(), !flags.contains("--systemd"), "{flags}");
+        if flags.contains("sequencer") {
+            shell.refused("cluster extend --node node-3", "init").await.assert_contains("--use signing");
+        }
+    }
 }
 
 #[tokio::test]
