@@ -8,16 +8,18 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use ollin_consensus::UnrecordedSignature;
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{self, timeout_at};
 
 const QUEUE_CAPACITY: usize = 4096;
 /// The maximum number of signatures sent to the leader concurrently.
 const MAX_BATCH_SIZE: usize = 256;
-/// The delay before a batch of signatures is written to the log.
+/// The time without a further signature after which a batch is written to the log.
 ///
-/// An official node claims its next duty right after it reports a signature, and the delay keeps that claim from queueing behind
-/// this write's disk sync. It is well below the 100 ms at which other nodes poll while they wait for the signature.
-const BATCH_DELAY: Duration = Duration::from_millis(25);
+/// An official node often claims its next duty right after it reports a signature. Waiting for a pause keeps those claims from
+/// queueing behind this write's disk sync.
+const QUIET_TIME: Duration = Duration::from_millis(10);
+/// The longest wait for such a pause. It is well below the 100 ms at which other nodes poll while they wait for a signature.
+const MAX_BATCH_DELAY: Duration = Duration::from_millis(50);
 
 /// The background task that writes reported signatures to the signing log in batches.
 pub(crate) struct SignatureRecorder {
@@ -34,19 +36,59 @@ impl SignatureRecorder {
 
     /// Runs until the channel's sender is dropped and the queued signatures have been recorded, or recording them has failed.
     pub(crate) async fn run(mut self) {
-        while let Some(first) = self.unrecorded.recv().await {
-            if self.unrecorded.len() < MAX_BATCH_SIZE {
-                sleep(BATCH_DELAY).await;
-            }
-            let batch = std::iter::once(first).chain(std::iter::from_fn(|| self.unrecorded.try_recv().ok()));
+        while let Some(batch) = next_batch(&mut self.unrecorded).await {
             let deadline = Instant::now() + self.timeout;
-            let recording: Vec<_> = batch.take(MAX_BATCH_SIZE).map(|one| one.record(deadline)).collect();
+            let recording = batch.into_iter().map(|one| one.record(deadline));
             if let Some(error) = join_all(recording).await.into_iter().find_map(Result::err) {
                 tracing::warn!(%error, "signatures of official nodes are not recorded");
                 if self.unrecorded.is_closed() {
                     return;
                 }
             }
+        }
+    }
+}
+
+/// Collects the queue's items until they pause. Returns `None` once the queue is closed and empty.
+async fn next_batch<T>(queue: &mut mpsc::Receiver<T>) -> Option<Vec<T>> {
+    let mut batch = vec![queue.recv().await?];
+    let latest = time::Instant::now() + MAX_BATCH_DELAY;
+    while batch.len() < MAX_BATCH_SIZE
+        && let Ok(Some(next)) = timeout_at(latest.min(time::Instant::now() + QUIET_TIME), queue.recv()).await
+    {
+        batch.push(next);
+    }
+    Some(batch)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_batch_ends_when_it_is_full_or_the_signatures_pause() {
+        let (sender, mut queue) = mpsc::channel(QUEUE_CAPACITY);
+        (0..MAX_BATCH_SIZE + 3).for_each(|item| sender.try_send(item).unwrap());
+        assert_eq!(next_batch(&mut queue).await.unwrap().len(), MAX_BATCH_SIZE);
+        assert_eq!(next_batch(&mut queue).await.unwrap().len(), 3);
+        drop(sender);
+        assert_eq!(next_batch(&mut queue).await, None);
+    }
+
+    #[tokio::test]
+    async fn signatures_that_never_pause_do_not_hold_up_a_batch_until_it_is_full() {
+        let (sender, mut queue) = mpsc::channel(QUEUE_CAPACITY);
+        let mut ticks = time::interval(QUIET_TIME / 2);
+        ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
+        let send_for_ever = async {
+            loop {
+                ticks.tick().await;
+                sender.send(()).await.unwrap();
+            }
+        };
+        tokio::select! {
+            batch = next_batch(&mut queue) => assert!(batch.unwrap().len() < MAX_BATCH_SIZE),
+            () = send_for_ever => {}
         }
     }
 }
