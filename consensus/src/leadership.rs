@@ -166,7 +166,7 @@ impl Leadership {
             .unwrap_or_else(|| transfer_timeout(0))
     }
 
-    /// Checks whether this leader's heartbeats have not reached a quorum for half of its lease.
+    /// Checks whether this leader's heartbeats have not reached a quorum for half of its lease, or have never reached one.
     pub fn misses_heartbeats(&self) -> bool {
         self.metrics().last_quorum_acked.is_none_or(|acknowledged| acknowledged.elapsed() > self.inner.lease / 2)
     }

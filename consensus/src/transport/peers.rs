@@ -213,14 +213,14 @@ impl TransportState {
         self.replace(Incarnation { raft_id, boot });
     }
 
-    /// Checks whether a process other than `sender` has been heard under its Raft id after `since`.
+    /// Checks whether a process other than `sender` has been heard under its Raft id after `since`, whether or not it takes part.
     pub(super) fn has_heard_another(&self, sender: Incarnation, since: Instant) -> bool {
         self.heard.lock().get(&sender.raft_id).is_some_and(|last| last.boot != sender.boot && last.at > since)
     }
 
-    /// Checks whether a third process has become current under the sender's Raft id since the boot nonce `before` was current.
+    /// Checks whether a process other than `sender` has begun to take part under its Raft id since the boot nonce `before` did.
     ///
-    /// A frame that was under way meanwhile may come from a process that has ended. It must not be recorded, because the third
+    /// A frame that was under way meanwhile may come from a process that has ended. It must not be recorded, because the newer
     /// process would then count as replaced, and halt.
     pub(super) fn is_overtaken(&self, sender: Incarnation, before: Option<u64>) -> bool {
         let current = self.recovery.current_boot(sender.raft_id);

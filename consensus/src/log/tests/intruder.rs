@@ -115,7 +115,7 @@ async fn a_late_request_of_an_ended_process_does_not_replace_the_process_that_an
     })
     .await;
     assert!(!shared.recovery.has_heard(RaftId::new(restarted), 77));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that idle connections without a certificate cannot lock members out by using up a replica's connection limit, although

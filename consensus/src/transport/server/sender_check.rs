@@ -55,6 +55,8 @@ impl FrameServer {
             let boot_before = shared.recovery.current_boot(frame.from);
             self.refuse_duplicate(frame.from, boot, member.address).await?;
             // This may be a late frame of a process that has ended. It must not replace its successor, which would then halt.
+            // The second check covers a successor that has only refused requests, which does not count as being heard. A
+            // successor that is silent for the whole dial-back cannot be told from a process that has ended.
             if shared.has_heard_another(frame.sender(), arrived) || shared.is_overtaken(frame.sender(), boot_before) {
                 return Err(FrameRefusal::NotServing {
                     reason: "another process of this replica was heard meanwhile".to_owned(),

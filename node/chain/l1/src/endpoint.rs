@@ -166,7 +166,7 @@ impl EndpointHealth {
         self.failures > 0
     }
 
-    /// Checks whether the endpoint is up, or counts as down only because it has requested a pause.
+    /// Checks whether the endpoint is up, or its latest failure was a request for a pause.
     pub(crate) fn is_working(&self) -> bool {
         !self.is_down() || self.has_requested_pause
     }
