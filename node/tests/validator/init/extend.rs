@@ -38,7 +38,7 @@ async fn a_new_host_gets_the_files_of_the_replaced_one_without_its_identity_or_d
 }
 
 #[tokio::test]
-async fn a_new_host_has_the_use_and_the_runtime_of_its_cluster() {
+async fn a_new_host_of_a_native_or_systemd_cluster_is_started_like_the_others() {
     for (flags, remote_folder, start_line) in [
         ("--use signing --keystore keystore.json --systemd".to_owned(), "/etc/ollin/cluster", "host-4 ollin\n"),
         (format!("{SEQUENCER} --systemd"), "/etc/ollin/cluster", "host-4 aztec-sequencer\n"),

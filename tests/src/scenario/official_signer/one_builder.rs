@@ -33,7 +33,7 @@ pub(super) async fn run_scenario(
         pair.judge(&format!("node-1 stalls at block 0, and {second_id} wants it"), outcome);
     }
     let mut pair = CompetingNodes::new(site, cluster, &attesters[2], "node-2").await?;
-    pair.update_is_lost(cluster).await?;
+    pair.update_is_lost(cluster, outcome).await?;
     pair.judge("a replica dies after it has answered the update of block 0", outcome);
 
     let mut pair = CompetingNodes::new(site, cluster, &attesters[3], "node-2").await?;
@@ -74,12 +74,13 @@ impl CompetingNodes {
     /// Kills the replica that the first node uses, right after that node has reported its signature of block 0 with an `UPDATE`.
     /// A replica records an `UPDATE` a few milliseconds after acknowledging it, so the report is lost and the node seems to have
     /// gone silent while holding the block.
-    async fn update_is_lost(&mut self, cluster: &mut TestCluster) -> Result<()> {
+    async fn update_is_lost(&mut self, cluster: &mut TestCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
         let [_, asked, _] = TestCluster::ids_starting_with(cluster.leader().await?);
         ensure!(self.build(0, &[TestDutyKind::Block(0)]).await? == SigningOutcome::Signed, "the first node has no block 0");
         cluster.replica_mut(asked).kill()?;
         self.build(0, &[TestDutyKind::Block(1)]).await?;
-        self.build(1, &[TestDutyKind::Block(0), TestDutyKind::Checkpoint]).await?;
+        let waiting = self.build(1, &[TestDutyKind::Block(0), TestDutyKind::Checkpoint]).await?;
+        outcome.optional_check("the replica has died before it recorded the update", waiting == SigningOutcome::GaveUp);
         self.build(0, &[TestDutyKind::Checkpoint]).await.map(drop)
     }
 

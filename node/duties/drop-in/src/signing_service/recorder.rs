@@ -15,10 +15,10 @@ const QUEUE_CAPACITY: usize = 4096;
 const MAX_BATCH_SIZE: usize = 256;
 /// The time without a further signature after which a batch is written to the log.
 ///
-/// An official node often claims its next duty right after it reports a signature. Waiting for a pause keeps those claims from
-/// queueing behind this write's disk sync.
+/// An official node often claims its next duty right after it reports a signature. If a duty takes less than this time, waiting
+/// keeps those claims from queueing behind this write's disk sync.
 const QUIET_TIME: Duration = Duration::from_millis(10);
-/// The longest wait for such a pause. It is well below the 100 ms at which other nodes poll while they wait for a signature.
+/// The longest delay of a batch. It is well below the 100 ms at which other nodes poll while they wait for a signature.
 const MAX_BATCH_DELAY: Duration = Duration::from_millis(50);
 
 /// The background task that writes reported signatures to the signing log in batches.
@@ -49,12 +49,13 @@ impl SignatureRecorder {
     }
 }
 
-/// Collects the queue's items until they pause. Returns `None` once the queue is closed and empty.
+/// Collects items until none has arrived for `QUIET_TIME`, the batch is full, or `MAX_BATCH_DELAY` has passed. Returns `None` once
+/// the queue is closed and empty.
 async fn next_batch<T>(queue: &mut mpsc::Receiver<T>) -> Option<Vec<T>> {
     let mut batch = vec![queue.recv().await?];
-    let latest = time::Instant::now() + MAX_BATCH_DELAY;
+    let deadline = time::Instant::now() + MAX_BATCH_DELAY;
     while batch.len() < MAX_BATCH_SIZE
-        && let Ok(Some(next)) = timeout_at(latest.min(time::Instant::now() + QUIET_TIME), queue.recv()).await
+        && let Ok(Some(next)) = timeout_at(deadline.min(time::Instant::now() + QUIET_TIME), queue.recv()).await
     {
         batch.push(next);
     }
@@ -70,7 +71,9 @@ mod tests {
         let (sender, mut queue) = mpsc::channel(QUEUE_CAPACITY);
         (0..MAX_BATCH_SIZE + 3).for_each(|item| sender.try_send(item).unwrap());
         assert_eq!(next_batch(&mut queue).await.unwrap().len(), MAX_BATCH_SIZE);
+        let started = Instant::now();
         assert_eq!(next_batch(&mut queue).await.unwrap().len(), 3);
+        assert!(started.elapsed() >= QUIET_TIME);
         drop(sender);
         assert_eq!(next_batch(&mut queue).await, None);
     }
