@@ -318,7 +318,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         DropInSeeds(785..790, "R28:"),
     ] },
     Exhibit { fault: Switch(Fault::OutvotedTimeKept), rule: "R36", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
-        Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1", "no claim was lost"),
+        Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1", "the key is not added"),
         LastingSeeds(0..20, "V4:"),
     ] },
     Exhibit { fault: Switch(Fault::LimitMadeYounger), rule: "R36", place: "consensus/src/recovery/recent_limits.rs", catchers: &[

@@ -51,7 +51,7 @@ fn signs_during(story: &SimulationTrace, seconds: Range<u64>) -> bool {
 }
 
 fn assert_key_added_without_closing(story: &SimulationTrace) {
-    assert!(story.events.iter().any(|told| matches!(told.event, SimulationEvent::CommandDone(_))));
+    assert!(story.events.iter().any(|told| matches!(told.event, SimulationEvent::CommandDone(_))), "the key is not added");
     let being_built = story.rollups.slot_being_built(FIRST, START + Duration::from_secs(8));
     assert!(story.final_limits(FIRST).closed < Some(being_built), "slots are closed although no claim was lost");
     assert!(signs_during(story, 20..26));
