@@ -68,6 +68,14 @@ impl ClaimHorizon {
         *self.set.write() = Some(Horizon { next_block, verified_at: None });
     }
 
+    /// Marks a verified horizon as verified again at `now`, without changing its slot.
+    #[cfg(test)]
+    pub(super) fn refresh(&self, now: Instant) {
+        if let Some(Horizon { verified_at: Some(verified_at), .. }) = self.set.write().as_mut() {
+            *verified_at = now;
+        }
+    }
+
     pub(super) fn forget(&self) {
         *self.set.write() = None;
     }

@@ -28,11 +28,11 @@ use ollin_protocol::units::Slot;
 use super::*;
 use crate::membership::MemberChanged;
 use crate::store::directory::DirectoryError;
-use cluster::{Cluster, FLOOR, SECOND, attestation, bundle, duty_of, request};
+use cluster::{Cluster, FLOOR, QUICK_TIMERS, SECOND, attestation, bundle, duty_of, request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_bound_duty_is_granted_again_for_the_same_root_and_refused_for_another() {
-    let cluster = Cluster::steady().await;
+    let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let (ours, other) = (attestation(10, 1), attestation(10, 2));
     for _ in 0..2 {
@@ -60,12 +60,12 @@ async fn a_bound_duty_is_granted_again_for_the_same_root_and_refused_for_another
             assert!(matches!(refused, Err(ClaimError::NotLeader { .. })), "{refused:?}");
         }
     }
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn many_duties_and_payloads_are_claimed_in_one_entry() {
-    let cluster = Cluster::steady().await;
+    let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let before = leader.view().last_log;
     let batch = ClaimRequest { duties: cluster::duties_of_all(&attestation(10, 1)), payload: attestation(10, 1) };
@@ -74,12 +74,12 @@ async fn many_duties_and_payloads_are_claimed_in_one_entry() {
     assert!(answers.iter().all(Result::is_ok));
     let after = leader.view().last_log;
     assert_eq!(after.map(LogIndex::get), before.map(|index| index.get() + 1));
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_new_cluster_refuses_new_claims_up_to_the_last_slot_of_an_imported_history() {
-    let old = Cluster::steady().await;
+    let old = Cluster::created().await;
     let leader = old.leader().await;
     let signed = attestation(10, 1);
     cluster::claim_one(&leader, &signed).await.unwrap();
@@ -97,7 +97,7 @@ async fn a_new_cluster_refuses_new_claims_up_to_the_last_slot_of_an_imported_his
     let file = Interchange::parse(leader.export(None).unwrap().to_json().as_bytes()).unwrap();
     assert_eq!(file.stop_line(), Slot::new(20));
 
-    let new = Cluster::started_with(cluster::STEADY_TIMERS).await;
+    let new = Cluster::started().await;
     let first = new.log(1);
     first.import_duties(cluster::binding(), &file, &BTreeSet::new()).await.unwrap();
     first.set_slot_horizon(Slot::new(1000));
@@ -130,15 +130,15 @@ async fn a_new_cluster_refuses_new_claims_up_to_the_last_slot_of_an_imported_his
     for log in new.logs() {
         cluster::until(|| log.audit_head() == leader.audit_head()).await;
     }
-    old.kill_all().await;
-    new.kill_all().await;
+    old.shutdown().await;
+    new.shutdown().await;
 }
 
 /// Checks that a cluster creation that was interrupted by a reboot of the machines continues only after the roll call. Without
 /// the roll call, the creating replica would vote for itself in a term in which it may already have voted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn cluster_creation_resumed_after_a_reboot_waits_for_the_other_replicas() {
-    let mut cluster = Cluster::started().await;
+    let mut cluster = Cluster::started_with(QUICK_TIMERS).await;
     let first = cluster.log(1);
     first.bind(cluster::binding(), Instant::now() + SECOND * 20).await.unwrap();
     for log in cluster.logs() {
@@ -175,7 +175,7 @@ async fn cluster_creation_completes_despite_repeated_elections() {
     let file = Interchange::parse(old.leader().await.export(None).unwrap().to_json().as_bytes()).unwrap();
     old.shutdown().await;
 
-    let new = Cluster::started().await;
+    let new = Cluster::started_with(QUICK_TIMERS).await;
     let (first, rival) = (new.log(1), new.log(3));
     let creation = async {
         first.import_duties(cluster::binding(), &file, &BTreeSet::new()).await.unwrap();
@@ -238,7 +238,7 @@ async fn an_import_of_the_maximum_number_of_duties_reaches_every_replica() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn attestations_of_five_hundred_attesters_are_claimed_in_one_log_entry() {
-    let cluster = Cluster::started_with(cluster::STEADY_TIMERS).await;
+    let cluster = Cluster::started().await;
     let attesters: std::collections::BTreeSet<_> =
         (1_u64..=500).map(|number| alloy_primitives::Address::left_padding_from(&number.to_be_bytes())).collect();
     let binding = ollin_guard::Binding::native(31337, cluster::binding().rollup, attesters.clone());
@@ -254,7 +254,7 @@ async fn attestations_of_five_hundred_attesters_are_claimed_in_one_log_entry() {
     assert_eq!(leader.view().last_log.map(LogIndex::get), Some(before + 1));
     let bytes = leader.inner.state.read().encode().len();
     assert!(bytes < 80_000, "{bytes} bytes of state: the payload is stored once");
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -379,7 +379,7 @@ async fn without_a_quorum_a_claim_ends_at_its_deadline_and_nothing_is_granted() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn invalid_or_too_early_claims_are_refused_without_a_log_entry() {
-    let cluster = Cluster::steady().await;
+    let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let before = leader.view().last_log;
     let claim = |duties, payload| leader.claim(vec![ClaimRequest { duties, payload }], Instant::now() + SECOND);
@@ -410,7 +410,7 @@ async fn invalid_or_too_early_claims_are_refused_without_a_log_entry() {
     );
     assert_eq!(leader.view().last_log, before);
     cluster::claim_one_unlimited(&leader, &attestation(20, 1)).await.unwrap();
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -14,7 +14,7 @@ use crate::{NonDutyMessage, Unaccounted};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_follower_may_gossip_a_signature_only_if_it_matches_the_locally_bound_duty() {
-    let cluster = Cluster::steady().await;
+    let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();
     let (payload, rival) = (attestation(10, 1), attestation(10, 2));
@@ -43,5 +43,5 @@ async fn a_follower_may_gossip_a_signature_only_if_it_matches_the_locally_bound_
     until(|| !follower.view().frozen.is_empty()).await;
     assert!(matches!(refusal(signed(&root, 1)), Unaccounted::Withdrawn(_)), "ours would be the second signature on the network");
     assert!(follower.grant_challenge(duty.attester, Fr::ZERO).is_none());
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }

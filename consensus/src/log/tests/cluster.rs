@@ -29,8 +29,12 @@ use crate::recovery::RecoveryStatus;
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const FLOOR: u64 = 5;
-/// The heartbeat interval and the election timeouts of a test that keeps using one leader. A busy machine does not depose it.
-pub(super) const STEADY_TIMERS: [Duration; 3] = [Duration::from_millis(100), Duration::from_secs(3), Duration::from_secs(4)];
+/// The usual heartbeat interval and election timeouts of the tests. Most tests keep using one leader, and with these timers a busy
+/// machine does not depose it.
+const STEADY_TIMERS: [Duration; 3] = [Duration::from_millis(100), Duration::from_secs(2), Duration::from_secs(3)];
+/// The timers of a test that needs many elections, or shows that none is won within a second. Its leader may change at any time.
+pub(super) const QUICK_TIMERS: [Duration; 3] =
+    [Duration::from_millis(50), Duration::from_millis(300), Duration::from_millis(600)];
 const ATTESTERS: [Address; 2] = [ATTESTER, Address::repeat_byte(0xa2)];
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -50,9 +54,7 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Starts three replicas, but leaves out the step of `ollin cluster create`, so they are still sealed.
     pub(super) async fn started() -> Self {
-        // The timers are several times the defaults, because test machines are slow and shared.
-        let milliseconds = Duration::from_millis;
-        Self::started_with([milliseconds(50), milliseconds(300), milliseconds(600)]).await
+        Self::started_with(STEADY_TIMERS).await
     }
 
     pub(super) async fn started_with(timers: [Duration; 3]) -> Self {
@@ -76,14 +78,9 @@ impl Cluster {
         Self::started().await.create().await
     }
 
-    /// Starts and creates a cluster with [`STEADY_TIMERS`]. End it with [`Self::kill_all`], because its lease is long.
-    pub(super) async fn steady() -> Self {
-        Self::started_with(STEADY_TIMERS).await.create().await
-    }
-
     /// Starts three replicas with the given Raft timers and creates the cluster.
-    pub(super) async fn with_timers(heartbeat: Duration, min: Duration, max: Duration) -> Self {
-        Self::started_with([heartbeat, min, max]).await.create().await
+    pub(super) async fn created_with(timers: [Duration; 3]) -> Self {
+        Self::started_with(timers).await.create().await
     }
 
     async fn create(self) -> Self {
@@ -131,13 +128,24 @@ impl Cluster {
 
     pub(super) async fn start(&mut self, replica: ReplicaId) -> Result<SigningLog, OpenError> {
         let log = SigningLog::open(self.config(replica.get())).await?;
-        self.running.insert(replica.get(), log.clone());
-        Ok(log)
+        Ok(self.add_running(log))
     }
 
     pub(super) async fn start_with(&mut self, replica: ReplicaId, parts: SigningLogParts) -> SigningLog {
         let log = SigningLog::open_with(self.config(replica.get()), parts).await.unwrap();
-        self.running.insert(replica.get(), log.clone());
+        self.add_running(log)
+    }
+
+    /// Keeps the replica's horizon fresh, as a node's clock does. An election can otherwise outlast a horizon that a test has set
+    /// once, and the new leader could then never close slots.
+    fn add_running(&mut self, log: SigningLog) -> SigningLog {
+        let (horizon, stop) = (Arc::clone(&log.inner.horizon), log.inner.stop.clone());
+        tokio::spawn(async move {
+            while tokio::time::timeout(SECOND / 2, stop.cancelled()).await.is_err() {
+                horizon.refresh(Instant::now());
+            }
+        });
+        self.running.insert(log.replica().get(), log.clone());
         log
     }
 
@@ -207,28 +215,17 @@ impl Cluster {
     /// Waits until some replica is the active leader, and returns it.
     pub(super) async fn leader(&self) -> SigningLog {
         let acts = |log: &SigningLog| {
-            // Set the horizon as a real node does on every tick. A leader needs it before it can close slots.
+            // A leader needs a horizon before it can close slots.
             log.set_slot_horizon(Slot::new(1000));
             log.role().borrow().active_term().is_some()
         };
-        until(|| self.running.values().any(acts)).await;
-        let leader = self.running.values().find(|log| acts(log)).unwrap().clone();
-        leader.set_slot_horizon(Slot::new(1000));
-        leader
+        eventually("a leader", async || self.running.values().find(|log| acts(log)).cloned()).await
     }
 
     /// Ends the cluster without a hand-over, for which the last leader would wait twice its lease.
-    pub(super) async fn kill_all(mut self) {
+    pub(super) async fn shutdown(mut self) {
         while let Some(&id) = self.running.keys().next() {
             self.kill(ReplicaId::new(id)).await;
-        }
-    }
-
-    pub(super) async fn shutdown(mut self) {
-        for replica in self.ids() {
-            if let Some(log) = self.running.remove(&replica.get()) {
-                log.shutdown().await;
-            }
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder};
 /// Creates a cluster for official nodes of versions 5 and 6. Each set-up command that an operator would run is sent to a
 /// different replica.
 pub(super) async fn created() -> Cluster {
-    let cluster = Cluster::started_with([SECOND / 10, SECOND, SECOND * 2]).await;
+    let cluster = Cluster::started().await;
     let early = cluster.log(1).create_cluster(binding(), Slot::new(FLOOR)).await;
     assert!(matches!(early, Err(CreateError::DropIn(DropInRefusal::Rules { .. }))), "{early:?}");
     eventually("an upgrade", async || cluster.log(1).upgrade().await.ok()).await;

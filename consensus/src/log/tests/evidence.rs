@@ -38,7 +38,7 @@ async fn claim_for(log: &SigningLog, attester: Address, slot: u64) -> Result<cra
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_foreign_signature_freezes_its_attester_on_all_replicas_until_it_is_unfrozen() {
-    let cluster = Cluster::steady().await;
+    let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let (seen, Duty { attester, .. }) = signed(&attestation(20, 2));
     leader.add_attester(attester, Slot::new(FLOOR), Instant::now() + SECOND * 5).await.unwrap();
@@ -69,12 +69,12 @@ async fn a_foreign_signature_freezes_its_attester_on_all_replicas_until_it_is_un
     let again = follower.report_signature(seen).await;
     assert!(matches!(again, Err(CommandError::Refused(CommandRejection::NoEvidence { .. }))), "{again:?}");
     drop((leader, follower));
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_leader_rejects_a_foreign_signature_report_for_a_root_the_cluster_bound() {
-    let cluster = Cluster::steady().await;
+    let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let (seen, duty) = signed(&attestation(20, 1));
     leader.add_attester(duty.attester, Slot::new(FLOOR), Instant::now() + SECOND * 5).await.unwrap();
@@ -94,12 +94,12 @@ async fn the_leader_rejects_a_foreign_signature_report_for_a_root_the_cluster_bo
     assert_eq!(leader.view().last_log, before, "nothing came into the log");
     assert_eq!(leader.view().frozen, []);
     drop((leader, follower));
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_leader_reports_that_it_cannot_grant_when_all_attesters_are_frozen_or_released() {
-    let cluster = Cluster::steady().await;
+    let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let (seen, Duty { attester, .. }) = signed(&attestation(20, 2));
     let deadline = Instant::now() + SECOND * 10;
@@ -111,7 +111,7 @@ async fn the_leader_reports_that_it_cannot_grant_when_all_attesters_are_frozen_o
     leader.report_signature(seen).await.unwrap_or_else(|error| panic!("{error}"));
     assert!(!leader.leadership().condition().can_grant);
     drop(leader);
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

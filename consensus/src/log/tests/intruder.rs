@@ -101,7 +101,7 @@ async fn a_replica_refuses_a_wrong_certificate_a_wrong_cluster_id_and_a_duplicat
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_late_request_of_an_ended_process_does_not_replace_the_process_that_answers_at_its_address() {
-    let cluster = Cluster::steady().await;
+    let cluster = Cluster::created().await;
     let leader = cluster.leader().await.replica().get();
     let (receiver, restarted) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     let shared = cluster.log(receiver).inner.shared.clone();
@@ -115,7 +115,7 @@ async fn a_late_request_of_an_ended_process_does_not_replace_the_process_that_an
     })
     .await;
     assert!(!shared.recovery.has_heard(RaftId::new(restarted), 77));
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 /// Checks that idle connections without a certificate cannot lock members out by using up a replica's connection limit, although

@@ -120,7 +120,7 @@ async fn claims_in_flight_during_a_leadership_transfer_return_promptly_and_can_b
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_killed_leader_is_replaced_without_waiting_for_the_election_timeout() {
     let lease = SECOND * 20;
-    let mut cluster = Cluster::with_timers(Duration::from_millis(100), SECOND * 10, lease).await;
+    let mut cluster = Cluster::created_with([Duration::from_millis(100), SECOND * 10, lease]).await;
     let leader = cluster.leader().await.replica();
     let died = Instant::now();
     cluster.kill(leader).await;
@@ -129,12 +129,12 @@ async fn a_killed_leader_is_replaced_without_waiting_for_the_election_timeout() 
     println!("{} ms from the leader's death to its successor's first act", took.as_millis());
     assert!(took < SECOND * 10, "nobody waited for a timer: {took:?}");
     cluster::claim_one(&successor, &attestation(10, 1)).await.unwrap();
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_follower_that_cannot_lead_yet_votes_for_a_killed_leaders_successor_without_waiting() {
-    let mut cluster = Cluster::with_timers(Duration::from_millis(100), SECOND * 20, SECOND * 21).await;
+    let mut cluster = Cluster::created_with([Duration::from_millis(100), SECOND * 20, SECOND * 21]).await;
     let leader = cluster.leader().await.replica();
     let starting = cluster.ids().into_iter().find(|id| *id != leader).unwrap();
     cluster.log(starting.get()).inner.shared.recovery.defer_campaigns();
@@ -142,12 +142,12 @@ async fn a_follower_that_cannot_lead_yet_votes_for_a_killed_leaders_successor_wi
     cluster.kill(leader).await;
     assert_ne!(cluster.leader().await.replica(), starting);
     assert!(died.elapsed() < SECOND * 15, "the successor waited for the lease: {:?}", died.elapsed());
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_killed_leaders_first_append_that_arrives_late_does_not_delay_its_replacement() {
-    let mut cluster = Cluster::with_timers(Duration::from_millis(100), SECOND * 20, SECOND * 21).await;
+    let mut cluster = Cluster::created_with([Duration::from_millis(100), SECOND * 20, SECOND * 21]).await;
     let leader = cluster.leader().await.replica();
     let raft = cluster.log(leader.get()).inner.raft.clone();
     let RaftMetrics { id, current_term, .. } = raft.metrics().borrow_watched().clone();
@@ -175,12 +175,12 @@ async fn a_killed_leaders_first_append_that_arrives_late_does_not_delay_its_repl
     cluster.leader().await;
     assert!(died.elapsed() < SECOND * 15, "the followers waited for the lease: {:?}", died.elapsed());
     drop(followers);
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn followers_whose_disks_stall_when_the_leader_is_killed_campaign_as_soon_as_they_recover() {
-    let mut cluster = Cluster::with_timers(Duration::from_millis(100), SECOND * 20, SECOND * 21).await;
+    let mut cluster = Cluster::created_with([Duration::from_millis(100), SECOND * 20, SECOND * 21]).await;
     let leader = cluster.leader().await.replica();
     let followers: Vec<_> = cluster.logs().into_iter().filter(|log| log.replica() != leader).collect();
     let clocks: Vec<_> = followers.iter().map(|log| log.leadership().inner.sync_clock.clone()).collect();
@@ -194,7 +194,7 @@ async fn followers_whose_disks_stall_when_the_leader_is_killed_campaign_as_soon_
     cluster.leader().await;
     assert!(died.elapsed() < SECOND * 15, "the followers waited for the election timeout: {:?}", died.elapsed());
     drop(followers);
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

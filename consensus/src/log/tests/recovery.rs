@@ -331,7 +331,7 @@ async fn a_restored_store_that_lacks_the_last_boot_nonce_is_refused() {
 /// another root.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_duty_lost_in_a_disk_rollback_is_not_granted_again() {
-    let mut cluster = Cluster::created().await;
+    let mut cluster = Cluster::created_with(QUICK_TIMERS).await;
     let (first, lagging, third) = (ReplicaId::new(1), ReplicaId::new(2), ReplicaId::new(3));
     cluster.leader().await;
     cluster.kill(lagging).await;

@@ -50,7 +50,7 @@ fn has_unsynced_entries(log: &SigningLog) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn followers_renew_the_leaders_lease_during_a_sync_but_acknowledge_an_entry_only_after_it() {
-    let mut cluster = Cluster::with_timers(SECOND / 10, SECOND * 20, SECOND * 21).await;
+    let mut cluster = Cluster::created_with([SECOND / 10, SECOND * 20, SECOND * 21]).await;
     let leader = cluster.leader().await;
     let (pause, mut followers) = (Arc::new(RwLock::new(())), Vec::new());
     for (slot, id) in (10..).zip(cluster.ids()).filter(|(_, id)| *id != leader.replica()) {
@@ -82,5 +82,5 @@ async fn followers_renew_the_leaders_lease_during_a_sync_but_acknowledge_an_entr
     drop(paused);
     claim.await.unwrap();
     drop((leader, followers));
-    cluster.kill_all().await;
+    cluster.shutdown().await;
 }
