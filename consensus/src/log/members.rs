@@ -181,7 +181,9 @@ impl SigningLog {
         deadline: Instant,
     ) -> Result<u64, MemberError> {
         let request = ChangeMembershipRequest::new(change, true).with_preconditions(unchanged_since(set_by));
-        Ok(await_change(self.inner.raft.change_membership_with_payload(request), deadline).await?.uniform.log_id.index)
+        let entry = await_change(self.inner.raft.change_membership_with_payload(request), deadline).await?.uniform.log_id;
+        self.wait_until_in_metrics(entry).await;
+        Ok(entry.index)
     }
 
     /// Commits `membership` as one log entry, and returns that entry's id. Raft refuses the change if the entry `set_by`, from
@@ -194,7 +196,17 @@ impl SigningLog {
     ) -> Result<LogId, MemberError> {
         let membership = membership.into_raft().expect("a plan keeps at least one voter, and its voters are members");
         let appended = self.inner.raft.append_membership(membership, EntryPayload::Blank, unchanged_since(set_by));
-        Ok(await_change(appended, deadline).await?.log_id)
+        let entry = await_change(appended, deadline).await?.log_id;
+        self.wait_until_in_metrics(entry).await;
+        Ok(entry)
+    }
+
+    /// Waits briefly until Raft's metrics show that `entry` is committed. Raft can answer a write before it updates them, and both
+    /// the response's list of voters and the plan for the next request are made from them.
+    async fn wait_until_in_metrics(&self, entry: LogId) {
+        let wait = self.inner.raft.wait(Some(APPLY_TIMEOUT));
+        // The change is committed even if this wait fails, which takes a stalled or stopped Raft.
+        drop(wait.metrics(|metrics| metrics.cluster_committed >= Some(entry), "the change of the members").await);
     }
 
     /// Finishes a joint membership change that the previous leader left, if this replica is the active leader. The voters that

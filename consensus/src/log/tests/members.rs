@@ -133,6 +133,21 @@ async fn members_are_added_promoted_demoted_removed_and_replaced_under_load() {
     cluster.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_change_of_the_members_is_no_longer_under_way_once_it_has_returned() {
+    let mut cluster = Cluster::created().await;
+    let leader = cluster.leader().await;
+    for id in 4..24 {
+        for order in [cluster.add_request(id, MemberKind::Full), MemberRequest::Remove { replica: name(id) }] {
+            let changed = leader.change_members(order).await.unwrap();
+            let (context, set_by) = leader.membership_context();
+            assert_eq!((context.committed, set_by.map(|entry| entry.index)), (true, Some(changed.index)));
+        }
+    }
+    drop(leader);
+    cluster.shutdown().await;
+}
+
 /// Checks that the leader refuses to remove a voter right after another voter has died, although the dead voter's last message is
 /// still recent. Without the dead voter, the change could be neither committed nor undone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
