@@ -171,6 +171,16 @@ impl EndpointHealth {
         !self.is_down() || self.has_requested_pause
     }
 
+    /// Checks whether the endpoint is up, or its latest failure was a request for a pause that is short enough to wait for.
+    pub(crate) fn is_up_or_briefly_paused(&self) -> bool {
+        !self.is_down() || (self.has_requested_pause && self.is_pause_sufficient)
+    }
+
+    /// Checks whether the endpoint has failed only once since it last answered, and has requested no pause.
+    pub(crate) fn has_failed_only_once(&self) -> bool {
+        self.failures == 1 && !self.has_requested_pause
+    }
+
     /// Checks whether the endpoint may be probed, because it is up or its backoff has ended.
     pub(crate) fn is_due(&self, now: Instant) -> bool {
         self.probe_at.is_none_or(|at| at <= now)

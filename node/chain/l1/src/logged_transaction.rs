@@ -95,8 +95,8 @@ impl L1 {
             one.provider().client().request("eth_getTransactionByBlockHashAndIndex", (block.hash, index)).await.ok()?
         };
         for endpoint in self.inner.reader.pool.order() {
-            let is_up = !endpoint.health.lock().is_down();
-            if is_up && let Some(found) = in_block(self.with_only_endpoint(endpoint)).await {
+            let is_usable = endpoint.health.lock().is_up_or_briefly_paused();
+            if is_usable && let Some(found) = in_block(self.with_only_endpoint(endpoint)).await {
                 return Some(found);
             }
         }

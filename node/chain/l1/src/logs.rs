@@ -138,8 +138,8 @@ impl L1 {
         let (mut partial, mut refusal, mut failures) = (Vec::new(), None, Vec::new());
         for endpoint in endpoints {
             // Do not wait for an endpoint that is down if another endpoint has already responded.
-            if (refusal.is_some() || !partial.is_empty()) && endpoint.health.lock().is_down() {
-                break;
+            if (refusal.is_some() || !partial.is_empty()) && !endpoint.health.lock().is_up_or_briefly_paused() {
+                continue;
             }
             match self.logs_at(endpoint, &filter, from.get(), to.get(), scrutiny).await {
                 Ok(shown) if shown.is_partial || !accepts(&shown.events) => {

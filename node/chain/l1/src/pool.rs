@@ -190,8 +190,8 @@ impl EndpointPool {
         let (mut failures, mut error) = (Vec::new(), None);
         for endpoint in self.order() {
             // Do not wait for an endpoint that is down if another endpoint has already returned a JSON-RPC error.
-            if error.is_some() && endpoint.health.lock().is_down() {
-                break;
+            if error.is_some() && !endpoint.health.lock().is_up_or_briefly_paused() {
+                continue;
             }
             match self.request_from(endpoint, packet).await {
                 Ok(answer) if is_final(&answer) => return Ok(answer),

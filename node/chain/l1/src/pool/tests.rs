@@ -336,12 +336,23 @@ async fn the_only_endpoint_gets_a_request_again_after_a_random_failure_and_does_
     }
 }
 
+fn record_ended_rate_limit(endpoint: &PoolEndpoint) {
+    let mut health = endpoint.health.lock();
+    health.record_failure("too many requests".to_owned(), Instant::now());
+    health.record_pause(Duration::ZERO, Instant::now());
+}
+
+/// Records that the endpoint asked for a pause of a minute some seconds ago, so that only its backoff still runs.
+fn record_long_pause(endpoint: &PoolEndpoint) {
+    let (mut health, asked_at) = (endpoint.health.lock(), Instant::now() - Duration::from_secs(2));
+    health.record_failure("service unavailable".to_owned(), asked_at);
+    health.record_pause(Duration::from_secs(60), asked_at);
+}
+
 /// Returns a pool whose only endpoint has limited the rate of requests, and whose pause has ended.
 fn pool_after_rate_limit(server: &Server) -> RootProvider {
     let (pool, provider) = pool(vec![server.url.clone()]);
-    let mut health = pool.endpoints()[0].health.lock();
-    health.record_failure("too many requests".to_owned(), Instant::now());
-    health.record_pause(Duration::ZERO, Instant::now());
+    record_ended_rate_limit(&pool.endpoints()[0]);
     provider
 }
 
@@ -355,6 +366,19 @@ async fn an_endpoint_that_has_only_limited_the_rate_still_gets_retries_and_may_r
     let server = Server::start(ServerBehavior::Status(413)).await;
     let range = alloy::rpc::types::Filter::new().from_block(1).to_block(20);
     assert!(pool_after_rate_limit(&server).get_logs(&range).await.unwrap_err().is_error_resp());
+}
+
+#[tokio::test]
+async fn an_endpoint_that_has_only_limited_the_rate_is_asked_if_another_returns_an_error() {
+    let answers = ServerBehavior::Answers { head: 1 };
+    let (lacking, down, limited) =
+        (Server::start(ServerBehavior::LacksState).await, Server::start(answers).await, Server::start(answers).await);
+    let (pool, provider) = pool(vec![lacking.url.clone(), down.url.clone(), down.url.clone(), limited.url.clone()]);
+    pool.endpoints()[1].health.lock().record_failure("connection refused".to_owned(), Instant::now());
+    record_long_pause(&pool.endpoints()[2]);
+    record_ended_rate_limit(&pool.endpoints()[3]);
+    assert_eq!(provider.get_chain_id().await.unwrap(), 1);
+    assert_eq!((down.asked(), limited.asked()), (0, 1));
 }
 
 #[tokio::test]
