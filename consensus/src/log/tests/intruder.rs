@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ollin_link::{Lane, TlsIdentity, TlsWire, server_name};
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
@@ -20,7 +20,7 @@ use crate::primitives::halt::HaltSwitch;
 use crate::primitives::incarnation::RaftId;
 use crate::primitives::incarnation::tests::incarnation;
 use crate::raft::VoteRecord;
-use crate::recovery::{DurableState, Recovery};
+use crate::recovery::{DurableState, Recovery, SenderReport};
 use crate::state::entry::{EntryBody, LogEntry};
 use crate::store::RetiredMark;
 use crate::transport::{AppendRequestBody, FrameRefusal, FrameRequest, LocalProcess, TransportCallError};
@@ -115,6 +115,35 @@ async fn a_late_request_of_an_ended_process_does_not_replace_the_process_that_an
     })
     .await;
     assert!(!shared.recovery.has_heard(RaftId::new(restarted), 77));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_late_request_of_an_ended_process_does_not_replace_a_successor_that_has_only_refused_requests() {
+    let mut cluster = Cluster::created().await;
+    let (shared, raft_id) = (cluster.log(1).inner.shared.clone(), RaftId::new(2));
+    let (ended, _) = intruder(shared.me.cluster, 2, cluster.config(2).cluster_directory, shared.members());
+    cluster.kill(ReplicaId::new(2)).await;
+    // Nothing answers at the member's address, so the receiver's dial-back lasts until its timeout.
+    let _silent = TcpListener::bind(cluster.config(2).listen).await.unwrap();
+    shared.confirm_process(incarnation(2, 76));
+    // The test cannot see when the dial-back begins, so it reports one successor after another, as their refusals would.
+    let mut boot = 100;
+    let successors = cluster::until(|| {
+        boot += 1;
+        let (begun, durable_state) = (Slot::default(), &far_ahead());
+        shared
+            .recovery
+            .record_sender(&SenderReport { raft_id, boot, takes_part: true, demands: &[], begun, durable_state })
+            .unwrap();
+        false
+    });
+    let error = tokio::select! {
+        error = refused(&ended, 1, FrameRequest::Hello) => error,
+        () = successors => unreachable!("the condition is never true"),
+    };
+    assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::NotServing { .. }, .. }), "{error}");
+    assert!(!shared.recovery.has_heard(raft_id, 77));
     cluster.shutdown().await;
 }
 
