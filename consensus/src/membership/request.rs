@@ -191,7 +191,10 @@ pub enum MemberRefusal {
         limit: u64,
     },
     /// Fewer than a majority of the voters, before or after the change, are running and up to date.
-    #[error("of the voters {} only {} are up to date, and {needed} are needed: start or heal those that are missing first", list(.voters), list(.present))]
+    #[error(
+        "a majority of the voters {} must be up to date, but {}: start or heal the others first",
+        list(.voters), only_these_are(.present)
+    )]
     QuorumLost {
         /// The voters, either before or after the change, of which too few are running and up to date.
         voters: Vec<ReplicaId>,
@@ -277,6 +280,14 @@ fn list(names: &[ReplicaId]) -> String {
         return "none".to_owned();
     }
     names.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+fn only_these_are(names: &[ReplicaId]) -> String {
+    match names {
+        [] => "none is".to_owned(),
+        [name] => format!("only replica {name} is"),
+        _ => format!("only replicas {} are", list(names)),
+    }
 }
 
 fn lag(behind: Option<u64>) -> String {

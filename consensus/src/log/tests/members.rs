@@ -54,7 +54,13 @@ impl Cluster {
                 Ok(changed) => Some(changed),
                 // These refusals are temporary, so retry.
                 Err(
-                    MemberError::Refused(MemberRefusal::Lags { .. } | MemberRefusal::Recent { .. } | MemberRefusal::UnderWay)
+                    MemberError::Refused(
+                        MemberRefusal::Lags { .. }
+                        | MemberRefusal::Recent { .. }
+                        | MemberRefusal::UnderWay
+                        // Under load, a follower may lag or answer the leader's probe too late.
+                        | MemberRefusal::QuorumLost { .. },
+                    )
                     // An election can happen on a slow machine, and the request is safe to repeat.
                     | MemberError::NotLeader { .. }
                     | MemberError::Unknown { .. },
@@ -160,6 +166,8 @@ async fn removing_or_demoting_a_voter_is_refused_right_after_another_voter_dies(
     for order in [MemberRequest::Demote { replica: other }, MemberRequest::Remove { replica: other }] {
         let refused = leader.change_members(order).await;
         assert!(matches!(refused, Err(MemberError::Refused(MemberRefusal::QuorumLost { needed: 2, .. }))), "{refused:?}");
+        let said = refused.unwrap_err().to_string();
+        assert!(said.contains(&format!("must be up to date, but only replica {} is:", leader.replica())), "{said}");
     }
     cluster::claim_one(&leader, &cluster::attestation(10, 1)).await.unwrap();
     drop(leader);
