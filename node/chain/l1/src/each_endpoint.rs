@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::client::{Inner, L1};
-use crate::endpoint::PoolEndpoint;
+use crate::endpoint::{EndpointHealth, PoolEndpoint};
 use crate::error::L1Error;
 use crate::pool::EndpointPool;
 use crate::reader::ContractReader;
@@ -18,8 +18,8 @@ use crate::rollup_basics::{RollupBasics, SYNCED_WITHIN_HOURS, age_hours};
 pub struct EndpointResponse<T> {
     /// The endpoint's scheme, host and port.
     pub url_redacted: String,
-    /// The endpoint's result, or `None` if the query failed or was skipped. An endpoint is skipped if it is in backoff after a
-    /// recent failure, is not in sync, or serves another chain.
+    /// The endpoint's result, or `None` if the query failed or was skipped. An endpoint is skipped if it is in backoff after
+    /// recent failures, is not in sync, or serves another chain.
     pub answer: Option<T>,
 }
 
@@ -30,7 +30,7 @@ impl L1 {
     where
         F: Future<Output = Result<T, L1Error>>,
     {
-        query_each(&self.inner.reader.pool, |endpoint| question(self.with_only_endpoint(endpoint))).await
+        query_each(&self.inner.reader.pool, EndpointHealth::is_due, |endpoint| question(self.with_only_endpoint(endpoint))).await
     }
 
     /// Returns a handle to the same rollup that sends all requests to `endpoint` only.
@@ -58,16 +58,46 @@ impl RollupBasics {
     where
         F: Future<Output = Result<T, L1Error>>,
     {
-        query_each(&self.reader.pool, |endpoint| {
-            let mut alone = self.clone();
-            alone.reader = ContractReader::new(self.reader.pool.only(endpoint));
-            question(alone)
-        })
-        .await
+        let pool = &self.reader.pool;
+        query_each(pool, EndpointHealth::is_due, |endpoint| question(self.with_pool(pool.only(endpoint)))).await
+    }
+
+    /// Runs `question` like [`Self::query_each_endpoint`], for a decision that cannot be undone. A request is repeated after a server
+    /// error, a broken connection or a pause of one second, so that these do not silence an endpoint that disagrees with the others.
+    /// That can take some seconds.
+    pub async fn query_each_endpoint_with_retries<T, F>(&self, question: impl Fn(Self) -> F) -> Vec<EndpointResponse<T>>
+    where
+        F: Future<Output = Result<T, L1Error>>,
+    {
+        query_each_with_retries(&self.reader.pool, |pool| question(self.with_pool(pool))).await
+    }
+
+    fn with_pool(&self, pool: EndpointPool) -> Self {
+        let mut rollup = self.clone();
+        rollup.reader = ContractReader::new(pool);
+        rollup
     }
 }
 
-async fn query_each<T, F>(pool: &EndpointPool, question: impl Fn(&Arc<PoolEndpoint>) -> F) -> Vec<EndpointResponse<T>>
+/// Runs `question` on a pool of each endpoint alone. An endpoint in backoff is asked too, if it has failed only once or has only
+/// requested a short pause.
+pub(crate) async fn query_each_with_retries<T, F>(
+    pool: &EndpointPool,
+    question: impl Fn(EndpointPool) -> F,
+) -> Vec<EndpointResponse<T>>
+where
+    F: Future<Output = Result<T, L1Error>>,
+{
+    let may_ask =
+        |health: &EndpointHealth, now| health.is_due(now) || health.is_up_or_briefly_paused() || health.has_failed_only_once();
+    query_each(pool, may_ask, |endpoint| question(pool.only_with_retries(endpoint))).await
+}
+
+async fn query_each<T, F>(
+    pool: &EndpointPool,
+    may_ask: fn(&EndpointHealth, Instant) -> bool,
+    question: impl Fn(&Arc<PoolEndpoint>) -> F,
+) -> Vec<EndpointResponse<T>>
 where
     F: Future<Output = Result<T, L1Error>>,
 {
@@ -78,7 +108,7 @@ where
             // Skip an endpoint whose head is hours old, such as a node in its initial sync. Its stale responses would
             // contradict the other endpoints for days.
             let is_synced = health.head().is_none_or(|head| age_hours(head.timestamp) < SYNCED_WITHIN_HOURS);
-            health.is_due(now) && !health.is_wrong_chain() && is_synced
+            may_ask(&health, now) && !health.is_wrong_chain() && is_synced
         };
         let asked = asked.then(|| question(endpoint));
         async move {

@@ -94,11 +94,20 @@ impl EndpointPool {
     /// Returns a pool that contains only `endpoint`, and therefore never fails over. The endpoint's health is shared with this
     /// pool.
     pub(crate) fn only(&self, endpoint: &Arc<PoolEndpoint>) -> Self {
+        // A caller that has another endpoint to ask should not wait for this one.
+        self.with_one_endpoint(endpoint, if self.has_other_up(endpoint) { 0 } else { self.inner.max_waits })
+    }
+
+    /// Returns a pool like [`Self::only`] for a caller that needs this endpoint's own answer. The endpoint gets the retries and
+    /// waits of a last resort, even if other endpoints are up.
+    pub(crate) fn only_with_retries(&self, endpoint: &Arc<PoolEndpoint>) -> Self {
+        self.with_one_endpoint(endpoint, self.inner.max_waits)
+    }
+
+    fn with_one_endpoint(&self, endpoint: &Arc<PoolEndpoint>, max_waits: u32) -> Self {
         let Inner { client, request_timeout, chain_id, .. } = self.inner.as_ref();
         let (client, slot_duration) = (client.clone(), AtomicU64::new(0));
         let endpoints = vec![Arc::clone(endpoint)];
-        // A caller that has another endpoint to ask should not wait for this one.
-        let max_waits = if self.has_other_up(endpoint) { 0 } else { self.inner.max_waits };
         let inner = Inner { endpoints, client, request_timeout: *request_timeout, chain_id: *chain_id, slot_duration, max_waits };
         Self { inner: Arc::new(inner) }
     }

@@ -104,7 +104,7 @@ impl RollupAdmission<'_> {
         let (first, question) = (&self.chain.rollup, &question);
         let max_age_s = first.schedule().slot_duration.saturating_mul(MAX_HEAD_AGE_SLOTS);
         let oldest = ollin_clock::now().as_secs().saturating_sub(max_age_s);
-        let responses = first.query_each_endpoint(|l1| async move {
+        let responses = first.query_each_endpoint_with_retries(|l1| async move {
             let head = l1.head().await?;
             if head.timestamp < oldest { Ok(None) } else { question(l1, head).await.map(Some) }
         });

@@ -10,6 +10,7 @@ use tokio::net::TcpListener;
 use super::*;
 use crate::client::L1;
 use crate::config::L1ClientConfig;
+use crate::each_endpoint::query_each_with_retries;
 use crate::endpoint::ChainIdCheck;
 use crate::error::L1Error;
 use crate::probe::probe_due;
@@ -379,6 +380,29 @@ async fn an_endpoint_that_has_only_limited_the_rate_is_asked_if_another_returns_
     record_ended_rate_limit(&pool.endpoints()[3]);
     assert_eq!(provider.get_chain_id().await.unwrap(), 1);
     assert_eq!((down.asked(), limited.asked()), (0, 1));
+}
+
+#[tokio::test]
+async fn a_query_of_each_endpoint_with_retries_skips_only_those_that_keep_failing_or_pause_for_long() {
+    let answers = Server::start(ServerBehavior::Answers { head: 1 }).await;
+    let fails = Server::start(ServerBehavior::FailsAtFirst { times: 2, status: 502, body: "Bad Gateway" }).await;
+    let limits = Server::start(ServerBehavior::FailsAtFirst { times: 1, status: 429, body: "Too Many Requests" }).await;
+    let (pool, _) =
+        pool([&answers, &fails, &limits, &answers, &answers, &answers, &answers].map(|server| server.url.clone()).into());
+    let [.., failed_once, was_limited, keeps_failing, pauses] = pool.endpoints() else { unreachable!() };
+    for (endpoint, failures) in [(failed_once, 1), (was_limited, 6), (keeps_failing, 6)] {
+        for _ in 0..failures {
+            endpoint.health.lock().record_failure("Bad Gateway".to_owned(), Instant::now());
+        }
+    }
+    record_ended_rate_limit(was_limited);
+    record_long_pause(pauses);
+    let chain_id = |alone| async move {
+        let provider = RootProvider::<alloy::network::Ethereum>::new(RpcClient::new(alone, true));
+        provider.get_chain_id().await.map_err(|error| L1Error::Malformed { call: "eth_chainId", reason: error.to_string() })
+    };
+    let answered = query_each_with_retries(&pool, chain_id).await.into_iter().map(|response| response.answer.is_some());
+    assert_eq!(Vec::from_iter(answered), [true, true, true, true, true, false, false]);
 }
 
 #[tokio::test]
