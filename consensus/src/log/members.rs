@@ -205,7 +205,7 @@ impl SigningLog {
     /// the response's list of voters and the plan for the next request are made from them.
     async fn wait_until_in_metrics(&self, entry: LogId) {
         let wait = self.inner.raft.wait(Some(APPLY_TIMEOUT));
-        // The change is committed even if this wait fails, which takes a stalled or stopped Raft.
+        // The change is committed even if this wait fails, which happens only if Raft is stalled or stopped.
         drop(wait.metrics(|metrics| metrics.cluster_committed >= Some(entry), "the change of the members").await);
     }
 

@@ -193,7 +193,7 @@ pub enum MemberRefusal {
     /// Fewer than a majority of the voters, before or after the change, are running and up to date.
     #[error(
         "a majority of the voters {} must be up to date, but {}: start or heal the others first",
-        list(.voters), only_these_are(.present)
+        list(.voters), describe_up_to_date(.present)
     )]
     QuorumLost {
         /// The voters, either before or after the change, of which too few are running and up to date.
@@ -282,7 +282,7 @@ fn list(names: &[ReplicaId]) -> String {
     names.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn only_these_are(names: &[ReplicaId]) -> String {
+fn describe_up_to_date(names: &[ReplicaId]) -> String {
     match names {
         [] => "none is".to_owned(),
         [name] => format!("only replica {name} is"),
