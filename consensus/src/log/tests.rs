@@ -28,7 +28,7 @@ use ollin_protocol::units::Slot;
 use super::*;
 use crate::membership::MemberChanged;
 use crate::store::directory::DirectoryError;
-use cluster::{Cluster, FLOOR, QUICK_TIMERS, SECOND, attestation, bundle, duty_of, request};
+use cluster::{Cluster, FLOOR, QUICK_TIMERS, SECOND, attestation, bundle, duty_of, last_index, request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_bound_duty_is_granted_again_for_the_same_root_and_refused_for_another() {
@@ -60,21 +60,20 @@ async fn a_bound_duty_is_granted_again_for_the_same_root_and_refused_for_another
             assert!(matches!(refused, Err(ClaimError::NotLeader { .. })), "{refused:?}");
         }
     }
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn many_duties_and_payloads_are_claimed_in_one_entry() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
-    let before = leader.view().last_log;
+    let before = last_index(&leader);
     let batch = ClaimRequest { duties: cluster::duties_of_all(&attestation(10, 1)), payload: attestation(10, 1) };
     let answers = leader.claim(vec![batch, request(&bundle(10))], Instant::now() + SECOND * 5).await.unwrap();
     assert_eq!(answers.len(), 3);
     assert!(answers.iter().all(Result::is_ok));
-    let after = leader.view().last_log;
-    assert_eq!(after.map(LogIndex::get), before.map(|index| index.get() + 1));
-    cluster.shutdown().await;
+    assert_eq!(last_index(&leader), before + 1);
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -130,8 +129,8 @@ async fn a_new_cluster_refuses_new_claims_up_to_the_last_slot_of_an_imported_his
     for log in new.logs() {
         cluster::until(|| log.audit_head() == leader.audit_head()).await;
     }
-    old.shutdown().await;
-    new.shutdown().await;
+    old.kill_all().await;
+    new.kill_all().await;
 }
 
 /// Checks that a cluster creation that was interrupted by a reboot of the machines continues only after the roll call. Without
@@ -162,7 +161,7 @@ async fn cluster_creation_resumed_after_a_reboot_waits_for_the_other_replicas() 
     }
     first.create_cluster(cluster::binding(), Slot::new(FLOOR)).await.unwrap();
     drop(first);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -173,7 +172,7 @@ async fn cluster_creation_completes_despite_repeated_elections() {
         old.leader().await.release_attester(*attester, Slot::new(20), deadline).await.unwrap();
     }
     let file = Interchange::parse(old.leader().await.export(None).unwrap().to_json().as_bytes()).unwrap();
-    old.shutdown().await;
+    old.kill_all().await;
 
     let new = Cluster::started_with(QUICK_TIMERS).await;
     let (first, rival) = (new.log(1), new.log(3));
@@ -185,6 +184,7 @@ async fn cluster_creation_completes_despite_repeated_elections() {
     // time, to interrupt it at different points.
     let rivalry = async {
         let mut role = first.inner.role.clone();
+        cluster::until(|| role.borrow().active_term().is_some()).await;
         for wait in 0..12 {
             let acts =
                 tokio::time::timeout(SECOND, role.wait_for(|role| matches!(role, crate::primitives::role::Role::Active { .. })));
@@ -192,7 +192,7 @@ async fn cluster_creation_completes_despite_repeated_elections() {
                 return;
             }
             tokio::time::sleep(SECOND / 1000 * wait).await;
-            rival.inner.raft.trigger().elect(true).await.unwrap();
+            rival.inner.raft.trigger().elect(false).await.unwrap();
         }
     };
     tokio::join!(creation, rivalry);
@@ -200,7 +200,8 @@ async fn cluster_creation_completes_despite_repeated_elections() {
         cluster::until(|| log.view().phase == SetupPhase::Open).await;
         assert_eq!(log.view().floor, Some(Slot::new(30)));
     }
-    new.shutdown().await;
+    cluster::until(|| rival.view().term.get() > 1).await;
+    new.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -233,7 +234,7 @@ async fn an_import_of_the_maximum_number_of_duties_reaches_every_replica() {
         cluster::until(|| log.view().phase == SetupPhase::Imported).await;
         assert_eq!(log.duties().len(), MAX_IMPORTED_DUTIES);
     }
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -246,15 +247,15 @@ async fn attestations_of_five_hundred_attesters_are_claimed_in_one_log_entry() {
     let leader = cluster.leader().await;
     let payload = attestation(10, 1);
     let duties: Vec<Duty> = attesters.iter().map(|attester| Duty { attester: *attester, ..duty_of(&payload) }).collect();
-    let before = leader.view().last_log.map(LogIndex::get).unwrap();
+    let before = last_index(&leader);
     let batch = ClaimRequest { duties: duties.clone(), payload: payload.clone() };
     let answers = leader.claim(vec![batch], Instant::now() + SECOND * 5).await.unwrap();
     let granted: Vec<Duty> = answers.into_iter().map(|answer| *answer.unwrap().duty()).collect();
     assert_eq!(granted, duties);
-    assert_eq!(leader.view().last_log.map(LogIndex::get), Some(before + 1));
+    assert_eq!(last_index(&leader), before + 1);
     let bytes = leader.inner.state.read().encode().len();
     assert!(bytes < 80_000, "{bytes} bytes of state: the payload is stored once");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -273,7 +274,7 @@ async fn after_the_leaders_death_its_successor_grants_the_same_root_and_no_other
     assert_eq!(grant.root(), &ours.signing_root());
     let dead = leader.claim(vec![request(&ours)], Instant::now() + SECOND).await;
     assert!(matches!(dead, Err(ClaimError::Halted { .. })));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -285,7 +286,7 @@ async fn a_leader_transfers_leadership_when_it_shuts_down() {
     cluster.stop(replica).await;
     let successor = cluster.leader().await;
     assert_eq!(successor.view().term.get(), term.get() + 1, "one election, and nobody waited for a lease");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -299,7 +300,7 @@ async fn shutting_down_a_signing_log_frees_its_shared_state() {
     drop(leader);
     cluster.stop(replica).await;
     cluster::until(|| inner.strong_count() + state.strong_count() + chain.strong_count() == 0).await;
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -318,7 +319,7 @@ async fn bound_duties_survive_a_restart_of_all_replicas() {
     assert!(cluster::claim_one(&leader, &ours).await.is_ok());
     let again = leader.create_cluster(cluster::binding(), Slot::new(FLOOR)).await;
     assert!(matches!(again, Err(CreateError::Exists { .. })));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -342,7 +343,8 @@ async fn a_replica_that_lags_far_behind_is_caught_up_by_a_snapshot() {
             .iter()
             .all(|payload| { caught_up.bound(&duty_of(payload)).is_some_and(|bound| bound.root == payload.signing_root()) })
     );
-    assert!(*caught_up.inner.progress.installed.borrow() > 0, "by a snapshot, not by entries");
+    // The replica has caught up by a snapshot, and not by entries.
+    cluster::until(|| *caught_up.inner.progress.installed.borrow() > 0).await;
     assert_eq!(caught_up.inner.state.read().encode().len(), leader.inner.state.read().encode().len());
     drop((leader, caught_up));
 
@@ -353,7 +355,7 @@ async fn a_replica_that_lags_far_behind_is_caught_up_by_a_snapshot() {
     cluster::claim_one(&cluster.leader().await, &attestation(200, 1)).await.unwrap();
     cluster::until(|| restarted.bound(&duty_of(&attestation(200, 1))).is_some()).await;
     drop(restarted);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -374,14 +376,14 @@ async fn without_a_quorum_a_claim_ends_at_its_deadline_and_nothing_is_granted() 
     let answer = leader.claim(vec![request(&attestation(11, 1))], Instant::now() + SECOND).await;
     assert!(matches!(answer, Err(ClaimError::NotLeader { .. })), "nothing is logged after the lease: {answer:?}");
     assert_eq!(leader.bound(&duty_of(&attestation(11, 1))), None);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn invalid_or_too_early_claims_are_refused_without_a_log_entry() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
-    let before = leader.view().last_log;
+    let before = last_index(&leader);
     let claim = |duties, payload| leader.claim(vec![ClaimRequest { duties, payload }], Instant::now() + SECOND);
     let payload = attestation(10, 1);
     let other_slot = Duty { slot: Slot::new(11), ..duty_of(&payload) };
@@ -408,9 +410,9 @@ async fn invalid_or_too_early_claims_are_refused_without_a_log_entry() {
     assert!(
         matches!(early, Err(ClaimError::Refused(ClaimRejection::TooEarly { slot, horizon: found })) if slot == Slot::new(21) && found == horizon)
     );
-    assert_eq!(leader.view().last_log, before);
+    assert_eq!(last_index(&leader), before);
     cluster::claim_one_unlimited(&leader, &attestation(20, 1)).await.unwrap();
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -427,7 +429,7 @@ async fn claims_fail_before_cluster_creation_and_creation_needs_every_replica() 
     assert!(matches!(refused, Err(CreateError::Unreachable { replica, .. }) if replica == ReplicaId::new(3)), "{refused:?}");
     assert_eq!(first.view().phase, SetupPhase::Unbound);
     drop(first);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -443,7 +445,7 @@ async fn a_wiped_replica_halts_and_cannot_create_the_cluster_again() {
     assert!(refused.is_err(), "{refused:?}");
     assert_eq!(emptied.view().last_log, None, "it takes nothing from a leader either");
     drop(emptied);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -461,7 +463,7 @@ async fn a_second_process_with_the_same_data_directory_or_replica_id_cannot_star
     assert!(text.starts_with("another process with replica id 1 is alive at 127.0.0.1:"), "{text}");
     assert!(text.contains("stop that one") && text.ends_with("`ollin cluster heal 1`"), "{text}");
     cluster::claim_one(&cluster.leader().await, &attestation(10, 1)).await.unwrap();
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -487,7 +489,7 @@ async fn a_corrupt_log_entry_fails_startup_with_its_index_and_the_repair_command
             && says.contains("`ollin cluster heal 2`"),
         "{says}"
     );
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -524,5 +526,5 @@ async fn a_diverged_follower_halts_and_the_others_close_begun_slots_and_keep_gra
     .await;
     cluster::until(|| others.iter().all(|log| log.view().diverged == [follower.replica()])).await;
     assert!(others.iter().all(|log| log.view().halted.is_none()));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

@@ -43,5 +43,5 @@ async fn a_follower_may_gossip_a_signature_only_if_it_matches_the_locally_bound_
     until(|| !follower.view().frozen.is_empty()).await;
     assert!(matches!(refusal(signed(&root, 1)), Unaccounted::Withdrawn(_)), "ours would be the second signature on the network");
     assert!(follower.grant_challenge(duty.attester, Fr::ZERO).is_none());
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

@@ -32,7 +32,7 @@ pub(super) const FLOOR: u64 = 5;
 /// The usual heartbeat interval and election timeouts of the tests. Most tests keep using one leader, and with these timers a busy
 /// machine does not depose it.
 const STEADY_TIMERS: [Duration; 3] = [Duration::from_millis(100), Duration::from_secs(2), Duration::from_secs(3)];
-/// The timers of a test that needs many elections, or shows that none is won within a second. Its leader may change at any time.
+/// The timers of a test in which replicas must campaign soon. Its leader may change at any time.
 pub(super) const QUICK_TIMERS: [Duration; 3] =
     [Duration::from_millis(50), Duration::from_millis(300), Duration::from_millis(600)];
 const ATTESTERS: [Address; 2] = [ATTESTER, Address::repeat_byte(0xa2)];
@@ -136,8 +136,8 @@ impl Cluster {
         self.add_running(log)
     }
 
-    /// Keeps the replica's horizon fresh, as a node's clock does. An election can otherwise outlast a horizon that a test has set
-    /// once, and the new leader could then never close slots.
+    /// Registers a started replica, and keeps its horizon fresh as a node's clock does. An election can otherwise outlast a horizon
+    /// that a test has set once, and the new leader could then never close slots.
     fn add_running(&mut self, log: SigningLog) -> SigningLog {
         let (horizon, stop) = (Arc::clone(&log.inner.horizon), log.inner.stop.clone());
         tokio::spawn(async move {
@@ -223,7 +223,7 @@ impl Cluster {
     }
 
     /// Ends the cluster without a hand-over, for which the last leader would wait twice its lease.
-    pub(super) async fn shutdown(mut self) {
+    pub(super) async fn kill_all(mut self) {
         while let Some(&id) = self.running.keys().next() {
             self.kill(ReplicaId::new(id)).await;
         }
@@ -313,6 +313,11 @@ pub(super) async fn durably_bound(log: &SigningLog, payload: &DutyPayload) {
 pub(super) async fn durable(log: &SigningLog) {
     let durable = || log.inner.shared.recovery.durable_state().place().map(|(_, index)| index);
     until(|| durable() >= log.view().applied.map(crate::primitives::role::LogIndex::get)).await;
+}
+
+/// Returns the index of the last entry in the replica's log. Unlike Raft's metrics, it never lags behind a write that has returned.
+pub(super) fn last_index(log: &SigningLog) -> u64 {
+    log.inner.shared.chain.read().last_position().unwrap().index
 }
 
 /// Polls until `condition` is true. Panics after `WAIT_TIMEOUT`.

@@ -83,7 +83,7 @@ async fn one_of_several_racing_drop_in_claims_wins_and_a_claim_waits_out_a_failo
     assert!(matches!(early, Err(LogError::Refused(HoldRefusal::TooEarly { .. }))), "{early:?}");
     cluster.kill(leader).await;
     assert_eq!(*ask(cluster.log(follower.get()), hold(1001, 7, "a")).await.unwrap().root(), root(7));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that the leader itself lets only one official node build a slot (safety rule R28). The test relays the claims without
@@ -105,7 +105,7 @@ async fn the_leader_lets_only_one_official_node_build_a_slot() {
     assert!(matches!(answer, Err(LogError::Refused(HoldRefusal::Held))), "a second builder");
     assert!(second.drop_in().builder_refusal(&checkpoint).is_some() && second.bound(&checkpoint.duty).is_none());
     ask(second, claim(DutyKind::CheckpointProposal, 2, "a")).await.unwrap();
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -116,7 +116,7 @@ async fn a_follower_refuses_a_drop_in_claim_for_a_slot_closed_in_its_local_state
     until(|| follower.bound(&duty(10)).is_some()).await;
     execute(&mut follower.inner.state.write(), Command::Guard(GuardCommand::Close { slot: Slot::new(10) }));
     assert!(is_closed(&ask(follower, hold(10, 1, "a")).await), "granted on the leader's word");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -133,7 +133,7 @@ async fn any_replica_accepts_a_reported_signature_but_only_of_the_bound_root() {
         assert_eq!(recorded.unwrap(), signed(&root(1), 0));
     }
     drop(log);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -149,7 +149,7 @@ async fn slots_closed_after_a_rollback_cover_a_claim_granted_under_a_faster_cloc
     assert_eq!((leader.bound(&duty(1002)), leader.closed()), (None, Some(Slot::new(1002))), "without the lead");
     cluster.logs().iter().for_each(|log| log.set_slot_horizon(Slot::new(1001)));
     assert!(is_closed(&ask(leader, hold(1002, 2, "b")).await));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -158,7 +158,7 @@ async fn a_deposed_leaders_claim_that_resurfaces_after_a_rollback_is_not_granted
     let [deposed, others @ ..] = roles(&cluster).await;
     let (block_a, block_b) = (hold(1000, 1, "a"), hold(1000, 2, "b"));
     let log = cluster.log(deposed.get());
-    let before = log.view().last_log.unwrap().get();
+    let before = last_index(&log);
     others.iter().for_each(|id| cluster.log(id.get()).inner.shared.halt.halt("cut off by the test".to_owned()));
     tokio::select! {
         answer = ask(log.clone(), block_b.clone()) => panic!("without a quorum: {answer:?}"),
@@ -180,5 +180,5 @@ async fn a_deposed_leaders_claim_that_resurfaces_after_a_rollback_is_not_granted
     assert!(is_closed(&log.hold(block_b, deadline()).await));
     assert!(log.accept(duty(1000), signed(&root(2), 0)).is_none() && log.is_withdrawn(&duty(1000)));
     drop(log);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

@@ -69,7 +69,7 @@ async fn a_foreign_signature_freezes_its_attester_on_all_replicas_until_it_is_un
     let again = follower.report_signature(seen).await;
     assert!(matches!(again, Err(CommandError::Refused(CommandRejection::NoEvidence { .. }))), "{again:?}");
     drop((leader, follower));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -80,7 +80,7 @@ async fn the_leader_rejects_a_foreign_signature_report_for_a_root_the_cluster_bo
     leader.add_attester(duty.attester, Slot::new(FLOOR), Instant::now() + SECOND * 5).await.unwrap();
     claim_for(&leader, duty.attester, 20).await.unwrap();
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();
-    let before = leader.view().last_log;
+    let before = last_index(&leader);
     // Send the report directly to the leader, as a follower would if it had not applied the claim yet.
     let told = follower.inner.client.call(
         leader.inner.shared.me.raft_id,
@@ -91,10 +91,10 @@ async fn the_leader_rejects_a_foreign_signature_report_for_a_root_the_cluster_bo
     let answer = told.await.unwrap();
     let expected = CommandRejection::NotForeign { duty };
     assert!(matches!(&answer, crate::transport::FrameResponse::Evidence(Err(found)) if *found == expected), "{answer:?}");
-    assert_eq!(leader.view().last_log, before, "nothing came into the log");
+    assert_eq!(last_index(&leader), before, "nothing came into the log");
     assert_eq!(leader.view().frozen, []);
     drop((leader, follower));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -111,7 +111,7 @@ async fn the_leader_reports_that_it_cannot_grant_when_all_attesters_are_frozen_o
     leader.report_signature(seen).await.unwrap_or_else(|error| panic!("{error}"));
     assert!(!leader.leadership().condition().can_grant);
     drop(leader);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -130,5 +130,5 @@ async fn a_gossiped_foreign_signature_freezes_its_attester_from_rules_version_3(
     for log in cluster.logs() {
         until(|| log.view().frozen == [evidence]).await;
     }
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

@@ -96,7 +96,7 @@ async fn a_replica_refuses_a_wrong_certificate_a_wrong_cluster_id_and_a_duplicat
     cluster.kill(ReplicaId::new(2)).await;
     let answer = client.hello(RaftId::new(1), SECOND * 5).await.unwrap();
     assert!(answer.has_log);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -115,7 +115,7 @@ async fn a_late_request_of_an_ended_process_does_not_replace_the_process_that_an
     })
     .await;
     assert!(!shared.recovery.has_heard(RaftId::new(restarted), 77));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -144,7 +144,7 @@ async fn a_late_request_of_an_ended_process_does_not_replace_a_successor_that_ha
     };
     assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::NotServing { .. }, .. }), "{error}");
     assert!(!shared.recovery.has_heard(raft_id, 77));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that idle connections without a certificate cannot lock members out by using up a replica's connection limit, although
@@ -163,7 +163,7 @@ async fn idle_unauthenticated_connections_do_not_block_a_members_tls_handshake()
         TlsConnector::from(Arc::new(tls)).connect(ServerName::try_from(server_name(ReplicaId::new(1))).unwrap(), stream).await;
     assert!(shaken.is_ok(), "{shaken:?}");
     drop(silent);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a replica closes the idle connections of non-members. Otherwise they could use up its limit of 128 connections and
@@ -189,7 +189,7 @@ async fn an_idle_connection_is_closed_unless_it_belongs_to_a_current_member() {
     cluster.change(MemberRequest::Remove { replica: ReplicaId::new(4) }).await;
     let ended = timeout(SECOND * 20, of_member.read_to_end(&mut Vec::new())).await;
     assert!(ended.is_ok(), "it is open after the removal");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a paused process halts if it was replaced in the meantime. A machine is paused, a copy of it votes and
@@ -219,7 +219,7 @@ async fn a_paused_process_halts_on_resuming_if_a_copy_has_taken_over_its_raft_id
     );
     let reason = shared.halt.reason().unwrap();
     assert!(reason.contains("this store lacks what it promised") && reason.contains("`ollin cluster heal 2`"), "{reason}");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -248,7 +248,7 @@ async fn a_replica_refuses_diverged_peers_and_halts_once_two_of_three_voters_div
     let reason = first.view().halted.unwrap();
     assert!(reason.contains("contradict it: 2, 3)"), "{reason}");
     drop(first);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -274,7 +274,7 @@ async fn a_replica_halts_if_a_later_leader_would_overwrite_an_applied_entry() {
     let reason = first.view().halted.unwrap();
     assert!(reason.contains("have forgotten entry 0") && reason.ends_with("`ollin cluster heal 1`"), "{reason}");
     drop(first);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -317,5 +317,5 @@ async fn a_frame_that_would_break_rafts_assertions_is_refused_before_raft_sees_i
     }
     assert_eq!(first.view().halted, None);
     drop(first);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

@@ -46,5 +46,5 @@ async fn claim_latency_is_printed_beside_the_fsync_and_round_trip_times() {
     let (claim, trip, sync) = (median(claims), median(trips), median(syncs));
     println!("claim: median {claim:?}; floor {:?} = fdatasync {sync:?} + round trip {trip:?} ({ROUNDS} of each)", sync + trip);
     drop(directory);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

@@ -29,7 +29,7 @@ async fn a_leadership_transfer_elects_the_chosen_replica_in_the_next_term() {
     assert!(matches!(again, Err(HandOverError::NotLeader { leader: Some(known) }) if known == to), "{again:?}");
     let itself = successor.leadership().hand_over(to).await;
     assert!(matches!(itself, Err(HandOverError::Refused(HandOverRefusal::NotAVoter { .. }))), "{itself:?}");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a replica with campaigning disabled still campaigns when no other replica can win. In the test, the only other
@@ -53,7 +53,7 @@ async fn a_replica_with_campaigning_disabled_is_elected_if_the_other_candidate_l
     cluster::until(|| cluster.log(unfit.get()).leadership().time_since_leader_contact() > Some(SECOND)).await;
     cluster.start(behind).await.unwrap();
     assert_eq!(cluster.leader().await.replica(), unfit);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -80,7 +80,7 @@ async fn a_leader_resumes_granting_after_a_failed_transfer_to_a_dead_replica() {
     let next = cluster.leader().await;
     assert_eq!(next.replica(), leader.replica());
     cluster::claim_one(&next, &attestation(10, 1)).await.unwrap();
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -114,7 +114,7 @@ async fn claims_in_flight_during_a_leadership_transfer_return_promptly_and_can_b
         cluster::claim_one(&successor, &attestation(slot, 1)).await.unwrap();
     }
     println!("{} granted before, {} moved, {} unknown", counts[0], counts[1], counts[2]);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -129,7 +129,7 @@ async fn a_killed_leader_is_replaced_without_waiting_for_the_election_timeout() 
     println!("{} ms from the leader's death to its successor's first act", took.as_millis());
     assert!(took < SECOND * 10, "nobody waited for a timer: {took:?}");
     cluster::claim_one(&successor, &attestation(10, 1)).await.unwrap();
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -142,7 +142,7 @@ async fn a_follower_that_cannot_lead_yet_votes_for_a_killed_leaders_successor_wi
     cluster.kill(leader).await;
     assert_ne!(cluster.leader().await.replica(), starting);
     assert!(died.elapsed() < SECOND * 15, "the successor waited for the lease: {:?}", died.elapsed());
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -175,7 +175,7 @@ async fn a_killed_leaders_first_append_that_arrives_late_does_not_delay_its_repl
     cluster.leader().await;
     assert!(died.elapsed() < SECOND * 15, "the followers waited for the lease: {:?}", died.elapsed());
     drop(followers);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -194,7 +194,7 @@ async fn followers_whose_disks_stall_when_the_leader_is_killed_campaign_as_soon_
     cluster.leader().await;
     assert!(died.elapsed() < SECOND * 15, "the followers waited for the election timeout: {:?}", died.elapsed());
     drop(followers);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -218,7 +218,7 @@ async fn a_suspected_exit_of_a_live_leader_causes_no_election() {
         }
     }
     assert_eq!(leader.view().term, term);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -256,7 +256,7 @@ async fn a_leader_with_a_stalled_disk_sync_refuses_claims_and_gives_up_leadershi
     .await;
     let refused = leader.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
     assert!(matches!(refused, Err(ClaimError::NotLeader { .. })), "{refused:?}");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -270,5 +270,5 @@ async fn the_best_successor_is_the_highest_ranked_voter_that_responds() {
     }
     cluster.kill(third).await;
     cluster::until(|| log.leadership().best_successor() == Some(second)).await;
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

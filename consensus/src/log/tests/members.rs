@@ -136,7 +136,7 @@ async fn members_are_added_promoted_demoted_removed_and_replaced_under_load() {
     println!("{granted} claims were granted meanwhile");
     assert!(granted > 0);
     drop((fifth, retired));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -151,7 +151,7 @@ async fn a_change_of_the_members_is_no_longer_under_way_once_it_has_returned() {
         }
     }
     drop(leader);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that the leader refuses to remove a voter right after another voter has died, although the dead voter's last message is
@@ -171,7 +171,7 @@ async fn removing_or_demoting_a_voter_is_refused_right_after_another_voter_dies(
     }
     cluster::claim_one(&leader, &cluster::attestation(10, 1)).await.unwrap();
     drop(leader);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -192,7 +192,7 @@ async fn a_replica_catches_up_from_a_leader_that_its_own_log_does_not_list_yet()
     let back = cluster.start(down).await.unwrap();
     cluster::until(|| back.bound(&duty_of(&ours)).is_some()).await;
     drop((fourth, fifth, back));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -243,12 +243,12 @@ async fn a_wiped_replica_rejoins_under_a_new_raft_id_and_its_old_id_is_retired()
     let halted = emptied.view().halted.unwrap();
     assert!(halted.contains(&changed.raft_id.to_string()), "{halted}");
     drop((emptied, leader));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_wiped_replica_that_starts_first_halts_when_the_other_replicas_start() {
-    let mut cluster = Cluster::created().await;
+    let mut cluster = Cluster::created_with(QUICK_TIMERS).await;
     let leader = cluster.leader().await.replica();
     let victim = cluster.ids().into_iter().find(|id| *id != leader).unwrap();
     let ids = cluster.ids();
@@ -263,9 +263,11 @@ async fn a_wiped_replica_that_starts_first_halts_when_the_other_replicas_start()
     }
     cluster::until(|| emptied.view().halted.is_some_and(|reason| reason.contains("is empty"))).await;
     assert_eq!(emptied.view().last_log, None, "it acknowledged nothing in between");
-    cluster::claim_one(&cluster.leader().await, &attestation(10, 1)).await.unwrap();
+    let claim =
+        async || cluster.leader().await.claim(vec![request(&attestation(10, 1))], Instant::now() + WAIT_TIMEOUT).await.ok();
+    cluster::eventually("a claim", claim).await.remove(0).unwrap();
     drop(emptied);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a witness can win an election and pass on its log (safety rule R11). One full voter and the witness commit entries
@@ -294,7 +296,7 @@ async fn a_witness_brings_the_last_full_voter_up_to_date_and_hands_over_to_it() 
     let refused = cluster::claim_one(&successor, &attestation(159, 2)).await;
     assert!(matches!(refused, Err(Refusal::Conflict { .. })), "{refused:?}");
     drop((lagging, successor));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -317,7 +319,7 @@ async fn a_link_service_for_full_members_refuses_witnesses_and_oversized_request
     assert_eq!(ask(&witness, b"body").await, None);
     assert!(!link.replicas().contains(&name(4)));
     drop((witness, leader, full, link));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -369,5 +371,5 @@ async fn a_witness_counts_towards_the_quorum_but_never_grants_a_claim() {
         "{refused:?}"
     );
     drop((witness, successor, third));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

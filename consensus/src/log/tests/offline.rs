@@ -42,5 +42,5 @@ async fn an_offline_export_lists_committed_duties_and_its_stop_line_covers_uncom
     let nothing = tempfile::tempdir().unwrap();
     assert!(OfflineLog::read(nothing.path()).is_err());
     assert_eq!(std::fs::read_dir(nothing.path()).unwrap().count(), 0);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

@@ -65,5 +65,5 @@ async fn an_l1_attempt_needs_a_bound_bundle_and_is_resumed_by_the_next_leader() 
     let spent = successor.reissue_attempt(PUBLISHER, 4, 1).await;
     assert!(matches!(spent, Err(AttemptError::Refused(SendRefusal::NotOpen { nonce: 4, number: 1 }))));
     assert_eq!(successor.publisher_state(PUBLISHER).next_nonce, Some(5));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

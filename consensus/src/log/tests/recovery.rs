@@ -45,7 +45,7 @@ async fn a_replica_restarted_with_its_anchor_file_recovers_without_the_other_rep
     let first = cluster.start(ReplicaId::new(1)).await.unwrap();
     assert_eq!(*first.recovery_status().borrow(), RecoveryStatus::Whole);
     drop(first);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -83,7 +83,7 @@ async fn a_replica_without_its_anchor_file_waits_for_both_peers_and_closes_no_sl
     until(|| restarted.bound(&duty_of(&ours)).is_some()).await;
     assert_eq!(restarted.view().closed, None);
     drop(restarted);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a roll call response includes the newest membership in the log, even if it is not applied. With an older
@@ -108,7 +108,7 @@ async fn a_roll_call_response_includes_a_membership_that_is_logged_but_not_appli
     let FrameResponse::RollCall(seen) = answer else { panic!("{answer:?}") };
     assert!(seen.membership.membership.members.contains_key(&RaftId::new(9)), "Raft counts by it already");
     drop(leader);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a recovering replica cannot vote in a term reported by the roll call. Its previous process may already have voted
@@ -132,7 +132,7 @@ async fn recovery_raises_the_term_durably_by_voting_for_an_unused_raft_id() {
     let nobodys = vote.is_some_and(|vote| vote.term >= heard && vote.voted_for == RaftId::new(0) && !vote.committed);
     assert!(nobodys, "it may have voted in term {heard}, and holds {vote:?}");
     drop(alone);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Sets up three replicas, of which the first has restarted and lacks an entry that the second has. The second has campaigning
@@ -177,7 +177,7 @@ async fn a_recovered_replica_campaigns_only_after_its_log_has_caught_up() {
     until(|| recovery.may_campaign()).await;
     assert!(recovery.durable_state().place() >= heard.place());
     drop((restarted, alive));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -196,7 +196,7 @@ async fn an_operator_can_let_a_recovering_replica_proceed_without_a_lost_voter()
     );
     assert!(matches!(restarted.proceed_without(lost), Err(ProceedError::NotRecovering { .. })));
     drop(restarted);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -217,7 +217,13 @@ async fn after_all_hosts_reboot_begun_slots_are_closed_before_any_claim_is_grant
         log.recovery_status().wait_for(|memory| *memory == RecoveryStatus::Whole).await.unwrap();
     }
     drop(leader);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
+}
+
+/// Waits until a replica is elected. Unlike [`Cluster::leader`], this sets no horizon and does not wait for it to become active.
+async fn elected_leader(cluster: &Cluster) -> SigningLog {
+    let leads = |log: &SigningLog| log.view().leader == Some(log.replica());
+    cluster::eventually("an election", async || cluster.logs().into_iter().find(leads)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -225,16 +231,14 @@ async fn a_leader_closes_no_slots_until_it_knows_the_current_slot() {
     let mut cluster = Cluster::created().await;
     claim_one(&cluster.leader().await, &attestation(10, 1)).await.unwrap();
     cluster.restart_all_machines().await;
-    until(|| cluster.logs().iter().any(|log| log.view().leader == Some(log.replica()))).await;
-    let leads = |log: &SigningLog| log.view().leader == Some(log.replica());
-    let leader = cluster.logs().into_iter().find(leads).unwrap();
+    let leader = elected_leader(&cluster).await;
     assert_eq!(leader.role().borrow().active_term(), None);
     assert_eq!(leader.view().closed, None);
     leader.set_slot_horizon(Slot::new(50));
-    leader.role().wait_for(|role| role.active_term().is_some()).await.unwrap();
+    until(|| leader.role().borrow().active_term().is_some()).await;
     assert_eq!(leader.view().closed, Some(Slot::new(51)));
     drop(leader);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a closing also covers slots that only another replica knows to have begun. The leader's own view is not enough,
@@ -244,9 +248,7 @@ async fn a_leader_also_closes_slots_that_only_other_replicas_know_to_have_begun(
     let mut cluster = Cluster::created().await;
     claim_one(&cluster.leader().await, &attestation(10, 1)).await.unwrap();
     cluster.restart_all_machines().await;
-    let leads = |log: &SigningLog| log.view().leader == Some(log.replica());
-    until(|| cluster.logs().iter().any(leads)).await;
-    let leader = cluster.logs().into_iter().find(leads).unwrap();
+    let leader = elected_leader(&cluster).await;
     let others = cluster.logs().into_iter().filter(|log| log.replica() != leader.replica());
     others.for_each(|log| log.set_slot_horizon(Slot::new(110)));
     until(|| leader.inner.shared.recovery.demands().begun() == Slot::new(110)).await;
@@ -255,10 +257,10 @@ async fn a_leader_also_closes_slots_that_only_other_replicas_know_to_have_begun(
     let acts = tokio::time::timeout(SECOND, role.wait_for(|role| role.active_term().is_some())).await.is_ok();
     assert!(!acts && leader.view().closed.is_none(), "who is right is not known");
     leader.set_slot_horizon(Slot::new(109));
-    role.wait_for(|role| role.active_term().is_some()).await.unwrap();
+    until(|| role.borrow().active_term().is_some()).await;
     assert_eq!(leader.view().closed, Some(Slot::new(111)));
     drop(leader);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -298,7 +300,7 @@ async fn a_rolled_back_store_is_detected_by_the_anchor_file_or_by_the_other_repl
     let Err(MemberError::Refused(MemberRefusal::InDoubt { replica, reason: says })) = answer else { panic!("{answer:?}") };
     assert!(replica == victim && says == reason, "{says}");
     drop((restored, others));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a restored backup is refused even if it has all votes and entries. The only sign of the restore is that the store
@@ -323,7 +325,7 @@ async fn a_restored_store_that_lacks_the_last_boot_nonce_is_refused() {
     let reason = restored.view().halted.unwrap();
     assert!(reason.contains("says replica") && reason.contains(&format!("ollin cluster heal {victim}")), "{reason}");
     drop((restored, others));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a claim is not lost when a disk is rolled back (safety rule R6). Replicas 1 and 3 commit a claim while 2 lags,
@@ -331,7 +333,7 @@ async fn a_restored_store_that_lacks_the_last_boot_nonce_is_refused() {
 /// another root.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_duty_lost_in_a_disk_rollback_is_not_granted_again() {
-    let mut cluster = Cluster::created_with(QUICK_TIMERS).await;
+    let mut cluster = Cluster::created().await;
     let (first, lagging, third) = (ReplicaId::new(1), ReplicaId::new(2), ReplicaId::new(3));
     cluster.leader().await;
     cluster.kill(lagging).await;
@@ -348,9 +350,11 @@ async fn a_duty_lost_in_a_disk_rollback_is_not_granted_again() {
     let first = cluster.start(first).await.unwrap();
     cluster.start(lagging).await.unwrap();
     until(|| first.view().waits_for == [third]).await;
-    let refused = first.claim(vec![request(&other)], Instant::now() + SECOND).await;
-    assert!(refused.is_err(), "nobody leads: {refused:?}");
-    assert_eq!(cluster.log(2).view().leader, None);
+    let second = cluster.log(2);
+    second.inner.raft.trigger().elect(false).await.unwrap();
+    let elected = tokio::time::timeout(SECOND, until(|| second.view().leader == Some(lagging))).await;
+    assert!(elected.is_err(), "a recovering replica has voted for the lagging one");
+    drop(second);
 
     first.proceed_without(third).unwrap();
     let leader = cluster.leader().await;
@@ -359,7 +363,7 @@ async fn a_duty_lost_in_a_disk_rollback_is_not_granted_again() {
     }
     assert_eq!(first.proceed_without(third), Err(ProceedError::NotRecovering { replica: first.replica() }));
     drop((first, leader));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -372,7 +376,7 @@ async fn a_copy_of_a_data_directory_is_refused() {
     let refused = SigningLog::open(config).await.err().expect("the copy is opened");
     let text = refused.to_string();
     assert!(text.contains("was copied or moved") && text.contains("`ollin cluster heal 2`"), "{text}");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -394,5 +398,5 @@ async fn raft_requests_are_refused_from_a_process_that_is_not_at_the_members_add
     let DurableState { vote, .. } = voter.inner.shared.recovery.durable_state();
     assert!(vote.is_some_and(|vote| vote.term < last + 100));
     drop(voter);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

@@ -71,7 +71,7 @@ async fn two_rollups_sign_the_same_slot_numbers_through_kills_and_a_release() {
     cluster.stop(leader).await;
     let offline = OfflineLog::read(&cluster.config(leader.get()).data_directory).unwrap();
     assert_eq!(offline.export_rollup(SECOND_ROLLUP, None).unwrap().unwrap().duties(), exported.duties());
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -95,7 +95,7 @@ async fn a_restore_and_a_recovery_close_the_forgotten_duties_of_a_later_rollup()
         assert!(is_closed(&again), "a forgotten duty is bound again: {again:?}");
         cluster.logs().iter().for_each(|log| log.set_slot_horizon(Slot::new(1002)));
         ask(cluster.log(3), SECOND_ROLLUP, hold(3007, 3, "c")).await.unwrap();
-        cluster.shutdown().await;
+        cluster.kill_all().await;
     }
 }
 
@@ -130,7 +130,7 @@ async fn a_batch_of_attesters_takes_single_entries_before_the_upgrade_and_one_en
         let revived = leader.add_attesters(&with(Address::ZERO), Usage::DropIn, slot, deadline()).await.unwrap_err();
         assert!(revived.to_string().contains("irrevocably") && leader.attester(&Address::ZERO).is_none(), "{revived}");
     }
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -148,7 +148,7 @@ async fn a_rollup_or_a_drain_writes_no_entry_before_the_upgrade() {
     add_second_rollup(&cluster).await;
     cluster.leader().await.drop_in().drain_node(word("node"), true, deadline()).await.unwrap();
     until(|| cluster.logs().iter().all(|log| log.drop_in().is_drained(&word("node")))).await;
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -166,5 +166,5 @@ async fn the_leader_reports_an_unknown_attester_of_a_relayed_claim_but_no_releas
         reports,
         [UnknownAttester { rollup: SECOND_ROLLUP, attester: stranger, login: Some(word("login")), slot: Slot::new(50) }]
     );
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

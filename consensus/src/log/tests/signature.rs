@@ -36,5 +36,5 @@ async fn a_new_leader_returns_the_first_signature_recorded_for_a_duty() {
     let other = attestation(11, 1);
     let other = cluster::claim_one(&successor, &other).await.unwrap();
     assert_eq!((other.duty().attester, other.recorded()), (duty_of(&payload).attester, None));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

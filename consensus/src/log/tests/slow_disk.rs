@@ -82,5 +82,5 @@ async fn followers_renew_the_leaders_lease_during_a_sync_but_acknowledge_an_entr
     drop(paused);
     claim.await.unwrap();
     drop((leader, followers));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

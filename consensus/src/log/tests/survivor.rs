@@ -77,7 +77,7 @@ async fn a_cluster_recovered_from_one_survivor_keeps_bound_duties_and_closes_beg
     let again = cluster.start(name(3)).await.unwrap();
     assert_eq!(again.view().raft_id, recovered.raft_id);
     drop(again);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -104,7 +104,7 @@ async fn a_member_of_a_retired_cluster_halts_and_stays_halted_after_a_restart() 
     cluster.kill(name(1)).await;
     let refused = recover(&cluster, 1, &[2, 3]).await.unwrap_err();
     assert_eq!(refused.code(), "retired", "{refused}");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -133,7 +133,7 @@ async fn a_replica_halts_as_retired_only_if_the_real_survivor_reports_its_cluste
     assert!(matches!(&error, TransportCallError::Refused { refused, .. } if by(refused)), "{error}");
     assert!(shared.halt.is_halted());
     drop(survivor);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -172,7 +172,7 @@ async fn a_lost_replica_rejoins_a_recovered_cluster_with_the_new_cluster_file() 
     }
     let again = recover(&cluster, 1, &[3]).await.unwrap();
     assert_eq!(again.replica, name(1));
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -213,7 +213,7 @@ async fn survivor_recovery_refuses_a_live_quorum_unconfirmed_losses_and_unusable
     cluster.kill(name(3)).await;
     cluster.restore(name(3));
     assert_eq!(code(&cluster, &[1, 2]).await, "rolled_back");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a second replica cannot be made a survivor while the first survivor already runs a new cluster. The second replica
@@ -227,7 +227,7 @@ async fn survivor_recovery_is_refused_if_another_survivor_already_runs_a_new_clu
     let refused = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
     assert!(matches!(&refused, RecoverError::WentOn { cluster, .. } if *cluster == first.cluster_id), "{refused}");
     drop(running);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that recovery from a survivor is refused if a voter that the operator confirmed as lost still responds. In the test,
@@ -239,8 +239,9 @@ async fn survivor_recovery_is_refused_if_a_voter_declared_lost_still_responds() 
         cluster.add(id, MemberKind::Full).await;
         cluster.change(MemberRequest::Promote { replica: name(id) }).await;
     }
-    let log = cluster.log(3);
-    until(|| log.view().members.iter().filter(|member| member.voter).count() == 5).await;
+    let (log, last) = (cluster.log(3), last_index(&cluster.leader().await));
+    until(|| *log.applied().borrow() >= last).await;
+    cluster::durable(&log).await;
     drop(log);
     for id in [1, 2, 4, 5, 3] {
         cluster.kill(name(id)).await;
@@ -249,7 +250,7 @@ async fn survivor_recovery_is_refused_if_a_voter_declared_lost_still_responds() 
     let refused = recover(&cluster, 3, &[1, 2, 4, 5]).await.unwrap_err();
     assert!(matches!(&refused, RecoverError::LostAnswer { answering } if *answering == [name(1)]), "{refused}");
     drop(running);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// A mock transport on which replica 1 sends unintelligible responses and all other replicas are unreachable.
@@ -287,7 +288,7 @@ async fn survivor_recovery_is_refused_if_a_peer_sends_an_unreadable_response() {
         let refused = recover_with(&config, parts, &confirmed(&[1, 2]), None).await.unwrap_err();
         assert!(matches!(refused, RecoverError::Unreadable { replica, .. } if replica == name(1)), "{refused}");
     }
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// A mock transport on which no request arrives in time unless a name was looked up before. Replica 1 then responds.
@@ -322,7 +323,7 @@ async fn survivor_recovery_finds_a_running_voter_behind_a_slow_name_server() {
     let parts = SigningLogParts { wire: Arc::new(SlowNamesWire::default()), ..SigningLogParts::of(&config).unwrap() };
     let refused = recover_with(&config, parts, &confirmed(&[1, 2]), None).await.unwrap_err();
     assert!(matches!(refused, RecoverError::Unreadable { replica, .. } if replica == name(1)), "{refused}");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that a replica cannot become the survivor if it was down while the other members were replaced, because it knows only
@@ -339,7 +340,7 @@ async fn survivor_recovery_is_refused_on_a_replica_that_missed_a_membership_chan
     cluster.change(order).await;
     let refused = recover(&cluster, away.get(), &others).await.unwrap_err();
     assert!(matches!(refused, RecoverError::Outdated { .. }), "{refused}");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -357,5 +358,5 @@ async fn an_interrupted_survivor_recovery_completes_when_it_is_run_again() {
     let third = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
     assert_eq!(third.code(), "alone", "{third}");
     cluster.start(name(3)).await.unwrap();
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

@@ -91,7 +91,7 @@ async fn the_rules_version_is_raised_only_when_every_member_supports_it() {
     }
     let heads: BTreeSet<String> = cluster.logs().iter().map(|log| log.audit_head().to_string()).collect();
     assert_eq!(heads.len(), 1, "all judge alike: {heads:?}");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -134,7 +134,7 @@ async fn an_old_release_cannot_start_or_join_after_the_rules_version_is_raised()
     cluster.set_rules(follower.get(), SupportedRules::RELEASED);
     let refused = cluster.start(follower).await.err().unwrap();
     assert!(matches!(refused, OpenError::Rules { version: RulesVersion::NEXT, .. }), "{refused}");
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 /// Checks that raising the rules version needs the support of learners as well as voters. A learner that has not started yet
@@ -180,5 +180,5 @@ async fn a_rules_upgrade_also_needs_the_support_of_every_learner() {
     };
     let raised = cluster::eventually("an upgrade by the exchanged one", attempt).await;
     assert_eq!(raised.version, RulesVersion::NEXT);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }

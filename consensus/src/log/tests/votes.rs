@@ -43,7 +43,7 @@ async fn l1_votes_and_vote_policies_are_refused_before_the_rules_upgrade() {
     let refused = follower.submit_vote_policy(policy()).await;
     assert!(matches!(refused, Err(LogError::Refused(VotePolicyRefusal::Rules { .. }))), "{refused:?}");
     drop(follower);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -62,5 +62,5 @@ async fn the_vote_policy_and_an_l1_attempt_with_a_governance_vote_survive_a_fail
     let successor = cluster.leader().await;
     assert_eq!(successor.vote_policy(), policy());
     assert_eq!(successor.reissue_attempt(PUBLISHER, 0, 0).await.unwrap(), grant);
-    cluster.shutdown().await;
+    cluster.kill_all().await;
 }
