@@ -18,7 +18,7 @@
 //! Each replica runs in its own network namespace ([`crate::network`]), so the harness must be alone in its namespaces. The
 //! `chaos-drill` program sets that up.
 
-mod at_point;
+pub(crate) mod at_point;
 mod change;
 mod clock;
 mod context;

@@ -29,7 +29,7 @@ pub(super) fn pick_failpoint(stage: &mut DrillContext<'_>) -> Result<Failpoint> 
 ///
 /// Leadership may move during the wait, so the result is whichever leader gets there. For [`Failpoint::AttemptSent`], L1 mining
 /// is paused from before the transaction is sent until [`World::resume_mining_after`] is called.
-pub(super) async fn hold_leader_at(world: &World, point: Failpoint) -> Result<(u64, u64)> {
+pub(crate) async fn hold_any_leader_at(world: &World, point: Failpoint) -> Result<(u64, u64)> {
     let max_wait = world.clock().slots(SLOTS_TO_LAND) + RECOVERY_TIMEOUT;
     if point == Failpoint::LogSync {
         // Every replica syncs its log, so this failpoint is armed only on the leader.
@@ -65,7 +65,7 @@ pub(super) async fn pause_leader(stage: &mut DrillContext<'_>) -> Result<()> {
     stage.wait_until_healthy().await?;
     let point = pick_failpoint(stage)?;
     let long = stage.random.random_bool(0.5);
-    let (victim, slot) = hold_leader_at(stage.world, point).await?;
+    let (victim, slot) = hold_any_leader_at(stage.world, point).await?;
     stage.world.signal(victim, Signal::SIGSTOP)?;
     // Release the failpoint now, so that on SIGCONT the replica continues at once with its stale state.
     stage.world.replica(victim).failpoints().release(point)?;

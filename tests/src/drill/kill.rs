@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use super::at_point::{self, hold_leader_at};
+use super::at_point::{self, hold_any_leader_at};
 use super::context::DrillContext;
 
 /// The upper bound of the random time, in milliseconds, that a drill round waits before it kills the leader.
@@ -19,7 +19,7 @@ pub(super) async fn leader(stage: &mut DrillContext<'_>) -> Result<()> {
 pub(super) async fn at_point(stage: &mut DrillContext<'_>) -> Result<()> {
     stage.wait_until_healthy().await?;
     let point = at_point::pick_failpoint(stage)?;
-    let (victim, _) = hold_leader_at(stage.world, point).await?;
+    let (victim, _) = hold_any_leader_at(stage.world, point).await?;
     let killed_ms = stage.kill(victim, format!("kill at {point}"))?;
     stage.world.resume_mining_after(point).await?;
     stage.wait_for_failover(victim, killed_ms).await?;

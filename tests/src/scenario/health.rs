@@ -56,12 +56,15 @@ async fn check_missed(replicas: &[ReplicaProcess], reason: &str, outcome: &mut S
 async fn check_healthy(replicas: &[ReplicaProcess], what: &str, outcome: &mut ScenarioOutcome) -> Result<()> {
     for replica in replicas {
         let look = || async {
-            series(&replica.public().text("/metrics").await.ok()?, "ollin_health").find(|(_, health)| *health == 0.0).map(drop)
+            series(&replica.public().text("/metrics").await.ok()?, "ollin_health").find(|(_, health)| *health == 0.0)?;
+            // A warning can come and go between two reads, so both must be healthy in the same round.
+            ollin_status(replica).await.ok().filter(|(exit, _)| *exit == Some(0))
         };
         let waited = until_every(POLL_INTERVAL, what, WARNING_TIMEOUT, look).await;
-        let (exit, text) = ollin_status(replica).await?;
+        let is_healthy = waited.is_ok();
+        let (_, text) = if let Ok(healthy) = waited { healthy } else { ollin_status(replica).await? };
         let head: Vec<_> = text.lines().take_while(|line| !line.starts_with("cluster")).flat_map(str::split_whitespace).collect();
-        outcome.check(format!("{what}, replica {}: {}", replica.id(), head.join(" ")), waited.is_ok() && exit == Some(0));
+        outcome.check(format!("{what}, replica {}: {}", replica.id(), head.join(" ")), is_healthy);
     }
     Ok(())
 }

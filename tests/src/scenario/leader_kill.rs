@@ -10,6 +10,7 @@ use ollin_chaos::{Emitted, OutletHistory};
 use crate::chain::LandedCheckpoint;
 use crate::classify::{LeaderlessPeriod, Outages, SlotEvidence, SlotVerdict, slot_of};
 use crate::clock::now_ms;
+use crate::drill::at_point;
 use crate::failpoint::Failpoint;
 use crate::report::ScenarioOutcome;
 use crate::traffic;
@@ -77,8 +78,9 @@ pub(super) async fn kill_leader_at(
     point: Failpoint,
     meanwhile: L1ChangeBeforeKill,
 ) -> Result<LeaderKillReport> {
-    let old_leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let slot = hold_leader_at(world, old_leader, point).await?;
+    world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    // A busy machine can cause an election before the failpoint is reached, so take whichever leader gets there.
+    let (old_leader, slot) = at_point::hold_any_leader_at(world, point).await?;
     if point == Failpoint::AttemptSent {
         check_unmined(world, slot).await?;
     }
