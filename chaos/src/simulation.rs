@@ -21,6 +21,7 @@ pub(crate) mod payload;
 mod plan;
 mod process;
 mod publish;
+mod slow_link;
 mod supervisor;
 mod trace;
 pub mod verdict;
@@ -36,6 +37,7 @@ pub use l1::L1EndpointFault;
 pub use mode::SimulatedMode;
 pub use operator::SimulatedMemberChange;
 pub use plan::{SimulationOptions, SimulationPlan};
+pub use slow_link::{LinkFault, SlowLink};
 pub use trace::{HostId, SimulationEvent, SimulationTrace, SlotLimits, TimedEvent};
 pub use verdict::{SimulationViolation, judge_trace};
 

@@ -28,8 +28,6 @@ pub struct ConsensusConfig {
     pub campaigns: bool,
     /// The interval between the leader's heartbeats. The default is that of [`RaftTimers::ONE_REGION`].
     pub heartbeat: Duration,
-    /// The time for which the leader waits for the response to a heartbeat, or `None` to wait for one heartbeat interval.
-    pub heartbeat_timeout: Option<Duration>,
     /// The minimum time that a follower waits before it starts an election. The wait begins when the leader's lease ends, which
     /// is the period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_min: Duration,
@@ -46,9 +44,6 @@ pub struct ConsensusConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimers {
     pub heartbeat: Duration,
-    /// The time for which the leader waits for the response to a heartbeat, or `None` to wait for one heartbeat interval. A later
-    /// response does not renew the leader's lease. The next heartbeat to a follower waits until the previous one has ended.
-    pub heartbeat_timeout: Option<Duration>,
     /// The minimum time that a follower waits before it starts an election. The wait begins when the leader's lease ends, which
     /// is the period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_min: Duration,
@@ -61,8 +56,7 @@ impl RaftTimers {
     /// The timers for hosts that do other work too. The lease outlasts a stall of 500 ms, and an election starts at most 1.4 s
     /// after the leader falls silent. A follower with [`Self::ONE_REGION`] waits at least 260 ms, so it starts no election between
     /// two of these heartbeats.
-    pub const SHARED_HOSTS: Self =
-        Self { heartbeat_timeout: Some(Duration::from_millis(180)), ..Self::from_millis(100, 300, 700) };
+    pub const SHARED_HOSTS: Self = Self::from_millis(100, 300, 700);
     /// The timers for replicas that are up to 20 ms apart. An election starts about 290 ms after the last heartbeat, which is
     /// the sum of the lease and the election timeout.
     pub const ONE_REGION: Self = Self::from_millis(30, 100, 160);
@@ -75,10 +69,30 @@ impl RaftTimers {
         self.election_timeout_max.saturating_mul(2)
     }
 
+    /// Returns the time for which the leader waits for the response to a heartbeat, which is half of the lease.
+    ///
+    /// A response renews the lease from the time at which its heartbeat was sent, and the next heartbeat is sent only after it. With
+    /// slower responses, the lease would lapse between any two of them, and yet the followers would never start an election.
+    pub fn heartbeat_timeout(self) -> Duration {
+        self.election_timeout_max / 2
+    }
+
+    /// Returns the time for which a candidate waits for a vote. A replica that is further away from a quorum cannot be elected.
+    pub fn vote_timeout(self) -> Duration {
+        self.election_timeout_min * 3 / 4
+    }
+
+    /// Returns the time for which a leader sends nothing once its lease has lapsed, so that the followers can elect another. If they
+    /// do not, it sends again for the same time. This is Raft's CheckQuorum.
+    ///
+    /// The time allows for the first election, and for half as long again in case that one ends in a split vote.
+    pub(crate) fn quiet_period(self) -> Duration {
+        self.longest_time_to_election() * 3 / 2
+    }
+
     const fn from_millis(heartbeat: u64, min: u64, max: u64) -> Self {
         Self {
             heartbeat: Duration::from_millis(heartbeat),
-            heartbeat_timeout: None,
             election_timeout_min: Duration::from_millis(min),
             election_timeout_max: Duration::from_millis(max),
         }
@@ -110,7 +124,6 @@ impl ConsensusConfig {
             anchor_directory: None,
             campaigns: true,
             heartbeat: timers.heartbeat,
-            heartbeat_timeout: timers.heartbeat_timeout,
             election_timeout_min: timers.election_timeout_min,
             election_timeout_max: timers.election_timeout_max,
             rules: SupportedRules::RELEASED,
@@ -119,9 +132,14 @@ impl ConsensusConfig {
     }
 
     pub const fn set_timers(&mut self, timers: RaftTimers) {
-        let RaftTimers { heartbeat, heartbeat_timeout, election_timeout_min, election_timeout_max } = timers;
-        (self.heartbeat, self.heartbeat_timeout) = (heartbeat, heartbeat_timeout);
-        (self.election_timeout_min, self.election_timeout_max) = (election_timeout_min, election_timeout_max);
+        self.heartbeat = timers.heartbeat;
+        self.election_timeout_min = timers.election_timeout_min;
+        self.election_timeout_max = timers.election_timeout_max;
+    }
+
+    pub(crate) const fn timers(&self) -> RaftTimers {
+        let Self { heartbeat, election_timeout_min, election_timeout_max, .. } = *self;
+        RaftTimers { heartbeat, election_timeout_min, election_timeout_max }
     }
 
     /// Validates the settings and returns every error found.

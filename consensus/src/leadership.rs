@@ -59,6 +59,7 @@ pub(crate) struct LeadershipHandles {
     pub(crate) client: TransportClient,
     pub(crate) role: watch::Receiver<Role>,
     pub(crate) lease: Duration,
+    pub(crate) vote_timeout: Duration,
     pub(crate) sync_clock: SyncClock,
     /// True while the log's disk is stalled. A sender is kept here so that the channel stays open after the watchdog exits.
     /// Receivers would take a closed channel to mean that Raft has stopped.
@@ -100,6 +101,13 @@ impl Leadership {
     /// Returns all members in order of Raft id, including this replica.
     pub fn members(&self) -> Vec<MemberView> {
         MemberView::all(&self.metrics(), &self.inner.shared)
+    }
+
+    /// Returns the members that have lately responded to this replica within the time that a candidate waits for a vote.
+    pub fn timely_members(&self) -> BTreeSet<ReplicaId> {
+        let LeadershipHandles { shared, vote_timeout, .. } = &self.inner;
+        let is_timely = |id| shared.contacts.fastest_response(id).is_some_and(|took| took <= *vote_timeout);
+        shared.members().into_iter().filter(|(id, _)| is_timely(*id)).map(|(_, member)| member.name).collect()
     }
 
     /// Returns the current facts about the signing log from which this replica's fitness to lead is computed, such as whether its
@@ -177,13 +185,13 @@ impl Leadership {
         shared.name(self.metrics().current_leader.filter(|leader| shared.contacts.relay_wait(*leader) >= Some(timeout))?)
     }
 
-    /// Returns the time since the last frame from the leader, or `None` if this replica leads. Returns `Duration::MAX` if no
-    /// leader is known or no frame from it has arrived.
+    /// Returns the time since the leader's last heartbeat or entries, or `None` if this replica leads. Returns `Duration::MAX` if no
+    /// leader is known or it has sent neither. Other frames do not count, because a leader without a quorum still sends them.
     pub fn time_since_leader_contact(&self) -> Option<Duration> {
         let metrics = self.metrics();
         match metrics.current_leader {
             Some(leader) if leader == self.inner.shared.me.raft_id => None,
-            Some(leader) => Some(self.inner.shared.last_heard(leader).unwrap_or(Duration::MAX)),
+            Some(leader) => Some(self.inner.shared.contacts.last_append(leader).unwrap_or(Duration::MAX)),
             None => Some(Duration::MAX),
         }
     }

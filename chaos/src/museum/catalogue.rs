@@ -328,6 +328,9 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::RefusesByUnconfirmedTime), rule: "V", place: "node/duties/drop-in/src/signing_service/availability.rs", catchers: &[
         LastingSeeds(0..20, "V4: a punctual claim"),
     ] },
+    Exhibit { fault: Switch(Fault::InactiveLeaderStays), rule: "V", place: "consensus/src/log/start.rs", catchers: &[
+        Test(Chaos, "simulation::faulty_host::tests::a_leader_with_a_long_round_trip_keeps_working_or_is_replaced", "LongPause"),
+    ] },
     Exhibit { fault: Switch(Fault::UnreachedLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
         LastingSeeds(30..40, "V4: the signing pauses"),
     ] },

@@ -7,6 +7,7 @@ use alloy_primitives::Address;
 use super::drop_in::{EndpointFault, EndpointSelection, OperatorCommand};
 use super::l1::L1EndpointFault;
 use super::operator::SimulatedMemberChange;
+use super::slow_link::SlowLink;
 use super::trace::HostId;
 
 /// A fault in a simulated run. A fault with a `down` field ends after that duration. All faults are repaired together
@@ -27,6 +28,8 @@ pub enum SimulatedFault {
     Drift { host: HostId, by: Duration },
     /// The network drops all frames between the machines that `outage` selects.
     Cut { outage: Outage, down: Duration },
+    /// One host's frames arrive late.
+    Slow { link: SlowLink, down: Duration },
     /// The network drops `lost_percent` percent of all frames, delays others by up to `late`, and duplicates some.
     Weather { lost_percent: u64, late: Duration, down: Duration },
     /// A disk becomes slow and takes up to `sync` for each sync.
@@ -79,6 +82,7 @@ impl SimulatedFault {
             | Self::Pause { down, .. }
             | Self::MachinePause { down, .. }
             | Self::Cut { down, .. }
+            | Self::Slow { down, .. }
             | Self::Weather { down, .. }
             | Self::PowerCut { down, .. }
             | Self::RolledBack { down, .. }

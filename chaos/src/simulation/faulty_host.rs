@@ -143,7 +143,7 @@ impl FaultGenerator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulation::{SimulatedRun, SimulationEvent, SimulationOptions, run_plan};
+    use crate::simulation::{LinkFault, SimulatedRun, SimulationEvent, SimulationOptions, SlowLink, run_plan};
 
     const FAULTY: FaultyHost = FaultyHost { host: HostId(1), since: Duration::from_secs(10), until: Duration::from_secs(36) };
     /// A firewall, and an MTU that lets heartbeats pass but no claims.
@@ -153,7 +153,10 @@ mod tests {
     fn play(hosts: &[u64], (direction, drops): (TrafficDirection, DroppedTraffic)) -> SimulatedRun {
         let cut =
             |host: &u64| SimulatedFault::Cut { outage: Outage::Filter { host: HostId(*host), direction, drops }, down: FOREVER };
-        let faults = hosts.iter().map(|host| (FAULTY.since, cut(host))).collect();
+        play_faults(hosts.iter().map(|host| (FAULTY.since, cut(host))).collect())
+    }
+
+    fn play_faults(faults: FaultSchedule) -> SimulatedRun {
         let options = SimulationOptions { mode: SimulatedMode::DropIn, lasting: true, ..SimulationOptions::default() };
         let rollups = RollupSchedules::default();
         run_plan(0, &SimulationPlan { faults, rollups, faulty_host: Some(FAULTY), ..SimulationPlan::generate(0, options) })
@@ -187,5 +190,17 @@ mod tests {
         let seconds = hand_overs(&play(&[1, 2, 3], FILTERS[1]));
         assert!(seconds.iter().all(|second| *second < 10), "{seconds:?}");
         assert!(hand_overs(&play(&[1, 2, 3], (TrafficDirection::Incoming, DroppedTraffic::NewConnections))).is_empty());
+    }
+
+    #[test]
+    fn a_leader_with_a_long_round_trip_keeps_working_or_is_replaced() {
+        for ms in [150, 250, 400, 600, 900] {
+            let link = SlowLink {
+                host: FAULTY.host,
+                direction: Some(TrafficDirection::Outgoing),
+                fault: LinkFault::Delay(Duration::from_millis(ms)),
+            };
+            assert_eq!(play_faults(vec![(FAULTY.since, SimulatedFault::Slow { link, down: FOREVER })]).findings, [], "{ms} ms");
+        }
     }
 }

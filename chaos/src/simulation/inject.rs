@@ -57,6 +57,11 @@ impl SimulatedCluster {
                 self.network.cut(number, outage);
                 self.after(down, ScheduledStep::EndOutage(number));
             }
+            SimulatedFault::Slow { link, down } => {
+                let number = self.next;
+                self.network.slow_down(number, link);
+                self.after(down, ScheduledStep::EndOutage(number));
+            }
             SimulatedFault::Weather { lost_percent, late, down } => {
                 self.network.set_conditions(late, lost_percent);
                 self.after(down, ScheduledStep::RestoreNetwork);

@@ -16,10 +16,14 @@ use tokio_util::sync::CancellationToken;
 
 use super::fault::{FrameKind, Outage};
 use super::host::{address, fingerprint};
+use super::process::pause;
+use super::slow_link::SlowLink;
 use super::trace::{HostId, TraceRecorder};
 
 /// The percentage of frames that are delivered twice.
 const DUPLICATED_PERCENT: u64 = 1;
+/// The round trips that TCP and TLS need before a new connection carries its first request.
+const HANDSHAKE_ROUND_TRIPS: usize = 2;
 /// The machine of the official nodes, which runs no replica.
 const CLIENT_HOST: HostId = HostId(0);
 
@@ -38,6 +42,10 @@ struct Inner {
     dark: BTreeSet<String>,
     /// The active network partitions, keyed by a unique number.
     outages: BTreeMap<u64, Outage>,
+    /// The active slow links, keyed by the same numbers.
+    slow_links: BTreeMap<u64, SlowLink>,
+    /// The time at which a slow link delivers the last frame of each connection to each of its ends. Later frames queue behind it.
+    queued_until: BTreeMap<(PooledConnection, HostId), Duration>,
     /// The pooled connections that have been opened.
     connections: BTreeSet<PooledConnection>,
     /// The maximum one-way delay of a frame.
@@ -93,9 +101,17 @@ impl WeakNetwork {
 
 impl SimulatedNetwork {
     pub(super) fn new(way: Duration, recorder: TraceRecorder) -> Self {
-        let (listening, dark, outages) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
-        let inner =
-            Inner { listening, dark, outages, connections: BTreeSet::new(), way, lost_percent: 0, observer: Arc::new(|_| {}) };
+        let inner = Inner {
+            listening: BTreeMap::new(),
+            dark: BTreeSet::new(),
+            outages: BTreeMap::new(),
+            slow_links: BTreeMap::new(),
+            queued_until: BTreeMap::new(),
+            connections: BTreeSet::new(),
+            way,
+            lost_percent: 0,
+            observer: Arc::new(|_| {}),
+        };
         Self { inner: Arc::new(Mutex::new(inner)), recorder }
     }
 
@@ -116,12 +132,18 @@ impl SimulatedNetwork {
         self.inner.lock().outages.insert(number, outage);
     }
 
+    pub(super) fn slow_down(&self, number: u64, link: SlowLink) {
+        self.inner.lock().slow_links.insert(number, link);
+    }
+
     pub(crate) fn end_outage(&self, number: u64) {
         self.inner.lock().outages.remove(&number);
+        self.inner.lock().slow_links.remove(&number);
     }
 
     pub(super) fn end_all_outages(&self) {
         self.inner.lock().outages.clear();
+        self.inner.lock().slow_links.clear();
     }
 
     pub(super) fn set_conditions(&self, way: Duration, lost_percent: u64) {
@@ -196,6 +218,35 @@ impl SimulatedNetwork {
         world.sleep(Duration::from_micros(50 + world.below(span)))
     }
 
+    /// Waits until a frame has crossed the network.
+    async fn travel(&self, from: HostId, to: HostId, connection: Option<PooledConnection>) {
+        let usual = self.random_delay(&world());
+        usual.await;
+        let extra = self.slow_link_delay(from, to, connection);
+        if !extra.is_zero() {
+            pause(extra).await;
+        }
+    }
+
+    /// Waits for as long as slow links hold up the handshakes of a new connection.
+    async fn shake_hands(&self, from: HostId, to: HostId) {
+        let round_trip = |_| self.slow_link_delay(from, to, None) + self.slow_link_delay(to, from, None);
+        let extra: Duration = (0..HANDSHAKE_ROUND_TRIPS).map(round_trip).sum();
+        if !extra.is_zero() {
+            pause(extra).await;
+        }
+    }
+
+    fn slow_link_delay(&self, from: HostId, to: HostId, connection: Option<PooledConnection>) -> Duration {
+        let world = world();
+        let mut inner = self.inner.lock();
+        let own_delay: Duration = inner.slow_links.values().map(|link| link.draw_delay(&world, from, to)).sum();
+        let Some(connection) = connection.filter(|_| !inner.slow_links.is_empty()) else { return own_delay };
+        let queued_until = inner.queued_until.entry((connection, to)).or_default();
+        *queued_until = (world.elapsed() + own_delay).max(*queued_until);
+        *queued_until - world.elapsed()
+    }
+
     /// Delivers one copy of a frame and returns the response. Returns `None` if the frame or the response is lost.
     async fn deliver(
         self,
@@ -204,11 +255,13 @@ impl SimulatedNetwork {
         connection: Option<PooledConnection>,
         mut outgoing: (WireRoute, Bytes),
     ) -> Option<Result<Bytes, WireError>> {
-        let travel = self.random_delay(&world());
-        travel.await;
+        let opens_connection = connection.is_none_or(|connection| !self.inner.lock().connections.contains(&connection));
+        if opens_connection {
+            self.shake_hands(from.0, to.host).await;
+        }
+        self.travel(from.0, to.host, connection).await;
         let answering = {
             let world = world();
-            let opens_connection = connection.is_none_or(|connection| !self.inner.lock().connections.contains(&connection));
             if !self.arrives(&world, from.0, to.host, FrameKind { is_request: true, opens_connection, bytes: outgoing.1.len() }) {
                 return None;
             }
@@ -220,8 +273,7 @@ impl SimulatedNetwork {
             world.spawn_in(to.process, answer(to.server, from.1, outgoing))
         };
         let answer = answering.await?.inspect(|frame| self.observe(FrameEvent::Response(to.host, frame)));
-        let travel = self.random_delay(&world());
-        travel.await;
+        self.travel(to.host, from.0, connection).await;
         let world = world();
         if !self.arrives(
             &world,

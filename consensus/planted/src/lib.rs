@@ -187,6 +187,8 @@ faults! {
     LimitMadeYounger = "limit-made-younger",
     /// a replica refuses a claim for good by a time that neither L1 nor a quorum confirms
     RefusesByUnconfirmedTime = "refuses-by-unconfirmed-time",
+    /// a leader whose lease has lapsed keeps sending heartbeats, so that no follower starts an election
+    InactiveLeaderStays = "inactive-leader-stays",
     /// a leader stays although its followers cannot reach it
     UnreachedLeaderStays = "unreached-leader-stays",
     /// a leader stays although its entries do not commit

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use ollin_link::{ClusterFile, ServeFuture, Wire};
+use ollin_planted::{Fault, planted};
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, watch};
@@ -196,7 +197,7 @@ async fn start_raft(identified: &IdentifiedProcess, raft_config: Config) -> Resu
         shared.halt.clone(),
         config.rules,
     );
-    let network = RaftClientFactory::new(client.clone(), shared.clone(), config.heartbeat_timeout.unwrap_or(config.heartbeat));
+    let network = RaftClientFactory::new(client.clone(), shared.clone(), config.timers().heartbeat_timeout());
     let raft = openraft::Raft::new(raft_id, Arc::new(raft_config), network, log_store, machine).await;
     let raft = raft.map_err(|error| match shared.halt.reason() {
         Some(reason) => OpenError::Apply { reason },
@@ -263,6 +264,7 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         client: client.clone(),
         role: role_seen.clone(),
         lease: config.lease(),
+        vote_timeout: config.timers().vote_timeout(),
         sync_clock,
         stalled: stall,
     });
@@ -347,6 +349,8 @@ fn raft_config(config: &ConsensusConfig) -> Result<Config, OpenError> {
         broadcast_submitted_on_append: Some(true),
         // Pre-vote keeps a replica that was partitioned from deposing a healthy leader when it reconnects.
         enable_pre_vote: Some(true),
+        // Without this, a leader whose heartbeats are answered too late would be inactive and still prevent every election.
+        quorum_loss_probe_interval: (!planted(Fault::InactiveLeaderStays)).then(|| milliseconds(config.timers().quiet_period())),
         // A restarted leader must win a new election (safety rule R1). With this option it would campaign before its recovery.
         enable_leader_restore: Some(false),
         allow_log_reversion: Some(false),

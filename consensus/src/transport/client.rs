@@ -66,7 +66,10 @@ impl TransportClient {
         wait: Duration,
     ) -> Result<FrameResponse, TransportCallError> {
         let timed_out = |_| TransportCallError::Timeout { callee: self.shared.label(to), waited_ms: wait.as_millis() };
-        timeout(wait, self.ask(to, Some(lane), request)).await.map_err(timed_out)?.map(|(_, response)| response)
+        let sent = runtime::now();
+        let (_, response) = timeout(wait, self.ask(to, Some(lane), request)).await.map_err(timed_out)??;
+        self.shared.contacts.note_response_time(to, runtime::elapsed(sent));
+        Ok(response)
     }
 
     /// Sends a service's envelope to a member and returns the response bytes. Unlike a frame of the signing log, the response

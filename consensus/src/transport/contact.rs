@@ -1,7 +1,7 @@
 //! Tracks the contact with each member, including response times and binary versions. Responses are tracked separately from
 //! incoming frames, because a port may be blocked in one direction only.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,6 +12,7 @@ use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::primitives::release_info::ReleaseInfo;
 use crate::primitives::sample::Samples;
 use crate::runtime;
+use crate::view::MemberView;
 
 /// The gap between relayed requests up to which they count as one wait.
 const MAX_RELAY_GAP: Duration = Duration::from_secs(1);
@@ -29,6 +30,8 @@ struct Contact {
     /// The timeout of the latest append with entries, which grows with their size.
     append_timeout: Option<Duration>,
     round_trips: Samples,
+    /// The recent responses that no later one has beaten, each with its arrival and the time that it took. The first is the fastest.
+    fastest_responses: VecDeque<(Instant, Duration)>,
     /// The Ollin release that the member runs, with the boot nonce of the process that reported it. The nonce is kept because the
     /// member may run a different release after a restart.
     program: Option<(u64, ReleaseInfo)>,
@@ -76,6 +79,20 @@ impl Contacts {
 
     pub(super) fn note_round_trip(&self, member: RaftId, took: Duration) {
         self.0.lock().entry(member).or_default().round_trips.add(took);
+    }
+
+    pub(super) fn note_response_time(&self, member: RaftId, took: Duration) {
+        let mut contacts = self.0.lock();
+        let responses = &mut contacts.entry(member).or_default().fastest_responses;
+        responses.retain(|(at, earlier)| *earlier < took && runtime::elapsed(*at) < MemberView::SILENCE_TIMEOUT);
+        responses.push_back((runtime::now(), took));
+    }
+
+    /// Returns the time that the fastest of `member`'s recent responses took, to a request of any kind.
+    pub(crate) fn fastest_response(&self, member: RaftId) -> Option<Duration> {
+        let contacts = self.0.lock();
+        let mut responses = contacts.get(&member)?.fastest_responses.iter();
+        responses.find(|(at, _)| runtime::elapsed(*at) < MemberView::SILENCE_TIMEOUT).map(|(_, took)| *took)
     }
 
     pub(crate) fn note_program(&self, process: Incarnation, program: ReleaseInfo) {

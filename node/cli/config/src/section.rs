@@ -423,9 +423,6 @@ fn timers(reader: &mut SettingsReader<'_>, profile: RaftTimers) -> RaftTimers {
     // A short election timeout also shortens the profile's heartbeat interval, but not below that of the fastest profile.
     let fitting = (timers.election_timeout_min / HEARTBEATS_PER_ELECTION_MIN).max(RaftTimers::ONE_REGION.heartbeat);
     timers.heartbeat = heartbeat.unwrap_or(profile.heartbeat.min(fitting));
-    // The profile's longer timeout for heartbeats is kept only where it still fits between the two other timers.
-    timers.heartbeat_timeout =
-        timers.heartbeat_timeout.filter(|timeout| timers.heartbeat < *timeout && *timeout < timers.election_timeout_min);
     let shortest = timers.heartbeat * HEARTBEATS_PER_ELECTION_MIN;
     if timers.election_timeout_min < shortest {
         let rule = format!("at least {} ({HEARTBEATS_PER_ELECTION_MIN} heartbeats)", shortest.as_millis());

@@ -347,8 +347,6 @@ fn raft_timers_default_to_the_timer_profile_and_can_be_overridden() {
     let timers = |changes: &[(&str, &str)]| NodeConfig::load(&request(), &with(changes)).unwrap().cluster.timers;
     assert_eq!(timers(&[("OLLIN_TIMER_PROFILE", "multi-region")]), TimerProfile::MultiRegion.timers());
     assert_eq!(timers(&[("OLLIN_TIMER_PROFILE", "one-region")]), TimerProfile::OneRegion.timers());
-    assert_eq!(timers(&[("OLLIN_ELECTION_TIMEOUT_MS", "100")]).heartbeat_timeout, None, "an election would start before it");
-    assert_eq!(timers(&[("OLLIN_HEARTBEAT_INTERVAL_MS", "200"), ("OLLIN_ELECTION_TIMEOUT_MS", "600")]).heartbeat_timeout, None);
     let set = timers(&[("OLLIN_HEARTBEAT_INTERVAL_MS", "100"), ("OLLIN_ELECTION_TIMEOUT_MS", "400")]);
     let [heartbeat, min, max] = [100, 400, 800].map(Duration::from_millis);
     assert_eq!((set.heartbeat, set.election_timeout_min, set.election_timeout_max), (heartbeat, min, max));
@@ -356,7 +354,7 @@ fn raft_timers_default_to_the_timer_profile_and_can_be_overridden() {
         only_fault(&[("OLLIN_TIMER_PROFILE", "fast")]).contains("is fast, expected shared-hosts, one-region or multi-region")
     );
     let short = timers(&[("OLLIN_ELECTION_TIMEOUT_MS", "270")]);
-    assert_eq!((short.heartbeat, short.heartbeat_timeout), (Duration::from_millis(90), Some(Duration::from_millis(180))));
+    assert_eq!([short.heartbeat, short.heartbeat_timeout()], [90, 270].map(Duration::from_millis));
     assert!(only_fault(&[("OLLIN_ELECTION_TIMEOUT_MS", "60")]).contains("expected at least 90 (3 heartbeats)"));
     let faulty = only_fault(&[("OLLIN_HEARTBEAT_INTERVAL_MS", "150")]);
     assert!(faulty.contains("cluster.election_timeout_ms is not set, expected at least 450 (3 heartbeats)"), "{faulty}");

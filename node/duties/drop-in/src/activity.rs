@@ -43,6 +43,8 @@ pub struct PortActivity {
 pub struct PortActivitySnapshot {
     /// The reason why the ports are closed, or `None` while they accept connections.
     pub closed_because: Option<String>,
+    /// True if the ports are closed because no leader confirms this replica's requests.
+    pub lacks_leader: bool,
     /// The official nodes that have sent requests, sorted by name.
     pub nodes: Vec<NodeLastSeen>,
     pub refusals: Vec<RefusalSummary>,
@@ -98,6 +100,7 @@ pub struct RefusalSummary {
 
 struct ActivityTable {
     closed_because: Option<String>,
+    lacks_leader: bool,
     nodes: BTreeMap<String, Instant>,
     /// The nodes that have their own metric series. Only the first [`MAX_TRACKED_NODES`] nodes get one, because a series cannot
     /// be removed.
@@ -135,6 +138,7 @@ impl PortActivity {
         };
         PortActivitySnapshot {
             closed_because: book.closed_because.clone(),
+            lacks_leader: book.lacks_leader,
             nodes: book.nodes.iter().map(|(node, at)| NodeLastSeen { node: node.clone(), ago: at.elapsed() }).collect(),
             refusals: book.refusals.iter().map(refusals).collect(),
             asked_early: book.early.filter(|(_, at)| at.elapsed() < EARLY_CLAIM_RETENTION).map(|(by, _)| by),
@@ -172,6 +176,10 @@ impl PortActivity {
             Some(reason) => tracing::warn!(reason, "the ports for official nodes are closed"),
             None => tracing::info!("the ports for official nodes are open"),
         }
+    }
+
+    pub(crate) fn set_lacks_leader(&self, lacks_leader: bool) {
+        self.table.lock().lacks_leader = lacks_leader;
     }
 
     pub(crate) fn set_all_revoked(&self, all_revoked: bool) {
@@ -312,6 +320,7 @@ impl Default for ActivityTable {
         let closed_because = Some("this replica is starting".to_owned());
         Self {
             closed_because,
+            lacks_leader: false,
             nodes: BTreeMap::new(),
             nodes_with_metrics: BTreeSet::new(),
             refusals: BTreeMap::new(),

@@ -15,7 +15,7 @@ use crate::config::{PortsConfig, PortsError};
 use crate::database::DatabaseState;
 use crate::drain;
 use crate::listener::{AccessControl, PortListener};
-use crate::signing_service::{PortsContext, SigningService};
+use crate::signing_service::{PortsContext, ReplicaUnavailable, SigningService};
 use crate::{database, liveness, login_keys, signer};
 
 /// The interval at which a replica that serves checks whether it must close its ports. Each request checks availability too.
@@ -130,7 +130,9 @@ impl Ports {
         if signers_fail || service.can_finish().is_err() {
             service.cannot_sign.notify_waiters();
         }
-        let closed = match service.availability() {
+        let availability = service.availability();
+        self.activity.set_lacks_leader(availability == Err(ReplicaUnavailable::NoLeader));
+        let closed = match availability {
             // Keep the database port open, because nodes that hold their own keys can still claim duties. The keystore failure
             // has its own warning.
             Ok(()) if signers_fail => {

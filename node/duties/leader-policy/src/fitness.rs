@@ -78,6 +78,10 @@ pub struct HealthReport {
     /// The fault of the replica's network. The receiver derives it from all members' network reports, so it is not sent.
     #[serde(skip)]
     pub network_problem: Option<NetworkProblem>,
+    /// True if the replica responds, but too slowly for a quorum to elect it. The receiver derives this for the other replicas only,
+    /// so it rules out a successor and never deposes a leader. It is not sent.
+    #[serde(skip)]
+    pub is_too_far: bool,
     /// True if the replica builds blocks, and its archiver lacks an L1 block that the current slot needs. It is not sent.
     #[serde(skip)]
     pub awaits_l1: bool,
@@ -151,6 +155,8 @@ pub enum FitnessProblem {
     KeysMissing,
     #[error(transparent)]
     Network(NetworkProblem),
+    #[error("its round trips to the other replicas are too slow for an election")]
+    TooFar,
     #[error("it is stopping")]
     Stopping,
     #[error("an operator drained it")]
@@ -254,6 +260,7 @@ impl Assessment {
         let mut found: Vec<(FitnessClass, FitnessProblem)> = Vec::new();
         found.extend(service(report));
         found.extend(report.network_problem.map(|problem| (FitnessClass::Unable, FitnessProblem::Network(problem))));
+        found.extend(report.is_too_far.then_some((FitnessClass::Unable, FitnessProblem::TooFar)));
         // A replica that has never read L1 can still sign with a borrowed time. One that only votes reports no endpoints.
         let has_time = report.l1_head.is_some() || (report.can_grant && report.l1_endpoints > 0);
         let worst = if reference.only_signs && has_time { FitnessClass::Degraded } else { FitnessClass::Unable };

@@ -51,7 +51,6 @@ impl LeaderProgress {
         let now = runtime::now();
         let mut followers = reports.members_without_requests();
         followers.extend(network.followers_without_response(log.replica()).filter(|_| !planted(Fault::StuckLeaderStays)));
-        followers.extend(unheard_followers(log, &network).filter(|_| !planted(Fault::StuckLeaderStays)));
         let is_unreached = log.is_quorum(&followers) && !planted(Fault::UnreachedLeaderStays);
         self.unreached_since = is_unreached.then(|| self.unreached_since.unwrap_or(now));
         if log.leadership().misses_heartbeats() {
@@ -84,12 +83,6 @@ impl LeaderProgress {
         let wait_start = self.heartbeats_missed_at.unwrap_or(since).clamp(since, since + MAX_WAIT_EXTENSION);
         now.saturating_duration_since(wait_start) >= self.append_timeout + COMMIT_MARGIN
     }
-}
-
-/// Returns the followers that are known to run, although their responses do not reach this leader.
-fn unheard_followers(log: &SigningLog, network: &NetworkView) -> impl Iterator<Item = ReplicaId> {
-    let others = log.leadership().members().into_iter().filter(|member| member.id != log.replica());
-    others.filter(|member| !member.is_responsive() && network.shows_running(member.id)).map(|member| member.id)
 }
 
 fn successors(log: &SigningLog, network: &NetworkView) -> BTreeSet<ReplicaId> {

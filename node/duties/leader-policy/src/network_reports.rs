@@ -79,11 +79,9 @@ impl NetworkReports {
     }
 
     fn own(&self) -> NetworkReport {
-        let responsive =
-            self.log.leadership().members().into_iter().filter(MemberView::is_responsive).map(|member| member.id).collect();
         NetworkReport {
             unresponsive_leader: self.log.leadership().unresponsive_leader(RELAY_TIMEOUT),
-            responsive,
+            responsive: self.log.leadership().timely_members(),
             ..self.own.lock().clone()
         }
     }

@@ -123,6 +123,7 @@ impl HealthReports {
     pub fn peers(&self) -> Vec<MemberHealth> {
         let members = self.log.leadership().members();
         let network = self.network();
+        let too_far = self.too_far_to_lead(&members, &network);
         let known = self.known.lock();
         let peer = |member: &MemberView| {
             // A replica that is being healed is listed twice, under its old and new Raft ids. Its report applies only to the new
@@ -131,12 +132,22 @@ impl HealthReports {
             let report = known.others.get(&member.id).filter(|_| is_newest);
             let clock_offset_ms = self.network.clock_offset_ms(member.id);
             let network_problem = network.problem_of(member.id);
-            let report = report
-                .map(|(report, at)| (HealthReport { clock_offset_ms, network_problem, ..report.clone() }, runtime::elapsed(*at)));
+            let is_too_far = too_far.contains(&member.id);
+            let report = report.map(|(report, at)| {
+                (HealthReport { clock_offset_ms, network_problem, is_too_far, ..report.clone() }, runtime::elapsed(*at))
+            });
             let MemberView { id, voter, kind, lag, round_trip, .. } = *member;
             MemberHealth { id, voter, witness: kind == MemberKind::Witness, report, lag, round_trip }
         };
         members.iter().filter(|member| member.id != self.log.replica()).map(peer).collect()
+    }
+
+    /// Returns the voters that respond, but too slowly to be elected. A leader's slow link does not count against the others, because
+    /// they can elect each other.
+    fn too_far_to_lead(&self, members: &[MemberView], network: &NetworkView) -> BTreeSet<ReplicaId> {
+        let timely = self.log.leadership().timely_members();
+        let slow = members.iter().filter(|member| member.voter && member.is_responsive() && !timely.contains(&member.id));
+        slow.map(|member| member.id).filter(|id| !self.log.is_quorum(&network.members_near(*id))).collect()
     }
 
     /// Checks whether other members respond to this replica while none of their own requests arrives. Members of every release

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ollin_consensus::RaftTimers;
 use ollin_protocol::units::ReplicaId;
 
-/// The minimum ratio of a heartbeat's timeout to the round-trip time, in tenths, so 15 means 1.5. The margin allows for jitter.
+/// The minimum ratio of a vote's timeout to the round-trip time, in tenths, so 15 means 1.5. The margin allows for jitter.
 const TIMEOUT_TENTHS_PER_TRIP: u32 = 15;
 
 /// A preset of Raft timers for one kind of deployment.
@@ -56,9 +56,9 @@ pub(crate) struct MeasuredLatency {
 /// An error reporting that a Raft timer is too short for the measured latency.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TimerConflict {
-    /// A round trip takes too long for the timeout of a heartbeat.
+    /// A round trip takes too long for the timeout of a vote, which is shorter than that of a heartbeat.
     #[error(
-        "the round trip to replica {replica} takes {took_ms} ms, expected at most {most_ms} ms for a heartbeat timeout of {timeout_ms} ms"
+        "the round trip to replica {replica} takes {took_ms} ms, expected at most {most_ms} ms for a vote timeout of {timeout_ms} ms"
     )]
     RoundTrip { replica: ReplicaId, took_ms: u64, most_ms: u64, timeout_ms: u64 },
     /// An election would take longer than the election timeout.
@@ -91,7 +91,7 @@ impl MeasuredLatency {
     /// Returns every conflict between `timers` and the measurements. A value that could not be measured causes no conflict.
     pub(crate) fn conflicts(&self, timers: &RaftTimers) -> Vec<TimerConflict> {
         let mut misfits = Vec::new();
-        let timeout = timers.heartbeat_timeout.unwrap_or(timers.heartbeat);
+        let timeout = timers.vote_timeout();
         let most = timeout * 10 / TIMEOUT_TENTHS_PER_TRIP;
         for (replica, took) in self.round_trips.iter().filter(|(_, took)| *took > most) {
             let (took_ms, most_ms, timeout_ms) = (millis(*took), millis(most), millis(timeout));
@@ -141,14 +141,14 @@ mod tests {
         let (one, multi) = (TimerProfile::OneRegion.timers(), TimerProfile::MultiRegion.timers());
         assert_eq!(measured(10, 20).conflicts(&one), vec![]);
         assert_eq!(measured(30, 160).conflicts(&multi), vec![]);
-        let to_3 = |took_ms| TimerConflict::RoundTrip { replica: ReplicaId::new(3), took_ms, most_ms: 20, timeout_ms: 30 };
-        assert_eq!(measured(10, 21).conflicts(&one), vec![to_3(21)]);
+        let to_3 = TimerConflict::RoundTrip { replica: ReplicaId::new(3), took_ms: 51, most_ms: 50, timeout_ms: 75 };
+        assert_eq!(measured(10, 51).conflicts(&one).first(), Some(&to_3));
         let election = TimerConflict::Election { took_ms: 122, round_trip_ms: 1, sync_ms: 60, most_ms: 100 };
         assert_eq!(measured(60, 1).conflicts(&one), vec![election]);
-        assert_eq!(measured(10, 161).conflicts(&multi).len(), 1);
+        assert_eq!(measured(10, 391).conflicts(&multi).len(), 1);
         let shared = TimerProfile::SharedHosts.timers();
         assert_eq!(measured(25, 100).conflicts(&shared), vec![]);
-        assert_eq!(measured(1, 121).conflicts(&shared).len(), 1);
+        assert_eq!(measured(1, 150).conflicts(&shared).len(), 1);
     }
 
     #[test]
@@ -182,7 +182,7 @@ mod tests {
         let misfits = measured(1, 70).conflicts(&TimerProfile::OneRegion.timers());
         assert_eq!(
             misfits[0].to_string(),
-            "the round trip to replica 3 takes 70 ms, expected at most 20 ms for a heartbeat timeout of 30 ms"
+            "the round trip to replica 3 takes 70 ms, expected at most 50 ms for a vote timeout of 75 ms"
         );
     }
 

@@ -50,7 +50,7 @@ pub(crate) fn section(
         let closed_because = Some("neither OLLIN_DATABASE_PORT nor OLLIN_SIGNER_PORT is set".to_owned());
         PortActivitySnapshot { closed_because, ..PortActivitySnapshot::default() }
     };
-    let PortActivitySnapshot { closed_because, mut nodes, refusals, asked_early, exposed_logins, standby, .. } =
+    let PortActivitySnapshot { closed_because, lacks_leader, mut nodes, refusals, asked_early, exposed_logins, standby, .. } =
         activity.map(PortActivity::snapshot).or_else(|| family.map(off))?;
     nodes.sort_by_key(|node| node.ago);
     let at_ms = |ago| millis(ollin_clock::now().saturating_sub(ago));
@@ -71,6 +71,7 @@ pub(crate) fn section(
         attesters: attesters.map(|(attester, _)| attester).collect(),
         ports_open: closed_because.is_none(),
         closed_because,
+        lacks_leader,
         nodes: nodes.into_iter().map(|NodeLastSeen { node, ago }| OfficialNode { node, last_asked_ms: at_ms(ago) }).collect(),
         liveness: Vec::new(),
         without_node: None,

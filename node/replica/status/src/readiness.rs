@@ -30,6 +30,7 @@ pub(crate) fn has_quorum(status: &ClusterStatus) -> bool {
     !matches!(ClusterHealth::from_status(status), ClusterHealth::NoQuorum(_))
         && status.leader.is_some()
         && status.halted.is_none()
+        && !status.official_nodes.as_ref().is_some_and(|section| section.lacks_leader)
 }
 
 #[cfg(test)]

@@ -24,6 +24,8 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
         Some("the slots that have begun are being closed".to_owned())
     } else if let Some(leader) = leader.filter(|leader| leader.class == Some(FitnessName::Unable) && !serves_nodes) {
         Some(format!("the leader cannot work a slot: {}", leader.reasons.join("; ")))
+    } else if warns(WarningCode::PortsClosed) && !status.leadership.draining {
+        Some("this replica's ports for official nodes are closed, so ask another".to_owned())
     } else if warns(WarningCode::Signer) {
         Some("a key or its signer fails at this replica".to_owned())
     } else if !status.frozen.is_empty() {
@@ -71,5 +73,16 @@ mod tests {
         };
         assert!(with(None).unwrap().contains("cannot tell"));
         assert_eq!(with(Some(AttestersWithoutNode::default())), None);
+    }
+
+    #[test]
+    fn a_follower_whose_ports_are_closed_does_not_say_that_the_cluster_can_sign_unless_it_is_drained() {
+        let mut status = healthy();
+        status.warnings.push(StatusWarning { code: WarningCode::PortsClosed, message: String::new() });
+        assert!(obstacle(&status).unwrap().contains("closed"));
+        status.leadership.draining = true;
+        assert_eq!(obstacle(&status), None);
+        status.official_nodes = Some(OfficialNodesSection { lacks_leader: true, ..Default::default() });
+        assert!(!crate::readiness::has_quorum(&status) && obstacle(&status).unwrap().contains("no leader"));
     }
 }

@@ -15,9 +15,9 @@ use crate::scenario::SETTLE_TIMEOUT;
 use crate::wait::until;
 use crate::world::World;
 
-/// The one-way network delay that the test adds to simulate a distant replica. The resulting round trip of 130 ms exceeds the
-/// 120 ms that a heartbeat timeout of 180 ms allows.
-const ONE_WAY_DELAY: Duration = Duration::from_millis(65);
+/// The one-way network delay that the test adds to simulate a distant replica. The resulting round trip of 160 ms exceeds the
+/// 150 ms that a vote timeout of 225 ms allows.
+const ONE_WAY_DELAY: Duration = Duration::from_millis(80);
 /// The duration of one sync on the simulated slow disk, in milliseconds. It is just above the 150 ms that a replica accepts,
 /// because the election timeout of 300 ms must cover two syncs.
 const SYNC_MS: u64 = 160;

@@ -21,6 +21,9 @@ pub struct OfficialNodesSection {
     pub ports_open: bool,
     /// The reason why the database and signer ports are closed, if they are.
     pub closed_because: Option<String>,
+    /// True if the ports are closed because no leader confirms this replica's requests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_leader: bool,
     /// The official nodes that have sent requests to this replica, most recent first. *Admin only.*
     pub nodes: Vec<OfficialNode>,
     /// The official nodes that any replica has heard, and whose login still exists.

@@ -13,7 +13,7 @@ pub(crate) struct NetworkReport {
     pub(crate) failing_paths: BTreeSet<ReplicaId>,
     /// The members to which a check has passed in the last seconds.
     pub(crate) working_paths: BTreeSet<ReplicaId>,
-    /// The members that respond to this replica's small requests.
+    /// The members that respond to this replica's small requests in time for an election. Release 0.5.0 lists slower ones too.
     pub(crate) responsive: BTreeSet<ReplicaId>,
     /// True while this replica leads, and an entry is slow to commit. All replicas then check their paths.
     pub(crate) has_slow_entry: bool,
@@ -73,9 +73,11 @@ impl NetworkView {
         self.0.contains_key(&replica)
     }
 
-    /// Checks whether `replica` has sent a report lately, or has responded to a replica that has.
-    pub(crate) fn shows_running(&self, replica: ReplicaId) -> bool {
-        self.has_report_of(replica) || self.0.values().any(|report| report.responsive.contains(&replica))
+    /// Returns `replica` and the members that are near enough to elect it, as either end of the path has measured.
+    pub(crate) fn members_near(&self, replica: ReplicaId) -> BTreeSet<ReplicaId> {
+        let by_others = self.0.iter().filter(|(_, report)| report.responsive.contains(&replica)).map(|(id, _)| id);
+        let by_itself = self.0.get(&replica).into_iter().flat_map(|report| &report.responsive);
+        by_others.chain(by_itself).copied().chain([replica]).collect()
     }
 
     /// Checks whether `to` responds to `from`. Returns `None` without a report of `from`.

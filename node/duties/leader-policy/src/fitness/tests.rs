@@ -55,6 +55,7 @@ fn an_endpoint_that_is_far_ahead_counts_only_against_its_own_replica() {
 fn health_report_values_map_to_the_expected_fitness_class_and_problem() {
     assert_eq!(class_of(|_| ()), (FitnessClass::Fit, vec![]));
     assert_eq!(class_of(|report| report.can_grant = false), (FitnessClass::Unable, vec![FitnessProblem::NoGrants]));
+    assert_eq!(class_of(|report| report.is_too_far = true), (FitnessClass::Unable, vec![FitnessProblem::TooFar]));
     assert_eq!(class_of(|report| report.signs = KeyCoverage::Some), (FitnessClass::Degraded, vec![FitnessProblem::KeysMissing]));
     assert_eq!(class_of(|report| report.signs = KeyCoverage::None), (FitnessClass::Unable, vec![FitnessProblem::NoSigner]));
     assert_eq!(
