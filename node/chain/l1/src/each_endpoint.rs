@@ -7,7 +7,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::client::{Inner, L1};
-use crate::endpoint::{EndpointHealth, PoolEndpoint};
+use crate::endpoint::PoolEndpoint;
+use crate::endpoint_health::{EndpointHealth, EndpointState};
 use crate::error::L1Error;
 use crate::pool::EndpointPool;
 use crate::reader::ContractReader;
@@ -88,8 +89,9 @@ pub(crate) async fn query_each_with_retries<T, F>(
 where
     F: Future<Output = Result<T, L1Error>>,
 {
-    let may_ask =
-        |health: &EndpointHealth, now| health.is_due(now) || health.is_up_or_briefly_paused() || health.has_failed_only_once();
+    let may_ask = |health: &EndpointHealth, now| {
+        health.is_due(now) || matches!(health.state(), EndpointState::BrieflyPaused | EndpointState::FailedOnce)
+    };
     query_each(pool, may_ask, |endpoint| question(pool.only_with_retries(endpoint))).await
 }
 
@@ -108,7 +110,7 @@ where
             // Skip an endpoint whose head is hours old, such as a node in its initial sync. Its stale responses would
             // contradict the other endpoints for days.
             let is_synced = health.head().is_none_or(|head| age_hours(head.timestamp) < SYNCED_WITHIN_HOURS);
-            may_ask(&health, now) && !health.is_wrong_chain() && is_synced
+            may_ask(&health, now) && health.state() != EndpointState::OtherChain && is_synced
         };
         let asked = asked.then(|| question(endpoint));
         async move {

@@ -8,7 +8,7 @@ use reqwest::{Client, Response, StatusCode};
 use serde_json::Value;
 use url::Url;
 
-use crate::endpoint::LAST_RESORT_BACKOFF;
+use crate::endpoint_health::LAST_RESORT_BACKOFF;
 
 /// The number of bytes after which the rest of an HTTP error response is not read.
 const MAX_ERROR_BODY_BYTES: usize = 16 << 10;
@@ -26,8 +26,9 @@ pub(crate) enum HttpError {
     NoJsonRpc { status: u16, said: String },
     #[error("rate limited (JSON-RPC error {code}): {said}")]
     RateLimited { code: i64, said: String, rest: Option<Duration> },
+    /// The request was not sent or its response was discarded, because the endpoint has requested a pause or serves another chain.
     #[error("{said}")]
-    Paused { said: String },
+    Skipped { said: String },
     #[error("body of more than {limit} bytes")]
     TooLarge { limit: usize },
 }
@@ -41,7 +42,7 @@ impl HttpError {
             Self::Timeout { .. }
             | Self::Transport { .. }
             | Self::NoJsonRpc { .. }
-            | Self::Paused { .. }
+            | Self::Skipped { .. }
             | Self::TooLarge { .. } => None,
         }
     }
@@ -57,7 +58,7 @@ impl HttpError {
             Self::Timeout { .. } | Self::Transport { .. } | Self::NoJsonRpc { .. } => {
                 Self::Transport { reason: format!("{self} {note}") }
             }
-            Self::RateLimited { .. } | Self::Paused { .. } | Self::TooLarge { .. } => self,
+            Self::RateLimited { .. } | Self::Skipped { .. } | Self::TooLarge { .. } => self,
         }
     }
 }

@@ -36,6 +36,7 @@ pub mod diagnostics;
 pub mod discovery;
 mod each_endpoint;
 mod endpoint;
+mod endpoint_health;
 mod epoch_duties;
 mod error;
 mod escape_hatch;

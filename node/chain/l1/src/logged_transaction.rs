@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use crate::client::L1;
+use crate::endpoint_health::EndpointState;
 use crate::error::L1Error;
 use crate::reader::name_call_error;
 
@@ -95,7 +96,7 @@ impl L1 {
             one.provider().client().request("eth_getTransactionByBlockHashAndIndex", (block.hash, index)).await.ok()?
         };
         for endpoint in self.inner.reader.pool.order() {
-            let is_usable = endpoint.health.lock().is_up_or_briefly_paused();
+            let is_usable = endpoint.health.lock().state() <= EndpointState::BrieflyPaused;
             if is_usable && let Some(found) = in_block(self.with_only_endpoint(endpoint)).await {
                 return Some(found);
             }

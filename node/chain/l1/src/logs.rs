@@ -14,7 +14,8 @@ use serde_json::value::RawValue;
 use tokio::time::Instant;
 
 use crate::client::L1;
-use crate::endpoint::{LAST_RESORT_BACKOFF, PoolEndpoint};
+use crate::endpoint::PoolEndpoint;
+use crate::endpoint_health::{EndpointState, LAST_RESORT_BACKOFF};
 use crate::error::L1Error;
 use crate::pool::PoolExhausted;
 use crate::reader::name_call_error;
@@ -138,7 +139,7 @@ impl L1 {
         let (mut partial, mut refusal, mut failures) = (Vec::new(), None, Vec::new());
         for endpoint in endpoints {
             // Do not wait for an endpoint that is down if another endpoint has already responded.
-            if (refusal.is_some() || !partial.is_empty()) && !endpoint.health.lock().is_up_or_briefly_paused() {
+            if (refusal.is_some() || !partial.is_empty()) && endpoint.health.lock().state() > EndpointState::BrieflyPaused {
                 continue;
             }
             match self.logs_at(endpoint, &filter, from.get(), to.get(), scrutiny).await {

@@ -21,9 +21,10 @@ use tower::Service;
 use url::Url;
 
 use crate::endpoint::{EndpointHead, EndpointStatus, PoolEndpoint, lag};
+use crate::endpoint_health::EndpointState;
 use crate::exchange::{Exchange, is_final};
 use crate::http::{HttpError, with_timeout};
-use crate::probe::head_of;
+use crate::probe::{chain_id_of, head_of, request};
 
 /// The number of times that a request waits for an endpoint that has answered "too many requests".
 const MAX_WAITS: u32 = 3;
@@ -34,6 +35,7 @@ const UNUSABLE_RANK: u8 = 3;
 /// The RPC method that sends a transaction. Unlike other methods, it is sent even to an endpoint that has requested a pause
 /// (`Retry-After`), because a slot depends on it.
 pub(crate) const SEND_METHOD: &str = "eth_sendRawTransaction";
+const CHAIN_ID_METHOD: &str = "eth_chainId";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointFailure {
@@ -113,11 +115,7 @@ impl EndpointPool {
     }
 
     fn has_other_up(&self, endpoint: &PoolEndpoint) -> bool {
-        let is_usable = |other: &PoolEndpoint| {
-            let health = other.health.lock();
-            !health.is_down() && !health.is_wrong_chain() && !health.is_ahead
-        };
-        self.endpoints().iter().any(|other| !std::ptr::eq(other.as_ref(), endpoint) && is_usable(other))
+        self.endpoints().iter().any(|other| !std::ptr::eq(other.as_ref(), endpoint) && other.health.lock().is_usable())
     }
 
     /// Returns the status of each endpoint, in the configured order.
@@ -147,14 +145,14 @@ impl EndpointPool {
     pub(crate) fn best_head(&self) -> Option<EndpointHead> {
         let heads = self.endpoints().iter().filter_map(|endpoint| {
             let health = endpoint.health.lock();
-            health.head().filter(|_| !health.is_down() && !health.is_wrong_chain() && !health.is_ahead)
+            health.head().filter(|_| health.is_usable())
         });
         heads.max_by_key(|head| head.number)
     }
 
     /// Returns the endpoints in the order in which to try them: healthy, then lagging, then down. Endpoints that are down are
     /// included, because trying them is better than failing outright. Endpoints of another chain or time are included only if
-    /// there are no others, so that their responses reveal the misconfiguration.
+    /// there are no others, so that the misconfiguration shows in their responses or errors.
     pub(crate) fn order(&self) -> Vec<&Arc<PoolEndpoint>> {
         let best = self.best_head();
         let slot_duration = self.slot_duration();
@@ -164,8 +162,8 @@ impl EndpointPool {
             .map(|endpoint| {
                 let health = endpoint.health.lock();
                 let behind = health.head().zip(best).is_some_and(|(head, best)| lag(head, best, slot_duration).is_some());
-                let rank = if health.is_down() { 2 } else { u8::from(behind) };
-                (if health.is_wrong_chain() || health.is_ahead { UNUSABLE_RANK } else { rank }, endpoint)
+                let rank = if health.state() == EndpointState::Up { u8::from(behind) } else { 2 };
+                (if health.state() == EndpointState::OtherChain || health.is_ahead { UNUSABLE_RANK } else { rank }, endpoint)
             })
             .collect();
         ordered.sort_by_key(|(rank, _)| *rank);
@@ -186,7 +184,10 @@ impl EndpointPool {
                 Ok(answer) => return Ok(answer),
                 Err(exhausted) => exhausted,
             };
-            let pauses = self.order().into_iter().filter_map(|endpoint| endpoint.health.lock().short_pause_end(Instant::now()));
+            let pauses = self.order().into_iter().filter_map(|endpoint| {
+                let health = endpoint.health.lock();
+                health.pause_end(Instant::now()).filter(|_| health.state() == EndpointState::BrieflyPaused)
+            });
             let Some(end) = pauses.min().filter(|_| waits < self.inner.max_waits) else {
                 return Err(TransportErrorKind::custom(exhausted));
             };
@@ -199,7 +200,7 @@ impl EndpointPool {
         let (mut failures, mut error) = (Vec::new(), None);
         for endpoint in self.order() {
             // Do not wait for an endpoint that is down if another endpoint has already returned a JSON-RPC error.
-            if error.is_some() && !endpoint.health.lock().is_up_or_briefly_paused() {
+            if error.is_some() && endpoint.health.lock().state() > EndpointState::BrieflyPaused {
                 continue;
             }
             match self.request_from(endpoint, packet).await {
@@ -216,26 +217,62 @@ impl EndpointPool {
     }
 
     /// Sends a request to one endpoint and updates the endpoint's health.
+    ///
+    /// A newest block that does not continue the endpoint's chain is returned only after the chain id has been read again. A proxy
+    /// can switch an endpoint to another chain at any time.
     pub(crate) async fn request_from(
         &self,
         endpoint: &PoolEndpoint,
         packet: &RequestPacket,
     ) -> Result<ResponsePacket, HttpError> {
-        let resting = endpoint.health.lock().pause_reason(Instant::now());
-        if let Some(said) = resting.filter(|_| packet.method_names().all(|method| method != SEND_METHOD)) {
-            return Err(HttpError::Paused { said });
+        let answer = self.send_to(endpoint, packet).await?;
+        let Some(head) = Some(&answer).filter(|_| asks_for_head(packet)).and_then(head_of) else { return Ok(answer) };
+        if !endpoint.health.lock().continues_chain(head) {
+            self.check_chain(endpoint).await?;
         }
-        let is_working = endpoint.health.lock().is_working();
+        let mut health = endpoint.health.lock();
+        if health.state() == EndpointState::OtherChain {
+            return Err(HttpError::Skipped { said: health.last_error().unwrap_or_default() });
+        }
+        health.record_answer(head);
+        Ok(answer)
+    }
+
+    /// Reads the endpoint's chain id, and records whether it is the expected one.
+    pub(crate) async fn check_chain(&self, endpoint: &PoolEndpoint) -> Result<(), HttpError> {
+        let Some((expected, packet)) = self.chain_id().zip(request(CHAIN_ID_METHOD, ())) else { return Ok(()) };
+        let found = chain_id_of(&self.send_to(endpoint, &packet).await?);
+        let found = found.ok_or_else(|| HttpError::Skipped { said: "it does not report its chain id".to_owned() })?;
+        let mut health = endpoint.health.lock();
+        match (health.state() == EndpointState::OtherChain, found == expected) {
+            (false, false) => {
+                tracing::error!(endpoint = %endpoint.redacted, found, expected, "this L1 endpoint serves another chain and is not used")
+            }
+            (true, true) => tracing::info!(endpoint = %endpoint.redacted, "this L1 endpoint serves the right chain again"),
+            (false, true) | (true, false) => {}
+        }
+        health.record_chain(found, expected, Instant::now());
+        Ok(())
+    }
+
+    async fn send_to(&self, endpoint: &PoolEndpoint, packet: &RequestPacket) -> Result<ResponsePacket, HttpError> {
+        let is_working = {
+            let health = endpoint.health.lock();
+            let lacks = |wanted| packet.method_names().all(|method| method != wanted);
+            if (health.state() == EndpointState::OtherChain && lacks(CHAIN_ID_METHOD))
+                || (health.pause_end(Instant::now()).is_some() && lacks(SEND_METHOD))
+            {
+                return Err(HttpError::Skipped { said: health.last_error().unwrap_or_default() });
+            }
+            health.state() <= EndpointState::Paused
+        };
         // A pool of one endpoint does not wait if its caller has another endpoint to ask.
         let is_last_resort = self.inner.max_waits > 0 && !self.has_other_up(endpoint);
         let retries = if is_working && is_last_resort { MAX_RETRIES } else { 0 };
         let exchange = Exchange { client: &self.inner.client, url: &endpoint.url, packet, is_working };
         let answer = with_timeout(&endpoint.url, self.inner.request_timeout, exchange.with_retries(retries)).await;
         match &answer {
-            Ok(answer) => {
-                if let Some(head) = Some(answer).filter(|_| asks_for_head(packet)).and_then(head_of) {
-                    endpoint.health.lock().record_answer(head);
-                }
+            Ok(_) => {
                 if endpoint.health.lock().record_success() {
                     tracing::info!(endpoint = %endpoint.redacted, "L1 endpoint answers again");
                 }

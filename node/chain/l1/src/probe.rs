@@ -8,11 +8,13 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::endpoint::{ChainIdCheck, EndpointHead, PoolEndpoint};
+use crate::endpoint::{EndpointHead, PoolEndpoint};
+use crate::endpoint_health::{EndpointState, INITIAL_BACKOFF};
 use crate::pool::EndpointPool;
 
 /// Records the head of every endpoint once a block, forever. All are recorded at the same moments, so that they can be compared,
-/// and none waits for another. An endpoint that is down is probed only once its backoff has ended.
+/// and none waits for another. An endpoint that has failed is probed as soon as its backoff has ended, so that one failed request
+/// does not count against it for a whole block.
 pub(crate) async fn probe_each_block(pool: EndpointPool, block_time: Duration) {
     futures::future::join_all(pool.endpoints().iter().map(|endpoint| keep_probing(&pool, endpoint, block_time))).await;
 }
@@ -21,13 +23,22 @@ async fn keep_probing(pool: &EndpointPool, endpoint: &PoolEndpoint, block_time: 
     let mut tick = tokio::time::interval(block_time);
     tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
-        tick.tick().await;
+        let is_new_block = tokio::select! {
+            biased;
+            _ = tick.tick() => true,
+            () = tokio::time::sleep(INITIAL_BACKOFF) => false,
+        };
         let is_preferred = pool.order().first().is_some_and(|first| std::ptr::eq(first.as_ref(), endpoint));
         let needs_probe = {
+            let now = Instant::now();
             let mut health = endpoint.health.lock();
-            let is_checked = health.is_chain_known() || pool.chain_id().is_none();
-            // The follower of the head asks the preferred endpoint anyway.
-            !(is_preferred && is_checked && health.record_unused_answer()) && health.is_due(Instant::now())
+            let is_checked = !health.needs_chain_check(now) || pool.chain_id().is_none();
+            if is_new_block {
+                // The follower of the head asks the preferred endpoint anyway.
+                !(is_preferred && is_checked && health.use_last_answer()) && health.is_due(now)
+            } else {
+                health.state() != EndpointState::Up && health.is_due(now)
+            }
         };
         if needs_probe {
             probe(pool, endpoint).await;
@@ -43,33 +54,23 @@ pub(crate) async fn probe_due(pool: &EndpointPool) {
 }
 
 pub(crate) async fn probe(pool: &EndpointPool, endpoint: &PoolEndpoint) {
-    if let Some(expected) = pool.chain_id() {
-        let is_known = endpoint.health.lock().is_chain_known();
-        if !is_known && let Some(packet) = request("eth_chainId", ()) {
-            let Ok(answer) = pool.request_from(endpoint, &packet).await else { return };
-            let Some(found) = result::<U64>(&answer).map(|found| found.to::<u64>()) else { return };
-            endpoint.health.lock().record_chain(ChainIdCheck::of(found, expected));
-            if found != expected {
-                tracing::error!(endpoint = %endpoint.redacted, found, expected, "this L1 endpoint serves another chain and is not used");
-            }
-        }
-        if endpoint.health.lock().is_wrong_chain() {
-            return;
-        }
+    let needs_chain_check = endpoint.health.lock().needs_chain_check(Instant::now());
+    if needs_chain_check && pool.check_chain(endpoint).await.is_err() {
+        return;
     }
     let Some(packet) = request("eth_getBlockByNumber", ("latest", false)) else { return };
     let Ok(answer) = pool.request_from(endpoint, &packet).await else {
         return;
     };
-    match head_of(&answer) {
-        Some(head) => endpoint.health.lock().record_head(head),
-        None => {
-            endpoint.health.lock().record_failure("its response has no latest block".to_owned(), Instant::now());
-        }
+    let mut health = endpoint.health.lock();
+    if head_of(&answer).is_some() {
+        health.use_last_answer();
+    } else {
+        health.record_failure("its response has no latest block".to_owned(), Instant::now());
     }
 }
 
-fn request(method: &'static str, parameters: impl RpcSend) -> Option<RequestPacket> {
+pub(crate) fn request(method: &'static str, parameters: impl RpcSend) -> Option<RequestPacket> {
     Request::new(method, Id::Number(0), parameters).serialize().ok().map(RequestPacket::Single)
 }
 
@@ -81,6 +82,10 @@ fn result<T: DeserializeOwned>(answer: &ResponsePacket) -> Option<T> {
         return None;
     };
     serde_json::from_str(body.get()).ok()
+}
+
+pub(crate) fn chain_id_of(answer: &ResponsePacket) -> Option<u64> {
+    result::<U64>(answer).map(|found| found.to())
 }
 
 /// The two fields of an L1 block that a probe reads.

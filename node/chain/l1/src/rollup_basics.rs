@@ -15,6 +15,7 @@ use crate::block::{L1Block, excessive_lag_slots};
 use crate::config::L1ClientConfig;
 use crate::contract::IRollup;
 use crate::endpoint::{EndpointHead, EndpointStatus, HeadTime};
+use crate::endpoint_health::EndpointState;
 use crate::error::L1Error;
 use crate::follower::{HeadFollower, SlotTicker};
 use crate::http::http_client;
@@ -171,12 +172,7 @@ impl RollupBasics {
     /// Returns the time of the newest block that each endpoint has last reported, in the configured order.
     pub fn head_times(&self) -> Vec<HeadTime> {
         let healths = self.reader.pool.endpoints().iter().map(|endpoint| endpoint.health.lock());
-        healths
-            .map(|health| HeadTime {
-                timestamp: health.head_time.filter(|_| !health.is_wrong_chain()),
-                is_down: health.is_down(),
-            })
-            .collect()
+        healths.map(|health| HeadTime { timestamp: health.head_time(), is_down: health.state() != EndpointState::Up }).collect()
     }
 
     /// Stops sending requests other than probes to the endpoints at the positions `ahead`, and uses all other endpoints again.

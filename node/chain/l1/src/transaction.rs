@@ -13,6 +13,7 @@ use serde::Deserialize;
 
 use crate::block::L1Block;
 use crate::client::L1;
+use crate::endpoint_health::EndpointState;
 use crate::error::L1Error;
 use crate::logs::LogFields;
 use crate::pool::PoolExhausted;
@@ -192,7 +193,13 @@ impl L1 {
     /// otherwise the first rejection, or the failures of all endpoints if none responded.
     pub async fn send_raw(&self, transaction: &[u8]) -> Result<B256, SendError> {
         let transaction = Bytes::copy_from_slice(transaction);
-        let endpoints = self.inner.reader.pool.endpoints().iter().filter(|endpoint| !endpoint.health.lock().is_wrong_chain());
+        let endpoints = self
+            .inner
+            .reader
+            .pool
+            .endpoints()
+            .iter()
+            .filter(|endpoint| endpoint.health.lock().state() != EndpointState::OtherChain);
         let mut answers: FuturesUnordered<_> = endpoints
             .map(|endpoint| {
                 let (one, transaction) = (self.with_only_endpoint(endpoint), transaction.clone());

@@ -11,9 +11,8 @@ use super::*;
 use crate::client::L1;
 use crate::config::L1ClientConfig;
 use crate::each_endpoint::query_each_with_retries;
-use crate::endpoint::ChainIdCheck;
 use crate::error::L1Error;
-use crate::probe::probe_due;
+use crate::probe::{probe_due, probe_each_block};
 use crate::{RollupBasics, RollupId};
 
 /// The behaviour of a mock endpoint.
@@ -33,6 +32,8 @@ enum ServerBehavior {
     Refuses { status: u16, headers: &'static str, data: &'static str },
     /// The server gives this HTTP status and body to its first `times` requests, and answers the later ones.
     FailsAtFirst { times: u64, status: u16, body: &'static str },
+    /// The server answers its first `after` requests at block 1,000, and then serves chain 5 with `head` as its newest block number.
+    ChangesChain { after: u64, head: u64 },
     /// The server never responds.
     Hangs,
 }
@@ -62,6 +63,8 @@ impl Server {
                 let number = count.fetch_add(1, Ordering::Relaxed);
                 let has_recovered = matches!(manner, ServerBehavior::FailsAtFirst { times, .. } if number >= times);
                 let manner = if has_recovered { ServerBehavior::Answers { head: 1 } } else { manner };
+                let is_unchanged = matches!(manner, ServerBehavior::ChangesChain { after, .. } if number < after);
+                let manner = if is_unchanged { ServerBehavior::Answers { head: 1_000 } } else { manner };
                 if manner == ServerBehavior::Hangs {
                     std::future::pending::<()>().await;
                 }
@@ -100,6 +103,10 @@ fn respond(manner: ServerBehavior, request: &str) -> (u16, String) {
             (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{{"number":"0x{head:x}","timestamp":"0x{head:x}"}}}}"#))
         }
         ServerBehavior::Answers { .. } => (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"result":"0x1"}}"#)),
+        ServerBehavior::ChangesChain { head, .. } if request.contains("eth_getBlockByNumber") => {
+            (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{{"number":"0x{head:x}","timestamp":"0x3e9"}}}}"#))
+        }
+        ServerBehavior::ChangesChain { .. } => (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"result":"0x5"}}"#)),
         ServerBehavior::Reverts => {
             let error = r#"{"code":3,"message":"execution reverted","data":"0x338736ad"}"#;
             (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{error}}}"#))
@@ -271,7 +278,7 @@ async fn an_endpoint_with_the_wrong_chain_id_is_not_used_even_if_its_head_is_hig
         (Server::start(ServerBehavior::Answers { head: 10 }).await, Server::start(ServerBehavior::Answers { head: 99 }).await);
     // Every mock server reports chain 1, so the first endpoint is marked by hand as serving another chain.
     let (pool, provider) = pool_of(vec![other.url.clone(), ours.url.clone()], Some(1));
-    pool.endpoints()[0].health.lock().record_chain(ChainIdCheck::of(5, 1));
+    pool.endpoints()[0].health.lock().record_chain(5, 1, Instant::now());
     probe_due(&pool).await;
     assert_eq!((other.asked(), ours.asked()), (0, 2), "its head does not matter");
     provider.get_chain_id().await.unwrap();
@@ -282,7 +289,41 @@ async fn an_endpoint_with_the_wrong_chain_id_is_not_used_even_if_its_head_is_hig
 
     let (pool, _) = pool_of(vec![ours.url.clone()], Some(2));
     probe_due(&pool).await;
-    assert!(pool.endpoints()[0].health.lock().is_wrong_chain(), "it was asked which one it serves");
+    assert_eq!(pool.endpoints()[0].health.lock().state(), EndpointState::OtherChain, "it was asked which one it serves");
+}
+
+#[tokio::test]
+async fn the_only_endpoint_is_not_used_once_it_has_changed_to_a_longer_or_shorter_chain() {
+    for head in [100_000, 10] {
+        let server = Server::start(ServerBehavior::ChangesChain { after: 2, head }).await;
+        let (pool, provider) = pool_of(vec![server.url.clone()], Some(1));
+        probe_due(&pool).await;
+        assert!(pool.status()[0].healthy);
+        let newest = provider.raw_request::<_, serde_json::Value>("eth_getBlockByNumber".into(), ("latest", false)).await;
+        let count = provider.get_transaction_count(Address::ZERO).await;
+        for error in [newest.unwrap_err(), count.unwrap_err()] {
+            assert!(error.to_string().contains("serves chain 5, expected 1"), "{error}");
+        }
+        assert_eq!((pool.status()[0].healthy, pool.status()[0].head), (false, None));
+    }
+}
+
+#[tokio::test]
+async fn a_spare_endpoint_that_has_failed_once_is_probed_again_before_the_next_block() {
+    let main = Server::start(ServerBehavior::Answers { head: 1 }).await;
+    let spare = Server::start(ServerBehavior::FailsAtFirst { times: 1, status: 503, body: "" }).await;
+    let (pool, _) = pool(vec![main.url.clone(), spare.url.clone()]);
+    let recovers = async {
+        let mut polls = tokio::time::interval(Duration::from_millis(20));
+        while pool.status()[1].head.is_none() {
+            polls.tick().await;
+        }
+    };
+    tokio::select! {
+        () = probe_each_block(pool.clone(), Duration::from_secs(3600)) => panic!("the probes have ended"),
+        waited = tokio::time::timeout(Duration::from_secs(60), recovers) => waited.expect("the probe waits for the next block"),
+    }
+    assert_eq!((pool.status()[1].healthy, spare.asked()), (true, 2));
 }
 
 #[tokio::test]
