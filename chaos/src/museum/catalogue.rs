@@ -331,6 +331,12 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::InactiveLeaderStays), rule: "V", place: "consensus/src/log/start.rs", catchers: &[
         Test(Chaos, "simulation::faulty_host::tests::a_leader_with_a_long_round_trip_keeps_working_or_is_replaced", "LongPause"),
     ] },
+    Exhibit { fault: Switch(Fault::SpareEndpointDeposes), rule: "V", place: "node/duties/leader-policy/src/selector.rs", catchers: &[
+        LastingSeeds(0..40, "hands over for a spare L1 endpoint"),
+    ] },
+    Exhibit { fault: Switch(Fault::FirstFailureWaits), rule: "V", place: "node/duties/leader-policy/src/fitness/decide.rs", catchers: &[
+        LastingSeeds(0..40, "V4: the signing pauses"),
+    ] },
     Exhibit { fault: Switch(Fault::UnreachedLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
         LastingSeeds(30..40, "V4: the signing pauses"),
     ] },

@@ -63,7 +63,7 @@ pub fn fit_leader(story: &SimulationTrace) -> Vec<SimulationViolation> {
         let now = acting.filter(|host| is_unfit(host) && has_better);
         unfit = now.map(|host| unfit.filter(|(before, _)| *before == host).unwrap_or((host, told.at)));
     }
-    if count > usize::try_from(HandOverRules::max_hand_overs_in_window()).unwrap_or(usize::MAX) {
+    if count > usize::try_from(HandOverRules::max_hand_overs_in_window(3)).unwrap_or(usize::MAX) {
         findings.push(SimulationViolation::LeadershipFlapped { count });
     }
     findings
@@ -125,7 +125,7 @@ mod tests {
     fn leadership_flapping_or_a_transfer_to_an_equally_unfit_replica_is_a_violation() {
         let down = [(1, acts(1)), (2, hands_over(1, FitnessClass::Degraded, 2, FitnessClass::Degraded))];
         assert!(matches!(fit_leader(&story(down))[..], [SimulationViolation::HandedDown { .. }]));
-        let to_and_fro = (1..=20).map(|at| (at, hands_over(1, FitnessClass::Unable, 2, FitnessClass::Fit)));
-        assert_eq!(fit_leader(&story(to_and_fro)), [SimulationViolation::LeadershipFlapped { count: 20 }]);
+        let to_and_fro = (1..=23).map(|at| (at, hands_over(1, FitnessClass::Unable, 2, FitnessClass::Fit)));
+        assert_eq!(fit_leader(&story(to_and_fro)), [SimulationViolation::LeadershipFlapped { count: 23 }]);
     }
 }

@@ -14,6 +14,8 @@ pub struct ClusterFitness {
     /// True if this replica is healthy enough to finish the work that it has started. Being drained or stopping does not count
     /// against this.
     pub(crate) works: bool,
+    /// True if this replica only signs, and has no problem but a minor one with L1.
+    pub(crate) has_enough_l1: bool,
     /// The other members, each with its debounced class and the rating of its latest report.
     pub(crate) others: Vec<(MemberHealth, FitnessClass, Option<Assessment>)>,
 }
@@ -93,7 +95,12 @@ mod tests {
                 MemberHealth { id: ReplicaId::new(id), voter: true, witness: false, report, lag: Some(0), round_trip: None };
             (health, class, Some(rated(class)))
         };
-        let fitness = ClusterFitness { own: (own, rated(own)), works: true, others: (2..).zip(others).map(member).collect() };
+        let fitness = ClusterFitness {
+            own: (own, rated(own)),
+            works: true,
+            has_enough_l1: false,
+            others: (2..).zip(others).map(member).collect(),
+        };
         match fitness.successor(ReplicaId::new(2), &HandOverRules::for_slots(72_000)) {
             Ok(id) => Ok(id.get()),
             Err(LeaderChangeResponse::Refused { code, .. }) => Err(code),

@@ -11,6 +11,7 @@ mod network;
 mod tests;
 
 use std::fmt;
+use std::time::Duration;
 
 use ollin_consensus::SupportedRules;
 use serde::{Deserialize, Serialize};
@@ -78,6 +79,9 @@ pub struct HealthReport {
     /// The fault of the replica's network. The receiver derives it from all members' network reports, so it is not sent.
     #[serde(skip)]
     pub network_problem: Option<NetworkProblem>,
+    /// The age of the latest L1 block by this replica's clock. It is not sent, so only the replica's own report has it.
+    #[serde(skip)]
+    pub l1_head_age: Option<Duration>,
     /// True if the replica responds, but too slowly for a quorum to elect it. The receiver derives this for the other replicas only,
     /// so it rules out a successor and never deposes a leader. It is not sent.
     #[serde(skip)]
@@ -208,8 +212,7 @@ pub enum FitnessProblem {
 /// The cluster-wide baseline that each replica's health report is compared with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClusterBaseline {
-    /// The newest L1 block seen by a replica that can grant. A replica whose endpoint is far ahead has no verified time, so it
-    /// does not make the others seem to lag.
+    /// The newest credible L1 block that any replica has seen.
     pub l1_head: Option<u64>,
     /// The median, over all replicas, of the delay between an L1 block's timestamp and the time the replica first saw it. It is
     /// `None` unless at least two replicas report a delay.
@@ -237,7 +240,7 @@ impl ClusterBaseline {
                 .map(|report| report.clock_offset_ms)
                 .collect::<Option<_>>()
                 .and_then(clock::majority_offset_ms),
-            l1_head: reports.filter(|report| report.can_grant).filter_map(|report| report.l1_head).max(),
+            l1_head: newest_l1_head(reports),
             l1_slot_ms,
             sync_limit_ms,
             only_signs: false,
@@ -275,6 +278,28 @@ impl Assessment {
         let class = found.first().map_or(FitnessClass::Fit, |(class, _)| *class);
         Self { class, reasons: found.into_iter().map(|(_, reason)| reason).collect() }
     }
+
+    /// Checks whether all problems of a report concern L1, and would leave even a replica that builds blocks able to lead.
+    pub(crate) fn has_only_minor_l1_problems(report: &HealthReport, reference: &ClusterBaseline) -> bool {
+        use FitnessProblem::{L1Behind, L1EndpointDown, L1Late};
+        let Self { class, reasons } = Self::of(report, &ClusterBaseline { only_signs: false, ..*reference });
+        class >= FitnessClass::Degraded
+            && reasons.iter().all(|problem| matches!(problem, L1EndpointDown { .. } | L1Behind { .. } | L1Late { .. }))
+    }
+}
+
+/// Returns the newest L1 block in `reports`, leaving out those with which one wrong endpoint would make the others seem to lag.
+///
+/// A replica whose endpoint is far ahead in time cannot grant. A block that is too high to follow this replica's own must be confirmed
+/// by a second replica, because a chain gains at most one block in each second.
+fn newest_l1_head<'a>(reports: impl Iterator<Item = &'a HealthReport> + Clone) -> Option<u64> {
+    let highest_possible = reports.clone().find_map(|own| Some(own.l1_head?.saturating_add(own.l1_head_age?.as_secs())));
+    let heads = reports.filter(|report| report.can_grant).filter_map(|report| report.l1_head);
+    let is_credible = |head: &u64| {
+        let nearly = head.saturating_sub(LAG_UNABLE.0);
+        highest_possible.is_none_or(|highest| nearly <= highest) || heads.clone().filter(|other| *other >= nearly).count() > 1
+    };
+    heads.clone().filter(is_credible).max()
 }
 
 fn service(report: &HealthReport) -> Vec<(FitnessClass, FitnessProblem)> {

@@ -59,7 +59,7 @@ impl HealthCollector {
             if self.head.is_some_and(|known| known < number) {
                 self.head_delays.add(delay_ms(head.timestamp));
             }
-            self.head = self.head.max(Some(number));
+            self.head = Some(number);
         }
         let (endpoints, l1_head) = (chain.rollup.endpoints(), head.map(|head| head.number.get()));
         let schedule = chain.rollup.schedule();
@@ -72,6 +72,7 @@ impl HealthCollector {
             l1_endpoints: count(endpoints.len()),
             l1_endpoints_up: count(endpoints.iter().filter(|endpoint| endpoint.healthy).count()),
             l1_head,
+            l1_head_age: head.map(|head| ollin_clock::now().saturating_sub(Duration::from_secs(head.timestamp))),
             l1_head_delay_ms: self.head_delays.least_ms(),
             // A replica without an archiver has nothing to sync, so it reports no lag.
             archiver_block: view.as_ref().map_or(l1_head, |view| view.synced_at.map(|head| head.number.get())),

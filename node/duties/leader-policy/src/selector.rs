@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use futures::future::join;
 use ollin_consensus::{HandOverError, HandOverRefusal, HandedOver, RaftTimers, Role, SigningLog, runtime};
 use ollin_guard::{AttesterState, Usage};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
 use crate::cluster_fitness::ClusterFitness;
 use crate::fitness::{
     Assessment, ClusterBaseline, DebounceDelays, DebouncedClass, FitnessClass, HandOverDecision, HandOverHistory, HandOverInputs,
-    HandOverRules, HealthReport, LeaveIntent, NetworkProblem, decide, should_skip_election,
+    HandOverRules, HealthReport, LeaveIntent, NetworkProblem, StayReason, decide, should_skip_election,
 };
 use crate::l1_wait::L1Wait;
 use crate::leader_progress::{LeaderFailure, LeaderProgress};
@@ -39,6 +40,10 @@ pub struct LeaderSelector {
     failure: Option<LeaderFailure>,
     /// The reason why this replica last gave way, and the time. It is unable to lead for one slot afterwards.
     gave_way: Option<(NetworkProblem, Instant)>,
+    /// The best and the latest class of this replica since it has become leader.
+    classes_as_leader: Option<(FitnessClass, FitnessClass)>,
+    /// The last time at which this replica handed over because it had become unable while it led.
+    failed_at_ms: Option<u64>,
     started: Instant,
 }
 
@@ -87,6 +92,8 @@ impl LeaderSelector {
             l1_wait: L1Wait::default(),
             failure: None,
             gave_way: None,
+            classes_as_leader: None,
+            failed_at_ms: None,
             started: runtime::now(),
         }
     }
@@ -111,9 +118,12 @@ impl LeaderSelector {
         // Include a leader that is not active yet because it must close slots first. It needs L1 for that, so it may have to hand
         // over too.
         if leaderless.is_none() || matches!(*self.log.role().borrow(), Role::Active { .. } | Role::CatchingUp { .. }) {
+            let latest = classes.own.0;
+            self.classes_as_leader = Some((self.classes_as_leader.map_or(latest, |(best, _)| best.max(latest)), latest));
             let decision = self.decision(&classes, leaving);
             return (classes, Some(decision));
         }
+        self.classes_as_leader = None;
         // A witness without L1 always campaigns. It may be the only replica with the whole log, and it hands over right after
         // winning.
         let always_campaigns = self.settings.is_witness && self.settings.l1_slot.is_none();
@@ -127,6 +137,11 @@ impl LeaderSelector {
     /// # Errors
     /// [`HandOverError`].
     pub async fn hand_over(&mut self, to: ReplicaId, cause: HandOverCause) -> Result<HandedOver, HandOverError> {
+        // A replica that was unable from the start was elected and not chosen, so it cannot make the leadership circle.
+        let has_failed = |(best, latest)| best > FitnessClass::Unable && latest == FitnessClass::Unable;
+        if cause == HandOverCause::Fitness && self.classes_as_leader.is_some_and(has_failed) {
+            self.failed_at_ms = Some(self.now_ms());
+        }
         let leadership = self.log.leadership();
         self.progress = LeaderProgress::default();
         self.gave_way = self.failure.take().map(|failure| (failure.problem, runtime::now())).or(self.gave_way);
@@ -162,9 +177,12 @@ impl LeaderSelector {
     }
 
     pub(crate) fn decision(&self, classes: &ClusterFitness, leaving: LeaveIntent) -> HandOverDecision {
-        let now_ms = millis(runtime::elapsed(self.started)).saturating_add(self.rules.window_ms);
+        let now_ms = self.now_ms();
         // Apply a drain immediately, without waiting for the next report to show it.
         let own = if leaving == LeaveIntent::Draining { classes.own.0.min(FitnessClass::Draining) } else { classes.own.0 };
+        if own == FitnessClass::Degraded && classes.has_enough_l1 && !planted(Fault::SpareEndpointDeposes) {
+            return HandOverDecision::Stay(StayReason::HasEnoughL1);
+        }
         let mut others = classes.candidates();
         others.retain(|other| self.declined.get(&other.id).is_none_or(|until| runtime::now() >= *until));
         if let Some(failure) = &self.failure {
@@ -187,6 +205,11 @@ impl LeaderSelector {
         decide(&HandOverInputs { now_ms, own, others: &others, history: &self.history(classes, now_ms) }, &self.rules)
     }
 
+    /// Returns the time on the clock of the hand-overs' history. It starts high enough for the hand-overs before this process began.
+    fn now_ms(&self) -> u64 {
+        millis(runtime::elapsed(self.started)).saturating_add(self.rules.window_ms)
+    }
+
     fn history(&self, classes: &ClusterFitness, now_ms: u64) -> HandOverHistory {
         // Skip the backoff on a replica without L1. It can be elected but is never handed leadership, so it cannot cause flapping.
         if self.settings.l1_slot.is_none() {
@@ -197,7 +220,7 @@ impl LeaderSelector {
             let age_ms = millis(*age);
             report.hand_overs_ms.iter().map(move |at| at.saturating_add(age_ms))
         });
-        HandOverHistory::new(own.chain(theirs).map(|ago| now_ms.saturating_sub(ago)).collect())
+        HandOverHistory::new(own.chain(theirs).map(|ago| now_ms.saturating_sub(ago)).collect(), self.failed_at_ms)
     }
 
     pub(crate) fn classes(&mut self) -> ClusterFitness {
@@ -207,6 +230,7 @@ impl LeaderSelector {
         let mut assessment = Assessment::of(&own, &baseline);
         let l1_wait_problem =
             self.l1_wait.poll(&own, fresh_reports(&peers, &self.rules).filter(|_| !baseline.only_signs), runtime::now());
+        let has_enough_l1 = baseline.only_signs && Assessment::has_only_minor_l1_problems(&own, &baseline);
         let works = Assessment::of(&HealthReport { leaving: LeaveIntent::No, ..own }, &baseline).class > FitnessClass::Unable;
         // Take the better of our debounced and current class, so that we hand over only for a lasting problem that still exists.
         // For other replicas take the worse, so that a successor must be healthy both lately and now.
@@ -226,7 +250,7 @@ impl LeaderSelector {
             };
             others.push((peer, class, assessment));
         }
-        ClusterFitness { own: (class, assessment), works, others }
+        ClusterFitness { own: (class, assessment), works, has_enough_l1, others }
     }
 
     fn debounce(&mut self, replica: ReplicaId, seen: &Assessment) -> FitnessClass {

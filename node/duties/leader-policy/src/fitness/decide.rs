@@ -1,6 +1,7 @@
 //! Decides when the leader should hand over. The decision is a pure function of the voters' fitness classes, their replication
 //! lag and past hand-overs.
 
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
 use super::FitnessClass;
@@ -26,16 +27,16 @@ pub struct HandOverRules {
 
 impl HandOverRules {
     /// Returns the hand-over thresholds for slots of `slot_ms` milliseconds. They allow at most one hand-over per slot, and eight
-    /// within 64 slots. If leaders are unable to perform their duties, the second limit is
+    /// within 64 slots. Leaders that are unable to perform their duties have the limit
     /// [`HandOverRules::max_hand_overs_in_window`] instead.
     pub fn for_slots(slot_ms: u64) -> Self {
         Self { backoff_ms: slot_ms, window_ms: slot_ms.saturating_mul(1 << DOUBLINGS_MAX), max_report_age_ms: 3_000, lag_max: 64 }
     }
 
-    /// Returns the maximum number of hand-overs within [`HandOverRules::window_ms`]. It is reached only if every leader is unable
-    /// to perform its duties.
-    pub const fn max_hand_overs_in_window() -> u32 {
-        (1 << DOUBLINGS_MAX >> DOUBLINGS_UNABLE) + 3
+    /// Returns the maximum number of hand-overs among `voters` within [`HandOverRules::window_ms`]. It is reached only if every
+    /// leader is unable to perform its duties.
+    pub const fn max_hand_overs_in_window(voters: u32) -> u32 {
+        (1 << DOUBLINGS_MAX >> DOUBLINGS_UNABLE) + 3 + voters
     }
 }
 
@@ -55,17 +56,26 @@ pub struct SuccessorCandidate {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HandOverHistory {
     hand_overs_ms: Vec<u64>,
+    /// The last time at which the deciding replica handed over because it had become unable to lead.
+    own_failure_ms: Option<u64>,
 }
 
 impl HandOverHistory {
-    pub fn new(mut hand_overs_ms: Vec<u64>) -> Self {
+    pub fn new(mut hand_overs_ms: Vec<u64>, own_failure_ms: Option<u64>) -> Self {
         hand_overs_ms.sort_unstable();
-        Self { hand_overs_ms }
+        Self { hand_overs_ms, own_failure_ms }
     }
 
     /// Returns the earliest time at which the next hand-over is allowed, for a leader of class `own`.
+    ///
+    /// A leader that becomes unable for the first time never waits, whatever hand-overs came before. A fault that shows in every
+    /// leader thus takes the leadership around once, and the backoff applies from then on.
     fn next_ms(&self, now_ms: u64, own: FitnessClass, rules: &HandOverRules) -> u64 {
-        let recent = self.hand_overs_ms.iter().filter(|at| now_ms.saturating_sub(**at) <= rules.window_ms);
+        let is_recent = |at_ms: u64| now_ms.saturating_sub(at_ms) <= rules.window_ms;
+        if own == FitnessClass::Unable && !self.own_failure_ms.is_some_and(is_recent) && !planted(Fault::FirstFailureWaits) {
+            return 0;
+        }
+        let recent = self.hand_overs_ms.iter().filter(|at| is_recent(**at));
         let (count, last) = recent.fold((0_u32, None), |(count, _), at| (count.saturating_add(1), Some(*at)));
         let Some(last) = last else { return 0 };
         let most = if own == FitnessClass::Unable { DOUBLINGS_UNABLE } else { DOUBLINGS_MAX };
@@ -101,6 +111,8 @@ pub enum HandOverDecision {
 pub enum StayReason {
     /// The leader is fit, so no voter can be better.
     Fit,
+    /// The leader only signs, and its minor problems with L1 do not keep it from doing so.
+    HasEnoughL1,
     /// No other voter is known to be fitter, able to lead and caught up with the log.
     NobodyBetter,
     /// A fitter voter exists, but the last hand-over is too recent.

@@ -182,8 +182,9 @@ fn candidate(id: u64, class: FitnessClass) -> SuccessorCandidate {
     SuccessorCandidate { id: ReplicaId::new(id), class, age_ms: 100, lag: Some(0) }
 }
 
+/// Returns the decision of a leader that has made the first of the hand-overs itself, because it was unable.
 fn decided(own: FitnessClass, others: &[SuccessorCandidate], hand_overs_ms: Vec<u64>, now_ms: u64) -> HandOverDecision {
-    let history = HandOverHistory::new(hand_overs_ms);
+    let history = HandOverHistory::new(hand_overs_ms.clone(), hand_overs_ms.first().copied());
     decide(&HandOverInputs { now_ms, own, others, history: &history }, &HandOverRules::for_slots(SLOT_MS))
 }
 
@@ -225,6 +226,41 @@ fn the_backoff_between_leadership_transfers_doubles_but_does_not_delay_a_drain()
 }
 
 #[test]
+fn earlier_hand_overs_do_not_hold_back_a_leader_that_becomes_unable_for_the_first_time() {
+    let rules = HandOverRules::for_slots(SLOT_MS);
+    let now_ms = rules.window_ms + 10_000;
+    let hands_over = |own, own_failure_ms| {
+        let history = HandOverHistory::new(vec![now_ms - 2_000, now_ms - 1_000], own_failure_ms);
+        let inputs = HandOverInputs { now_ms, own, others: &[candidate(2, FitnessClass::Fit)], history: &history };
+        matches!(decide(&inputs, &rules), HandOverDecision::HandOver { .. })
+    };
+    assert!(hands_over(FitnessClass::Unable, None), "the first failure waits");
+    assert!(hands_over(FitnessClass::Unable, Some(9_999)), "a failure is never forgotten");
+    assert!(!hands_over(FitnessClass::Unable, Some(10_000)) && !hands_over(FitnessClass::Degraded, None));
+}
+
+#[test]
+fn one_replica_on_a_longer_chain_does_not_make_the_others_lag() {
+    let baseline = |age_s, others: [u64; 2]| {
+        let own = HealthReport { l1_head_age: Some(Duration::from_secs(age_s)), ..well() };
+        let [second, third] = others.map(|head| HealthReport { l1_head: Some(head), ..well() });
+        ClusterBaseline::of([own, second, third].iter(), 12_000, 100).l1_head
+    };
+    assert_eq!(baseline(5, [101, 100_000]), Some(101));
+    assert_eq!(baseline(600, [100, 150]), Some(150), "two endpoints have stalled");
+    assert_eq!(baseline(5, [99_999, 100_000]), Some(100_000), "this replica is on the shorter chain");
+}
+
+#[test]
+fn a_spare_endpoint_or_a_small_lag_is_a_minor_l1_problem_and_a_lost_or_frozen_l1_is_not() {
+    let is_minor = |report| Assessment::has_only_minor_l1_problems(&report, &ClusterBaseline { only_signs: true, ..reference() });
+    let behind = |head| HealthReport { l1_head: Some(head), archiver_block: Some(head), ..well() };
+    assert!(is_minor(HealthReport { l1_endpoints_up: 1, ..well() }) && is_minor(behind(98)));
+    assert!(!is_minor(HealthReport { l1_endpoints_up: 0, ..well() }) && !is_minor(behind(96)));
+    assert!(!is_minor(HealthReport { l1_endpoints_up: 1, disk_free: Some(500 << 20), ..well() }));
+}
+
+#[test]
 fn an_unfit_follower_skips_elections_for_a_limited_time_if_a_fitter_one_is_alive() {
     let rules = HandOverRules::for_slots(SLOT_MS);
     let fit = [candidate(2, FitnessClass::Fit)];
@@ -257,6 +293,7 @@ fn played(events: &[Event]) -> Vec<u64> {
     let mut seen: BTreeMap<u64, FitnessClass> = (1..=3).map(|id| (id, FitnessClass::Fit)).collect();
     let mut steady: BTreeMap<u64, DebouncedClass> = (1..=3).map(|id| (id, DebouncedClass::default())).collect();
     let (mut now_ms, mut leader, mut hand_overs) = (0, 1, Vec::new());
+    let mut failures_ms = BTreeMap::new();
     for (after_ms, replica, class) in events {
         let until = now_ms + after_ms;
         seen.insert(*replica, *class);
@@ -269,7 +306,7 @@ fn played(events: &[Event]) -> Vec<u64> {
             }
             let others: Vec<_> =
                 classes.iter().filter(|(id, _)| **id != leader).map(|(id, class)| candidate(*id, *class)).collect();
-            let history = HandOverHistory::new(hand_overs.clone());
+            let history = HandOverHistory::new(hand_overs.clone(), failures_ms.get(&leader).copied());
             let own = classes[&leader];
             if let HandOverDecision::HandOver { to, class } =
                 decide(&HandOverInputs { now_ms, own, others: &others, history: &history }, &rules)
@@ -277,6 +314,7 @@ fn played(events: &[Event]) -> Vec<u64> {
                 assert!(class > own && class >= FitnessClass::Degraded, "{own} to {class}");
                 assert_ne!(to.get(), leader);
                 hand_overs.push(now_ms);
+                failures_ms.extend((own == FitnessClass::Unable).then_some((leader, now_ms)));
                 leader = to.get();
             }
         }
@@ -298,8 +336,8 @@ proptest! {
         events in events(vec![FitnessClass::Unable, FitnessClass::Degraded, FitnessClass::Fit])
     ) {
         let hand_overs = played(&events);
-        prop_assert!(most_in_window(&hand_overs) <= HandOverRules::max_hand_overs_in_window() as usize, "{hand_overs:?}");
-        prop_assert!(hand_overs.windows(2).all(|pair| pair[1] - pair[0] >= SLOT_MS), "once a slot at most: {hand_overs:?}");
+        prop_assert!(most_in_window(&hand_overs) <= HandOverRules::max_hand_overs_in_window(3) as usize, "{hand_overs:?}");
+        prop_assert!(hand_overs.windows(5).all(|five| five[4] - five[0] >= SLOT_MS), "more than a round in a slot: {hand_overs:?}");
     }
 
     #[test]
@@ -310,7 +348,7 @@ proptest! {
         let moved = played(&events);
         let span = events.iter().map(|(after, _, _)| after).sum::<u64>();
         let windows = usize::try_from(span / HandOverRules::for_slots(SLOT_MS).window_ms).unwrap() + 1;
-        prop_assert!(moved.len() <= drains + windows * HandOverRules::max_hand_overs_in_window() as usize, "{} moves, {drains} drains", moved.len());
+        prop_assert!(moved.len() <= drains + windows * HandOverRules::max_hand_overs_in_window(3) as usize, "{} moves, {drains} drains", moved.len());
     }
 }
 
@@ -320,7 +358,7 @@ fn two_replicas_failing_alternately_for_an_hour_cause_few_leadership_transfers()
         .map(|turn| (15_000, 1 + turn % 2, if turn / 2 % 2 == 0 { FitnessClass::Unable } else { FitnessClass::Fit }))
         .collect();
     let moved = played(&events).len();
-    assert!((2..=14).contains(&moved), "{moved}");
+    assert!((2..=16).contains(&moved), "{moved}");
 }
 
 #[test]
