@@ -337,6 +337,9 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::FirstFailureWaits), rule: "V", place: "node/duties/leader-policy/src/fitness/decide.rs", catchers: &[
         LastingSeeds(0..40, "V4: the signing pauses"),
     ] },
+    Exhibit { fault: Switch(Fault::LocalRefusalIsFinal), rule: "V", place: "node/duties/drop-in/src/companion/dispatch.rs", catchers: &[
+        LastingSeeds(0..40, "V4: a punctual claim"),
+    ] },
     Exhibit { fault: Switch(Fault::UnreachedLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
         LastingSeeds(30..40, "V4: the signing pauses"),
     ] },

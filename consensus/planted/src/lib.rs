@@ -193,6 +193,8 @@ faults! {
     SpareEndpointDeposes = "spare-endpoint-deposes",
     /// a leader that becomes unable for the first time waits for the backoff of earlier hand-overs
     FirstFailureWaits = "first-failure-waits",
+    /// the companion passes on a refusal that rests on one replica's files, without asking the others
+    LocalRefusalIsFinal = "local-refusal-is-final",
     /// a leader stays although its followers cannot reach it
     UnreachedLeaderStays = "unreached-leader-stays",
     /// a leader stays although its entries do not commit

@@ -9,8 +9,9 @@
 //! 2. `forwarder` sends the request to the nearest healthy replica, which `ranking` determines. `dispatch` decides when a copy
 //!    goes to the next replica.
 //! 3. `replica` takes an idle connection from its `pool`, or opens a `database_connection` or a `signer_connection`.
-//! 4. The first final response goes to the node unchanged. Every response is final except "ask elsewhere", the error of an
-//!    unavailable replica. `signed_nonces` delays an error for a speed-up or a cancellation of an L1 transaction.
+//! 4. The first final response goes to the node unchanged. A response is not final if the replica is unavailable, or if it rests on
+//!    that replica's own files or L1 endpoints. `signed_nonces` delays an error for a speed-up or a cancellation of an L1
+//!    transaction.
 //!
 //! Every request is safe to repeat: an `INSERT` carries the same lock token, a signer call returns the same signature, and an
 //! `UPDATE` is validated by its signature. The companion is safe because of four invariants:
@@ -23,6 +24,7 @@
 //!   that an attester is frozen or a slot is closed.
 //! - The companion caches no response.
 
+mod answer;
 mod config;
 mod database_connection;
 mod database_port;

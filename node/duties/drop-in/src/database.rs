@@ -37,6 +37,7 @@ pub use login::database_name;
 pub use release::{CheckedStatement, ReleaseCheck, StatementMeaning};
 pub(crate) use schemas::{NodeSchemas, SchemaFile};
 pub use schemas::{SchemaFileError, family_of_schema};
+pub(crate) use session::LOCAL_REFUSAL_NOTICE;
 use session::{Session, SessionAction};
 pub(crate) use state::DatabaseState;
 use statement::Statement;

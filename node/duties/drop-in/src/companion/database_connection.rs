@@ -9,12 +9,15 @@ use postgres_protocol::message::frontend;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::{spawn_blocking, unconstrained};
 
+use super::answer::AnswerKind;
 use super::failure::ForwardFailure;
 use super::frame::{ErrorFrame, PgFrame, find_response};
 use super::pool::{ConnectionPool, ReplicaConnection};
 use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::client_kind::COMPANION_NAME;
-use crate::database::{ASK_ELSEWHERE, MAX_FRAME_BYTES, NOT_A_REPLICA, PgConnection, TOO_MANY_CONNECTIONS, WRONG_PASSWORD};
+use crate::database::{
+    ASK_ELSEWHERE, LOCAL_REFUSAL_NOTICE, MAX_FRAME_BYTES, NOT_A_REPLICA, PgConnection, TOO_MANY_CONNECTIONS, WRONG_PASSWORD,
+};
 use crate::secrets::Login;
 
 /// A connection to a replica's database port, logged in with the node's name and secret.
@@ -31,8 +34,7 @@ pub(super) struct StatementResponse {
     pub(super) is_fatal: bool,
     /// The message of the first error in the response, if any.
     pub(super) error: Option<String>,
-    /// True if the response contains a notice. A replica sends one only to report that a standby node's claim has waited.
-    has_notice: bool,
+    kind: AnswerKind,
     /// The time from the request to the response, without the time to connect and log in.
     pub(super) took: Duration,
 }
@@ -69,14 +71,18 @@ impl ReplicaConnection for DatabaseConnection {
                 frames,
                 is_fatal: end.is_fatal,
                 error: error.map(|error| error.message),
-                has_notice: end.has_notice,
+                kind: match end.notice_code.as_deref() {
+                    Some(LOCAL_REFUSAL_NOTICE) => AnswerKind::LocalRefusal,
+                    Some(_) => AnswerKind::Delayed,
+                    None => AnswerKind::Final,
+                },
                 took: sent.elapsed(),
             }),
         }
     }
 
-    fn is_delayed_on_purpose(answer: &StatementResponse) -> bool {
-        answer.has_notice
+    fn kind_of(answer: &StatementResponse) -> AnswerKind {
+        answer.kind
     }
 
     fn is_reusable(&mut self) -> bool {

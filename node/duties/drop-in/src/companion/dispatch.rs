@@ -9,6 +9,8 @@ use ollin_planted::{Fault, planted};
 pub(super) const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay before a request is retried at a replica that was unavailable.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// The time after the first local refusal in which another replica may still sign. The node gets the refusal within two seconds.
+const LOCAL_REFUSAL_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// The state of one request that the companion is forwarding: which replicas have a copy, and when the next copy is due.
 ///
@@ -23,8 +25,8 @@ pub(super) struct Dispatch {
     /// which the request was last sent.
     next_in_turn: usize,
     is_answered: bool,
-    /// True once a replica has given a local refusal. Failures are then not retried, so that the node gets that refusal soon.
-    has_local_refusal: bool,
+    /// The time of each local refusal so far.
+    local_refusals: Vec<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +44,7 @@ enum CopyState {
 pub(super) enum CopyOutcome {
     /// The replica gave a response that is passed to the official node. It may be a refusal.
     Answered,
-    /// The replica's refusal rests on its own keystore or gas price. The node gets it unless another replica answers.
+    /// The replica's refusal rests on its own files or L1 endpoints. The node gets it unless another replica answers.
     LocalRefusal,
     /// The connection failed, or the replica responded that it is unavailable.
     Unavailable,
@@ -65,13 +67,21 @@ pub(super) enum DispatchAction {
 impl Dispatch {
     pub(super) fn new(replicas: usize, copy_delay: Duration) -> Self {
         let replicas = vec![CopyState::Free { from: Duration::ZERO }; replicas];
-        Self { replicas, copy_delay, next_copy_at: Duration::ZERO, next_in_turn: 0, is_answered: false, has_local_refusal: false }
+        Self {
+            replicas,
+            copy_delay,
+            next_copy_at: Duration::ZERO,
+            next_in_turn: 0,
+            is_answered: false,
+            local_refusals: Vec::new(),
+        }
     }
 
     /// Returns the caller's next action, given the time since the request arrived.
     pub(super) fn next(&mut self, now: Duration) -> DispatchAction {
         let is_hopeless = self.replicas.iter().all(|state| *state == CopyState::Excluded);
-        if (self.is_answered && !planted(Fault::AsksOnAfterRefusal)) || is_hopeless || now >= FORWARD_TIMEOUT {
+        let deadline = self.deadline();
+        if (self.is_answered && !planted(Fault::AsksOnAfterRefusal)) || is_hopeless || now >= deadline {
             return DispatchAction::Stop;
         }
         let in_turn = (0..self.replicas.len()).map(|step| (self.next_in_turn + step) % self.replicas.len());
@@ -85,24 +95,44 @@ impl Dispatch {
                 (self.next_copy_at, self.next_in_turn) = (now + self.copy_delay, replica + 1);
                 DispatchAction::Send(replica)
             }
-            Some((_, at)) => DispatchAction::WaitUntil(at.min(FORWARD_TIMEOUT)),
-            None => DispatchAction::WaitUntil(FORWARD_TIMEOUT),
+            Some((_, at)) => DispatchAction::WaitUntil(at.min(deadline)),
+            None => DispatchAction::WaitUntil(deadline),
         }
     }
 
     /// Records the result of sending the request to `replica`. `now` is the time since the request arrived.
     pub(super) fn report(&mut self, replica: usize, outcome: CopyOutcome, now: Duration) {
         self.next_copy_at = now;
-        self.has_local_refusal |= outcome == CopyOutcome::LocalRefusal;
+        self.local_refusals.extend((outcome == CopyOutcome::LocalRefusal).then_some(now));
         match outcome {
             CopyOutcome::Answered => self.is_answered = true,
-            CopyOutcome::Unavailable if !self.has_local_refusal => {
+            CopyOutcome::LocalRefusal if planted(Fault::LocalRefusalIsFinal) => self.is_answered = true,
+            CopyOutcome::Unavailable if self.retries_at(now) => {
                 self.replicas[replica] = CopyState::Free { from: now + RETRY_BACKOFF }
             }
             CopyOutcome::Unavailable | CopyOutcome::LocalRefusal | CopyOutcome::Misconfigured => {
                 self.replicas[replica] = CopyState::Excluded
             }
         }
+    }
+
+    /// Returns the time at which the request ends without a final response.
+    ///
+    /// One replica's refusal does not end the wait for copies in flight, because the others may be delaying a claim on purpose.
+    fn deadline(&self) -> Duration {
+        match self.local_refusals.first() {
+            Some(first) if self.is_refused_by_half() => FORWARD_TIMEOUT.min(*first + LOCAL_REFUSAL_TIMEOUT),
+            Some(_) | None => FORWARD_TIMEOUT,
+        }
+    }
+
+    /// Checks whether a replica that is unavailable at `now` gets the request again.
+    fn retries_at(&self, now: Duration) -> bool {
+        self.local_refusals.first().is_none_or(|first| now < *first + LOCAL_REFUSAL_TIMEOUT && !self.is_refused_by_half())
+    }
+
+    fn is_refused_by_half(&self) -> bool {
+        self.local_refusals.len() * 2 >= self.replicas.len()
     }
 }
 
@@ -150,9 +180,7 @@ mod tests {
                     dispatch.report(replica, outcome, now);
                     match outcome {
                         CopyOutcome::Answered => run.answered_by.push(replica),
-                        CopyOutcome::Unavailable if !dispatch.has_local_refusal => {
-                            may_be_asked_from[replica] = now + RETRY_BACKOFF
-                        }
+                        CopyOutcome::Unavailable if dispatch.retries_at(now) => may_be_asked_from[replica] = now + RETRY_BACKOFF,
                         CopyOutcome::Unavailable | CopyOutcome::LocalRefusal | CopyOutcome::Misconfigured => {
                             may_be_asked_from[replica] = Duration::MAX
                         }
@@ -160,7 +188,7 @@ mod tests {
                 }
                 DispatchAction::Stop => {
                     let is_hopeless = may_be_asked_from.iter().all(|from| *from == Duration::MAX);
-                    assert!(!run.answered_by.is_empty() || is_hopeless || now == FORWARD_TIMEOUT, "it gave up early");
+                    assert!(!run.answered_by.is_empty() || is_hopeless || now >= dispatch.deadline(), "it gave up early");
                     return DispatchTrace { stopped_at: now, ..run };
                 }
             }
@@ -192,13 +220,29 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_is_down_does_not_hold_back_the_refusal_for_a_missing_account() {
-        let run = simulate(3, &[(2, CopyOutcome::LocalRefusal), (2, CopyOutcome::Unavailable)]);
-        assert_eq!((run.copies, run.stopped_at), (vec![(0, 0), (2, 1), (4, 2)], Duration::from_millis(6)));
+    fn a_replica_that_is_down_or_hangs_holds_back_the_others_local_refusals_for_less_than_two_seconds() {
+        let (refuses, is_down, hangs) =
+            ((2, CopyOutcome::LocalRefusal), (2, CopyOutcome::Unavailable), (4000, CopyOutcome::Unavailable));
+        let stopped_at_ms = |script: &[_]| simulate(3, script).stopped_at.as_millis();
+        assert_eq!(stopped_at_ms(&[refuses, refuses, is_down]), 6);
+        assert_eq!(stopped_at_ms(&[hangs, refuses, refuses]), 1602);
+        assert!(stopped_at_ms(&[[refuses].as_slice(), &[is_down; 200]].concat()) < 2000);
+    }
+
+    #[test]
+    fn one_local_refusal_does_not_end_the_wait_for_a_delayed_claim_or_a_replica_that_returns() {
+        let (refuses, is_down) = ((2, CopyOutcome::LocalRefusal), (2, CopyOutcome::Unavailable));
+        assert_eq!(simulate(3, &[refuses, (2050, CopyOutcome::Answered), (2050, CopyOutcome::Answered)]).answered_by, [1]);
+        assert_eq!(simulate(3, &[refuses, is_down, is_down, (2, CopyOutcome::Answered)]).answered_by, [1]);
     }
 
     fn ending() -> impl Strategy<Value = (u64, CopyOutcome)> {
-        let outcome = prop_oneof![6 => Just(CopyOutcome::Unavailable), 2 => Just(CopyOutcome::Misconfigured), 1 => Just(CopyOutcome::Answered)];
+        let outcome = prop_oneof![
+            6 => Just(CopyOutcome::Unavailable),
+            2 => Just(CopyOutcome::Misconfigured),
+            2 => Just(CopyOutcome::LocalRefusal),
+            1 => Just(CopyOutcome::Answered),
+        ];
         (prop_oneof![0..3_u64, 0..300_u64, Just(4000)], outcome)
     }
 

@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use super::answer::AnswerKind;
 use super::dispatch::{CopyOutcome, Dispatch, DispatchAction, FORWARD_TIMEOUT};
 use super::failure::ForwardFailure;
 use super::latency::{Latency, upload_time};
@@ -65,7 +66,7 @@ impl Forwarder {
     }
 
     /// Sends `request` to one replica after another, and returns the first response other than "this replica is unavailable".
-    /// A refusal that rests on one replica's keystore or gas price is returned only if no replica gives another response.
+    /// A refusal that rests on one replica's files or L1 endpoints is returned only if no replica gives another response.
     pub(super) async fn forward<C: ReplicaConnection>(
         &self,
         login: &Login,
@@ -91,17 +92,18 @@ impl Forwarder {
                     copies.push(async move { (turn, replica.send_copy::<C>(&login, request, &answered).await, sent) });
                 }
                 DispatchAction::WaitUntil(until) => tokio::select! {
-                    biased;
-                    Some((turn, Some(outcome), sent)) = copies.next() => {
-                        dispatch.report(turn, classify::<C>(&outcome), started.elapsed());
-                        match outcome {
-                            Ok(given) if C::is_local_refusal(&given) => local_refusal = Some(given),
-                            Ok(given) => answer = Some((turn, given, sent)),
-                            Err(failure) => failures[turn] = Some(failure),
-                        }
-                    }
-                    () = sleep_until(started + until) => {}
-                },
+                                   biased;
+                                   Some((turn, Some(outcome), sent)) = copies.next() => {
+                                       dispatch.report(turn, classify::<C>(&outcome), started.elapsed());
+                                       match outcome {
+                                           Ok(given) if C::kind_of(&given).is_local() => {
+                local_refusal = local_refusal.into_iter().chain([given]).max_by_key(C::kind_of) }
+                                           Ok(given) => answer = Some((turn, given, sent)),
+                                           Err(failure) => failures[turn] = Some(failure),
+                                       }
+                                   }
+                                   () = sleep_until(started + until) => {}
+                               },
                 DispatchAction::Stop => break,
             }
         }
@@ -118,7 +120,7 @@ impl Forwarder {
             return Err(NoFinalResponse { failures: hosts.zip(failures).collect() });
         };
         // All replicas delay a standby node's claim alike, so it says nothing about them which one responds first.
-        let is_delayed = C::is_delayed_on_purpose(&answer);
+        let is_delayed = C::kind_of(&answer) == AnswerKind::Delayed;
         for earlier in (0..turn).filter(|earlier| !is_delayed || failures[*earlier].is_some()) {
             replicas[order[earlier]].rating.lock().record_fault();
         }
@@ -184,7 +186,7 @@ impl fmt::Display for NoFinalResponse {
 
 fn classify<C: ReplicaConnection>(result: &Result<C::Answer, ForwardFailure>) -> CopyOutcome {
     match result {
-        Ok(answer) if C::is_local_refusal(answer) => CopyOutcome::LocalRefusal,
+        Ok(answer) if C::kind_of(answer).is_local() => CopyOutcome::LocalRefusal,
         Ok(_) => CopyOutcome::Answered,
         Err(failure) => failure.outcome(),
     }

@@ -28,11 +28,11 @@ pub(super) struct ResponseEnd {
     pub(super) error: Option<ErrorFrame>,
     /// True if the response ends with a fatal error, after which the replica closes the connection.
     pub(super) is_fatal: bool,
-    /// True if the response contains a `NoticeResponse`.
-    pub(super) has_notice: bool,
+    /// The SQLSTATE of the last `NoticeResponse` in the response, if any.
+    pub(super) notice_code: Option<String>,
 }
 
-/// The fields of an `ErrorResponse` that the companion reads.
+/// The fields of an `ErrorResponse` or a `NoticeResponse` that the companion reads.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ErrorFrame {
     /// The SQLSTATE error code.
@@ -101,15 +101,15 @@ pub(super) fn find_request(bytes: &[u8]) -> Result<RequestScan, SqlError> {
 /// Finds the end of the first response in the bytes received from a replica. A response ends with `ReadyForQuery` or a fatal
 /// error.
 pub(super) fn find_response(bytes: &[u8]) -> Result<Option<ResponseEnd>, SqlError> {
-    let (mut end, mut first_error, mut has_notice) = (0, None, false);
+    let (mut end, mut first_error, mut notice_code) = (0, None, None);
     while let Some(frame) = PgFrame::at(bytes, end, MAX_RESPONSE_BYTES)? {
         end += frame.size();
         let error = (frame.kind == b'E').then(|| ErrorFrame::read(frame.body));
         let is_fatal = error.as_ref().is_some_and(|error| error.is_fatal);
-        has_notice |= frame.kind == b'N';
+        notice_code = (frame.kind == b'N').then(|| ErrorFrame::read(frame.body).code).or(notice_code);
         first_error = first_error.or(error);
         if is_fatal || frame.kind == b'Z' {
-            return Ok(Some(ResponseEnd { bytes: end, error: first_error, is_fatal, has_notice }));
+            return Ok(Some(ResponseEnd { bytes: end, error: first_error, is_fatal, notice_code }));
         }
     }
     Ok(None)

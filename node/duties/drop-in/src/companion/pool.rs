@@ -4,6 +4,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use super::answer::AnswerKind;
 use super::failure::ForwardFailure;
 use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::secrets::Login;
@@ -30,15 +31,7 @@ pub(super) trait ReplicaConnection: Sized + Send + 'static {
     /// too.
     fn exchange(&mut self, request: Bytes) -> impl Future<Output = Result<Self::Answer, ForwardFailure>> + Send;
 
-    /// Checks whether the replica reports that it has held `answer` back, as it does with the claim of a node on standby.
-    fn is_delayed_on_purpose(_answer: &Self::Answer) -> bool {
-        false
-    }
-
-    /// Checks whether `answer` is a refusal that rests on this replica's own keystore or gas price.
-    fn is_local_refusal(_answer: &Self::Answer) -> bool {
-        false
-    }
+    fn kind_of(answer: &Self::Answer) -> AnswerKind;
 
     /// Checks whether the connection is still open and has no unread data.
     fn is_reusable(&mut self) -> bool;

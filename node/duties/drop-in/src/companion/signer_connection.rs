@@ -9,13 +9,14 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
+use super::answer::AnswerKind;
 use super::failure::ForwardFailure;
 use super::pool::{ConnectionPool, ReplicaConnection};
 use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::client_kind::{COMPANION_NAME, EXPOSED_SECRET_HEADER};
 use crate::listener::ByteStream;
 use crate::secrets::Login;
-use crate::signer::{ASK_ELSEWHERE, LOCAL_REFUSAL};
+use crate::signer::{ASK_ELSEWHERE, LOCAL_REFUSAL, PARTIAL_LIST};
 
 /// The maximum size of a replica's response. It is large enough for a list of 20,000 accounts.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -35,7 +36,7 @@ pub(super) struct SignerConnection {
 pub(super) struct SignerResponse {
     pub(super) status: StatusCode,
     pub(super) body: Bytes,
-    is_local_refusal: bool,
+    kind: AnswerKind,
 }
 
 impl ReplicaConnection for SignerConnection {
@@ -75,16 +76,21 @@ impl ReplicaConnection for SignerConnection {
                 "404, because its OLLIN_PORTS_SECRET_FILE does not have this node's secret",
             ));
         }
-        let error =
-            serde_json::from_slice::<Value>(&body).unwrap_or_default().get_mut("error").map(Value::take).unwrap_or_default();
+        let response = serde_json::from_slice::<Value>(&body).unwrap_or_default();
+        let error = &response["error"];
         if error["code"] == ASK_ELSEWHERE {
             return Err(ForwardFailure::ask_elsewhere(error["message"].as_str().unwrap_or("it cannot sign now")));
         }
-        Ok(SignerResponse { status: head.status, body, is_local_refusal: error["data"] == LOCAL_REFUSAL })
+        let kind = match response["result"].as_array() {
+            Some(accounts) if response[PARTIAL_LIST] == true => AnswerKind::PartialList(accounts.len()),
+            None if error["data"] == LOCAL_REFUSAL => AnswerKind::LocalRefusal,
+            Some(_) | None => AnswerKind::Final,
+        };
+        Ok(SignerResponse { status: head.status, body, kind })
     }
 
-    fn is_local_refusal(answer: &SignerResponse) -> bool {
-        answer.is_local_refusal
+    fn kind_of(answer: &SignerResponse) -> AnswerKind {
+        answer.kind
     }
 
     fn is_reusable(&mut self) -> bool {

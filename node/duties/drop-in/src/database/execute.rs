@@ -48,7 +48,12 @@ pub(super) async fn execute(
             asked.insert.login = login;
             if let Err(refusal) = keys.require(asked.insert.duty.attester) {
                 let refused = service.refuse_insert(&asked.insert, &refusal);
-                return Ok(StatementResult::Rows(vec![row::inserted(returned, &asked, &refused, service.now_ms())]));
+                return Ok(StatementResult::LocallyRefusedRows(vec![row::inserted(
+                    returned,
+                    &asked,
+                    &refused,
+                    service.now_ms(),
+                )]));
             }
             let rollup = select_rollup(service, asked.rollup).await?;
             service.admit_insert(&rollup, &asked.insert.token)?;

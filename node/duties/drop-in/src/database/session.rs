@@ -26,6 +26,9 @@ use crate::client_kind::ClientKind;
 /// The maximum number of prepared statements per connection. Official nodes use only the unnamed statement.
 const MAX_PREPARED_STATEMENTS: usize = 64;
 const MAX_STATEMENT_NAME_BYTES: usize = 63;
+/// The SQLSTATE of the notice that tells a companion to pass a refusal on only if no other replica serves the statement. Companions
+/// up to 0.5.0 pass it on at once.
+pub(crate) const LOCAL_REFUSAL_NOTICE: &str = "01000";
 const NO_PORTAL: SqlError = SqlError::Protocol("nothing is bound to that portal");
 
 /// The protocol state of one database connection, including its prepared statements and its portal.
@@ -59,6 +62,8 @@ pub(super) enum StatementResult {
     Rows(Vec<ResultRow>),
     /// The rows answer a node on standby. A companion is told so, because it would otherwise take this replica for slow.
     DelayedRows(Vec<ResultRow>),
+    /// The rows refuse a claim because of this replica's own files. A companion is told so, and asks another replica.
+    LocallyRefusedRows(Vec<ResultRow>),
     /// The statement returned no rows. The value is its command tag, such as `DELETE 0`.
     Done(&'static str),
     Empty,
@@ -126,11 +131,11 @@ impl<'a> Session<'a> {
 
     pub(super) fn conclude(&mut self, outcome: Result<StatementResult, SqlError>, out: &mut Vec<Backend>) {
         let complete = |tag| Backend::CommandComplete(CommandComplete::new(tag));
-        if self.client == ClientKind::Companion && matches!(outcome, Ok(StatementResult::DelayedRows(_))) {
-            out.push(standby_notice());
+        if self.client == ClientKind::Companion {
+            out.extend(notice_for_companion(&outcome));
         }
         match &outcome {
-            Ok(StatementResult::Rows(rows) | StatementResult::DelayedRows(rows)) => {
+            Ok(StatementResult::Rows(rows) | StatementResult::DelayedRows(rows) | StatementResult::LocallyRefusedRows(rows)) => {
                 out.extend(rows.iter().map(data_row).chain([complete(format!("SELECT {}", rows.len()))]))
             }
             Ok(StatementResult::Done(tag)) => out.push(complete((*tag).to_owned())),
@@ -229,9 +234,16 @@ fn description(statement: &Statement) -> Option<Backend> {
     (!fields.is_empty()).then(|| Backend::RowDescription(RowDescription::new(fields)))
 }
 
-fn standby_notice() -> Backend {
-    let fields = [(b'S', "NOTICE"), (b'V', "NOTICE"), (b'C', "00000"), (b'M', "this node is on standby: see `ollin status`")];
-    Backend::NoticeResponse(NoticeResponse::new(fields.map(|(code, text)| (code, text.to_owned())).into()))
+fn notice_for_companion(outcome: &Result<StatementResult, SqlError>) -> Option<Backend> {
+    let (code, message) = match outcome {
+        Ok(StatementResult::DelayedRows(_)) => ("00000", "this node is on standby: see `ollin status`"),
+        Ok(StatementResult::LocallyRefusedRows(_)) | Err(SqlError::Key(_)) => {
+            (LOCAL_REFUSAL_NOTICE, "this refusal rests on a replica's OLLIN_PORTS_LOGIN_KEYS_FILE")
+        }
+        Ok(_) | Err(_) => return None,
+    };
+    let fields = [(b'S', "NOTICE"), (b'V', "NOTICE"), (b'C', code), (b'M', message)];
+    Some(Backend::NoticeResponse(NoticeResponse::new(fields.map(|(code, text)| (code, text.to_owned())).into())))
 }
 
 fn data_row(row: &ResultRow) -> Backend {

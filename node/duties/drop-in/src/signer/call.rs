@@ -20,9 +20,11 @@ pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
 const NEEDS_SECRET: &str = "a transaction needs the node's secret, and the URL has only its token: sign through the companion";
 /// The JSON-RPC error code that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: i32 = -32002;
-/// The `data` of a JSON-RPC error that tells a companion to pass a refusal on only if no other replica signs. Another replica may
-/// already have loaded a missing account, or may know a newer gas price. The value is the one that older companions know.
+/// The `data` of a JSON-RPC error that tells a companion to pass a refusal on only if no other replica signs. The value is the one
+/// that older companions know.
 pub(crate) const LOCAL_REFUSAL: &str = "account_missing";
+/// The member of a response to `eth_accounts` that tells a companion that another replica may list more accounts.
+pub(crate) const PARTIAL_LIST: &str = "partial";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SignerCall {
@@ -74,18 +76,41 @@ impl SignerCallError {
     /// Returns the body of the JSON-RPC error for the given kind of client.
     pub(super) fn body(&self, id: &Value, client: ClientKind) -> Bytes {
         let mut response = error_response(id, self.code(client), &self.to_string());
-        let is_local = matches!(
-            self,
-            Self::Transaction(
-                NodeTransactionError::UnknownSender(_)
-                    | NodeTransactionError::Recipient { .. }
-                    | NodeTransactionError::Spending(SpendingRefusal::Tip { .. })
-            )
-        );
-        if is_local && client == ClientKind::Companion {
+        if client == ClientKind::Companion && self.code(client) != ASK_ELSEWHERE && !self.is_final() {
             response["error"]["data"] = LOCAL_REFUSAL.into();
         }
         response.to_string().into()
+    }
+
+    /// Checks whether no other replica may be asked after this refusal. Any refusal that is not listed here may rest on this replica's
+    /// own files or L1 endpoints.
+    ///
+    /// Final are malformed requests, the spending caps, the log's verdicts, and refusals by a confirmed time. A replica that lags
+    /// behind the log or the time might sign.
+    fn is_final(&self) -> bool {
+        use NodeTransactionError::{Attester, OtherChain, Spending, Target};
+        match self {
+            Self::TooLarge
+            | Self::TooLargeForToken
+            | Self::Incomplete
+            | Self::Encoding(_)
+            | Self::Json(_)
+            | Self::NoMethod
+            | Self::Method(_)
+            | Self::Parameters(_)
+            | Self::TransactionWithToken
+            | Self::TransactionField(_) => true,
+            Self::TypedData(error) => !matches!(error, TypedDataError::VoteContract(_)),
+            Self::Transaction(error) => matches!(
+                error,
+                OtherChain { .. }
+                    | Attester(_)
+                    | Target { .. }
+                    | Spending(SpendingRefusal::Amount { .. } | SpendingRefusal::Nonces { .. })
+            ),
+            Self::NotSigned(error) => error.is_verdict(),
+            Self::Key(_) | Self::Sender(_) => false,
+        }
     }
 
     /// Returns the JSON-RPC error code for the given kind of client.
@@ -230,18 +255,40 @@ mod tests {
         assert_eq!(verdicts.map(codes), [[-32000; 2]; 5]);
     }
 
+    /// Checks whether a companion is told that the refusal is local. A node that connects directly never is.
+    fn is_local(error: impl Into<SignerCallError>) -> bool {
+        let error = error.into();
+        let data = |client| serde_json::from_slice::<Value>(&error.body(&Value::Null, client)).unwrap()["error"]["data"].take();
+        assert_eq!(data(ClientKind::Direct), Value::Null);
+        data(ClientKind::Companion) == LOCAL_REFUSAL
+    }
+
     #[test]
-    fn a_companion_is_told_of_a_missing_account_but_a_refusal_by_a_rule_or_a_cap_stays_final() {
-        let is_marked = |error: NodeTransactionError| {
-            let error = SignerCallError::from(error);
-            let response = |client| serde_json::from_slice::<Value>(&error.body(&Value::Null, client)).unwrap();
-            [ClientKind::Direct, ClientKind::Companion].map(|client| response(client)["error"]["data"] == LOCAL_REFUSAL)
-        };
+    fn a_refusal_that_rests_on_a_replicas_files_or_l1_is_local() {
         let from = Address::ZERO;
-        let missing = [NodeTransactionError::UnknownSender(from), NodeTransactionError::Recipient { from, recipient: from }];
-        assert_eq!(missing.map(is_marked), [[false, true]; 2]);
-        let cap = SpendingRefusal::Amount { account: from, what: "the fee", setting: "the cap", wei: 2, limit_wei: 1 };
-        let refused = [NodeTransactionError::Attester(from), NodeTransactionError::NativePublisher(from), cap.into()];
-        assert_eq!(refused.map(is_marked), [[false; 2]; 3]);
+        let other_key = || KeyRefusal::OtherKey { login: "node-1".to_owned(), address: from };
+        assert!(is_local(other_key()) && is_local(SignerCallError::Sender(other_key())));
+        assert!(is_local(SignRequestError::NoKey(from)) && is_local(TypedDataError::VoteContract(from)));
+        let transactions = [
+            NodeTransactionError::UnknownSender(from),
+            NodeTransactionError::NativePublisher(from),
+            NodeTransactionError::Recipient { from, recipient: from },
+            NodeTransactionError::Value { from, value_wei: 1 },
+            SpendingRefusal::FutureNonce { account: from, nonce: 500, highest: 1 }.into(),
+            SpendingRefusal::Tip { account: from, tip_wei: 2, limit_wei: 1 }.into(),
+        ];
+        assert_eq!(transactions.map(is_local), [true; 6]);
+    }
+
+    #[test]
+    fn a_verdict_of_the_log_a_malformed_request_and_a_spending_cap_are_final() {
+        let account = Address::ZERO;
+        let duty = Duty { slot: Slot::new(7), kind: DutyKind::Attestation, attester: account };
+        let frozen = SignRequestError::Log(HoldRefusal::from(Refusal::Frozen { attester: account }).into());
+        assert_eq!([frozen, SignRequestError::Withdrawn(duty), SignRequestError::NoDuty(account)].map(is_local), [false; 3]);
+        assert!(!is_local(SignerCallError::NoMethod) && !is_local(TypedDataError::Field("slot")));
+        let cap = SpendingRefusal::Amount { account, what: "the fee", setting: "the cap", wei: 2, limit_wei: 1 };
+        let nonces = SpendingRefusal::Nonces { account, count: 999 };
+        assert_eq!([NodeTransactionError::Attester(account), cap.into(), nonces.into()].map(is_local), [false; 3]);
     }
 }

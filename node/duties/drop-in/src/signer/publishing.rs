@@ -39,7 +39,7 @@ pub(super) async fn sign(
     let login = super::message::requester(caller).name;
     let signed = keystore.sign_for_node((transaction, &context), &login, &service.parts.log, &service.parts.spending).await;
     if let Err(NodeTransactionError::Spending(_)) = signed {
-        // A refusal is final for the node, so it must not rest on a state that may lack the node's duty, or on a wrong clock.
+        // A refusal costs the node its transaction, so it must not rest on a state that may lack the node's duty, or on a wrong clock.
         caught_up.map_err(SignRequestError::from)?;
         service.require_confirmed_time().map_err(SignRequestError::from)?;
     }

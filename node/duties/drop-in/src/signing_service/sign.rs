@@ -55,8 +55,16 @@ pub(crate) enum SignRequestError {
 }
 
 impl SignRequestError {
-    /// Checks whether the error is specific to this replica, so that a companion may try another replica. Every other error is
-    /// final.
+    /// Checks whether the error is a verdict of the signing log or of a confirmed time, which holds at every replica.
+    pub(crate) fn is_verdict(&self) -> bool {
+        match self {
+            Self::DropIn(_) | Self::NoDuty(_) | Self::OtherDuty(_) | Self::Withdrawn(_) | Self::Refused(_) => true,
+            Self::Log(error) => !is_unavailability(error),
+            Self::Unavailable(_) | Self::NoKey(_) | Self::KeyMissing(_) | Self::Keystore(_) => false,
+        }
+    }
+
+    /// Checks whether the error is specific to this replica, so that a companion may try this replica again or another one.
     pub(crate) fn is_unavailability(&self) -> bool {
         match self {
             Self::Unavailable(_) | Self::KeyMissing(_) => true,
@@ -86,6 +94,12 @@ impl SigningService {
     pub(crate) fn accounts(&self) -> Vec<Address> {
         let drop_in = self.parts.log.attesters().into_iter().filter(|(_, attester_entry)| attester_entry.usage == Usage::DropIn);
         drop_in.map(|(address, _)| address).filter(|address| self.keystore(*address).is_ok()).collect()
+    }
+
+    /// Checks whether another replica may list more accounts for a login, because this replica lacks a key or has other login keys.
+    pub(crate) fn may_lack_accounts(&self, allowed: &AllowedKeys) -> bool {
+        let lacks_key = |address: &Address| allowed.contains(address) && self.keystore(*address).is_err();
+        self.activity.do_login_keys_differ() || self.unreleased_attesters().iter().any(lacks_key)
     }
 
     /// Fails if there are unreleased drop-in attesters among `allowed`, but this replica holds none of their keys.

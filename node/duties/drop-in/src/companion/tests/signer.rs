@@ -82,3 +82,9 @@ async fn a_transaction_with_six_blobs_and_the_longest_calldata_crosses_a_slow_li
     assert_eq!(forward_to(&[link.address().port(); 3], call).await, SIGNED);
     assert_eq!(link.accepted(), 1);
 }
+
+#[tokio::test]
+async fn the_node_gets_the_longest_list_of_accounts_if_the_replicas_files_differ() {
+    let (short, long) = (r#"{"result":["0x01"],"partial":true}"#, r#"{"result":["0x01","0x02"],"partial":true}"#);
+    assert_eq!(forward([short, long, MISSING]).await, long);
+}
