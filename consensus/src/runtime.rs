@@ -17,7 +17,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 pub(crate) use join::{JoinError, JoinHandle};
 pub(crate) use raft::RaftRuntime;
-pub(crate) use timeout::{Elapsed, Timeout};
+pub use timeout::{Elapsed, Timeout};
 
 #[cfg(any(test, feature = "simulation"))]
 use crate::simulation::SimulatedWorld;
@@ -71,7 +71,7 @@ where
 }
 
 /// Waits until `deadline`, on the simulated clock if a simulation is running on this thread.
-pub(crate) fn sleep_until(deadline: Instant) -> Sleep {
+pub fn sleep_until(deadline: Instant) -> Sleep {
     #[cfg(any(test, feature = "simulation"))]
     {
         if let Some(world) = SimulatedWorld::current() {
@@ -91,12 +91,12 @@ pub fn sleep(duration: Duration) -> Sleep {
 }
 
 /// Runs `future`, and fails with `Elapsed` if it does not complete within `duration`.
-pub(crate) fn timeout<F: Future>(duration: Duration, future: F) -> Timeout<F> {
+pub fn timeout<F: Future>(duration: Duration, future: F) -> Timeout<F> {
     Timeout::new(future, sleep(duration))
 }
 
 /// Runs `future`, and fails with `Elapsed` if it does not complete by `deadline`.
-pub(crate) fn timeout_at<F: Future>(deadline: Instant, future: F) -> Timeout<F> {
+pub fn timeout_at<F: Future>(deadline: Instant, future: F) -> Timeout<F> {
     Timeout::new(future, sleep_until(deadline))
 }
 

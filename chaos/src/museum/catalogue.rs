@@ -325,7 +325,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_machine_is_paused_after_a_floor_costs_no_slot", "no claim was lost"),
         LastingSeeds(0..20, "V4:"),
     ] },
-    Exhibit { fault: Switch(Fault::RefusesByUnconfirmedTime), rule: "V", place: "node/duties/drop-in/src/signing_service/availability.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::RefusesByUnconfirmedTime), rule: "V", place: "node/duties/drop-in/src/claim_service/availability.rs", catchers: &[
         LastingSeeds(0..20, "V4: a punctual claim"),
     ] },
     Exhibit { fault: Switch(Fault::InactiveLeaderStays), rule: "V", place: "consensus/src/log/start.rs", catchers: &[
@@ -339,6 +339,9 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::LocalRefusalIsFinal), rule: "V", place: "node/duties/drop-in/src/companion/dispatch.rs", catchers: &[
         LastingSeeds(0..40, "V4: a punctual claim"),
+    ] },
+    Exhibit { fault: Switch(Fault::SilentHolderKept), rule: "V", place: "node/duties/drop-in/src/claim_service/insert.rs", catchers: &[
+        DropInSeeds(0..10, "from its silent holder"),
     ] },
     Exhibit { fault: Switch(Fault::UnreachedLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
         LastingSeeds(30..40, "V4: the signing pauses"),

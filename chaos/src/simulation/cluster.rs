@@ -15,6 +15,7 @@ use super::drop_in::{RollupSchedules, SigningReplicas, SimulatedEndpoints};
 use super::duties::run_native_replica;
 use super::evidence::DiskRegistry;
 use super::fault::SimulatedFault;
+use super::faulty_host::FaultyHost;
 use super::host::{L1_SLOT, SharedLogCell, SimulatedHost, TrueTime, address};
 use super::l1::SimulatedL1;
 use super::mode::SimulatedMode;
@@ -50,14 +51,20 @@ pub(super) struct SimulatedCluster {
     pub(super) sync: Duration,
     pub(super) latency: Duration,
     timers: RaftTimers,
+    faulty_host: Option<FaultyHost>,
 }
 
 pub(super) enum ScheduledStep {
     Poll,
     Start(HostId),
     Inject(SimulatedFault),
+    /// A fault that comes and goes begins again. The duration is its period.
+    Repeat(SimulatedFault, Duration),
     Resume(HostId, ProcessId),
-    MoveClocks { host: HostId, by_ms: i64 },
+    MoveClocks {
+        host: HostId,
+        by_ms: i64,
+    },
     EndOutage(u64),
     RestoreNetwork,
     RestoreDiskSpeed(HostId),
@@ -92,6 +99,7 @@ impl SimulatedCluster {
             sync: plan.sync,
             latency: plan.latency,
             timers: plan.timers,
+            faulty_host: plan.faulty_host,
         };
         for id in &plan.hosts {
             cluster.add_host(*id, ReplicaId::new(id.0));
@@ -108,14 +116,18 @@ impl SimulatedCluster {
         let ends_at = plan.faulty_host.map_or(self.mode.ends_at(), |faulty| faulty.until);
         match plan.faulty_host {
             None => self.at(self.mode.healed_at(), ScheduledStep::Heal),
-            Some(faulty) if self.mode == SimulatedMode::DropIn => self.world.enter(|| self.start_punctual_node(faulty.since)),
+            Some(faulty) if self.mode == SimulatedMode::DropIn => self.world.enter(|| self.start_attesting_node(faulty)),
             // L1 itself must lose no slot.
             Some(_) => self.l1.heal(),
         }
         self.at(self.mode.poll_interval(), ScheduledStep::Poll);
         match self.mode {
             SimulatedMode::Native => self.at(L1_SLOT, ScheduledStep::MakeBlock),
-            SimulatedMode::DropIn => self.world.enter(|| self.start_nodes()),
+            SimulatedMode::DropIn if plan.faulty_host.is_some_and(|faulty| faulty.is_idle) => {}
+            SimulatedMode::DropIn => self.world.enter(|| {
+                self.start_bundle_nodes();
+                self.start_erratic_nodes();
+            }),
         }
         while let Some(((at, _), step)) = self.agenda.pop_first() {
             if let Err(livelock) = self.world.run_until(at.min(ends_at)) {
@@ -167,6 +179,7 @@ impl SimulatedCluster {
             ScheduledStep::Poll => self.poll(),
             ScheduledStep::Start(host) => self.start(host),
             ScheduledStep::Inject(fault) => self.inject(fault),
+            ScheduledStep::Repeat(fault, period) => self.repeat(fault, period),
             ScheduledStep::Resume(host, process) => {
                 if self.hosts.get(&host).is_some_and(|host| host.process == Some(process)) {
                     self.world.resume(process);
@@ -218,6 +231,8 @@ impl SimulatedCluster {
             clock: host.clock.clone(),
             timers: self.timers,
             rollups: self.rollups,
+            policy_slot: self.faulty_host.map_or(self.rollups.slot(), |faulty| faulty.policy_slot),
+            idle_until: self.faulty_host.filter(|faulty| faulty.is_idle).map_or(Duration::ZERO, |faulty| faulty.first_duty),
             disk: host.disk.clone(),
             anchor: host.anchor.clone(),
             disks: self.disks.clone(),

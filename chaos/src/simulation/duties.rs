@@ -19,12 +19,12 @@ use super::host::{L1_SLOT, SLOT, schedule, slot_at, start_of, timestamp};
 use super::leader_policy::SimulatedLeaderPolicy;
 use super::network::world;
 use super::payload::{ATTESTER, KINDS, ROLLUP, build, duty};
-use super::process::{ProcessContext, pause};
+use super::process::{ProcessContext, SignedRoot, pause};
 use super::publish::SimulatedPublisher;
 
 /// The interval at which a simulated replica checks whether it has work in the current slot.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The timeout of a claim, after which its outcome is unknown.
+/// The timeout of a claim, after which its outcome is unknown. It is the leader's lease if that is longer.
 const CLAIM_TIMEOUT: Duration = Duration::from_millis(400);
 /// The maximum time that the simulated signer takes, in milliseconds.
 const MAX_SIGNING_MS: u64 = 30;
@@ -147,7 +147,7 @@ impl ProcessContext {
             elapsed: (now + L1_SLOT).saturating_sub(start_of(slot)),
             initialize_deadline: SLOT / 2,
             slot_end: SLOT + L1_SLOT,
-            ours: true,
+            ours: world().elapsed() >= self.idle_until,
             has_enough: true,
             claimed: holds(|kind| matches!(kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal)),
             bundle_claimed: holds(|kind| kind == DutyKind::AttestationsAndSigners),
@@ -179,7 +179,8 @@ impl ProcessContext {
     async fn claim(&self, log: &SigningLog, wanted: Vec<(Duty, DutyPayload)>) -> bool {
         let duties: Vec<Duty> = wanted.iter().map(|(duty, _)| *duty).collect();
         let requests = wanted.into_iter().map(|(duty, payload)| ClaimRequest { duties: vec![duty], payload }).collect();
-        let (asked_at, deadline) = (world().elapsed(), ollin_consensus::runtime::now() + CLAIM_TIMEOUT);
+        let asked_at = world().elapsed();
+        let deadline = ollin_consensus::runtime::now() + CLAIM_TIMEOUT.max(self.timers.election_timeout_max);
         let answers = match log.claim(requests, deadline).await {
             Ok(answers) => answers,
             Err(ClaimError::NotLeader { .. }) => return false,
@@ -203,6 +204,7 @@ impl ProcessContext {
     async fn sign(&self, log: &SigningLog, grant: Grant, asked_at: Duration) {
         let takes = Duration::from_millis(world().below(MAX_SIGNING_MS));
         pause(takes).await;
-        self.record_signature(log, &grant, *grant.root().get(), asked_at);
+        let signed = SignedRoot { rollup: grant.rollup(), duty: *grant.duty(), root: *grant.root() };
+        self.record_signature(log, signed, *grant.root().get(), asked_at);
     }
 }

@@ -66,6 +66,10 @@ pub enum SimulatedFault {
     Members(SimulatedMemberChange),
     /// In drop-in mode, some L1 endpoints have a problem.
     Endpoints { selection: EndpointSelection, fault: EndpointFault, down: Duration },
+    /// A fault that ends by itself begins again after each `period`.
+    Recurring { fault: Box<Self>, period: Duration },
+    /// In drop-in mode, a host's login keys file lacks the attesters.
+    OldLoginKeys { host: HostId },
     /// In drop-in mode, another signer begins to attest with `key` in every slot.
     OtherSigner { key: Address },
     /// In drop-in mode, an operator sends a command.
@@ -88,7 +92,9 @@ impl SimulatedFault {
             | Self::RolledBack { down, .. }
             | Self::AllRolledBack { down, .. }
             | Self::SlowDisk { down, .. } => Some(down),
-            Self::FailingDisk { .. } | Self::Wiped { .. } | Self::Cloned { .. } | Self::Members(_) => Some(Duration::MAX),
+            Self::FailingDisk { .. } | Self::Wiped { .. } | Self::Cloned { .. } | Self::Members(_) | Self::Recurring { .. } => {
+                Some(Duration::MAX)
+            }
             Self::WrongClock { .. }
             | Self::Drift { .. }
             | Self::Transfer { .. }
@@ -97,6 +103,7 @@ impl SimulatedFault {
             | Self::Reorg { .. }
             | Self::Standstill { .. }
             | Self::Endpoints { .. }
+            | Self::OldLoginKeys { .. }
             | Self::OtherSigner { .. }
             | Self::Command(_) => None,
         }

@@ -22,7 +22,19 @@ enum ReplacementContents {
 impl SimulatedCluster {
     pub(super) fn inject(&mut self, fault: SimulatedFault) {
         self.record(SimulationEvent::FaultInjected(fault.clone()));
+        self.apply(fault);
+    }
+
+    /// Applies a fault now, and again after each `period`.
+    pub(super) fn repeat(&mut self, fault: SimulatedFault, period: Duration) {
+        self.apply(fault.clone());
+        self.after(period, ScheduledStep::Repeat(fault, period));
+    }
+
+    fn apply(&mut self, fault: SimulatedFault) {
         match fault {
+            SimulatedFault::Recurring { fault, period } => self.repeat(*fault, period),
+            SimulatedFault::OldLoginKeys { host } => self.signing_replicas.outdate_login_keys(host),
             SimulatedFault::Kill { host, down } => {
                 self.kill(host);
                 self.after(down, ScheduledStep::Start(host));

@@ -25,7 +25,7 @@ const DUPLICATED_PERCENT: u64 = 1;
 /// The round trips that TCP and TLS need before a new connection carries its first request.
 const HANDSHAKE_ROUND_TRIPS: usize = 2;
 /// The machine of the official nodes, which runs no replica.
-const CLIENT_HOST: HostId = HostId(0);
+pub(super) const CLIENT_HOST: HostId = HostId(0);
 
 /// The simulated network between all machines. Clones share the same state.
 #[derive(Clone)]
@@ -197,10 +197,16 @@ impl SimulatedNetwork {
         gone
     }
 
-    /// Checks whether a client on another machine can open a connection to `host`.
-    pub(super) fn admits_clients(&self, host: HostId) -> bool {
-        let first_request = FrameKind { is_request: true, opens_connection: true, bytes: 0 };
-        !self.inner.lock().outages.values().any(|outage| outage.cuts(CLIENT_HOST, host, first_request))
+    /// Waits until a frame between an official node's machine and a replica has arrived, or forever if it is lost.
+    ///
+    /// Only a host's own filter or slow link affects it. A partition separates the replicas alone, so that the nodes also reach a
+    /// replica whose state is outdated.
+    pub(super) async fn carry_for_client(&self, from: HostId, to: HostId, frame: FrameKind) {
+        self.travel(from, to, None).await;
+        let is_filter = |outage: &&Outage| matches!(outage, Outage::Filter { .. });
+        if self.inner.lock().outages.values().filter(is_filter).any(|outage| outage.cuts(from, to, frame)) {
+            std::future::pending::<()>().await;
+        }
     }
 
     /// Decides whether a frame in transit arrives, given the active partitions and the random loss rate.

@@ -1,7 +1,7 @@
 //! Builds dummy duty payloads for the simulation. The guard accepts them as valid, and a `variant` number gives one duty several
 //! payloads with different signing roots.
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, address};
 use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::{BlobCommitment, encode_blob_input};
@@ -14,8 +14,8 @@ use ollin_protocol::units::{BlockIndex, CheckpointNumber, L1BlockNumber, Slot};
 
 /// The rollup that the simulated cluster is created for.
 pub(crate) const ROLLUP: Address = Address::repeat_byte(0xcc);
-/// The attester that proposes in every simulated slot.
-pub(crate) const ATTESTER: Address = Address::repeat_byte(0xa1);
+/// The attester that proposes in every simulated slot. Its private key is 1.
+pub(crate) const ATTESTER: Address = address!("0x7e5f4552091a69125d5dfcb7b8c2659029395bdf");
 
 /// The duties of a proposer's slot, in the order in which they are claimed.
 pub(crate) const KINDS: [DutyKind; 4] = [

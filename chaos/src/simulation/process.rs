@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use ollin_consensus::simulation::{MemoryAnchor, MemoryDisk, SimulatedWorld};
-use ollin_consensus::{DurableState, Grant, OpenError, RaftTimers, SigningLog, SigningLogParts, format_error_chain};
+use ollin_consensus::{DurableState, OpenError, RaftTimers, SigningLog, SigningLogParts, format_error_chain};
 use ollin_guard::Duty;
-use ollin_protocol::units::ReplicaId;
+use ollin_protocol::units::{ReplicaId, SigningRoot};
 
 use super::drop_in::RollupSchedules;
 use super::evidence::DiskRegistry;
@@ -25,6 +25,10 @@ pub(super) struct ProcessContext {
     pub(super) clock: HostClock,
     pub(super) timers: RaftTimers,
     pub(super) rollups: RollupSchedules,
+    /// The length of a slot for the leader policy in drop-in mode.
+    pub(super) policy_slot: Duration,
+    /// The time before which a native cluster has no duty.
+    pub(super) idle_until: Duration,
     pub(super) disk: MemoryDisk,
     pub(super) anchor: MemoryAnchor,
     pub(super) disks: DiskRegistry,
@@ -35,6 +39,14 @@ pub(super) struct ProcessContext {
     pub(super) refused: Arc<AtomicBool>,
     /// The votes and entries that clones of this machine acknowledged and that its own disk may lack.
     pub(super) clone_acks: CloneAcks,
+}
+
+/// A root that is signed for a duty.
+#[derive(Clone, Copy)]
+pub(super) struct SignedRoot {
+    pub(super) rollup: Address,
+    pub(super) duty: Duty,
+    pub(super) root: SigningRoot,
 }
 
 impl ProcessContext {
@@ -65,9 +77,9 @@ impl ProcessContext {
         Some(log)
     }
 
-    /// Records that a grant's signature leaves this process. The claim is durable on each disk that contains the bytes `stored`.
-    pub(super) fn record_signature(&self, log: &SigningLog, grant: &Grant, stored: B256, asked_at: Duration) {
-        let (rollup, duty, root) = (grant.rollup(), *grant.duty(), *grant.root());
+    /// Records that a signature leaves this process. The claim is durable on each disk that contains the bytes `stored`.
+    pub(super) fn record_signature(&self, log: &SigningLog, signed: SignedRoot, stored: B256, asked_at: Duration) {
+        let SignedRoot { rollup, duty, root } = signed;
         let is_bound = log.on_rollup(rollup).and_then(|log| log.bound(&duty)).is_some_and(|bound| bound.root == root);
         // The process may have been paused since the grant, in which case the watermark may have passed the slot and its record
         // is gone.

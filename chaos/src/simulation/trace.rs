@@ -109,13 +109,18 @@ pub enum SimulationEvent {
         /// The time of the node's first request for the duty.
         asked_at: Duration,
     },
-    /// A node that makes no mistake has got no grant since `asked_at`, and gives up.
+    /// A node that makes no mistake has waited for more than two seconds since `asked_at`, and has now signed or given up.
     PunctualClaimHeldUp {
         asked_at: Duration,
     },
-    /// A node that makes no mistake has got a final refusal.
+    /// A node that makes no mistake has promptly got a refusal or an error.
     PunctualClaimRefused {
         duty: Duty,
+    },
+    /// A node has given up waiting for a duty whose holder is silent.
+    NotTakenOver {
+        duty: Duty,
+        asked_at: Duration,
     },
     /// The set of replicas whose network this host's status names as faulty has changed.
     SuspectsNetwork {
@@ -360,6 +365,7 @@ impl fmt::Display for SimulationEvent {
             Self::NodeSigned { node, rollup, duty, .. } => write!(f, "{node} signs {duty} on {rollup:#}"),
             Self::PunctualClaimHeldUp { asked_at } => write!(f, "the punctual claim from {asked_at:?} is held up"),
             Self::PunctualClaimRefused { duty } => write!(f, "the punctual claim of {duty} is refused"),
+            Self::NotTakenOver { duty, .. } => write!(f, "a node gives up waiting for the holder of {duty}"),
             Self::SuspectsNetwork { host, replicas } => write!(f, "{host}: suspects the network of {replicas:?}"),
             Self::TimeLags { host, lags } => write!(f, "{host}: its time {}", if *lags { "lags" } else { "is right or unknown" }),
             Self::CommandSubmitted { host, command, time, limit } => {

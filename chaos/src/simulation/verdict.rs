@@ -103,6 +103,9 @@ pub enum SimulationViolation {
     /// cluster completes its slots again.
     #[error("V2: everything is whole, and slot {slot} has no signed bundle")]
     StuckSlot { slot: Slot },
+    /// A duty stayed with a node that had fallen silent, although all faults had been repaired. This violates V2.
+    #[error("V2: everything is whole, and no node could take {duty} over from its silent holder")]
+    NotTakenOver { duty: Duty },
     /// A replica halted or panicked although its disk had lost no data. This violates V2, under which only lost data may stop a
     /// replica.
     #[error("V2: {host} stopped for good at {at:?} although no disk had lied: {reason}")]
@@ -119,11 +122,13 @@ pub enum SimulationViolation {
     /// move back and forth.
     #[error("V3: leadership went to and fro: {count} hand-overs by fitness")]
     LeadershipFlapped { count: usize },
-    /// One faulty host paused the signing for too long. This and the next three violate V4.
+    /// One faulty host paused the signing for too long. This and the next four violate V4.
     #[error("V4: the signing pauses from {from:?} until {until:?}, although two hosts are healthy")]
     LongPause { from: Duration, until: Duration },
     #[error("V4: a punctual claim of {duty} is refused for good at {at:?}")]
     NeedlessRefusal { duty: Duty, at: Duration },
+    #[error("V4: {host} hands over for a spare L1 endpoint at {at:?}")]
+    NeedlessHandOver { host: HostId, at: Duration },
     #[error("V4: slots are closed up to {slot}, although no claim was lost")]
     NeedlessClosing { slot: Slot },
     #[error("V4: no healthy replica names the faulty network of {host} by {by:?}")]

@@ -195,6 +195,8 @@ faults! {
     FirstFailureWaits = "first-failure-waits",
     /// the companion passes on a refusal that rests on one replica's files, without asking the others
     LocalRefusalIsFinal = "local-refusal-is-final",
+    /// a node never takes a duty over from a silent holder
+    SilentHolderKept = "silent-holder-kept",
     /// a leader stays although its followers cannot reach it
     UnreachedLeaderStays = "unreached-leader-stays",
     /// a leader stays although its entries do not commit

@@ -10,7 +10,7 @@ use super::Sleep;
 
 pin_project! {
     /// A future that fails with `Elapsed` if the inner future does not complete by a deadline.
-    pub(crate) struct Timeout<F> {
+    pub struct Timeout<F> {
         #[pin]
         future: F,
         #[pin]
@@ -21,7 +21,7 @@ pin_project! {
 /// The error returned when a future does not complete by its deadline.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the deadline has passed")]
-pub(crate) struct Elapsed;
+pub struct Elapsed;
 
 impl<F> Timeout<F> {
     pub(super) fn new(future: F, sleep: Sleep) -> Self {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ollin_drop_in::{NodeTimetable, Ports, PortsContext};
+use ollin_drop_in::{ClaimContext, NodeTimetable, Ports, PortsContext};
 use ollin_keystore::SpendingLedger;
 use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle};
 use tokio::sync::oneshot;
@@ -33,18 +33,20 @@ impl Engines<'_> {
         let (horizon, rollups, leadership) = (chain.horizon.clone(), chain.rollups.clone(), leading.view());
         let clock = horizon.clone();
         let parts = PortsContext {
-            log: self.log.clone(),
-            timers: self.config.cluster.timers,
             spending: SpendingLedger::new(self.config.spending),
             l1: chain.rollup.clone(),
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
+            rollups,
+            data_directory: self.config.data_directory.clone(),
+        };
+        let context = ClaimContext {
+            log: self.log.clone(),
+            timers: self.config.cluster.timers,
             schedule: chain.rollup.schedule(),
             node_timetable: NodeTimetable {
                 sub_slot: self.config.sequencer.block_duration,
                 l1_publishing_time: self.config.sequencer.l1_publishing_time,
             },
-            rollups,
-            data_directory: self.config.data_directory.clone(),
             current_time: Box::new(move || horizon.advance()),
             is_time_confirmed: Box::new(move || clock.read().is_confirmed()),
             draining: Box::new(move || leadership.borrow().draining),
@@ -52,7 +54,7 @@ impl Engines<'_> {
         let (shutdown, stop, (done, drained)) = (self.shutdown.clone(), self.shutdown.child_token(), oneshot::channel());
         let serving = OfficialPortsHandle { stop: stop.clone(), drained };
         spawn(self.tasks, "ports for official nodes", async move {
-            shutdown.run_until_cancelled(ports.run(parts, stop.clone())).await;
+            shutdown.run_until_cancelled(ports.run(context, parts, stop.clone())).await;
             // After a requested drain, stay alive until shutdown. Otherwise the ports ended unexpectedly, and returning lets
             // the supervisor notice.
             if stop.is_cancelled() && done.send(()).is_ok() {

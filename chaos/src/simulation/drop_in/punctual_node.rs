@@ -1,93 +1,93 @@
-//! A simulated official node that makes no mistake. Its claims measure for how long a faulty host pauses the signing.
+//! Simulated official nodes that ask at the right time, and for duties that no other node competes for. Their claims show whether
+//! the cluster signs.
 
 use std::time::Duration;
 
 use alloy_primitives::keccak256;
-use futures::StreamExt;
-use futures::future::{Either, select};
-use futures::stream::FuturesUnordered;
+use ollin_consensus::runtime;
 use ollin_consensus::simulation::ProcessId;
-use ollin_consensus::{HoldRequest, Holder};
 use ollin_guard::{Duty, DutyKind};
 
-use super::nodes::new_holder;
-use super::replica::{ClaimAnswer, SigningReplicas};
+use super::companion::SimulatedCompanion;
+use super::node::{ClaimFailure, DutyMessage, SimulatedNode};
 use super::rollup::{FIRST, RollupSchedules, START};
 use crate::simulation::cluster::SimulatedCluster;
-use crate::simulation::network::{SimulatedNetwork, world};
+use crate::simulation::faulty_host::FaultyHost;
+use crate::simulation::network::world;
 use crate::simulation::payload::ATTESTER;
+use crate::simulation::plan::founding_hosts;
 use crate::simulation::process::pause;
-use crate::simulation::trace::{SimulationEvent, TraceRecorder};
+use crate::simulation::trace::SimulationEvent;
 
-const CLAIM_INTERVAL: Duration = Duration::from_millis(700);
-/// The time after which the companion also asks the next replica.
-const COPY_DELAY: Duration = Duration::from_millis(250);
-/// The number of copies after which a claim counts as held up. They take the 2 s for which the ports repeat an early claim.
-const MAX_COPIES: usize = 9;
-
-#[derive(Clone)]
-struct PunctualNode {
-    replicas: SigningReplicas,
-    network: SimulatedNetwork,
-    recorder: TraceRecorder,
-    rollups: RollupSchedules,
-    holder: Holder,
-}
+/// The time for a claim and its `UPDATE` above which the duty counts as held up.
+const HELD_UP_AFTER: Duration = Duration::from_secs(2);
+/// The time after which such a duty is given up. It is longer than the promised pause, and short enough to be seen before a run ends.
+const GIVEN_UP_AFTER: Duration = Duration::from_secs(11);
 
 impl SimulatedCluster {
-    /// Starts the node. It claims the attestation of the slot being built again and again, and each claim needs a commit.
-    pub(in crate::simulation) fn start_punctual_node(&self, from: Duration) {
-        let node = PunctualNode {
-            replicas: self.signing_replicas.clone(),
-            network: self.network.clone(),
-            recorder: self.recorder.clone(),
-            rollups: self.rollups,
-            holder: new_holder("node-3"),
-        };
+    /// Starts two nodes that claim the bundle of each slot. The first falls silent once it holds the duty, and the second takes it over.
+    pub(in crate::simulation) fn start_bundle_nodes(&self) {
+        let nodes = ["node-1", "node-2"].map(|login| self.node_with_running_companion(login));
+        let rollups = self.rollups;
         drop(self.world.spawn_in(ProcessId::default(), async move {
-            pause(from).await;
             loop {
-                drop(world().spawn(node.clone().attest()));
-                pause(CLAIM_INTERVAL).await;
+                drop(world().spawn(take_over(nodes.clone(), current_message(rollups, DutyKind::AttestationsAndSigners))));
+                pause(rollups.slot()).await;
             }
         }));
     }
-}
 
-impl PunctualNode {
-    async fn attest(self) {
-        let asked_at = world().elapsed();
-        let duty = Duty {
-            slot: self.rollups.slot_being_built(FIRST, START + asked_at),
-            kind: DutyKind::Attestation,
-            attester: ATTESTER,
-        };
-        let hold = HoldRequest { duty, hash: keccak256(duty.to_string()), holder: Some(self.holder.clone()), replaces: None };
-        let event = match self.send(hold).await {
-            ClaimAnswer::Granted => return,
-            ClaimAnswer::Refused => SimulationEvent::PunctualClaimRefused { duty },
-            ClaimAnswer::TooEarly | ClaimAnswer::Unavailable => SimulationEvent::PunctualClaimHeldUp { asked_at },
-        };
-        self.recorder.record(world().elapsed(), event);
+    /// Starts a node that signs the attestation of the slot being built again and again. Each of its claims needs a commit.
+    pub(in crate::simulation) fn start_attesting_node(&self, faulty: FaultyHost) {
+        let node = self.node_with_running_companion("node-3");
+        let rollups = self.rollups;
+        drop(self.world.spawn_in(ProcessId::default(), async move {
+            pause(faulty.first_duty).await;
+            loop {
+                drop(world().spawn(attest(node.clone(), current_message(rollups, DutyKind::Attestation))));
+                pause(faulty.duty_interval).await;
+            }
+        }));
     }
 
-    /// Sends copies of the claim to the replicas in turn, and returns the first final answer.
-    async fn send(&self, hold: HoldRequest) -> ClaimAnswer {
-        let mut replicas = self.replicas.all();
-        replicas.retain(|replica| self.network.admits_clients(replica.site.host));
-        let first = usize::try_from(world().below(replicas.len() as u64)).unwrap_or_default();
-        let mut copies = FuturesUnordered::new();
-        for replica in replicas.into_iter().cycle().skip(first).take(MAX_COPIES) {
-            let hold = hold.clone();
-            copies.push(world().spawn_in(replica.process, async move { replica.claim(FIRST, hold).await }));
-            let mut delay = world().sleep(COPY_DELAY);
-            while let Either::Left((Some(answer), _)) = select(copies.next(), &mut delay).await {
-                if let Some(answer @ (ClaimAnswer::Granted | ClaimAnswer::Refused)) = answer {
-                    return answer;
-                }
-            }
-            delay.await;
+    fn node_with_running_companion(&self, login: &'static str) -> SimulatedNode {
+        let companion = SimulatedCompanion::new(self.signing_replicas.clone(), self.network.clone(), founding_hosts().collect());
+        drop(self.world.spawn_in(ProcessId::default(), companion.clone().keep_probing()));
+        SimulatedNode { login, companion, recorder: self.recorder.clone() }
+    }
+}
+
+/// Returns the message of a duty in the slot of the first rollup that is being built by the true time.
+fn current_message(rollups: RollupSchedules, kind: DutyKind) -> DutyMessage {
+    let duty = Duty { slot: rollups.slot_being_built(FIRST, START + world().elapsed()), kind, attester: ATTESTER };
+    DutyMessage { rollup: FIRST, duty, hash: keccak256(duty.to_string()) }
+}
+
+async fn take_over([silent, waiting]: [SimulatedNode; 2], message: DutyMessage) {
+    if silent.claim(message).await.is_err() {
+        return;
+    }
+    let asked_at = world().elapsed();
+    match waiting.claim(message).await {
+        Ok(held) => drop(waiting.update(held, message.hash).await),
+        Err(ClaimFailure::StillHeld) => {
+            waiting.recorder.record(world().elapsed(), SimulationEvent::NotTakenOver { duty: message.duty, asked_at })
         }
-        ClaimAnswer::Unavailable
+        Err(ClaimFailure::Refused | ClaimFailure::Failed) => {}
+    }
+}
+
+async fn attest(node: SimulatedNode, message: DutyMessage) {
+    let asked_at = world().elapsed();
+    let signing = async {
+        let Ok(held) = node.claim(message).await else { return false };
+        node.update(held, message.hash).await
+    };
+    let is_signed = runtime::timeout(GIVEN_UP_AFTER, signing).await == Ok(true);
+    // A simulated slot is so short that a claim that is held up may then be refused as late.
+    if world().elapsed() - asked_at > HELD_UP_AFTER {
+        node.recorder.record(world().elapsed(), SimulationEvent::PunctualClaimHeldUp { asked_at });
+    } else if !is_signed {
+        node.recorder.record(world().elapsed(), SimulationEvent::PunctualClaimRefused { duty: message.duty });
     }
 }

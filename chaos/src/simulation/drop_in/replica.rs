@@ -1,14 +1,16 @@
-//! A simulated replica that only signs. It answers claims as the ports do.
+//! A simulated replica that only signs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_clock::{HorizonUpdater, TimeSources};
 use ollin_consensus::simulation::ProcessId;
-use ollin_consensus::{DutyRecord, HoldRefusal, HoldRequest, LogError, RulesVersion, SetupPhase, SigningLog};
-use ollin_drop_in::{ReplicaAvailability, is_slot_over, is_unavailability};
+use ollin_consensus::{LoginName, RulesVersion, SetupPhase, SigningLog};
+use ollin_drop_in::{
+    AllowedKeys, ClaimContext, ClaimService, InsertOutcome, InsertRequest, NodeTimetable, PortActivity, RequestError,
+};
 use ollin_guard::{Binding, Usage};
 use ollin_leader_policy::SelectorSettings;
 use ollin_leader_policy::fitness::HealthReport;
@@ -16,24 +18,28 @@ use ollin_protocol::official::Family;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
+use super::LEAVING_KEY;
+use super::companion::ReplicaResponse;
 use super::endpoints::{HostTimeSources, SimulatedEndpoints};
 use super::rollup::{FIRST, START};
-use super::{LEAVING_KEY, pick};
 use crate::simulation::leader_policy::SimulatedLeaderPolicy;
 use crate::simulation::network::world;
 use crate::simulation::payload::ATTESTER;
-use crate::simulation::process::{ProcessContext, pause};
+use crate::simulation::process::{ProcessContext, SignedRoot, pause};
 use crate::simulation::trace::{HostId, SimulationEvent};
 
 /// The interval at which a replica repeats a step of its set-up, and at which its time is compared with the true time.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The time after which the outcome of a claim or a command is unknown.
+/// The time after which the outcome of a command is unknown.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+type HostSet = Arc<Mutex<BTreeSet<HostId>>>;
 
 /// The running replicas, which nodes and operators can reach. Clones share the same state.
 #[derive(Clone, Default)]
 pub(in crate::simulation) struct SigningReplicas {
     running: Arc<Mutex<BTreeMap<HostId, SigningReplica>>>,
+    with_old_login_keys: HostSet,
 }
 
 #[derive(Clone)]
@@ -43,18 +49,8 @@ pub(super) struct SigningReplica {
     pub(super) log: SigningLog,
     pub(super) horizon: HorizonUpdater,
     pub(super) sources: HostTimeSources,
-    availability: Arc<ReplicaAvailability>,
-}
-
-/// A replica's answer to a claim.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ClaimAnswer {
-    Granted,
-    Refused,
-    /// The slot is beyond the leader's horizon. The ports and the nodes repeat such a claim.
-    TooEarly,
-    /// The replica cannot decide, and the companion may try another one.
-    Unavailable,
+    pub(super) claims: Arc<ClaimService>,
+    with_old_login_keys: HostSet,
 }
 
 impl SigningReplicas {
@@ -62,16 +58,20 @@ impl SigningReplicas {
     pub(in crate::simulation) async fn run(self, site: Arc<ProcessContext>, log: SigningLog, endpoints: SimulatedEndpoints) {
         let sources = HostTimeSources::new(&site, endpoints);
         let horizon = HorizonUpdater::with_stored_schedule(log.clone(), sources.clone());
-        let availability = Arc::new(ReplicaAvailability::new(log.drop_in(), site.timers));
+        let context = claim_context(&site, &log, &horizon);
+        let (claims, recorder) = ClaimService::new(context, PortActivity::default(), CancellationToken::new());
+        let claims = Arc::new(claims);
         let replica = SigningReplica {
             process: world().current_process(),
             site,
             log,
             horizon,
             sources,
-            availability: Arc::clone(&availability),
+            claims: Arc::clone(&claims),
+            with_old_login_keys: Arc::clone(&self.with_old_login_keys),
         };
-        drop(world().spawn(async move { availability.keep_probing().await }));
+        drop(world().spawn(async move { claims.run().await }));
+        drop(world().spawn(recorder.run()));
         drop(world().spawn(replica.clone().run_leader_policy()));
         self.running.lock().insert(replica.site.host, replica.clone());
         drop(world().spawn(replica.horizon.clone().run(CancellationToken::new())));
@@ -83,12 +83,17 @@ impl SigningReplicas {
         self.running.lock().remove(&host);
     }
 
-    pub(super) fn all(&self) -> Vec<SigningReplica> {
-        self.running.lock().values().cloned().collect()
+    /// Leaves `host` with a login keys file that lists none of the attesters.
+    pub(in crate::simulation) fn outdate_login_keys(&self, host: HostId) {
+        self.with_old_login_keys.lock().insert(host);
     }
 
-    pub(super) fn any(&self) -> Option<SigningReplica> {
-        pick(&self.all())
+    pub(super) fn hosts(&self) -> Vec<HostId> {
+        self.running.lock().keys().copied().collect()
+    }
+
+    pub(super) fn on(&self, host: HostId) -> Option<SigningReplica> {
+        self.running.lock().get(&host).cloned()
     }
 
     /// Returns a replica that takes itself for the active leader.
@@ -128,7 +133,7 @@ impl SigningReplica {
 
     async fn run_leader_policy(self) {
         let l1_slot = Duration::from_secs(self.sources.schedule().ethereum_slot_duration);
-        let settings = SelectorSettings::new(self.site.rollups.slot(), Some(l1_slot), self.site.timers);
+        let settings = SelectorSettings::new(self.site.policy_slot, Some(l1_slot), self.site.timers);
         let policy = SimulatedLeaderPolicy::new(&self.site, &self.log, settings);
         policy.run(|| self.readings(), || self.sources.wall_clock()).await;
     }
@@ -162,42 +167,53 @@ impl SigningReplica {
         }
     }
 
-    /// Decides on a node's claim by the rules of the database port. It takes a duty over at once wherever the log allows that.
-    pub(super) async fn claim(&self, rollup: Address, mut hold: HoldRequest) -> ClaimAnswer {
-        let clock = self.horizon.read();
-        let Ok(now) = self.availability.can_claim(clock.time) else { return ClaimAnswer::Unavailable };
-        let Some(log) = self.log.drop_in().on_rollup(rollup) else { return ClaimAnswer::Refused };
-        let current = self.site.rollups.of(rollup).slot_at(now.as_secs()).unwrap_or_default();
-        match is_slot_over(hold.duty.slot, current, || clock.is_confirmed()) {
-            Ok(false) => {}
-            Ok(true) => return ClaimAnswer::Refused,
-            Err(_) => return ClaimAnswer::Unavailable,
-        }
-        let record = log.record(&hold.duty).filter(|_| log.allows_take_over(hold.duty.kind));
-        hold.replaces = record.as_ref().and_then(DutyRecord::held_by).map(|holder| holder.token.clone());
-        let (duty, hash, asked_at) = (hold.duty, hold.hash, world().elapsed());
-        match log.hold(hold, deadline()).await {
-            Ok(grant) => {
+    pub(super) fn keys_of(&self, login: &LoginName) -> AllowedKeys {
+        let is_old = self.with_old_login_keys.lock().contains(&self.site.host);
+        if is_old { AllowedKeys::Listed { login: login.to_string(), addresses: Arc::default() } } else { AllowedKeys::All }
+    }
+
+    /// Passes an `INSERT` to the claim service. A grant counts as a signature, whether or not it reaches the node.
+    pub(super) async fn insert(
+        &self,
+        rollup: Address,
+        insert: &InsertRequest,
+        login: &LoginName,
+    ) -> ReplicaResponse<InsertOutcome> {
+        let InsertRequest { duty, hash, .. } = *insert;
+        let asked_at = world().elapsed();
+        let response = self.claims.insert(rollup, insert, None, &self.keys_of(login)).await.inspect_err(|error| {
+            // An unavailable replica is asked twenty times a second, which would fill the trace.
+            if !matches!(error, RequestError::Unavailable(_)) {
+                self.site.not_granted(duty, error);
+            }
+        })?;
+        match &response.outcome {
+            InsertOutcome::Granted => {
+                let signed = SignedRoot { rollup, duty, root: Family::V5.form(duty.kind).root(hash) };
                 // The log stores the hash of an official node's message, and computes the root from it.
-                self.site.record_signature(&self.log, &grant, hash, asked_at);
-                ClaimAnswer::Granted
+                self.site.record_signature(&self.log, signed, hash, asked_at);
             }
-            Err(error) => {
-                self.site.not_granted(duty, &error);
-                if is_unavailability(&error) {
-                    return ClaimAnswer::Unavailable;
-                }
-                if matches!(error, LogError::Refused(HoldRefusal::TooEarly { .. })) {
-                    ClaimAnswer::TooEarly
-                } else {
-                    ClaimAnswer::Refused
-                }
-            }
+            InsertOutcome::Refused(refusal) => self.site.not_granted(duty, refusal),
+            InsertOutcome::Held(_) | InsertOutcome::Signed(_) | InsertOutcome::OtherRoot(_) => {}
         }
+        Ok((response.outcome, response.kind))
     }
 }
 
-/// Returns the deadline of a claim or a command that is sent now.
+fn claim_context(site: &ProcessContext, log: &SigningLog, horizon: &HorizonUpdater) -> ClaimContext {
+    let [for_time, for_confirmation] = [horizon.clone(), horizon.clone()];
+    ClaimContext {
+        log: log.clone(),
+        timers: site.timers,
+        schedule: site.rollups.first(),
+        node_timetable: NodeTimetable::default(),
+        current_time: Box::new(move || for_time.advance()),
+        is_time_confirmed: Box::new(move || for_confirmation.read().is_confirmed()),
+        draining: Box::new(|| false),
+    }
+}
+
+/// Returns the deadline of a command that is sent now.
 pub(super) fn deadline() -> Instant {
     ollin_consensus::runtime::now() + REQUEST_TIMEOUT
 }

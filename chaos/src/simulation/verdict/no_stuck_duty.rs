@@ -68,6 +68,7 @@ pub fn no_stuck_duty(story: &SimulationTrace) -> Vec<SimulationViolation> {
     }
     if forgetful.is_empty() || is_one_restore(story) || others_remember && others_suffice(story, &forgetful) {
         findings.extend(stuck_slots(story));
+        findings.extend(duties_not_taken_over(story));
     }
     findings
 }
@@ -134,6 +135,15 @@ fn stuck_slots(story: &SimulationTrace) -> Vec<SimulationViolation> {
     unworked.chain(unlanded).collect()
 }
 
+fn duties_not_taken_over(story: &SimulationTrace) -> Vec<SimulationViolation> {
+    let Some(from) = healed(story).map(|healed| healed + story.mode.recovery_timeout()) else { return Vec::new() };
+    let violations = story.events.iter().filter_map(|told| match told.event {
+        SimulationEvent::NotTakenOver { duty, asked_at } if asked_at >= from => Some(SimulationViolation::NotTakenOver { duty }),
+        _ => None,
+    });
+    violations.collect()
+}
+
 /// Returns the time at which all faults have ended. This includes the end of a sync that a slow disk had already started.
 fn healed(story: &SimulationTrace) -> Option<Duration> {
     let healed = story.events.iter().find(|told| told.event == SimulationEvent::Healed)?.at;
@@ -146,7 +156,7 @@ fn healed(story: &SimulationTrace) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{signed, started, story, taken};
+    use super::super::fixture::{duty, signed, started, story, taken};
     use ollin_guard::SetupPhase;
     use ollin_protocol::units::ReplicaId;
 
@@ -187,6 +197,15 @@ mod tests {
             [SimulationViolation::StuckSlot { slot: Slot::new(106) }],
             "it was whole before"
         );
+    }
+
+    #[test]
+    fn a_duty_that_stays_with_a_silent_holder_is_a_violation_once_the_cluster_has_recovered() {
+        let violations = |asked_at_ms| {
+            let gives_up = SimulationEvent::NotTakenOver { duty: duty(107), asked_at: Duration::from_millis(asked_at_ms) };
+            no_stuck_duty(&story(healed_then(&[106, 107]).into_iter().chain([(7_999, gives_up)])))
+        };
+        assert_eq!([violations(4_999), violations(5_000)], [vec![], vec![SimulationViolation::NotTakenOver { duty: duty(107) }]]);
     }
 
     #[test]

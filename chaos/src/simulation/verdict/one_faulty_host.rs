@@ -1,17 +1,19 @@
 //! Checks that the cluster signs without help while one host's faults stay. `docs/testing.md` calls this property V4.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use ollin_protocol::units::{ReplicaId, Slot};
 
 use super::SimulationViolation;
+use crate::simulation::drop_in::ENDPOINT_COUNT;
 use crate::simulation::drop_in::rollup::START;
 use crate::simulation::fault::SimulatedFault;
 use crate::simulation::host::{SLOT, slot_at, start_of};
 use crate::simulation::payload::ROLLUP;
 use crate::simulation::trace::{SimulationEvent, SimulationTrace, TimedEvent};
-use crate::simulation::{FaultyHost, SimulatedMode, whole_slots_between};
+use crate::simulation::{EndpointFault, FaultyHost, LinkFault, SimulatedMode, SlowLink, whole_slots_between};
 
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// The time that a faulty network may take to be named, beyond the slot until its next check. With slots of 5 s or more, the sum
@@ -31,34 +33,85 @@ pub fn one_faulty_host(story: &SimulationTrace) -> Vec<SimulationViolation> {
     });
     let pause = pause.map(|pause| SimulationViolation::LongPause { from: pause.start, until: pause.end });
     let closing = needless_closing(story, faulty).filter(|_| excused_closing.is_none());
-    [pause, refusal, closing, unnamed_fault(story, faulty)].into_iter().flatten().collect()
+    [pause, refusal, closing, needless_hand_over(story), unnamed_fault(story, faulty)].into_iter().flatten().collect()
 }
 
-/// Returns the time from the first to the last claim that a faulty host has held up. In native mode, that is the time from the first
-/// to the last slot without a checkpoint on L1.
+/// Returns the time from the first to the last duty that a faulty host has held up. If the fault strikes at random or comes and goes,
+/// this is the longest stretch in which some duty was held up at every moment.
 pub fn signing_pause(story: &SimulationTrace) -> Option<Range<Duration>> {
     let faulty = story.faulty_host?;
-    let mut landed = &Vec::new();
-    let mut pauses = Vec::new();
+    let mut waits = match story.mode {
+        SimulatedMode::DropIn => held_up_claims(story),
+        SimulatedMode::Native => missed_slots(story, faulty),
+    };
+    waits.sort_by_key(|wait| wait.start);
+    let is_steady = !story.faults().any(|(_, fault)| is_irregular(fault));
+    let mut pauses: Vec<Range<Duration>> = Vec::new();
+    for wait in waits {
+        match pauses.last_mut() {
+            Some(pause) if is_steady || wait.start <= pause.end => pause.end = pause.end.max(wait.end),
+            _ => pauses.push(wait),
+        }
+    }
+    pauses.into_iter().max_by_key(|pause| pause.end - pause.start)
+}
+
+fn is_irregular(fault: &SimulatedFault) -> bool {
+    matches!(
+        fault,
+        SimulatedFault::Recurring { .. }
+            | SimulatedFault::Slow { link: SlowLink { fault: LinkFault::Jitter(_) | LinkFault::Loss { .. }, .. }, .. }
+    )
+}
+
+fn held_up_claims(story: &SimulationTrace) -> Vec<Range<Duration>> {
+    let waits = story.events.iter().filter_map(|told| match told.event {
+        SimulationEvent::PunctualClaimHeldUp { asked_at } => Some(asked_at..told.at),
+        _ => None,
+    });
+    waits.collect()
+}
+
+/// Returns the slots without a checkpoint on L1. If the fault only slows a host down, one signature in a slot is enough. A simulated
+/// slot lasts a second, which is less than the claims of a distant leader take in all.
+fn missed_slots(story: &SimulationTrace, faulty: FaultyHost) -> Vec<Range<Duration>> {
+    let slows_down =
+        story.faults().any(|(_, fault)| matches!(fault, SimulatedFault::Slow { .. } | SimulatedFault::Recurring { .. }));
+    let mut done = BTreeSet::new();
     for told in &story.events {
         match &told.event {
-            SimulationEvent::PunctualClaimHeldUp { asked_at } => pauses.push(*asked_at..told.at),
-            SimulationEvent::Landed { slots } => landed = slots,
+            SimulationEvent::Landed { slots } => done.extend(slots),
+            SimulationEvent::Signed { duty, .. } if slows_down => done.extend([duty.slot]),
             _ => {}
         }
     }
-    if story.mode == SimulatedMode::Native {
-        let missed = whole_slots_between(faulty.since - SLOT, faulty.until).filter(|slot| !landed.contains(slot));
-        pauses.extend(missed.map(|slot| start_of(slot)..start_of(slot) + SLOT));
+    let from = if faulty.is_idle { faulty.first_duty } else { faulty.since - SLOT };
+    let missed = whole_slots_between(from, faulty.until).filter(|slot| !done.contains(slot));
+    missed.map(|slot| start_of(slot)..start_of(slot) + SLOT).collect()
+}
+
+/// Returns a violation if a leader hands over although nothing but spare endpoints has failed so far.
+fn needless_hand_over(story: &SimulationTrace) -> Option<SimulationViolation> {
+    for told in &story.events {
+        match &told.event {
+            SimulationEvent::FaultInjected(SimulatedFault::Command(_)) => {}
+            SimulationEvent::FaultInjected(SimulatedFault::Endpoints { selection, fault: EndpointFault::Down, .. })
+                if selection.count < ENDPOINT_COUNT => {}
+            SimulationEvent::FaultInjected(_) => return None,
+            SimulationEvent::HandsOver { host, .. } if story.mode == SimulatedMode::DropIn => {
+                return Some(SimulationViolation::NeedlessHandOver { host: *host, at: told.at });
+            }
+            _ => {}
+        }
     }
-    Some(pauses.first()?.start..pauses.last()?.end)
+    None
 }
 
 /// Returns the closed slot of a run whose host was paused and has a faulty network too. That host may reach no quorum that could
 /// correct the age of a limit, and must then demand a closing. `docs/reliability.md` lists this case under "Not promised".
 fn excused_closing(story: &SimulationTrace) -> Option<Slot> {
     story.faults().find(|(_, fault)| matches!(fault, SimulatedFault::MachinePause { .. }))?;
-    story.faults().find(|(_, fault)| matches!(fault, SimulatedFault::Cut { .. }))?;
+    story.faults().find(|(_, fault)| matches!(fault, SimulatedFault::Cut { .. } | SimulatedFault::Slow { .. }))?;
     story.final_limits(ROLLUP).closed
 }
 
@@ -72,7 +125,7 @@ fn needless_closing(story: &SimulationTrace, faulty: FaultyHost) -> Option<Simul
 
 fn unnamed_fault(story: &SimulationTrace, faulty: FaultyHost) -> Option<SimulationViolation> {
     story.faults().find(|(_, fault)| matches!(fault, SimulatedFault::Cut { .. }))?;
-    let by = faulty.since + story.rollups.slot() + NAMING_DELAY;
+    let by = Some(faulty.since + faulty.policy_slot + NAMING_DELAY).filter(|by| *by <= faulty.until)?;
     let names_host = |told: &TimedEvent| match &told.event {
         SimulationEvent::SuspectsNetwork { host, replicas } => {
             *host != faulty.host && replicas.iter().eq([&ReplicaId::new(faulty.host.0)])
@@ -85,12 +138,14 @@ fn unnamed_fault(story: &SimulationTrace, faulty: FaultyHost) -> Option<Simulati
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::story;
+    use ollin_leader_policy::fitness::FitnessClass;
+
+    use super::super::fixture::{hands_over, story};
     use super::*;
-    use crate::simulation::{HostId, Outage};
+    use crate::simulation::{EndpointSelection, HostId, Outage};
 
     fn judge(events: impl IntoIterator<Item = (u64, SimulationEvent)>) -> Vec<SimulationViolation> {
-        let faulty_host = Some(FaultyHost { host: HostId(1), since: Duration::from_secs(10), until: Duration::from_secs(40) });
+        let faulty_host = Some(FaultyHost::from_second(10));
         one_faulty_host(&SimulationTrace { mode: SimulatedMode::DropIn, faulty_host, ..story(events) })
     }
 
@@ -99,6 +154,32 @@ mod tests {
         let held_up = |ms| (ms + 2_000, SimulationEvent::PunctualClaimHeldUp { asked_at: Duration::from_millis(ms) });
         assert_eq!(judge([15_000, 23_000].map(held_up)), []);
         assert!(matches!(judge([15_000, 23_001].map(held_up))[..], [SimulationViolation::LongPause { .. }]));
+    }
+
+    #[test]
+    fn a_fault_that_comes_and_goes_is_judged_by_its_longest_pause() {
+        let stall = Box::new(SimulatedFault::Pause { host: HostId(1), down: Duration::from_secs(3) });
+        let recurring =
+            SimulationEvent::FaultInjected(SimulatedFault::Recurring { fault: stall, period: Duration::from_secs(6) });
+        let violations = |starts_ms: [u64; 4]| {
+            let held_up = |ms| (ms + 3_000, SimulationEvent::PunctualClaimHeldUp { asked_at: Duration::from_millis(ms) });
+            judge([(10_000, recurring.clone())].into_iter().chain(starts_ms.map(held_up))).len()
+        };
+        assert_eq!([violations([10_000, 16_000, 22_000, 28_000]), violations([10_000, 13_000, 16_000, 19_000])], [0, 1]);
+    }
+
+    #[test]
+    fn a_hand_over_is_needless_while_only_a_spare_endpoint_is_down() {
+        let violations = |count| {
+            let selection = EndpointSelection { host: Some(HostId(1)), count };
+            let down = SimulatedFault::Endpoints { selection, fault: EndpointFault::Down, down: Duration::from_secs(12) };
+            judge([
+                (1_000, SimulationEvent::FaultInjected(down)),
+                (11_000, hands_over(1, FitnessClass::Degraded, 2, FitnessClass::Fit)),
+            ])
+            .len()
+        };
+        assert_eq!([violations(1), violations(ENDPOINT_COUNT)], [1, 0]);
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //! A request passes through these steps:
 //!
 //! 1. `database_port` or `signer_port` checks the node's secret and reads one complete request. Only blobs are left out.
-//! 2. `forwarder` sends the request to the nearest healthy replica, which `ranking` determines. `dispatch` decides when a copy
+//! 2. `router` sends the request to the nearest healthy replica, which `ranking` determines. `dispatch` decides when a copy
 //!    goes to the next replica.
 //! 3. `replica` takes an idle connection from its `pool`, or opens a `database_connection` or a `signer_connection`.
 //! 4. The first final response goes to the node unchanged. A response is not final if the replica is unavailable, or if it rests on
@@ -40,6 +40,7 @@ mod path_check;
 mod pool;
 mod ranking;
 mod replica;
+mod router;
 mod signed_nonces;
 mod signer_connection;
 mod signer_port;
@@ -62,11 +63,15 @@ use crate::config::PortsError;
 use crate::drain::{self, LastUse};
 use crate::listener::{AccessControl, PortListener};
 use crate::secrets::Secrets;
+pub use answer::AnswerKind;
 pub use config::{CompanionConfig, CompanionError, InvalidReplicaHost, ReplicaHost};
 use database_connection::DatabaseConnection;
+pub use failure::ForwardFailure;
 use forwarder::Forwarder;
 use hosts_file::HostsFile;
 use pool::ReplicaConnection;
+pub use ranking::ReplicaRating;
+pub use router::{PROBE_INTERVAL, RESPONSE_TIMEOUT, ReplicaFailure, RequestRouter, RoutedRequest};
 use signed_nonces::SignedNonces;
 use signer_connection::SignerConnection;
 

@@ -60,7 +60,7 @@ pub(crate) async fn serve(
     service: Arc<SigningService>,
     state: Arc<DatabaseState>,
 ) {
-    let name = database_name(service.parts.log.cluster_id());
+    let name = database_name(service.log.cluster_id());
     let Some((mut wire, client)) = admit(arrival, &access, &name, &service.activity).await else { return };
     if let Err(ended) = answer_statements(&mut wire, &client, &access, &service, &state).await {
         close(wire, client.peer, ended, &service.activity).await;
@@ -137,7 +137,7 @@ async fn answer_statements(
             ClientKind::Companion => {}
         }
         let message = wire.receive().await?;
-        let outcome = match session.step(message, service.log.require_family(), &mut wire.outbox).await {
+        let outcome = match session.step(message, service.claims.log.require_family(), &mut wire.outbox).await {
             Ok(SessionAction::Read) => continue,
             Ok(SessionAction::End) => return Ok(()),
             Ok(SessionAction::Execute(portal)) => {
@@ -145,11 +145,11 @@ async fn answer_statements(
                 if client.kind == ClientKind::Companion && matches!(*portal.statement, Statement::Harmless(_)) {
                     // A companion probes with `SELECT 1` every second. A failed probe does not affect any duty, so it is not
                     // counted as a refusal.
-                    session.conclude(execute::probe(service, &state.schemas, &portal).await, &mut wire.outbox);
+                    session.conclude(execute::probe(&service.claims, &state.schemas, &portal).await, &mut wire.outbox);
                     continue;
                 }
                 let (login, keys) = (client.login.as_ref().map(Login::holder_name), access.keys_of(client.login.as_ref()));
-                let execution = execute::execute(service, &state.schemas, &portal, (login, &keys));
+                let execution = execute::execute(&service.claims, &state.schemas, &portal, (login, &keys));
                 if matches!(*portal.statement, Statement::Insert { .. }) {
                     // A claim may wait for seconds, on standby or for its slot. If it were granted after its node has gone,
                     // nobody would sign the duty.

@@ -5,18 +5,17 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::join_all;
-use ollin_consensus::{RulesVersion, ServiceLink, SigningLog};
+use ollin_consensus::{RulesVersion, ServiceLink, SigningLog, runtime};
 use ollin_link::{Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
 
 /// The interval at which a changed record is sent.
 const SEND_INTERVAL: Duration = Duration::from_millis(500);
@@ -44,17 +43,17 @@ pub(crate) async fn exchange<R: SharedRecord>(log: &SigningLog, record: &Mutex<R
 async fn send<R: SharedRecord>(log: &SigningLog, link: &ServiceLink, record: &Mutex<R>) -> Infallible {
     let (mut message, mut delivered) = (Bytes::new(), BTreeMap::<ReplicaId, Instant>::new());
     loop {
-        tokio::time::sleep(SEND_INTERVAL).await;
+        runtime::sleep(SEND_INTERVAL).await;
         if Some(log.rules()) < R::MIN_RULES || *record.lock() == R::default() {
             continue;
         }
         let previous = std::mem::replace(&mut message, R::SERVICE.encode(&*record.lock()));
-        delivered.retain(|_, at| message == previous && at.elapsed() < REPEAT_INTERVAL);
+        delivered.retain(|_, at| message == previous && runtime::elapsed(*at) < REPEAT_INTERVAL);
         let due: Vec<ReplicaId> = link.replicas().into_iter().filter(|replica| !delivered.contains_key(replica)).collect();
         let responses = join_all(due.iter().map(|replica| link.ask(*replica, &message, RESPONSE_TIMEOUT))).await;
         // A failure needs no handling, because the next round repeats the message.
         let reached = due.into_iter().zip(responses).filter(|(_, response)| response.is_ok());
-        delivered.extend(reached.map(|(replica, _)| (replica, Instant::now())));
+        delivered.extend(reached.map(|(replica, _)| (replica, runtime::now())));
     }
 }
 

@@ -7,11 +7,11 @@
 //!
 //! 1. [`Ports`] accepts the node's connection. The ports are open only while this replica can serve.
 //! 2. `database` checks the node's secret and parses its `INSERT`, which names the duty and the message hash.
-//! 3. The signing service (`SigningService`) claims the duty in the signing log. If the claim is granted, the node gets a row
+//! 3. The [`ClaimService`] claims the duty in the signing log. If the claim is granted, the node gets a row
 //!    with `is_new` set, which permits it to sign.
 //! 4. The node signs with its own key, or calls the signer port. There, `signer` parses the call, and the signing service checks
 //!    that the log binds the message before it passes the grant to the keystore.
-//! 5. The node reports the signature with an `UPDATE`. The signing service validates it and responds, and `SignatureRecorder`
+//! 5. The node reports the signature with an `UPDATE`. The claim service validates it and responds, and `SignatureRecorder`
 //!    writes it to the log in the background.
 //!
 //! [`Companion`] is a separate process that runs beside a node. It offers the same two ports, and retries each request at the
@@ -31,6 +31,7 @@
 //! `ollin-consensus` decides the claims, `ollin-keystore` holds the keys, and the caller supplies the current time.
 
 mod activity;
+mod claim_service;
 mod client_kind;
 mod companion;
 mod config;
@@ -49,17 +50,24 @@ mod standby;
 mod stated_ids;
 
 pub use activity::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary};
-pub use companion::{Companion, CompanionConfig, CompanionError, InvalidReplicaHost, RenderMetrics, ReplicaHost};
+pub use claim_service::{
+    ClaimContext, ClaimService, FinalRefusal, HeldDuty, InsertOutcome, InsertRequest, InsertResponse, ReplicaUnavailable,
+    RequestError, SignatureRecorder, UnknownRollup,
+};
+pub use companion::{
+    AnswerKind, Companion, CompanionConfig, CompanionError, ForwardFailure, InvalidReplicaHost, PROBE_INTERVAL, RESPONSE_TIMEOUT,
+    RenderMetrics, ReplicaFailure, ReplicaHost, ReplicaRating, RequestRouter, RoutedRequest,
+};
 pub use config::{PortsConfig, PortsError};
 pub use database::{
     CheckedStatement, ReleaseCheck, SchemaFileError, StatementMeaning, database_name, family_of_schema, is_known_column,
 };
 pub use drain::DRAIN_TIMEOUT;
 pub use liveness::NodeLiveness;
-pub use login_keys::{LoginKeysError, LoginMismatch, report_absent_ports};
+pub use login_keys::{AllowedKeys, KeyRefusal, LoginKeysError, LoginMismatch, report_absent_ports};
 pub use ollin_keystore::SpendingLimits;
 pub use ports::Ports;
 pub use secrets::signer_token;
-pub use signing_service::{PortsContext, ReplicaAvailability, ReplicaUnavailable, is_slot_over, is_unavailability};
+pub use signing_service::PortsContext;
 pub use standby::{CONTESTED_DUTIES, NodeTimetable, StandbyReason};
 pub use stated_ids::{SharedId, SharedLogin};

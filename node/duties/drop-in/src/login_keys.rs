@@ -35,7 +35,8 @@ pub(crate) struct LoginKeys {
 }
 
 /// The keys that the sender of one request may use.
-pub(crate) enum AllowedKeys {
+#[derive(Clone)]
+pub enum AllowedKeys {
     /// No login keys file is configured.
     All,
     Listed {
@@ -49,7 +50,7 @@ pub(crate) enum AllowedKeys {
 
 /// The reason why the login keys file forbids a request. It does not say whether the cluster knows the address.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum KeyRefusal {
+pub enum KeyRefusal {
     #[error("the login {login} may not use {address}: if the key is this node's, add it to OLLIN_PORTS_LOGIN_KEYS_FILE")]
     OtherKey { login: String, address: Address },
     #[error("the login {login} may use nothing: give it a line `NAME ADDRESS...` in OLLIN_PORTS_LOGIN_KEYS_FILE")]

@@ -11,11 +11,12 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::activity::PortActivity;
+use crate::claim_service::{ClaimContext, ReplicaUnavailable};
 use crate::config::{PortsConfig, PortsError};
 use crate::database::DatabaseState;
 use crate::drain;
 use crate::listener::{AccessControl, PortListener};
-use crate::signing_service::{PortsContext, ReplicaUnavailable, SigningService};
+use crate::signing_service::{PortsContext, SigningService};
 use crate::{database, liveness, login_keys, signer};
 
 /// The interval at which a replica that serves checks whether it must close its ports. Each request checks availability too.
@@ -60,8 +61,8 @@ impl Ports {
     /// most [`crate::DRAIN_TIMEOUT`].
     ///
     /// The signing log must keep running until this function returns.
-    pub async fn run(mut self, parts: PortsContext, stop: CancellationToken) {
-        let (service, recorder) = SigningService::new(parts, self.activity.clone(), stop.clone());
+    pub async fn run(mut self, context: ClaimContext, parts: PortsContext, stop: CancellationToken) {
+        let (service, recorder) = SigningService::new(context, parts, self.activity.clone(), stop.clone());
         let (access, activity) = (Arc::clone(&self.access), self.activity.clone());
         let refreshing = stop.run_until_cancelled(access.refresh_forever(&activity));
         let serving = async {
@@ -71,10 +72,9 @@ impl Ports {
             tokio::select! {
                 never = reloading => match never {},
                 () = self.serve_and_drain(&service, &stop) => {}
-                never = service.availability.keep_probing() => match never {},
-                never = service.watch_nodes() => match never {},
+                never = service.claims.run() => match never {},
                 never = liveness::watch_forever(&service, &access) => match never {},
-                never = login_keys::compare_forever(&service.parts.log, &access, &activity) => match never {},
+                never = login_keys::compare_forever(&service.log, &access, &activity) => match never {},
                 never = login_keys::check_forever(&service, &access) => match never {},
             }
         };
@@ -83,7 +83,7 @@ impl Ports {
 
     async fn serve_and_drain(&mut self, service: &Arc<SigningService>, stop: &CancellationToken) {
         // Nodes wait for closed ports to open, so availability is checked more often then.
-        let poll_interval = || if service.availability().is_ok() { SERVING_POLL_INTERVAL } else { drain::POLL_INTERVAL };
+        let poll_interval = || if service.claims.availability().is_ok() { SERVING_POLL_INTERVAL } else { drain::POLL_INTERVAL };
         self.serve_until(service, poll_interval, |_| stop.is_cancelled()).await;
         let stopped = Instant::now();
         let is_drained = |connections: &JoinSet<()>| connections.is_empty() || service.last_use.is_drain_over(stopped);
@@ -125,12 +125,12 @@ impl Ports {
 
     /// Opens or closes the listening sockets to match this replica's current availability.
     async fn update_listeners(&mut self, service: &Arc<SigningService>) {
-        service.report_early_claim();
+        service.claims.report_early_claim();
         let signers_fail = service.signers_fail();
-        if signers_fail || service.can_finish().is_err() {
+        if signers_fail || service.claims.can_finish().is_err() {
             service.cannot_sign.notify_waiters();
         }
-        let availability = service.availability();
+        let availability = service.claims.availability();
         self.activity.set_lacks_leader(availability == Err(ReplicaUnavailable::NoLeader));
         let closed = match availability {
             // Keep the database port open, because nodes that hold their own keys can still claim duties. The keystore failure

@@ -66,13 +66,13 @@ impl SignerBackend for SigningService {
     }
 
     fn is_up(&self) -> bool {
-        self.availability().is_ok() && !self.signers_fail()
+        self.claims.availability().is_ok() && !self.signers_fail()
     }
 
     /// Returns true only while this replica is available. Closing the connection makes the official node reconnect, find the port
     /// closed, and move to another replica.
     fn keeps_connections(&self) -> bool {
-        self.availability().is_ok()
+        self.claims.availability().is_ok()
     }
 
     async fn wants_closed(&self, kind: ClientKind) {

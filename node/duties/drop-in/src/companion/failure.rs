@@ -11,7 +11,7 @@ const MAX_MESSAGE_CHARS: usize = 300;
 /// The reason why one replica gave no response that can be passed to the official node. The message is a single line and contains
 /// no secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum ForwardFailure {
+pub enum ForwardFailure {
     /// The replica could not be reached, or the connection broke or timed out.
     #[error("{0}")]
     Connection(String),

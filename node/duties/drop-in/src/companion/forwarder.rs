@@ -1,10 +1,8 @@
-//! Sends an official node's request to the replicas until one of them gives a final response, which is any response other than
-//! "unavailable".
+//! Holds the companion's clients for all replicas, and sends an official node's requests through them.
 
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -12,23 +10,21 @@ use futures::future::join;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::answer::AnswerKind;
-use super::dispatch::{CopyOutcome, Dispatch, DispatchAction, FORWARD_TIMEOUT};
+use super::dispatch::FORWARD_TIMEOUT;
 use super::failure::ForwardFailure;
-use super::latency::{Latency, upload_time};
+use super::latency::upload_time;
 use super::pool::ReplicaConnection;
-use super::ranking::rank;
 use super::replica::ReplicaClient;
+use super::router::{RequestRouter, RoutedRequest};
 use crate::secrets::{Login, Secrets};
 
 /// The companion's client for all replicas of the cluster. Each of its locks is held for a single read or update.
 pub(super) struct Forwarder {
     /// The current replicas. A request keeps the list with which it began.
     replicas: Mutex<Arc<[Arc<ReplicaClient>]>>,
-    latency: Mutex<Latency>,
+    router: RequestRouter,
     /// The tasks that read and discard responses that arrive after another replica has served the same request, so that their
     /// connections can be reused.
     late_copies: Mutex<JoinSet<()>>,
@@ -45,7 +41,7 @@ pub(super) struct NoFinalResponse {
 impl Forwarder {
     pub(super) fn new(replicas: Vec<ReplicaClient>) -> Self {
         let replicas = Mutex::new(replicas.into_iter().map(Arc::new).collect());
-        Self { replicas, latency: Mutex::default(), late_copies: Mutex::default() }
+        Self { replicas, router: RequestRouter::default(), late_copies: Mutex::default() }
     }
 
     pub(super) fn replicas(&self) -> Arc<[Arc<ReplicaClient>]> {
@@ -65,70 +61,42 @@ impl Forwarder {
         *self.replicas.lock() = listed.into_iter().map(reuse).collect();
     }
 
-    /// Sends `request` to one replica after another, and returns the first response other than "this replica is unavailable".
-    /// A refusal that rests on one replica's files or L1 endpoints is returned only if no replica gives another response.
+    /// Sends `request` to the replicas, and returns the response that [`RequestRouter::route`] selects.
     pub(super) async fn forward<C: ReplicaConnection>(
         &self,
         login: &Login,
         request: Bytes,
     ) -> Result<C::Answer, NoFinalResponse> {
         let replicas = self.replicas();
-        let (order, started, answered) = (Self::order(&replicas), Instant::now(), CancellationToken::new());
-        let mut dispatch = Dispatch::new(order.len(), self.copy_delay() + upload_time(&request));
-        let (mut copies, mut failures, mut answer) = (FuturesUnordered::new(), vec![None; order.len()], None);
-        let (mut is_first, mut local_refusal) = (true, None);
-        loop {
-            match dispatch.next(started.elapsed()) {
-                DispatchAction::Send(turn) => {
-                    let replica = Arc::clone(&replicas[order[turn]]);
-                    let host = replica.endpoint.host.to_string();
-                    if is_first {
-                        metrics::counter!("ollin_companion_requests_total", "replica" => host, "port" => C::PORT).increment(1);
-                    } else {
-                        metrics::counter!("ollin_companion_copies_total", "replica" => host, "port" => C::PORT).increment(1);
-                    }
-                    is_first = false;
-                    let (login, request, answered, sent) = (login.clone(), request.clone(), answered.clone(), Instant::now());
-                    copies.push(async move { (turn, replica.send_copy::<C>(&login, request, &answered).await, sent) });
-                }
-                DispatchAction::WaitUntil(until) => tokio::select! {
-                                   biased;
-                                   Some((turn, Some(outcome), sent)) = copies.next() => {
-                                       dispatch.report(turn, classify::<C>(&outcome), started.elapsed());
-                                       match outcome {
-                                           Ok(given) if C::kind_of(&given).is_local() => {
-                local_refusal = local_refusal.into_iter().chain([given]).max_by_key(C::kind_of) }
-                                           Ok(given) => answer = Some((turn, given, sent)),
-                                           Err(failure) => failures[turn] = Some(failure),
-                                       }
-                                   }
-                                   () = sleep_until(started + until) => {}
-                               },
-                DispatchAction::Stop => break,
+        let ratings: Vec<_> = replicas.iter().map(|replica| &replica.rating).collect();
+        let mut is_first = true;
+        let send = |index: usize, answered: CancellationToken| {
+            let replica = Arc::clone(&replicas[index]);
+            let host = replica.endpoint.host.to_string();
+            if std::mem::take(&mut is_first) {
+                metrics::counter!("ollin_companion_requests_total", "replica" => host, "port" => C::PORT).increment(1);
+            } else {
+                metrics::counter!("ollin_companion_copies_total", "replica" => host, "port" => C::PORT).increment(1);
             }
-        }
-        answered.cancel();
-        if !copies.is_empty() {
-            self.finish_in_background(copies.for_each(async |_| ()));
-        }
-        let Some((turn, answer, sent)) = answer else {
-            if let Some(refusal) = local_refusal {
-                return Ok(refusal);
+            let login = login.clone();
+            let request = request.clone();
+            async move {
+                let result = replica.send_copy::<C>(&login, request, &answered).await?;
+                Some(result.map(|answer| {
+                    let kind = C::kind_of(&answer);
+                    (answer, kind)
+                }))
             }
-            metrics::counter!("ollin_companion_unanswered_total", "port" => C::PORT).increment(1);
-            let hosts = order.iter().map(|index| replicas[*index].endpoint.host.to_string());
-            return Err(NoFinalResponse { failures: hosts.zip(failures).collect() });
         };
-        // All replicas delay a standby node's claim alike, so it says nothing about them which one responds first.
-        let is_delayed = C::kind_of(&answer) == AnswerKind::Delayed;
-        for earlier in (0..turn).filter(|earlier| !is_delayed || failures[*earlier].is_some()) {
-            replicas[order[earlier]].rating.lock().record_fault();
+        let RoutedRequest { result, late_copies } = self.router.route(&ratings, upload_time(&request), send).await;
+        if let Some(late_copies) = late_copies {
+            self.finish_in_background(late_copies);
         }
-        if !is_delayed {
-            replicas[order[turn]].rating.lock().record_answer();
-            self.latency.lock().record(sent, Instant::now());
-        }
-        Ok(answer)
+        result.map_err(|failures| {
+            metrics::counter!("ollin_companion_unanswered_total", "port" => C::PORT).increment(1);
+            let failures = failures.into_iter().map(|tried| (replicas[tried.replica].endpoint.host.to_string(), tried.failure));
+            NoFinalResponse { failures: failures.collect() }
+        })
     }
 
     /// Checks whether at least one replica passed its latest health probe.
@@ -138,12 +106,7 @@ impl Forwarder {
 
     /// Returns the indexes of the replicas in the order in which a request tries them.
     pub(super) fn order(replicas: &[Arc<ReplicaClient>]) -> Vec<usize> {
-        rank(&replicas.iter().map(|replica| replica.rating.lock().clone()).collect::<Vec<_>>())
-    }
-
-    fn copy_delay(&self) -> Duration {
-        let farthest = self.replicas().iter().filter_map(|replica| replica.rating.lock().distance()).max();
-        self.latency.lock().copy_delay(farthest.unwrap_or_default())
+        RequestRouter::order(&replicas.iter().map(|replica| &replica.rating).collect::<Vec<_>>())
     }
 
     pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
@@ -181,13 +144,5 @@ impl fmt::Display for NoFinalResponse {
             Some(failure) => write!(f, "; {host}: {failure}"),
             None => write!(f, "; {host}: no answer"),
         })
-    }
-}
-
-fn classify<C: ReplicaConnection>(result: &Result<C::Answer, ForwardFailure>) -> CopyOutcome {
-    match result {
-        Ok(answer) if C::kind_of(answer).is_local() => CopyOutcome::LocalRefusal,
-        Ok(_) => CopyOutcome::Answered,
-        Err(failure) => failure.outcome(),
     }
 }

@@ -2,9 +2,7 @@
 //! replica.
 
 use std::collections::VecDeque;
-use std::time::Duration;
-
-use tokio::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The number of recent response times from which the replicas' typical response time is computed. The median is used, so that a
 /// few responses delayed by an election have no effect.

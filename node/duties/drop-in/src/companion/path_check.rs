@@ -12,7 +12,8 @@ use tokio::time::{sleep, timeout};
 use super::database_connection::DatabaseConnection;
 use super::failure::ForwardFailure;
 use super::pool::ReplicaConnection;
-use super::replica::{RESPONSE_TIMEOUT, ReplicaClient};
+use super::replica::ReplicaClient;
+use super::router::RESPONSE_TIMEOUT;
 use super::signer_connection::SignerConnection;
 use crate::secrets::{Login, Secrets};
 

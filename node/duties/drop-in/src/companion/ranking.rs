@@ -17,7 +17,7 @@ pub(super) const PROBES_TO_RECOVER: u8 = 3;
 
 /// The measurements that decide one replica's place in the order.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ReplicaRating {
+pub struct ReplicaRating {
     /// True if the latest health probe succeeded. `None` until the first probe has finished.
     serves: Option<bool>,
     /// The number of probes that the replica must still pass to count as healthy.
@@ -35,14 +35,14 @@ impl ReplicaRating {
         self.round_trips.iter().min().copied().filter(|_| self.serves == Some(true))
     }
 
-    pub(super) fn record_passed_probe(&mut self, round_trip: Duration) {
+    pub fn record_passed_probe(&mut self, round_trip: Duration) {
         self.serves = Some(true);
         self.probes_to_pass = self.probes_to_pass.saturating_sub(1);
         self.round_trips.push_front(round_trip);
         self.round_trips.truncate(MAX_SAMPLES);
     }
 
-    pub(super) fn record_failed_probe(&mut self) {
+    pub fn record_failed_probe(&mut self) {
         self.serves = Some(false);
         self.record_fault();
     }

@@ -20,14 +20,11 @@ use super::failure::ForwardFailure;
 use super::latency::upload_time;
 use super::pool::{ConnectionPool, ReplicaConnection};
 use super::ranking::ReplicaRating;
+use super::router::{PROBE_INTERVAL, RESPONSE_TIMEOUT};
 use super::signer_connection::SignerConnection;
 use crate::listener::set_socket_options;
 use crate::secrets::{Login, Secrets};
 
-/// The maximum wait for a replica's response, after which the connection is closed. A running replica responds sooner, because
-/// its own timeouts are shorter.
-pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
-const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The PostgreSQL message for the simple query `SELECT 1`, which the companion sends as a health probe.
 const DATABASE_PROBE: Bytes = Bytes::from_static(b"Q\0\0\0\x0dSELECT 1\0");
 /// The health probe of the signer port. Its parameter asks the replica to leave out the accounts, and older replicas ignore it.

@@ -1,15 +1,15 @@
 //! The errors of the database port, and their mapping to PostgreSQL's SQLSTATE codes.
 
-use ollin_consensus::{DropInRefusal, Duty, HoldError};
+use ollin_consensus::DropInRefusal;
 use ollin_protocol::official::Family;
 use pgwire::messages::PgWireBackendMessage;
 use pgwire::messages::response::ErrorResponse;
 
 use super::classifier::StatementFault;
+use crate::claim_service::RequestError;
 use crate::client_kind::ClientKind;
 use crate::listener::{MAX_CONNECTIONS, MAX_CONNECTIONS_PER_LOGIN};
 use crate::login_keys::KeyRefusal;
-use crate::signing_service::{InsertError, ReplicaUnavailable, UnknownRollup, is_unavailability};
 
 /// The SQLSTATE that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: &str = "57P03";
@@ -35,19 +35,11 @@ pub(crate) enum SqlError {
     #[error("{found} parameters, expected {expected}")]
     Count { found: usize, expected: usize },
     #[error(transparent)]
-    OtherRollup(#[from] UnknownRollup),
-    #[error(transparent)]
-    Key(#[from] KeyRefusal),
+    Request(#[from] RequestError),
     #[error("no transaction can be started here: nothing in the signing log can be migrated or dropped")]
     ReadOnly,
-    #[error("the signature for {0} must not be used: its slot is closed, or its attester is frozen")]
-    Withdrawn(Duty),
-    #[error(transparent)]
-    Unavailable(#[from] ReplicaUnavailable),
     #[error(transparent)]
     DropIn(#[from] DropInRefusal),
-    #[error(transparent)]
-    Log(#[from] HoldError),
     #[error("wrong user or password: they must match a line of OLLIN_PORTS_SECRET_FILE")]
     Login,
     #[error("this port demands TLS: add sslmode=verify-full to the URL")]
@@ -77,15 +69,6 @@ pub(crate) enum SqlError {
     Protocol(&'static str),
 }
 
-impl From<InsertError> for SqlError {
-    fn from(error: InsertError) -> Self {
-        match error {
-            InsertError::Log(error) => error.into(),
-            InsertError::Unavailable(reason) => reason.into(),
-        }
-    }
-}
-
 impl SqlError {
     pub(crate) const NO_FRAME: Self = Self::Protocol("not a valid frame of the PostgreSQL protocol, version 3");
     pub(crate) const NO_QUERY: Self = Self::Protocol("unexpected frame outside a query");
@@ -108,7 +91,7 @@ impl SqlError {
     /// Returns the SQLSTATE error code to send. If this replica is unavailable, a companion gets a distinct code so that it can
     /// try another replica.
     fn code(&self, client: ClientKind) -> &'static str {
-        let is_unavailable = matches!(self, Self::Unavailable(_)) || matches!(self, Self::Log(error) if is_unavailability(error));
+        let is_unavailable = matches!(self, Self::Request(error) if error.answer_kind().is_none());
         if is_unavailable && client == ClientKind::Companion { ASK_ELSEWHERE } else { self.class().0 }
     }
 
@@ -118,13 +101,13 @@ impl SqlError {
         match self {
             Self::UnknownNodeStatement { .. } => ("0A000", "statement"),
             Self::Parameter { .. } | Self::Count { .. } => ("22023", "parameters"),
-            Self::OtherRollup(_) => ("42501", "other_rollup"),
-            Self::Key(_) => ("42501", KeyRefusal::REASON),
+            Self::Request(RequestError::OtherRollup(_)) => ("42501", "other_rollup"),
+            Self::Request(RequestError::Key(_)) => ("42501", KeyRefusal::REASON),
             Self::UnsupportedStatement { .. } => ("0A000", "other_statement"),
             Self::BinaryResults => ("22023", "other_statement"),
             Self::ReadOnly => ("25006", "other_statement"),
-            Self::Unavailable(_) | Self::DropIn(_) | Self::Log(_) => ("55000", "unavailable"),
-            Self::Withdrawn(_) => ("55000", "closed"),
+            Self::Request(RequestError::Unavailable(_) | RequestError::Log(_)) | Self::DropIn(_) => ("55000", "unavailable"),
+            Self::Request(RequestError::Withdrawn(_)) => ("55000", "closed"),
             Self::Login => (WRONG_PASSWORD, "login"),
             Self::NoTls => ("28000", "login"),
             Self::OtherDatabase { .. } => ("3D000", "other_database"),

@@ -20,9 +20,9 @@ use super::session::{Session, SessionAction, StatementResult};
 use super::statement::Statement;
 use super::wire::{ConnectionPhase, decode};
 use super::{login, row};
+use crate::claim_service::InsertOutcome;
 use crate::client_kind::ClientKind;
 use crate::secrets::Login;
-use crate::signing_service::InsertOutcome;
 
 /// The extra memory, in bytes, that the fuzz tests allow for decoding one input. The `pgwire` crate briefly allocates 32 bytes
 /// for each parameter that a `Bind` message announces, up to 65,535 of them.

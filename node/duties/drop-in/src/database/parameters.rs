@@ -12,7 +12,7 @@ use ollin_protocol::units::{BlockIndex, Slot};
 
 use super::column::DutyColumn;
 use super::error::SqlError;
-use crate::signing_service::InsertRequest;
+use crate::claim_service::{HeldDuty, InsertRequest};
 
 const ADDRESS: &str = "0x and 40 hexadecimal digits";
 const INDEX: (DutyColumn, &str) = (DutyColumn::BlockIndex, "0 to 2^31-1 for a block, and -1 for every other duty");
@@ -44,13 +44,6 @@ pub(super) struct InsertParameters {
     pub(super) numbers: BTreeMap<DutyColumn, u64>,
 }
 
-/// The parameters with which an `UPDATE` or a `DELETE` identifies a duty and the node's lock on it.
-pub(super) struct HeldDutyParameters {
-    pub(super) rollup: Address,
-    pub(super) duty: Duty,
-    pub(super) token: HolderToken,
-}
-
 impl ParameterMap {
     pub(super) const fn new(count: usize) -> Self {
         Self { count, indexes: BTreeMap::new() }
@@ -79,7 +72,7 @@ impl<'a> ParameterReader<'a> {
     }
 
     pub(super) fn insert(&self) -> Result<InsertParameters, SqlError> {
-        let HeldDutyParameters { rollup, duty, token } = self.held()?;
+        let HeldDuty { rollup, duty, token } = self.held()?;
         let numbers = [DutyColumn::BlockNumber, DutyColumn::CheckpointNumber]
             .into_iter()
             .filter(|column| self.map.index_of(*column).is_some())
@@ -89,11 +82,11 @@ impl<'a> ParameterReader<'a> {
         Ok(InsertParameters { rollup, insert: InsertRequest { duty, hash, node: self.node()?, token, login: None }, numbers })
     }
 
-    pub(super) fn held(&self) -> Result<HeldDutyParameters, SqlError> {
+    pub(super) fn held(&self) -> Result<HeldDuty, SqlError> {
         let (rollup, attester) = (self.rollup()?, self.parse((DutyColumn::Attester, ADDRESS), hexadecimal)?);
         let slot = Slot::new(self.number(DutyColumn::Slot)?);
         let kind = kind(self.parse(DUTY_TYPE, Some)?, self.parse(INDEX, |text| text.parse().ok())?)?;
-        Ok(HeldDutyParameters { rollup, duty: Duty { slot, kind, attester }, token: self.token()? })
+        Ok(HeldDuty { rollup, duty: Duty { slot, kind, attester }, token: self.token()? })
     }
 
     /// Parses the signature parameter. Text that is not a well-formed signature yields `None`, and is treated like a wrong

@@ -8,7 +8,7 @@ use time::OffsetDateTime;
 
 use super::column::DutyColumn;
 use super::parameters::{InsertParameters, duty_type};
-use crate::signing_service::{InsertOutcome, InsertRequest};
+use crate::claim_service::{InsertOutcome, InsertRequest};
 
 const HOUR_MS: u64 = 3_600_000;
 /// The value of `expires_at` in every row. No node may conclude that another node's claim has expired.

@@ -22,6 +22,7 @@ use super::row::ResultRow;
 use super::statement::Statement;
 use crate::activity::excerpt;
 use crate::client_kind::ClientKind;
+use crate::companion::AnswerKind;
 
 /// The maximum number of prepared statements per connection. Official nodes use only the unnamed statement.
 const MAX_PREPARED_STATEMENTS: usize = 64;
@@ -235,11 +236,11 @@ fn description(statement: &Statement) -> Option<Backend> {
 }
 
 fn notice_for_companion(outcome: &Result<StatementResult, SqlError>) -> Option<Backend> {
+    let local_refusal = (LOCAL_REFUSAL_NOTICE, "this refusal rests on one replica's files");
     let (code, message) = match outcome {
         Ok(StatementResult::DelayedRows(_)) => ("00000", "this node is on standby: see `ollin status`"),
-        Ok(StatementResult::LocallyRefusedRows(_)) | Err(SqlError::Key(_)) => {
-            (LOCAL_REFUSAL_NOTICE, "this refusal rests on a replica's OLLIN_PORTS_LOGIN_KEYS_FILE")
-        }
+        Ok(StatementResult::LocallyRefusedRows(_)) => local_refusal,
+        Err(SqlError::Request(error)) if error.answer_kind() == Some(AnswerKind::LocalRefusal) => local_refusal,
         Ok(_) | Err(_) => return None,
     };
     let fields = [(b'S', "NOTICE"), (b'V', "NOTICE"), (b'C', code), (b'M', message)];

@@ -31,7 +31,7 @@ impl DatabaseState {
     /// Reloads the schema file every second, so that a node can be upgraded without restarting a replica.
     pub(crate) async fn refresh_forever(self: Arc<Self>, service: &SigningService, secrets: Option<&Secrets>) -> Infallible {
         loop {
-            let (state, family) = (Arc::clone(&self), service.parts.log.drop_in().family());
+            let (state, family) = (Arc::clone(&self), service.log.drop_in().family());
             if let Ok(Err(error)) = spawn_blocking(move || state.schemas.refresh(family)).await {
                 service.activity.record_refusal("schema_file", &format!("{error}. The previous versions stay in effect"));
             } else if let Some(warning) = self.schemas.unknown_login_warning(secrets) {

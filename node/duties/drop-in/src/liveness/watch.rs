@@ -36,7 +36,7 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
     let nodes = &service.activity.heard;
     tokio::select! {
         never = judging => never,
-        never = exchange(&service.parts.log, nodes) => never,
+        never = exchange(&service.log, nodes) => never,
         never = load_and_keep_saving(&service.parts.data_directory, nodes) => never,
     }
 }
@@ -44,14 +44,14 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
 /// Returns the nodes and the attesters without a live node, or `None` if this replica lacks the time or the cluster's
 /// attesters. The alerts take the minimum over all replicas, so a count of zero from here would silence them.
 fn judge(service: &SigningService, access: &AccessControl) -> Option<(Vec<NodeLiveness>, Vec<Address>)> {
-    service.log.ready().ok()?;
-    let now = (service.parts.current_time)()?;
+    service.claims.log.ready().ok()?;
+    let now = (service.claims.context.current_time)()?;
     let exists = |login: Option<&LoginName>| match (&access.secrets, login) {
         (Some(secrets), Some(login)) => secrets.login(&login.to_string()).is_some(),
         (secrets, _) => secrets.is_none(),
     };
     let nodes = service.activity.heard.lock().judge(now.as_secs(), exists);
-    let mut without_node = service.unreleased_attesters();
+    let mut without_node = service.claims.unreleased_attesters();
     for node in nodes.iter().filter(|node| node.is_alive) {
         let login = access.secrets.as_ref().zip(node.login.as_ref()).and_then(|(secrets, name)| secrets.login(&name.to_string()));
         let keys = access.keys_of(login.as_ref());

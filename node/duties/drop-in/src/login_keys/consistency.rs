@@ -36,14 +36,14 @@ pub(crate) async fn check_forever(service: &SigningService, access: &AccessContr
     let Some((secrets, login_keys)) = access.secrets.as_ref().zip(access.login_keys.as_ref()) else {
         return std::future::pending().await;
     };
-    let log = &service.parts.log;
+    let log = &service.log;
     let mut before = Vec::new();
     loop {
         let keys = login_keys.in_effect.lock().keys.clone();
         let logins = secrets.logins().iter().map(|login| login.name().to_owned()).collect();
         let senders = service.parts.keystore.iter().flat_map(|keystore| keystore.node_senders(log));
         let known = log.attesters().into_iter().map(|(attester, _)| attester).chain(senders).collect();
-        let found = mismatches(&keys, &logins, &service.unreleased_attesters(), &known);
+        let found = mismatches(&keys, &logins, &service.claims.unreleased_attesters(), &known);
         service.activity.set_login_mismatches(found.iter().filter(|one| before.contains(*one)).cloned().collect());
         before = found;
         tokio::time::sleep(CHECK_INTERVAL).await;

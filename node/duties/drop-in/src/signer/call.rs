@@ -227,7 +227,7 @@ mod tests {
     use ollin_protocol::units::Slot;
 
     use super::*;
-    use crate::signing_service::ReplicaUnavailable;
+    use crate::claim_service::ReplicaUnavailable;
 
     #[test]
     fn only_companions_are_told_to_try_another_replica_and_never_for_a_final_refusal() {

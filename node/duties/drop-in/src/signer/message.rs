@@ -9,8 +9,9 @@ use ollin_protocol::signature::Signature;
 use super::call::SignerCallError;
 use super::http::Caller;
 use super::typed_data::{Domains, TypedDataError, TypedMessage};
+use crate::claim_service::SelectedRollup;
 use crate::client_kind::ClientKind;
-use crate::signing_service::{MessageToSign, SelectedRollup, SignRequestError, SigningService};
+use crate::signing_service::{MessageToSign, SignRequestError, SigningService};
 
 /// The time for which a vote for an unknown contract waits for L1, where governance may just have replaced the contract.
 const VOTE_CONTRACTS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -23,7 +24,7 @@ pub(super) async fn sign_hash(
     attester: Address,
     hash: B256,
 ) -> Result<Signature, SignerCallError> {
-    let first = select_rollup(service, service.chain().map_err(SignRequestError::from)?.rollup).await?;
+    let first = select_rollup(service, service.claims.chain().map_err(SignRequestError::from)?.rollup).await?;
     Ok(service.sign(&first, attester, MessageToSign::Prefixed(hash), None, &requester(caller)).await?)
 }
 
@@ -35,7 +36,7 @@ pub(super) async fn sign_typed_data(
 ) -> Result<Signature, SignerCallError> {
     let TypedMessage { rollup, message } = match read(service, text) {
         Err(SignerCallError::TypedData(error @ (TypedDataError::Rollup(_) | TypedDataError::VoteContract(_)))) => {
-            service.catch_up_on_rollups().await.map_err(SignRequestError::from)?;
+            service.claims.catch_up_on_rollups().await.map_err(SignRequestError::from)?;
             if matches!(error, TypedDataError::VoteContract(_)) {
                 // After a timeout, the contracts that are known by then decide.
                 let _ = tokio::time::timeout(VOTE_CONTRACTS_TIMEOUT, service.parts.rollups.refresh_vote_contracts()).await;
@@ -55,14 +56,14 @@ pub(super) fn requester(caller: &Caller) -> Requester {
 
 fn read(service: &SigningService, text: &str) -> Result<TypedMessage, SignerCallError> {
     let domains = Domains {
-        family: service.log.require_family().map_err(SignRequestError::from)?,
-        chain_id: service.chain().map_err(SignRequestError::from)?.id,
-        rollups: &service.rollup_addresses(),
+        family: service.claims.log.require_family().map_err(SignRequestError::from)?,
+        chain_id: service.claims.chain().map_err(SignRequestError::from)?.id,
+        rollups: &service.claims.rollup_addresses(),
         vote_contracts: &|address| service.parts.rollups.get(address).map(|rollup| rollup.votes).unwrap_or_default(),
     };
     Ok(domains.read(text)?)
 }
 
 async fn select_rollup(service: &SigningService, address: Address) -> Result<SelectedRollup, SignerCallError> {
-    Ok(service.select_rollup(address).await.map_err(SignRequestError::from)?.map_err(TypedDataError::Rollup)?)
+    Ok(service.claims.select_rollup(address).await.map_err(SignRequestError::from)?.map_err(TypedDataError::Rollup)?)
 }

@@ -15,7 +15,8 @@ use ollin_protocol::vote::{GovernanceSignal, SlashingVote};
 use serde_json::{Value, json};
 
 use crate::activity::excerpt;
-use crate::signing_service::{MessageToSign, UnknownRollup};
+use crate::claim_service::UnknownRollup;
+use crate::signing_service::MessageToSign;
 
 /// The members of an EIP-712 struct, each as a pair of type and name.
 type StructMembers = &'static [(&'static str, &'static str)];

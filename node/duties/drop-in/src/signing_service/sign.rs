@@ -10,8 +10,8 @@ use ollin_protocol::official::{Family, HashForm, RollupEip712Type};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 
-use super::refusal::FinalRefusal;
-use super::{ReplicaUnavailable, SelectedRollup, SigningService, is_unavailability};
+use super::SigningService;
+use crate::claim_service::{FinalRefusal, ReplicaUnavailable, SelectedRollup, is_unavailability};
 use crate::login_keys::AllowedKeys;
 
 /// A message that an official node wants signed. If it is EIP-712 typed data, this replica has already validated the domain and
@@ -92,21 +92,21 @@ impl SigningService {
     /// Released attesters stay in the list, because a node refuses to start if an attester in its keystore is missing from the
     /// signer.
     pub(crate) fn accounts(&self) -> Vec<Address> {
-        let drop_in = self.parts.log.attesters().into_iter().filter(|(_, attester_entry)| attester_entry.usage == Usage::DropIn);
+        let drop_in = self.log.attesters().into_iter().filter(|(_, attester_entry)| attester_entry.usage == Usage::DropIn);
         drop_in.map(|(address, _)| address).filter(|address| self.keystore(*address).is_ok()).collect()
     }
 
     /// Checks whether another replica may list more accounts for a login, because this replica lacks a key or has other login keys.
     pub(crate) fn may_lack_accounts(&self, allowed: &AllowedKeys) -> bool {
         let lacks_key = |address: &Address| allowed.contains(address) && self.keystore(*address).is_err();
-        self.activity.do_login_keys_differ() || self.unreleased_attesters().iter().any(lacks_key)
+        self.activity.do_login_keys_differ() || self.claims.unreleased_attesters().iter().any(lacks_key)
     }
 
     /// Fails if there are unreleased drop-in attesters among `allowed`, but this replica holds none of their keys.
     ///
     /// The replica's account list would then be empty, and a node that received that list would refuse to start.
     pub(crate) fn require_some_key(&self, allowed: &AllowedKeys) -> Result<(), SignRequestError> {
-        let attesters = self.parts.log.attesters().into_iter().filter(|(address, _)| allowed.contains(address));
+        let attesters = self.log.attesters().into_iter().filter(|(address, _)| allowed.contains(address));
         let in_use =
             attesters.filter(|(_, attester_entry)| attester_entry.usage == Usage::DropIn && attester_entry.released.is_none());
         let mut keys = in_use.map(|(address, _)| self.keystore(address).map(drop));
@@ -117,8 +117,7 @@ impl SigningService {
     /// remote signer is unreachable. A fault of the hardware module does not count if it would stop a publisher outside the module.
     pub(crate) fn signers_fail(&self) -> bool {
         let Some(keystore) = &self.parts.keystore else { return false };
-        let mut ours =
-            keystore.attesters().map(|entry| entry.address).filter(|address| self.parts.log.is_drop_in(address)).peekable();
+        let mut ours = keystore.attesters().map(|entry| entry.address).filter(|address| self.log.is_drop_in(address)).peekable();
         !keystore.has_publisher_outside_module()
             && ours.peek().is_some()
             && ours.all(|address| keystore.signer_fault(&address).is_some())
@@ -136,8 +135,8 @@ impl SigningService {
         typed_data: Option<&str>,
         requester: &Requester,
     ) -> Result<Signature, SignRequestError> {
-        let deadline = Instant::now() + self.waits.request;
-        self.can_finish()?;
+        let deadline = Instant::now() + self.claims.waits.request;
+        self.claims.can_finish()?;
         let keystore = self.keystore(attester)?;
         if let Some(non_duty_grant) = message.no_duty().and_then(|no_duty| rollup.log.grant_non_duty(attester, no_duty)) {
             return Ok(keystore.sign_non_duty(non_duty_grant, typed_data, requester, deadline).await.map_err(Box::new)?);
@@ -150,7 +149,7 @@ impl SigningService {
         }
         // If this replica has halted meanwhile, it cannot tell whether the signature may be used. Report it as unavailable, so
         // that a companion may try another replica.
-        self.log.ready().map_err(ReplicaUnavailable::from)?;
+        self.claims.log.ready().map_err(ReplicaUnavailable::from)?;
         Err(SignRequestError::Withdrawn(signed.duty))
     }
 
@@ -163,16 +162,16 @@ impl SigningService {
     ) -> Result<Grant, SignRequestError> {
         let hash = message.hash();
         if rollup.log.duty_of(attester, hash).is_none() {
-            self.log.catch_up(deadline).await?;
+            self.claims.log.catch_up(deadline).await?;
         }
         let duty = rollup.log.duty_of(attester, hash).ok_or(SignRequestError::NoDuty(attester))?;
-        if !message.matches_duty(&duty, self.log.require_family()?) {
+        if !message.matches_duty(&duty, self.claims.log.require_family()?) {
             return Err(SignRequestError::OtherDuty(duty));
         }
-        if let Some(refusal) = self.refusal_if_late(rollup, &duty)? {
+        if let Some(refusal) = self.claims.refusal_if_late(rollup, &duty)? {
             return Err(refusal.into());
         }
-        match self.grants.take(&(rollup.address, duty)).filter(|grant| rollup.log.may_return_signature(&duty, grant.root())) {
+        match self.claims.take_grant(rollup, duty) {
             Some(grant) => Ok(grant),
             None => Ok(rollup.log.hold(HoldRequest { duty, hash, holder: None, replaces: None }, deadline).await?),
         }
@@ -180,7 +179,7 @@ impl SigningService {
 
     fn keystore(&self, attester: Address) -> Result<&Keystore, SignRequestError> {
         let lacking = || {
-            if self.parts.log.is_drop_in(&attester) {
+            if self.log.is_drop_in(&attester) {
                 SignRequestError::KeyMissing(attester)
             } else {
                 SignRequestError::NoKey(attester)

@@ -49,7 +49,7 @@ impl SigningService {
             if self.has_proposer_duty(login) {
                 return (true, None, Ok(()));
             }
-            let catching_up = self.log.catch_up(Instant::now() + self.waits.request);
+            let catching_up = self.claims.log.catch_up(Instant::now() + self.claims.waits.request);
             let (caught_up, gas_price_wei) = tokio::join!(catching_up, self.gas_price_for(transaction));
             (self.has_proposer_duty(login), gas_price_wei, caught_up)
         };
@@ -62,7 +62,7 @@ impl SigningService {
     /// a login counts for every caller.
     fn has_proposer_duty(&self, login: Option<&LoginName>) -> bool {
         let now = self.best_known_time().as_secs();
-        self.rollups().any(|rollup| {
+        self.claims.rollups().any(|rollup| {
             let current = rollup.schedule.slot_at(now).map_or(0, Slot::get);
             let slots = (current.saturating_sub(SLOTS_BEHIND)..=current.saturating_add(SLOTS_AHEAD)).map(Slot::new);
             slots
@@ -73,7 +73,7 @@ impl SigningService {
     }
 
     async fn highest_nonce_for(&self, transaction: &NodeTransaction) -> Option<u64> {
-        let (account, l1_slot_duration) = (transaction.from, self.parts.schedule.ethereum_slot_duration);
+        let (account, l1_slot_duration) = (transaction.from, self.claims.context.schedule.ethereum_slot_duration);
         let known = Arc::clone(self.l1_readings.counts.lock().entry(account).or_default());
         let by_last_count = known.get().map(|last| highest_needed_nonce(last.count, Duration::ZERO, l1_slot_duration));
         if by_last_count.is_some_and(|highest| transaction.nonce <= highest) {
@@ -96,7 +96,7 @@ impl SigningService {
     /// Returns the verified time, or else this host's. A dispute with L1 about the time must not cost a checkpoint whose duties
     /// are signed already.
     fn best_known_time(&self) -> Duration {
-        (self.parts.current_time)().unwrap_or_else(|| SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+        (self.claims.context.current_time)().unwrap_or_else(|| SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
     }
 }
 

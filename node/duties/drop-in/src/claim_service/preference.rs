@@ -4,27 +4,28 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use ollin_consensus::{DropIn, Duty, DutyKind, HolderToken, LoginName, NodeId, RulesVersion};
-use tokio::time::sleep;
+use futures::future::join3;
+use ollin_consensus::{DropIn, Duty, DutyKind, HolderToken, LoginName, NodeId, RulesVersion, runtime};
 
-use super::{InsertRequest, SelectedRollup, SigningService};
+use super::{ClaimService, InsertRequest, SelectedRollup};
 use crate::exchange::exchange;
 use crate::standby::{CONTESTED_DUTIES, ClaimDelay, DutyHistory, FirstBlockClaim, NodeIdentity, StandbyCheck, StandbyReason};
 
 /// The interval at which all nodes are judged for the status and the metrics. A claim is always judged when it arrives.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
-impl SigningService {
+impl ClaimService {
     /// Records that a node with this login is starting.
     pub(crate) fn record_start(&self, login: Option<LoginName>) {
-        if let Some(now) = (self.parts.current_time)() {
+        if let Some(now) = (self.context.current_time)() {
             self.activity.events.lock().record_start(login, now);
         }
     }
 
     /// Records the checkpoint number of a granted `INSERT`, if its duty shows that the checkpoint has been proposed.
-    pub(crate) fn record_checkpoint(&self, rollup: &SelectedRollup, insert: &InsertRequest, number: u64) {
-        if let (DutyKind::CheckpointProposal | DutyKind::Attestation, Some(now)) = (insert.duty.kind, (self.parts.current_time)())
+    pub(super) fn record_checkpoint(&self, rollup: &SelectedRollup, insert: &InsertRequest, number: u64) {
+        if let (DutyKind::CheckpointProposal | DutyKind::Attestation, Some(now)) =
+            (insert.duty.kind, (self.context.current_time)())
         {
             self.activity.events.lock().record_checkpoint(insert.login.clone(), (rollup.address, insert.duty.slot), number, now);
         }
@@ -32,7 +33,7 @@ impl SigningService {
 
     /// Records a statement that a node sends regularly even without duties.
     pub(crate) fn record_heartbeat(&self, id: NodeId, login: Option<LoginName>, period: Option<Duration>) {
-        let now = (self.parts.current_time)();
+        let now = (self.context.current_time)();
         self.activity.record_request(id.to_string(), now);
         if let Some(now) = now {
             let node = NodeIdentity { id, login };
@@ -42,7 +43,7 @@ impl SigningService {
     }
 
     pub(super) fn record_insert(&self, rollup: &SelectedRollup, insert: &InsertRequest) {
-        let now = (self.parts.current_time)();
+        let now = (self.context.current_time)();
         self.activity.record_request(insert.node.to_string(), now);
         if let Some(now) = now {
             self.sightings.lock().record_insert(identity(insert), (rollup.address, insert.duty), now);
@@ -53,7 +54,7 @@ impl SigningService {
     }
 
     /// Records that a client has reported a valid signature for the claim with `token`.
-    pub(crate) fn record_completion(&self, rollup: &SelectedRollup, duty: Duty, token: HolderToken, login: Option<&LoginName>) {
+    pub(super) fn record_completion(&self, rollup: &SelectedRollup, duty: Duty, token: HolderToken, login: Option<&LoginName>) {
         if duty.kind == DutyKind::Attestation && rollup.log.has_other_proposer(duty.slot) {
             let id = self.attesting_nodes.take(&(rollup.address, token));
             self.sightings.lock().record_attestation(id.as_ref(), login, (rollup.address, duty.slot));
@@ -62,7 +63,7 @@ impl SigningService {
 
     /// Returns the delay for an `INSERT`, or `None` if the node is not on standby or this kind of duty never waits. Nodes of 4.x
     /// state no `checkpoint_number`.
-    pub(crate) fn standby_delay(
+    pub(super) fn standby_delay(
         &self,
         rollup: &SelectedRollup,
         insert: &InsertRequest,
@@ -88,22 +89,19 @@ impl SigningService {
     }
 
     /// Exchanges the sightings and the events of nodes with the other replicas, and keeps the status and the metrics up to date.
-    pub(crate) async fn watch_nodes(&self) -> Infallible {
+    pub(super) async fn watch_nodes(&self) -> Infallible {
         let report = async {
             loop {
                 self.activity.set_standby(self.judge_all_nodes());
-                sleep(REPORT_INTERVAL).await;
+                runtime::sleep(REPORT_INTERVAL).await;
             }
         };
-        tokio::select! {
-            never = report => never,
-            never = exchange(&self.parts.log, &self.sightings) => never,
-            never = exchange(&self.parts.log, &self.activity.events) => never,
-        }
+        let log = &self.context.log;
+        join3(report, exchange(log, &self.sightings), exchange(log, &self.activity.events)).await.0
     }
 
     fn judge_all_nodes(&self) -> BTreeMap<String, Option<StandbyReason>> {
-        if let Some(now) = (self.parts.current_time)() {
+        if let Some(now) = (self.context.current_time)() {
             self.sightings.lock().forget_silent_nodes(now);
             self.activity.events.lock().forget_old(now);
         }
@@ -124,8 +122,8 @@ impl SigningService {
 
     /// Returns `None` if no node may be put on standby. Under older rules, a replica may not report what it has received.
     fn standby_check<'a>(&self, rollup: &'a SelectedRollup) -> Option<StandbyCheck<'a, DropIn>> {
-        let family = self.log.family().filter(|_| self.parts.log.rules() >= RulesVersion::ROLLUPS)?;
-        let (timetable, now) = (self.parts.node_timetable, (self.parts.current_time)()?);
+        let family = self.log.family().filter(|_| self.context.log.rules() >= RulesVersion::ROLLUPS)?;
+        let (timetable, now) = (self.context.node_timetable, (self.context.current_time)()?);
         Some(StandbyCheck { history: &rollup.log, schedule: rollup.schedule, family, timetable, now })
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use ollin_consensus::runtime;
 use parking_lot::Mutex;
 
 /// The maximum number of entries, far more than the requests in flight at any time. When it is reached, the whole cache is
@@ -26,7 +27,7 @@ impl<K: Ord, V> ExpiringMap<K, V> {
         if entries.len() >= MAX_ENTRIES {
             entries.clear();
         }
-        self.fresh(entries.insert(key, (value, Instant::now()))?)
+        self.fresh(entries.insert(key, (value, runtime::now()))?)
     }
 
     pub(super) fn take(&self, key: &K) -> Option<V> {
@@ -34,14 +35,14 @@ impl<K: Ord, V> ExpiringMap<K, V> {
     }
 
     fn fresh(&self, (value, since): (V, Instant)) -> Option<V> {
-        (since.elapsed() < self.time_to_live).then_some(value)
+        (runtime::elapsed(since) < self.time_to_live).then_some(value)
     }
 }
 
 impl<K: Ord> ExpiringMap<K, ()> {
     /// Returns the time since this method was first called with `key`, whether or not the entry has expired.
     pub(super) fn time_since_first_seen(&self, key: K) -> Duration {
-        let age = self.entries.lock().get(&key).map(|((), since)| since.elapsed());
+        let age = self.entries.lock().get(&key).map(|((), since)| runtime::elapsed(*since));
         if age.is_none() {
             self.put(key, ());
         }

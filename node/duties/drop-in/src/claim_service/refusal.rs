@@ -8,7 +8,7 @@ use crate::login_keys::KeyRefusal;
 /// A refusal of an official node's duty that no retry can overcome, with a message for the operator.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
-pub(crate) struct FinalRefusal {
+pub struct FinalRefusal {
     /// The short reason code under which the status and the metrics count this refusal.
     pub(crate) reason: &'static str,
     text: String,

@@ -1,14 +1,12 @@
 //! Selects the rollup that an official node's request names. A request never adds a rollup to the cluster.
 
-use std::time::Instant;
-
 use alloy_primitives::Address;
-use ollin_consensus::{DropIn, Duty, DutyRecord, HoldError, Usage};
+use ollin_consensus::{DropIn, Duty, DutyRecord, HoldError, Usage, runtime};
 use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
 use ollin_text::comma_separated;
 
-use super::SigningService;
+use super::ClaimService;
 use crate::login_keys::AllowedKeys;
 
 /// A rollup that the cluster serves. A [`Duty`] names no rollup, so it has a meaning only together with this value.
@@ -22,13 +20,13 @@ pub(crate) struct SelectedRollup {
 /// The error for a request that names a rollup which the cluster does not serve.
 #[derive(Debug, thiserror::Error)]
 #[error("the node is on rollup {found}, and this cluster signs for rollup {}: {}", comma_separated(served), self.remedy())]
-pub(crate) struct UnknownRollup {
+pub struct UnknownRollup {
     pub(crate) found: Address,
     pub(crate) served: Vec<Address>,
     pub(crate) family: Option<Family>,
 }
 
-impl SigningService {
+impl ClaimService {
     /// Returns the rollup at `address`. The outer error means that this replica cannot tell whether the cluster serves it.
     pub(crate) async fn select_rollup(&self, address: Address) -> Result<Result<SelectedRollup, UnknownRollup>, HoldError> {
         if let Some(rollup) = self.applied_rollup(address) {
@@ -42,16 +40,16 @@ impl SigningService {
     /// Waits until this replica knows every rollup that the leader has added. A refusal is final for the node, so it must not
     /// rest on an outdated state.
     pub(crate) async fn catch_up_on_rollups(&self) -> Result<(), HoldError> {
-        if self.log.family() == Some(Family::V5) { self.log.catch_up(Instant::now() + self.waits.request).await } else { Ok(()) }
+        if self.log.family() == Some(Family::V5) { self.log.catch_up(runtime::now() + self.waits.request).await } else { Ok(()) }
     }
 
     pub(crate) fn rollup_addresses(&self) -> Vec<Address> {
-        self.parts.log.rollups().iter().map(|rollup| rollup.address).collect()
+        self.context.log.rollups().iter().map(|rollup| rollup.address).collect()
     }
 
     /// Returns the drop-in attesters that have not been released.
     pub(crate) fn unreleased_attesters(&self) -> Vec<Address> {
-        let attesters = self.parts.log.attesters().into_iter();
+        let attesters = self.context.log.attesters().into_iter();
         attesters
             .filter(|(_, state)| state.usage == Usage::DropIn && state.released.is_none())
             .map(|(address, _)| address)
@@ -63,13 +61,13 @@ impl SigningService {
         self.rollups().flat_map(|rollup| rollup.log.latest(count)).filter(|(duty, _)| keys.contains(&duty.attester)).collect()
     }
 
-    pub(super) fn rollups(&self) -> impl Iterator<Item = SelectedRollup> {
+    pub(crate) fn rollups(&self) -> impl Iterator<Item = SelectedRollup> {
         self.rollup_addresses().into_iter().filter_map(|address| self.applied_rollup(address))
     }
 
     /// Returns the rollup at `address` if this replica's own state has it.
     pub(super) fn applied_rollup(&self, address: Address) -> Option<SelectedRollup> {
-        let (log, first) = (self.log.on_rollup(address)?, self.parts.schedule);
+        let (log, first) = (self.log.on_rollup(address)?, self.context.schedule);
         let is_first = self.chain().ok()?.rollup == address;
         let schedule = if is_first { first } else { log.rollup()?.parameters?.schedule(first.ethereum_slot_duration) };
         Some(SelectedRollup { address, schedule, log })

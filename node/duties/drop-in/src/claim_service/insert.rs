@@ -1,16 +1,16 @@
 //! Handles an official node's `INSERT`, which either claims a duty or returns the state of another node's claim.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use alloy_primitives::B256;
 use ollin_consensus::{
-    Duty, DutyKind, DutyRecord, HoldError, HoldRefusal, HoldRequest, Holder, HolderToken, LogError, LoginName, NodeId,
+    Duty, DutyKind, DutyRecord, HoldError, HoldRefusal, HoldRequest, Holder, HolderToken, LogError, LoginName, NodeId, runtime,
 };
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::SigningRoot;
-use tokio::time::sleep;
 
 use super::refusal::FinalRefusal;
-use super::{ReplicaUnavailable, SelectedRollup, SigningService};
+use super::{ClaimService, ReplicaUnavailable, RequestError, SelectedRollup};
 use crate::login_keys::KeyRefusal;
 use crate::standby::{ClaimDelay, DelayStep};
 
@@ -25,18 +25,18 @@ const SILENT_HOLDER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An official node's request to sign a message hash for a duty.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct InsertRequest {
-    pub(crate) duty: Duty,
-    pub(crate) hash: B256,
-    pub(crate) node: NodeId,
-    pub(crate) token: HolderToken,
+pub struct InsertRequest {
+    pub duty: Duty,
+    pub hash: B256,
+    pub node: NodeId,
+    pub token: HolderToken,
     /// The name with which the node has logged in, or `None` if the ports need no secret.
-    pub(crate) login: Option<LoginName>,
+    pub login: Option<LoginName>,
 }
 
 /// The outcome of an official node's `INSERT`.
 #[derive(Debug)]
-pub(crate) enum InsertOutcome {
+pub enum InsertOutcome {
     /// The official node that sent the `INSERT` may sign the duty.
     Granted,
     /// Another official node holds the duty, and is signing the root that this node requested.
@@ -48,26 +48,17 @@ pub(crate) enum InsertOutcome {
     Refused(FinalRefusal),
 }
 
-/// The reason why an official node's `INSERT` has no outcome.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum InsertError {
-    #[error(transparent)]
-    Log(#[from] HoldError),
-    #[error(transparent)]
-    Unavailable(#[from] ReplicaUnavailable),
-}
-
-impl SigningService {
-    /// Handles a node's `INSERT`, and counts the outcome. The `delay` is part of the time that the request may take.
+impl ClaimService {
+    /// Decides on a node's claim, and counts the outcome. The `delay` is part of the time that the request may take.
     ///
     /// A permanent refusal is returned as `InsertOutcome::Refused`. An `Err` is a condition that may be temporary, such as no
     /// leader, no quorum, or a slot beyond the horizon.
-    pub(crate) async fn insert(
+    pub(super) async fn claim(
         &self,
         rollup: &SelectedRollup,
         insert: &InsertRequest,
         delay: ClaimDelay,
-    ) -> Result<InsertOutcome, InsertError> {
+    ) -> Result<InsertOutcome, RequestError> {
         self.record_insert(rollup, insert);
         self.activity.record_stated_id(insert.login.as_ref(), &insert.node);
         let inserted = self.decide(rollup, insert, delay).await?;
@@ -81,7 +72,7 @@ impl SigningService {
 
     /// Refuses an `INSERT` for an attester that its login may not use. The claim does not reach the leader, so it cannot get the
     /// attester admitted, and the outcome shows nothing of the duty's record.
-    pub(crate) fn refuse_insert(&self, insert: &InsertRequest, refusal: &KeyRefusal) -> InsertOutcome {
+    pub(super) fn refuse_insert(&self, insert: &InsertRequest, refusal: &KeyRefusal) -> InsertOutcome {
         let refused = InsertOutcome::Refused(FinalRefusal::of_key(refusal));
         self.count_insert(insert, &refused);
         refused
@@ -107,15 +98,16 @@ impl SigningService {
         rollup: &SelectedRollup,
         insert: &InsertRequest,
         delay: ClaimDelay,
-    ) -> Result<InsertOutcome, InsertError> {
-        let (started, duty) = (Instant::now(), insert.duty);
+    ) -> Result<InsertOutcome, RequestError> {
+        let started = runtime::now();
+        let duty = insert.duty;
         let root =
             rollup.log.require_family().map_err(|refusal| HoldError::Refused(refusal.into()))?.form(duty.kind).root(insert.hash);
         loop {
             let record = rollup.log.record(&duty);
-            match delay.step(record.as_ref(), &insert.token, started.elapsed()) {
+            match delay.step(record.as_ref(), &insert.token, runtime::elapsed(started)) {
                 DelayStep::Wait(left) => {
-                    sleep(left.min(STANDBY_POLL_INTERVAL)).await;
+                    runtime::sleep(left.min(STANDBY_POLL_INTERVAL)).await;
                     continue;
                 }
                 DelayStep::Refuse => return Ok(InsertOutcome::Refused(FinalRefusal::given_back())),
@@ -146,8 +138,8 @@ impl SigningService {
                         return Ok(InsertOutcome::Refused(refusal));
                     }
                 }
-                Err(LogError::Refused(HoldRefusal::TooEarly { .. })) if started.elapsed() < EARLY_CLAIM_TIMEOUT => {
-                    sleep(EARLY_CLAIM_BACKOFF).await
+                Err(LogError::Refused(HoldRefusal::TooEarly { .. })) if runtime::elapsed(started) < EARLY_CLAIM_TIMEOUT => {
+                    runtime::sleep(EARLY_CLAIM_BACKOFF).await
                 }
                 Err(LogError::Refused(refusal)) => {
                     return FinalRefusal::of(&refusal).map(InsertOutcome::Refused).ok_or(HoldError::Refused(refusal).into());
@@ -206,6 +198,7 @@ impl SigningService {
     fn is_silent(&self, rollup: &SelectedRollup, holder: &Holder) -> bool {
         let waited = self.holders_seen.time_since_first_seen((rollup.address, holder.token.clone()));
         Duration::from_millis(self.now_ms().saturating_sub(holder.since_ms)).max(waited) > SILENT_HOLDER_TIMEOUT
+            && !planted(Fault::SilentHolderKept)
     }
 }
 

@@ -1,5 +1,4 @@
-//! Decides whether this replica serves a request, refuses it for good, or leaves it to another replica. It uses the clock and
-//! timers of the signing log's runtime, so that the deterministic simulation can run this same code.
+//! Decides whether this replica serves a request, refuses it for good, or leaves it to another replica.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -17,7 +16,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_BACKOFF: Duration = Duration::from_millis(200);
 
 /// The state that decides whether this replica can serve official nodes. Its lock is held for a single read or update.
-pub struct ReplicaAvailability {
+pub(super) struct ReplicaAvailability {
     log: DropIn,
     pub(super) waits: PortTimeouts,
     last_leader_contact: Mutex<Option<Instant>>,
@@ -40,7 +39,7 @@ pub enum ReplicaUnavailable {
 
 impl ReplicaAvailability {
     /// Creates the state. The replica is unavailable unless [`Self::keep_probing`] runs.
-    pub fn new(log: DropIn, timers: RaftTimers) -> Self {
+    pub(super) fn new(log: DropIn, timers: RaftTimers) -> Self {
         Self {
             log,
             waits: PortTimeouts::for_election_time(timers.longest_time_to_election()),
@@ -49,10 +48,7 @@ impl ReplicaAvailability {
     }
 
     /// Checks that this replica can accept new claims, given its verified `time`. Returns that time.
-    ///
-    /// # Errors
-    /// [`ReplicaUnavailable`].
-    pub fn can_claim(&self, time: Option<Duration>) -> Result<Duration, ReplicaUnavailable> {
+    pub(super) fn can_claim(&self, time: Option<Duration>) -> Result<Duration, ReplicaUnavailable> {
         self.can_finish()?;
         time.ok_or(ReplicaUnavailable::TimeUnknown)
     }
@@ -61,10 +57,7 @@ impl ReplicaAvailability {
     ///
     /// A node does not retry these requests, so they are served even while draining, as long as the log is ready and has a
     /// leader.
-    ///
-    /// # Errors
-    /// [`ReplicaUnavailable`].
-    pub fn can_finish(&self) -> Result<(), ReplicaUnavailable> {
+    pub(super) fn can_finish(&self) -> Result<(), ReplicaUnavailable> {
         self.log.ready()?;
         if self.last_leader_contact.lock().is_some_and(|led| runtime::elapsed(led) < self.waits.leader) {
             Ok(())
@@ -74,7 +67,7 @@ impl ReplicaAvailability {
     }
 
     /// Probes the connection to the leader in a loop, so that a failure is known before a node sends a request.
-    pub async fn keep_probing(&self) -> Infallible {
+    pub(super) async fn keep_probing(&self) -> Infallible {
         loop {
             let Some(contact) = self.log.probe(runtime::now() + self.waits.request).await else {
                 runtime::sleep(PROBE_BACKOFF).await;
@@ -94,7 +87,7 @@ impl ReplicaAvailability {
 ///
 /// # Errors
 /// [`ReplicaUnavailable::TimeUnconfirmed`] if the slot is over only by a time that neither L1 nor a quorum confirms.
-pub fn is_slot_over(slot: Slot, current: Slot, is_time_confirmed: impl Fn() -> bool) -> Result<bool, ReplicaUnavailable> {
+pub(super) fn is_slot_over(slot: Slot, current: Slot, is_time_confirmed: impl Fn() -> bool) -> Result<bool, ReplicaUnavailable> {
     let is_over = slot.saturating_add(1) < current;
     if is_over && !is_time_confirmed() && !planted(Fault::RefusesByUnconfirmedTime) {
         return Err(ReplicaUnavailable::TimeUnconfirmed);
@@ -106,7 +99,7 @@ pub fn is_slot_over(slot: Slot, current: Slot, is_time_confirmed: impl Fn() -> b
 /// replica.
 ///
 /// An unknown outcome counts as unavailability, because every request is safe to repeat. A verdict of the log is always final.
-pub fn is_unavailability(error: &HoldError) -> bool {
+pub(crate) fn is_unavailability(error: &HoldError) -> bool {
     match error {
         LogError::NotLeader { .. } | LogError::Unknown { .. } | LogError::Halted { .. } => true,
         // A missing horizon means that the leader does not know the current time.

@@ -3,12 +3,11 @@
 //!
 //! If a signature is lost before it is written, another node may sign the same root again.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
-use ollin_consensus::UnrecordedSignature;
+use ollin_consensus::{UnrecordedSignature, runtime};
 use tokio::sync::mpsc;
-use tokio::time::{self, timeout_at};
 
 const QUEUE_CAPACITY: usize = 4096;
 /// The maximum number of signatures sent to the leader concurrently.
@@ -22,7 +21,7 @@ const QUIET_TIME: Duration = Duration::from_millis(10);
 const MAX_BATCH_DELAY: Duration = Duration::from_millis(50);
 
 /// The background task that writes reported signatures to the signing log in batches.
-pub(crate) struct SignatureRecorder {
+pub struct SignatureRecorder {
     unrecorded: mpsc::Receiver<UnrecordedSignature>,
     /// The timeout for writing one batch. It is long enough to cover a change of leader.
     timeout: Duration,
@@ -35,9 +34,9 @@ impl SignatureRecorder {
     }
 
     /// Runs until the channel's sender is dropped and the queued signatures have been recorded, or recording them has failed.
-    pub(crate) async fn run(mut self) {
+    pub async fn run(mut self) {
         while let Some(batch) = next_batch(&mut self.unrecorded).await {
-            let deadline = Instant::now() + self.timeout;
+            let deadline = runtime::now() + self.timeout;
             let recording = batch.into_iter().map(|one| one.record(deadline));
             if let Some(error) = join_all(recording).await.into_iter().find_map(Result::err) {
                 tracing::warn!(%error, "signatures of official nodes are not recorded");
@@ -53,9 +52,9 @@ impl SignatureRecorder {
 /// the queue is closed and empty.
 async fn next_batch<T>(queue: &mut mpsc::Receiver<T>) -> Option<Vec<T>> {
     let mut batch = vec![queue.recv().await?];
-    let deadline = time::Instant::now() + MAX_BATCH_DELAY;
+    let deadline = runtime::now() + MAX_BATCH_DELAY;
     while batch.len() < MAX_BATCH_SIZE
-        && let Ok(Some(next)) = timeout_at(deadline.min(time::Instant::now() + QUIET_TIME), queue.recv()).await
+        && let Ok(Some(next)) = runtime::timeout_at(deadline.min(runtime::now() + QUIET_TIME), queue.recv()).await
     {
         batch.push(next);
     }
@@ -64,6 +63,10 @@ async fn next_batch<T>(queue: &mut mpsc::Receiver<T>) -> Option<Vec<T>> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Instant;
+
+    use tokio::time;
+
     use super::*;
 
     #[tokio::test]
