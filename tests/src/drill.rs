@@ -99,6 +99,8 @@ pub enum DrillName {
     Firewall,
     /// The paths to a follower, and then those to the leader, drop packets above 1,420 bytes.
     SmallMtu,
+    /// An upload fills the uplink of a follower and then that of the leader, which delays their packets by up to 900 ms.
+    FullUplink,
     /// The machine of a follower, and then that of the leader, is paused together with its clocks.
     MachinePause,
 }
@@ -172,6 +174,7 @@ impl DrillName {
             Self::L1Reorg => l1::reorg(stage).await,
             Self::Firewall => half_working::network(stage, half_working::NetworkFault::Firewall).await,
             Self::SmallMtu => half_working::network(stage, half_working::NetworkFault::SmallMtu).await,
+            Self::FullUplink => half_working::full_uplink(stage).await,
             Self::MachinePause => half_working::paused_machine(stage).await,
         }
     }

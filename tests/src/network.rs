@@ -7,6 +7,8 @@
 //! The harness must itself run in a private network namespace (see [`is_private_namespace`]). It then neither sees nor changes
 //! the machine's network, and everything it sets up disappears when its processes exit.
 
+mod uplink;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -18,6 +20,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::child::{Child, ProcessSpec};
 use crate::wait::until;
+pub use uplink::FullUplink;
 
 const BRIDGE: &str = "ollin0";
 /// A MAC address that no interface has, so packets sent to it are lost.

@@ -1,6 +1,8 @@
 //! Drills with a host that half works. Each round strikes a follower and then the leader, and the cluster must complete a slot while
 //! the fault lasts.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
 
@@ -14,8 +16,12 @@ use crate::wait::until;
 const MAX_PAUSE_MS: u64 = 10_000;
 /// The number of slots within which the status must name a host whose network is faulty.
 const SLOTS_TO_NAME: u32 = 3;
-/// The longest backoff between two hand-overs of leaders that are unable to work, in slots.
+/// The longest backoff of a replica that becomes unable to work as leader for the second time, in slots.
 const MAX_BACKOFF_SLOTS: u64 = 4;
+/// The longest delay of a full uplink at which a leader keeps its lease.
+const TOLERATED_DELAY: Duration = Duration::from_millis(300);
+/// The longest delay of a full uplink at which no heartbeat is answered in time, although all of them arrive.
+const DEPOSING_DELAY: Duration = Duration::from_millis(900);
 /// The length of a machine's pause in seconds. It is more than a slot, so the machine's clocks are wrong afterwards.
 const MACHINE_PAUSE_S: u16 = 8;
 
@@ -34,7 +40,7 @@ pub(super) async fn network(stage: &mut DrillContext<'_>, fault: NetworkFault) -
     wait_until_named(stage, follower).await?;
     complete_slot_and_repair(stage).await?;
 
-    // The limit of the pause holds for a first fault, so no earlier hand-over may delay this one.
+    // The limit of the pause holds for a first fault, and an earlier drill may have struck the same leader.
     sleep_until_ms(backoff_end_ms).await;
     let leader = stage.wait_until_healthy().await?;
     let struck_at = strike(stage, leader, fault)?;
@@ -46,6 +52,25 @@ pub(super) async fn network(stage: &mut DrillContext<'_>, fault: NetworkFault) -
     stage.record_disruption(struck_at, 0);
     wait_until_named(stage, leader).await?;
     complete_slot_and_repair(stage).await
+}
+
+pub(super) async fn full_uplink(stage: &mut DrillContext<'_>) -> Result<()> {
+    for (strikes_leader, delay) in [(false, DEPOSING_DELAY), (true, TOLERATED_DELAY), (true, DEPOSING_DELAY)] {
+        let leader = stage.wait_until_healthy().await?;
+        let victim = if strikes_leader { leader } else { stage.pick(&stage.world.others(leader))? };
+        let _uplink = stage.world.network()?.fill_uplink(victim, delay)?;
+        let struck_at = stage.record_fault(victim, format!("its packets are delayed by up to {} ms", delay.as_millis()));
+        if strikes_leader && delay == DEPOSING_DELAY {
+            stage.wait_for_failover(leader, struck_at).await?;
+            let took_ms = now_ms() - struck_at;
+            ensure!(took_ms <= MAX_PAUSE_MS, "the leader was replaced after {took_ms} ms, expected at most {MAX_PAUSE_MS}");
+        }
+        // The first slot may have been all but complete before the fault.
+        for _ in 0..2 {
+            stage.wait_for_completed_slot().await.context("while the uplink was full")?;
+        }
+    }
+    Ok(())
 }
 
 pub(super) async fn paused_machine(stage: &mut DrillContext<'_>) -> Result<()> {
