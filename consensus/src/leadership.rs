@@ -18,7 +18,6 @@ use std::time::{Duration, Instant};
 
 use ollin_link::{Lane, transfer_timeout};
 use ollin_protocol::units::ReplicaId;
-use openraft::Instant as _;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, watch};
 
@@ -174,12 +173,7 @@ impl Leadership {
             .unwrap_or_else(|| transfer_timeout(0))
     }
 
-    /// Checks whether this leader's heartbeats have not reached a quorum for half of its lease, or have never reached one.
-    pub fn misses_heartbeats(&self) -> bool {
-        self.metrics().last_quorum_acked.is_none_or(|acknowledged| acknowledged.elapsed() > self.inner.lease / 2)
-    }
-
-    /// Returns the leader if this replica has relayed requests to it for `timeout` without any response.
+    /// Returns the leader if this replica has relayed requests to it for `timeout` without a result.
     pub fn unresponsive_leader(&self, timeout: Duration) -> Option<ReplicaId> {
         let shared = &self.inner.shared;
         shared.name(self.metrics().current_leader.filter(|leader| shared.contacts.relay_wait(*leader) >= Some(timeout))?)

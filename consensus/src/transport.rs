@@ -24,6 +24,7 @@ mod server;
 mod validation;
 
 pub(crate) use client::{CertificateReportError, Responder, TransportCallError, TransportClient, request_certificate_report};
+pub(crate) use contact::RelayKind;
 pub use frame::FRAME_VERSION;
 #[cfg(test)]
 pub(crate) use frame::{AppendRequestBody, VoteRequestBody};

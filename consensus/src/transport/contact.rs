@@ -21,12 +21,20 @@ const MAX_RELAY_GAP: Duration = Duration::from_secs(1);
 #[derive(Clone, Default)]
 pub(crate) struct Contacts(Arc<Mutex<BTreeMap<RaftId, Contact>>>);
 
+/// The kinds of relayed request whose waits are kept apart. A query is smaller than a write and needs no commit, so its response
+/// does not show that writes get through.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RelayKind {
+    Query,
+    Write,
+}
+
 #[derive(Default)]
 struct Contact {
     answered: Option<Instant>,
     appended: Option<Instant>,
-    /// The time since which relayed requests have waited without any response, up to the deadline of the latest one.
-    unanswered_relays: Option<Range<Instant>>,
+    /// The time since which relayed requests of each kind have waited without a result, up to the deadline of the latest one.
+    unanswered_relays: BTreeMap<RelayKind, Range<Instant>>,
     /// The timeout of the latest append with entries, which grows with their size.
     append_timeout: Option<Duration>,
     round_trips: Samples,
@@ -59,22 +67,23 @@ impl Contacts {
         self.0.lock().get(&member)?.append_timeout
     }
 
-    pub(crate) fn note_relay_sent(&self, leader: RaftId, deadline: Instant) {
+    pub(crate) fn note_relay_sent(&self, leader: RaftId, kind: RelayKind, deadline: Instant) {
         let now = runtime::now();
         let mut contacts = self.0.lock();
         let relays = &mut contacts.entry(leader).or_default().unanswered_relays;
-        let earlier = relays.take().filter(|relays| now < relays.end + MAX_RELAY_GAP).unwrap_or(now..deadline);
-        *relays = Some(earlier.start..earlier.end.max(deadline));
+        let earlier = relays.remove(&kind).filter(|relays| now < relays.end + MAX_RELAY_GAP).unwrap_or(now..deadline);
+        relays.insert(kind, earlier.start..earlier.end.max(deadline));
     }
 
-    pub(crate) fn end_relay_wait(&self, leader: RaftId) {
-        self.0.lock().entry(leader).or_default().unanswered_relays = None;
+    pub(crate) fn end_relay_wait(&self, leader: RaftId, kind: RelayKind) {
+        self.0.lock().entry(leader).or_default().unanswered_relays.remove(&kind);
     }
 
-    /// Returns for how long requests have been relayed to `leader` without any response.
+    /// Returns for how long requests of one kind have been relayed to `leader` without a result.
     pub(crate) fn relay_wait(&self, leader: RaftId) -> Option<Duration> {
-        let relays = self.0.lock().get(&leader)?.unanswered_relays.clone()?;
-        (runtime::now() < relays.end + MAX_RELAY_GAP).then(|| runtime::elapsed(relays.start))
+        let contacts = self.0.lock();
+        let waits = contacts.get(&leader)?.unanswered_relays.values();
+        waits.filter(|wait| runtime::now() < wait.end + MAX_RELAY_GAP).map(|wait| runtime::elapsed(wait.start)).max()
     }
 
     pub(super) fn note_round_trip(&self, member: RaftId, took: Duration) {

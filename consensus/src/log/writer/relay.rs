@@ -10,7 +10,7 @@ use crate::primitives::chain::Position;
 use crate::runtime;
 use crate::state::holder::HoldRefusal;
 use crate::state::relayed::{RelayReceipt, RelayedRequest};
-use crate::transport::{FrameRequest, FrameResponse};
+use crate::transport::{FrameRequest, FrameResponse, RelayKind};
 
 /// The pause before a relayed request is sent again, to the same leader or its successor.
 const RETRY_BACKOFF: Duration = Duration::from_millis(10);
@@ -43,21 +43,26 @@ impl CommandWriter {
         if leader == self.shared.me.raft_id {
             return relayed.submit_locally(&self.relay_queue).await;
         }
-        self.shared.contacts.note_relay_sent(leader, deadline);
+        let kind = if matches!(relayed, RelayedRequest::Position) { RelayKind::Query } else { RelayKind::Write };
+        self.shared.contacts.note_relay_sent(leader, kind, deadline);
         let asked = self.client.call(
             leader,
             Lane::Relay,
             FrameRequest::Relay(relayed),
             deadline.saturating_duration_since(runtime::now()),
         );
-        let answer = tokio::select! {
+        let receipt = tokio::select! {
             biased;
-            answer = asked => Some(answer.ok()?),
+            answer = asked => {
+                // A leader that is not active refuses at once. That must not end the wait, or its followers would never report it.
+                let FrameResponse::Receipt(receipt) = answer.ok()? else { return None };
+                Some(receipt)
+            }
             // Stop waiting when the term changes. If the leader's host has disappeared, the connection may never report an error.
             _ = term.changed() => None,
         };
-        self.shared.contacts.end_relay_wait(leader);
-        if let Some(FrameResponse::Receipt(receipt)) = answer { Some(receipt) } else { None }
+        self.shared.contacts.end_relay_wait(leader, kind);
+        receipt
     }
 
     /// Waits until this process has applied the log up to `position`, and checks that its own entry there has the same term and

@@ -13,8 +13,6 @@ use crate::reports::HealthReports;
 
 /// The time that an entry gets to commit beyond the timeout of its append, so that a lost append is sent again first.
 const COMMIT_MARGIN: Duration = Duration::from_secs(1);
-/// The longest time by which missed heartbeats extend the wait for an entry.
-const MAX_WAIT_EXTENSION: Duration = Duration::from_secs(3);
 /// The time for which the followers' requests must be seen to fail. A member that has just started may answer a health report
 /// before it sends its own.
 const UNREACHED_TIMEOUT: Duration = Duration::from_secs(1);
@@ -26,8 +24,6 @@ pub(crate) struct LeaderProgress {
     awaited_entry: Option<(u64, Instant)>,
     /// The longest timeout of an append since then.
     append_timeout: Duration,
-    /// The last time at which the heartbeats were seen not to reach a quorum.
-    heartbeats_missed_at: Option<Instant>,
     unreached_since: Option<Instant>,
 }
 
@@ -50,12 +46,12 @@ impl LeaderProgress {
         }
         let now = runtime::now();
         let mut followers = reports.members_without_requests();
-        followers.extend(network.followers_without_response(log.replica()).filter(|_| !planted(Fault::StuckLeaderStays)));
+        // A leader that cannot grant refuses its followers' requests for a reason that is known already.
+        if reports.own().can_grant && !planted(Fault::StuckLeaderStays) {
+            followers.extend(network.followers_without_response(log.replica()));
+        }
         let is_unreached = log.is_quorum(&followers) && !planted(Fault::UnreachedLeaderStays);
         self.unreached_since = is_unreached.then(|| self.unreached_since.unwrap_or(now));
-        if log.leadership().misses_heartbeats() {
-            self.heartbeats_missed_at = Some(now);
-        }
         let problem = if self.is_stuck(log.leadership().uncommitted_entries(), log.leadership().append_timeout(), now)
             && !planted(Fault::StuckLeaderStays)
         {
@@ -71,17 +67,13 @@ impl LeaderProgress {
     }
 
     /// Follows the newest entry until it has committed, so that a backlog counts even while older entries commit.
-    ///
-    /// Missed heartbeats restart the wait, because an append was probably lost with them.
     fn is_stuck(&mut self, uncommitted: Range<u64>, append_timeout: Duration, now: Instant) -> bool {
         if !self.awaited_entry.is_some_and(|(index, _)| uncommitted.contains(&index)) {
             self.awaited_entry = uncommitted.max().map(|newest| (newest, now));
             self.append_timeout = Duration::ZERO;
         }
         self.append_timeout = self.append_timeout.max(append_timeout);
-        let Some((_, since)) = self.awaited_entry else { return false };
-        let wait_start = self.heartbeats_missed_at.unwrap_or(since).clamp(since, since + MAX_WAIT_EXTENSION);
-        now.saturating_duration_since(wait_start) >= self.append_timeout + COMMIT_MARGIN
+        self.awaited_entry.is_some_and(|(_, since)| now.saturating_duration_since(since) >= self.append_timeout + COMMIT_MARGIN)
     }
 }
 
@@ -123,18 +115,5 @@ mod tests {
         assert_eq!(stuck_at(&[(0, 5..9), (2, 9..20), (4, 20..30), (6, 30..31)], 2), None);
         let backlog = [(0, 5..9), (2, 6..20), (3, 7..30), (11, 8..40)];
         assert_eq!([stuck_at(&backlog, 2), stuck_at(&backlog, 10)], [Some(3), Some(11)]);
-    }
-
-    #[test]
-    fn missed_heartbeats_extend_the_wait_for_an_entry_by_at_most_three_seconds() {
-        let stuck_after = |outages: Range<u64>| {
-            let (start, mut progress) = (Instant::now(), LeaderProgress::default());
-            (0..20).find(|second| {
-                let now = start + Duration::from_secs(*second);
-                progress.heartbeats_missed_at = outages.contains(second).then_some(now).or(progress.heartbeats_missed_at);
-                progress.is_stuck(5..6, Duration::from_secs(2), now)
-            })
-        };
-        assert_eq!([0..0, 1..3, 0..20].map(stuck_after), [Some(3), Some(5), Some(6)]);
     }
 }

@@ -20,7 +20,7 @@ pub(crate) const NETWORK_SERVICE: Service = Service { number: 13, version: 1, au
 const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 /// The time after which a response is discarded. A clock's offset is wrong by at most half of it.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The time without a response to any relayed request after which a follower reports the leader.
+/// The time without a result for its relayed requests after which a follower reports the leader.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The latest network reports of all members. Clones share the same state, whose locks are held for one lookup or update.

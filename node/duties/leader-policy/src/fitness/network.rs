@@ -17,7 +17,7 @@ pub(crate) struct NetworkReport {
     pub(crate) responsive: BTreeSet<ReplicaId>,
     /// True while this replica leads, and an entry is slow to commit. All replicas then check their paths.
     pub(crate) has_slow_entry: bool,
-    /// The leader, if it does not respond to the requests that this replica relays.
+    /// The leader, if the requests that this replica relays to it get no result.
     pub(crate) unresponsive_leader: Option<ReplicaId>,
     /// The reason why this replica's work as leader fails, or has failed within the last slot.
     pub(crate) failure_as_leader: Option<NetworkProblem>,
@@ -89,7 +89,7 @@ impl NetworkView {
         self.failing_paths().any(|path| path == (one, other) || path == (other, one))
     }
 
-    /// Returns the followers whose relayed requests get no response from `leader`.
+    /// Returns the followers whose relayed requests get no result from `leader`.
     pub(crate) fn followers_without_response(&self, leader: ReplicaId) -> impl Iterator<Item = ReplicaId> {
         self.0.iter().filter(move |(_, report)| report.unresponsive_leader == Some(leader)).map(|(id, _)| *id)
     }
