@@ -258,9 +258,9 @@ impl EndpointPool {
     async fn send_to(&self, endpoint: &PoolEndpoint, packet: &RequestPacket) -> Result<ResponsePacket, HttpError> {
         let is_working = {
             let health = endpoint.health.lock();
-            let lacks = |wanted| packet.method_names().all(|method| method != wanted);
-            if (health.state() == EndpointState::OtherChain && lacks(CHAIN_ID_METHOD))
-                || (health.pause_end(Instant::now()).is_some() && lacks(SEND_METHOD))
+            let never_calls = |wanted| packet.method_names().all(|method| method != wanted);
+            if (health.state() == EndpointState::OtherChain && never_calls(CHAIN_ID_METHOD))
+                || (health.pause_end(Instant::now()).is_some() && never_calls(SEND_METHOD))
             {
                 return Err(HttpError::Skipped { said: health.last_error().unwrap_or_default() });
             }

@@ -13,8 +13,8 @@ use crate::endpoint_health::{EndpointState, INITIAL_BACKOFF};
 use crate::pool::EndpointPool;
 
 /// Records the head of every endpoint once a block, forever. All are recorded at the same moments, so that they can be compared,
-/// and none waits for another. An endpoint that has failed is probed as soon as its backoff has ended, so that one failed request
-/// does not count against it for a whole block.
+/// and none waits for another. An endpoint that has failed gets one more probe between two blocks once its backoff has ended, so
+/// that one failed request does not count against it for a whole block.
 pub(crate) async fn probe_each_block(pool: EndpointPool, block_time: Duration) {
     futures::future::join_all(pool.endpoints().iter().map(|endpoint| keep_probing(&pool, endpoint, block_time))).await;
 }
@@ -22,11 +22,12 @@ pub(crate) async fn probe_each_block(pool: EndpointPool, block_time: Duration) {
 async fn keep_probing(pool: &EndpointPool, endpoint: &PoolEndpoint, block_time: Duration) {
     let mut tick = tokio::time::interval(block_time);
     tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    let mut has_probed_early = false;
     loop {
         let is_new_block = tokio::select! {
             biased;
             _ = tick.tick() => true,
-            () = tokio::time::sleep(INITIAL_BACKOFF) => false,
+            () = tokio::time::sleep(INITIAL_BACKOFF), if !has_probed_early => false,
         };
         let is_preferred = pool.order().first().is_some_and(|first| std::ptr::eq(first.as_ref(), endpoint));
         let needs_probe = {
@@ -40,6 +41,7 @@ async fn keep_probing(pool: &EndpointPool, endpoint: &PoolEndpoint, block_time: 
                 health.state() != EndpointState::Up && health.is_due(now)
             }
         };
+        has_probed_early = needs_probe && !is_new_block;
         if needs_probe {
             probe(pool, endpoint).await;
         }
