@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use ollin_link::{Lane, transfer_timeout};
 use ollin_protocol::units::ReplicaId;
+use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, watch};
 
@@ -100,6 +101,12 @@ impl Leadership {
     /// Returns all members in order of Raft id, including this replica.
     pub fn members(&self) -> Vec<MemberView> {
         MemberView::all(&self.metrics(), &self.inner.shared)
+    }
+
+    /// Returns the leader, as far as this replica knows.
+    pub fn leader(&self) -> Option<ReplicaId> {
+        let leader = self.inner.raft.metrics().borrow_watched().current_leader?;
+        self.inner.shared.name(leader)
     }
 
     /// Returns the members that have lately responded to this replica within the time that a candidate waits for a vote.

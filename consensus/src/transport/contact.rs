@@ -38,7 +38,7 @@ struct Contact {
     /// The timeout of the latest append with entries, which grows with their size.
     append_timeout: Option<Duration>,
     round_trips: Samples,
-    /// The recent responses that no later one has beaten, each with its arrival and the time that it took. The first is the fastest.
+    /// A sliding-window minimum of the response times. Each entry has its time of arrival, and is faster than all later ones.
     fastest_responses: VecDeque<(Instant, Duration)>,
     /// The Ollin release that the member runs, with the boot nonce of the process that reported it. The nonce is kept because the
     /// member may run a different release after a restart.
@@ -77,6 +77,13 @@ impl Contacts {
 
     pub(crate) fn end_relay_wait(&self, leader: RaftId, kind: RelayKind) {
         self.0.lock().entry(leader).or_default().unanswered_relays.remove(&kind);
+    }
+
+    /// Ends the waits of one kind at all leaders.
+    pub(crate) fn cancel_relay_waits(&self, kind: RelayKind) {
+        for contact in self.0.lock().values_mut() {
+            contact.unanswered_relays.remove(&kind);
+        }
     }
 
     /// Returns for how long requests of one kind have been relayed to `leader` without a result.

@@ -15,17 +15,34 @@ use crate::transport::{FrameRequest, FrameResponse, RelayKind};
 /// The pause before a relayed request is sent again, to the same leader or its successor.
 const RETRY_BACKOFF: Duration = Duration::from_millis(10);
 
+/// A request that is being relayed. If its caller goes away before the deadline, the missing result does not count against the leader.
+struct PendingRequest<'a> {
+    writer: &'a CommandWriter,
+    kind: RelayKind,
+    deadline: Instant,
+}
+
+impl Drop for PendingRequest<'_> {
+    fn drop(&mut self) {
+        if runtime::now() < self.deadline {
+            self.writer.shared.contacts.cancel_relay_waits(self.kind);
+        }
+    }
+}
+
 impl CommandWriter {
     /// Sends an official node's request to the leader, and retries across changes of leader until `deadline`. After the response,
     /// waits until this process has applied the log as far as the leader had, so that the request's effect is visible locally.
     pub(crate) async fn relay<R>(&self, relayed: &RelayedRequest, deadline: Instant) -> Result<Option<HoldRefusal>, LogError<R>> {
         let started = runtime::now();
+        let kind = if matches!(relayed, RelayedRequest::Position) { RelayKind::Query } else { RelayKind::Write };
+        let _pending = PendingRequest { writer: self, kind, deadline };
         let tries = async {
             loop {
                 if let Some(reason) = self.shared.halt.reason() {
                     return Err(LogError::Halted { reason });
                 }
-                if let Some(receipt) = self.ask_leader(relayed.clone(), deadline).await
+                if let Some(receipt) = self.ask_leader(relayed.clone(), kind, deadline).await
                     && self.wait_for_position(receipt.applied).await
                 {
                     return Ok(receipt.refusal);
@@ -36,14 +53,13 @@ impl CommandWriter {
         runtime::timeout_at(deadline, tries).await.unwrap_or_else(|_| Err(LogError::unknown(started)))
     }
 
-    pub(crate) async fn ask_leader(&self, relayed: RelayedRequest, deadline: Instant) -> Option<RelayReceipt> {
+    async fn ask_leader(&self, relayed: RelayedRequest, kind: RelayKind, deadline: Instant) -> Option<RelayReceipt> {
         let mut term = self.term.clone();
         term.mark_unchanged();
         let leader = self.leader()?;
         if leader == self.shared.me.raft_id {
             return relayed.submit_locally(&self.relay_queue).await;
         }
-        let kind = if matches!(relayed, RelayedRequest::Position) { RelayKind::Query } else { RelayKind::Write };
         self.shared.contacts.note_relay_sent(leader, kind, deadline);
         let asked = self.client.call(
             leader,

@@ -15,7 +15,7 @@ pub struct ClusterFitness {
     /// against this.
     pub(crate) works: bool,
     /// True if this replica only signs, and has no problem but a minor one with L1.
-    pub(crate) has_enough_l1: bool,
+    pub(crate) signs_despite_l1: bool,
     /// The other members, each with its debounced class and the rating of its latest report.
     pub(crate) others: Vec<(MemberHealth, FitnessClass, Option<Assessment>)>,
 }
@@ -98,7 +98,7 @@ mod tests {
         let fitness = ClusterFitness {
             own: (own, rated(own)),
             works: true,
-            has_enough_l1: false,
+            signs_despite_l1: false,
             others: (2..).zip(others).map(member).collect(),
         };
         match fitness.successor(ReplicaId::new(2), &HandOverRules::for_slots(72_000)) {

@@ -296,8 +296,9 @@ fn newest_l1_head<'a>(reports: impl Iterator<Item = &'a HealthReport> + Clone) -
     let highest_possible = reports.clone().find_map(|own| Some(own.l1_head?.saturating_add(own.l1_head_age?.as_secs())));
     let heads = reports.filter(|report| report.can_grant).filter_map(|report| report.l1_head);
     let is_credible = |head: &u64| {
-        let nearly = head.saturating_sub(LAG_UNABLE.0);
-        highest_possible.is_none_or(|highest| nearly <= highest) || heads.clone().filter(|other| *other >= nearly).count() > 1
+        let less_margin = head.saturating_sub(LAG_UNABLE.0);
+        highest_possible.is_none_or(|highest| less_margin <= highest)
+            || heads.clone().filter(|other| *other >= less_margin).count() > 1
     };
     heads.clone().filter(is_credible).max()
 }

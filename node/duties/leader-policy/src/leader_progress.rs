@@ -16,6 +16,8 @@ const COMMIT_MARGIN: Duration = Duration::from_secs(1);
 /// The time for which the followers' requests must be seen to fail. A member that has just started may answer a health report
 /// before it sends its own.
 const UNREACHED_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time for which the followers' reports may still be about requests that the leader refused while it could not grant.
+const OUTDATED_REPORTS: Duration = Duration::from_secs(3);
 
 /// The progress of this replica since it has become leader.
 #[derive(Debug, Default)]
@@ -25,6 +27,8 @@ pub(crate) struct LeaderProgress {
     /// The longest timeout of an append since then.
     append_timeout: Duration,
     unreached_since: Option<Instant>,
+    /// The last time at which this leader could not grant.
+    could_not_grant_at: Option<Instant>,
 }
 
 /// A failure of the leader's work that another leader may not have.
@@ -47,7 +51,11 @@ impl LeaderProgress {
         let now = runtime::now();
         let mut followers = reports.members_without_requests();
         // A leader that cannot grant refuses its followers' requests for a reason that is known already.
-        if reports.own().can_grant && !planted(Fault::StuckLeaderStays) {
+        if !reports.own().can_grant {
+            self.could_not_grant_at = Some(now);
+        }
+        if self.could_not_grant_at.is_none_or(|at| runtime::elapsed(at) >= OUTDATED_REPORTS) && !planted(Fault::StuckLeaderStays)
+        {
             followers.extend(network.followers_without_response(log.replica()));
         }
         let is_unreached = log.is_quorum(&followers) && !planted(Fault::UnreachedLeaderStays);

@@ -27,8 +27,8 @@ const FILE: &str = "sync-measured";
 /// An error reporting that Raft's timers are too short for this network or disk.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "raft's timers do not fit: {}; set OLLIN_TIMER_PROFILE=multi-region, or OLLIN_HEARTBEAT_INTERVAL_MS and \
-     OLLIN_ELECTION_TIMEOUT_MS, the same on every replica",
+    "raft's timers do not fit: {}; set OLLIN_TIMER_PROFILE=multi-region, or a longer OLLIN_ELECTION_TIMEOUT_MS, \
+     the same on every replica",
     .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 )]
 pub struct TimersTooShort(Vec<TimerConflict>);

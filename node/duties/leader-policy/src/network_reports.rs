@@ -81,7 +81,7 @@ impl NetworkReports {
     fn own(&self) -> NetworkReport {
         NetworkReport {
             unresponsive_leader: self.log.leadership().unresponsive_leader(RELAY_TIMEOUT),
-            responsive: self.log.leadership().timely_members(),
+            timely: self.log.leadership().timely_members(),
             ..self.own.lock().clone()
         }
     }

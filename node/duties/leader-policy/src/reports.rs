@@ -132,7 +132,8 @@ impl HealthReports {
             let report = known.others.get(&member.id).filter(|_| is_newest);
             let clock_offset_ms = self.network.clock_offset_ms(member.id);
             let network_problem = network.problem_of(member.id);
-            let is_too_far = too_far.contains(&member.id);
+            // A member without a recent report is not slow, but gone.
+            let is_too_far = too_far.contains(&member.id) && report.is_some_and(|(_, at)| is_recent(at));
             let report = report.map(|(report, at)| {
                 (HealthReport { clock_offset_ms, network_problem, is_too_far, ..report.clone() }, runtime::elapsed(*at))
             });
@@ -142,12 +143,14 @@ impl HealthReports {
         members.iter().filter(|member| member.id != self.log.replica()).map(peer).collect()
     }
 
-    /// Returns the voters that respond, but too slowly to be elected. A leader's slow link does not count against the others, because
-    /// they can elect each other.
+    /// Returns the voters whose responses are too slow for an election. The leader is left out, because it needs none. A leader's
+    /// slow link does not count against the others either, because they can elect each other.
     fn too_far_to_lead(&self, members: &[MemberView], network: &NetworkView) -> BTreeSet<ReplicaId> {
         let timely = self.log.leadership().timely_members();
-        let slow = members.iter().filter(|member| member.voter && member.is_responsive() && !timely.contains(&member.id));
-        slow.map(|member| member.id).filter(|id| !self.log.is_quorum(&network.members_near(*id))).collect()
+        let leader = self.log.leadership().leader();
+        let others = members.iter().filter(|member| member.voter && member.id != self.log.replica()).map(|member| member.id);
+        let slow = others.filter(|id| Some(*id) != leader && !timely.contains(id));
+        slow.filter(|id| !self.log.is_quorum(&network.members_near(*id))).collect()
     }
 
     /// Checks whether other members respond to this replica while none of their own requests arrives. Members of every release

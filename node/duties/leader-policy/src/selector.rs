@@ -40,11 +40,20 @@ pub struct LeaderSelector {
     failure: Option<LeaderFailure>,
     /// The reason why this replica last gave way, and the time. It is unable to lead for one slot afterwards.
     gave_way: Option<(NetworkProblem, Instant)>,
-    /// The best and the latest class of this replica since it has become leader.
-    classes_as_leader: Option<(FitnessClass, FitnessClass)>,
+    tenure: Tenure,
     /// The last time at which this replica handed over because it had become unable while it led.
     failed_at_ms: Option<u64>,
     started: Instant,
+}
+
+/// How this replica's fitness has developed since it has become leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Tenure {
+    /// The replica has been unable so far. It has won an election and received no hand-over, so it cannot make leadership circle.
+    NotYetAble,
+    Able,
+    /// The replica was able to lead, and has then become unable.
+    Failed,
 }
 
 /// The times and thresholds by which a [`LeaderSelector`] decides.
@@ -66,6 +75,16 @@ pub enum HandOverCause {
     Fitness,
     /// An operator requested the hand-over, or the process is shutting down.
     Requested,
+}
+
+impl Tenure {
+    fn after(self, class: FitnessClass) -> Self {
+        match (self, class == FitnessClass::Unable) {
+            (Self::NotYetAble, true) => Self::NotYetAble,
+            (Self::NotYetAble | Self::Able, false) => Self::Able,
+            (Self::Able, true) | (Self::Failed, _) => Self::Failed,
+        }
+    }
 }
 
 impl SelectorSettings {
@@ -92,7 +111,7 @@ impl LeaderSelector {
             l1_wait: L1Wait::default(),
             failure: None,
             gave_way: None,
-            classes_as_leader: None,
+            tenure: Tenure::NotYetAble,
             failed_at_ms: None,
             started: runtime::now(),
         }
@@ -118,16 +137,19 @@ impl LeaderSelector {
         // Include a leader that is not active yet because it must close slots first. It needs L1 for that, so it may have to hand
         // over too.
         if leaderless.is_none() || matches!(*self.log.role().borrow(), Role::Active { .. } | Role::CatchingUp { .. }) {
-            let latest = classes.own.0;
-            self.classes_as_leader = Some((self.classes_as_leader.map_or(latest, |(best, _)| best.max(latest)), latest));
+            self.tenure = self.tenure.after(classes.own.0);
             let decision = self.decision(&classes, leaving);
             return (classes, Some(decision));
         }
-        self.classes_as_leader = None;
+        self.tenure = Tenure::NotYetAble;
         // A witness without L1 always campaigns. It may be the only replica with the whole log, and it hands over right after
         // winning.
         let always_campaigns = self.settings.is_witness && self.settings.l1_slot.is_none();
-        let skips = should_skip_election(classes.own.0, &classes.candidates(), leaderless.map_or(0, millis), &self.rules);
+        // An election is due only if the present leader has failed, however fit its reports say that it is.
+        let leader = self.log.leadership().leader();
+        let mut rivals = classes.candidates();
+        rivals.retain(|rival| Some(rival.id) != leader);
+        let skips = should_skip_election(classes.own.0, &rivals, leaderless.map_or(0, millis), &self.rules);
         self.log.leadership().set_campaigns(always_campaigns || !skips);
         (classes, None)
     }
@@ -137,9 +159,7 @@ impl LeaderSelector {
     /// # Errors
     /// [`HandOverError`].
     pub async fn hand_over(&mut self, to: ReplicaId, cause: HandOverCause) -> Result<HandedOver, HandOverError> {
-        // A replica that was unable from the start was elected and not chosen, so it cannot make the leadership circle.
-        let has_failed = |(best, latest)| best > FitnessClass::Unable && latest == FitnessClass::Unable;
-        if cause == HandOverCause::Fitness && self.classes_as_leader.is_some_and(has_failed) {
+        if cause == HandOverCause::Fitness && self.tenure == Tenure::Failed {
             self.failed_at_ms = Some(self.now_ms());
         }
         let leadership = self.log.leadership();
@@ -180,8 +200,8 @@ impl LeaderSelector {
         let now_ms = self.now_ms();
         // Apply a drain immediately, without waiting for the next report to show it.
         let own = if leaving == LeaveIntent::Draining { classes.own.0.min(FitnessClass::Draining) } else { classes.own.0 };
-        if own == FitnessClass::Degraded && classes.has_enough_l1 && !planted(Fault::SpareEndpointDeposes) {
-            return HandOverDecision::Stay(StayReason::HasEnoughL1);
+        if own == FitnessClass::Degraded && classes.signs_despite_l1 && !planted(Fault::SpareEndpointDeposes) {
+            return HandOverDecision::Stay(StayReason::SignsDespiteL1);
         }
         let mut others = classes.candidates();
         others.retain(|other| self.declined.get(&other.id).is_none_or(|until| runtime::now() >= *until));
@@ -205,7 +225,7 @@ impl LeaderSelector {
         decide(&HandOverInputs { now_ms, own, others: &others, history: &self.history(classes, now_ms) }, &self.rules)
     }
 
-    /// Returns the time on the clock of the hand-overs' history. It starts high enough for the hand-overs before this process began.
+    /// Returns the time on the clock of the hand-overs' history. It is offset by one window, so that earlier times stay positive.
     fn now_ms(&self) -> u64 {
         millis(runtime::elapsed(self.started)).saturating_add(self.rules.window_ms)
     }
@@ -230,7 +250,7 @@ impl LeaderSelector {
         let mut assessment = Assessment::of(&own, &baseline);
         let l1_wait_problem =
             self.l1_wait.poll(&own, fresh_reports(&peers, &self.rules).filter(|_| !baseline.only_signs), runtime::now());
-        let has_enough_l1 = baseline.only_signs && Assessment::has_only_minor_l1_problems(&own, &baseline);
+        let signs_despite_l1 = baseline.only_signs && Assessment::has_only_minor_l1_problems(&own, &baseline);
         let works = Assessment::of(&HealthReport { leaving: LeaveIntent::No, ..own }, &baseline).class > FitnessClass::Unable;
         // Take the better of our debounced and current class, so that we hand over only for a lasting problem that still exists.
         // For other replicas take the worse, so that a successor must be healthy both lately and now.
@@ -250,7 +270,7 @@ impl LeaderSelector {
             };
             others.push((peer, class, assessment));
         }
-        ClusterFitness { own: (class, assessment), works, has_enough_l1, others }
+        ClusterFitness { own: (class, assessment), works, signs_despite_l1, others }
     }
 
     fn debounce(&mut self, replica: ReplicaId, seen: &Assessment) -> FitnessClass {

@@ -100,7 +100,7 @@ impl MeasuredLatency {
         let round_trip = self.round_trips.iter().map(|(_, took)| *took).max().unwrap_or_default();
         let sync = self.sync.unwrap_or_default();
         let election = (round_trip + sync) * 2;
-        if election > timers.election_timeout_min {
+        if election > timers.election_timeout_min && misfits.is_empty() {
             let (took_ms, most_ms) = (millis(election), millis(timers.election_timeout_min));
             misfits.push(TimerConflict::Election { took_ms, round_trip_ms: millis(round_trip), sync_ms: millis(sync), most_ms });
         }
@@ -142,7 +142,7 @@ mod tests {
         assert_eq!(measured(10, 20).conflicts(&one), vec![]);
         assert_eq!(measured(30, 160).conflicts(&multi), vec![]);
         let to_3 = TimerConflict::RoundTrip { replica: ReplicaId::new(3), took_ms: 51, most_ms: 50, timeout_ms: 75 };
-        assert_eq!(measured(10, 51).conflicts(&one).first(), Some(&to_3));
+        assert_eq!(measured(10, 51).conflicts(&one), vec![to_3]);
         let election = TimerConflict::Election { took_ms: 122, round_trip_ms: 1, sync_ms: 60, most_ms: 100 };
         assert_eq!(measured(60, 1).conflicts(&one), vec![election]);
         assert_eq!(measured(10, 391).conflicts(&multi).len(), 1);

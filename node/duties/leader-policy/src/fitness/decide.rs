@@ -15,7 +15,7 @@ const DOUBLINGS_UNABLE: u32 = 2;
 /// The thresholds for deciding on a hand-over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HandOverRules {
-    /// The minimum time between two hand-overs in the cluster, which is one slot. It doubles with each further hand-over.
+    /// The backoff after a hand-over in the cluster, which is one slot. It doubles with each further hand-over.
     pub backoff_ms: u64,
     /// The age beyond which a hand-over no longer counts towards the backoff.
     pub window_ms: u64,
@@ -112,7 +112,7 @@ pub enum StayReason {
     /// The leader is fit, so no voter can be better.
     Fit,
     /// The leader only signs, and its minor problems with L1 do not keep it from doing so.
-    HasEnoughL1,
+    SignsDespiteL1,
     /// No other voter is known to be fitter, able to lead and caught up with the log.
     NobodyBetter,
     /// A fitter voter exists, but the last hand-over is too recent.

@@ -14,7 +14,7 @@ pub(crate) struct NetworkReport {
     /// The members to which a check has passed in the last seconds.
     pub(crate) working_paths: BTreeSet<ReplicaId>,
     /// The members that respond to this replica's small requests in time for an election. Release 0.5.0 lists slower ones too.
-    pub(crate) responsive: BTreeSet<ReplicaId>,
+    pub(crate) timely: BTreeSet<ReplicaId>,
     /// True while this replica leads, and an entry is slow to commit. All replicas then check their paths.
     pub(crate) has_slow_entry: bool,
     /// The leader, if the requests that this replica relays to it get no result.
@@ -75,14 +75,14 @@ impl NetworkView {
 
     /// Returns `replica` and the members that are near enough to elect it, as either end of the path has measured.
     pub(crate) fn members_near(&self, replica: ReplicaId) -> BTreeSet<ReplicaId> {
-        let by_others = self.0.iter().filter(|(_, report)| report.responsive.contains(&replica)).map(|(id, _)| id);
-        let by_itself = self.0.get(&replica).into_iter().flat_map(|report| &report.responsive);
+        let by_others = self.0.iter().filter(|(_, report)| report.timely.contains(&replica)).map(|(id, _)| id);
+        let by_itself = self.0.get(&replica).into_iter().flat_map(|report| &report.timely);
         by_others.chain(by_itself).copied().chain([replica]).collect()
     }
 
     /// Checks whether `to` responds to `from`. Returns `None` without a report of `from`.
     pub(crate) fn responds(&self, from: ReplicaId, to: ReplicaId) -> Option<bool> {
-        Some(from == to || self.0.get(&from)?.responsive.contains(&to))
+        Some(from == to || self.0.get(&from)?.timely.contains(&to))
     }
 
     pub(crate) fn fails_between(&self, one: ReplicaId, other: ReplicaId) -> bool {
