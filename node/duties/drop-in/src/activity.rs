@@ -215,10 +215,6 @@ impl PortActivity {
         self.table.lock().other_login_keys = replicas;
     }
 
-    pub(crate) fn do_login_keys_differ(&self) -> bool {
-        !self.table.lock().other_login_keys.is_empty()
-    }
-
     pub(crate) fn set_other_secrets(&self, replicas: Vec<ReplicaId>) {
         self.table.lock().other_secrets = replicas;
     }

@@ -66,7 +66,7 @@ pub struct ClaimContext {
 pub struct ClaimService {
     pub(crate) context: ClaimContext,
     /// The signing log, for questions about the whole cluster. Duties are read and claimed through a [`SelectedRollup`].
-    pub(crate) log: DropIn,
+    pub(crate) drop_in: DropIn,
     activity: PortActivity,
     stop: CancellationToken,
     pub(crate) waits: PortTimeouts,
@@ -102,10 +102,10 @@ impl ClaimService {
     pub fn new(context: ClaimContext, activity: PortActivity, stop: CancellationToken) -> (Self, SignatureRecorder) {
         let availability = ReplicaAvailability::new(context.log.drop_in(), context.timers);
         let waits = availability.waits;
-        let (log, (unrecorded, recorder)) = (context.log.drop_in(), SignatureRecorder::new(waits.leader));
+        let (drop_in, (unrecorded, recorder)) = (context.log.drop_in(), SignatureRecorder::new(waits.leader));
         let service = Self {
             context,
-            log,
+            drop_in,
             activity,
             stop,
             waits,
@@ -150,7 +150,7 @@ impl ClaimService {
         if let Some(chain) = self.chain.get() {
             return Ok(*chain);
         }
-        let first = self.log.rollup().ok_or(NotReadyReason::Sealed)?;
+        let first = self.drop_in.rollup().ok_or(NotReadyReason::Sealed)?;
         Ok(*self.chain.get_or_init(|| BoundRollup { id: first.chain_id, rollup: first.address }))
     }
 
@@ -165,7 +165,7 @@ impl ClaimService {
     pub(crate) fn report_early_claim(&self) {
         for rollup in self.rollups() {
             let Some((slot, ago)) = rollup.log.take_early_claim() else { continue };
-            let (Some(family), Some(now)) = (self.log.family(), (self.context.current_time)()) else { continue };
+            let (Some(family), Some(now)) = (self.drop_in.family(), (self.context.current_time)()) else { continue };
             let admitted = Duration::from_secs(rollup.schedule.build_start(slot.saturating_sub(family.slots_ahead())));
             let by = admitted.saturating_sub(now.saturating_sub(ago));
             if by >= EARLY_CLAIM_THRESHOLD {

@@ -17,7 +17,8 @@
 //! `UPDATE` is validated by its signature. The companion is safe because of four invariants:
 //!
 //! - Each response that the node sees is one replica's response to that exact request. A node trusts the `is_new` column without
-//!   comparing hashes, so a connection is reused only after its whole response has been read.
+//!   comparing hashes, so a connection is reused only after its whole response has been read. Only the list of accounts, which
+//!   permits nothing, is combined from all replicas' responses.
 //! - The only responses that the companion creates itself are errors. After an invented `UPDATE 0`, a 4.x node would use its
 //!   signature.
 //! - After a final response, the companion tries no other replica. Otherwise it could reach a replica that has not yet learned

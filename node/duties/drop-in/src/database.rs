@@ -137,7 +137,7 @@ async fn answer_statements(
             ClientKind::Companion => {}
         }
         let message = wire.receive().await?;
-        let outcome = match session.step(message, service.claims.log.require_family(), &mut wire.outbox).await {
+        let outcome = match session.step(message, service.claims.drop_in.require_family(), &mut wire.outbox).await {
             Ok(SessionAction::Read) => continue,
             Ok(SessionAction::End) => return Ok(()),
             Ok(SessionAction::Execute(portal)) => {

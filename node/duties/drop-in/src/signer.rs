@@ -22,7 +22,7 @@ use crate::client_kind::ClientKind;
 use crate::listener::{AcceptedConnection, AccessControl};
 use crate::signing_service::SigningService;
 pub(crate) use body::CallScope;
-pub(crate) use call::{ASK_ELSEWHERE, LOCAL_REFUSAL, PARTIAL_LIST, call_id, error_body, sender_and_nonce};
+pub(crate) use call::{ASK_ELSEWHERE, LOCAL_REFUSAL, call_id, error_body, sender_and_nonce};
 use call::{SignerCall, SignerCallError};
 pub(crate) use http::{Caller, JSON, MAX_HEADER_BYTES, SignerBackend, TEXT, response, serve_http};
 
@@ -43,13 +43,7 @@ impl SignerBackend for SigningService {
             // refusal.
             return (StatusCode::OK, error_body(&id, ASK_ELSEWHERE, &error.to_string()));
         }
-        // A node refuses to start if the list lacks one of its attesters.
-        let is_partial = matches!((caller.kind, &call), (ClientKind::Companion, Ok(SignerCall::Accounts)))
-            && self.may_lack_accounts(&caller.keys);
         let answer = match async { execute(self, caller, call?).await }.await {
-            Ok(result) if is_partial => {
-                json!({"jsonrpc": "2.0", "id": id, "result": result, PARTIAL_LIST: true}).to_string().into()
-            }
             Ok(result) => json!({"jsonrpc": "2.0", "id": id, "result": result}).to_string().into(),
             Err(error) => {
                 if error.is_about_transaction() {

@@ -116,13 +116,13 @@ impl ClaimService {
             let shown = judged.entry(node.id.to_string()).or_default();
             *shown = reason.or(*shown);
         }
-        judged.extend(self.log.drained_nodes().iter().map(|id| (id.to_string(), Some(StandbyReason::Drained))));
+        judged.extend(self.drop_in.drained_nodes().iter().map(|id| (id.to_string(), Some(StandbyReason::Drained))));
         judged
     }
 
     /// Returns `None` if no node may be put on standby. Under older rules, a replica may not report what it has received.
     fn standby_check<'a>(&self, rollup: &'a SelectedRollup) -> Option<StandbyCheck<'a, DropIn>> {
-        let family = self.log.family().filter(|_| self.context.log.rules() >= RulesVersion::ROLLUPS)?;
+        let family = self.drop_in.family().filter(|_| self.context.log.rules() >= RulesVersion::ROLLUPS)?;
         let (timetable, now) = (self.context.node_timetable, (self.context.current_time)()?);
         Some(StandbyCheck { history: &rollup.log, schedule: rollup.schedule, family, timetable, now })
     }

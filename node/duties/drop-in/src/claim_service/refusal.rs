@@ -5,7 +5,7 @@ use ollin_protocol::units::Slot;
 
 use crate::login_keys::KeyRefusal;
 
-/// A refusal of an official node's duty that no retry can overcome, with a message for the operator.
+/// A refusal of an official node's duty that no retry at this replica can overcome, with a message for the operator.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 pub struct FinalRefusal {

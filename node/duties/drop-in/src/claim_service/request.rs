@@ -103,9 +103,9 @@ impl ClaimService {
         }
         // If this replica has halted meanwhile, it cannot tell whether the signature may be used. Report it as unavailable, so that
         // a companion may try another replica.
-        self.log.ready().map_err(ReplicaUnavailable::from)?;
+        self.drop_in.ready().map_err(ReplicaUnavailable::from)?;
         // A 4.x node still uses its signature after `UPDATE 0`. Only an error makes it discard the signature.
-        if self.log.family() == Some(Family::V4) && rollup.log.is_withdrawn(&held.duty) {
+        if self.drop_in.family() == Some(Family::V4) && rollup.log.is_withdrawn(&held.duty) {
             return Err(RequestError::Withdrawn(held.duty));
         }
         Ok(false)
@@ -121,7 +121,7 @@ impl ClaimService {
         let deadline = runtime::now() + self.waits.request;
         let holds =
             |record: &DutyRecord| record.held_by().is_some_and(|holder| holder.token == held.token && holder.admits_login(login));
-        self.log.catch_up(deadline).await?;
+        self.drop_in.catch_up(deadline).await?;
         if !rollup.log.record(&held.duty).is_some_and(|record| holds(&record) && record.signature.is_none()) {
             return Ok(false);
         }
@@ -156,7 +156,7 @@ impl ClaimService {
         signature: Option<Signature>,
     ) -> Result<bool, HoldError> {
         if rollup.log.record(&duty).is_none() {
-            self.log.catch_up(runtime::now() + self.waits.request).await?;
+            self.drop_in.catch_up(runtime::now() + self.waits.request).await?;
         }
         let Some(unrecorded) = signature.and_then(|signature| rollup.log.accept(duty, signature)) else {
             self.activity.record_refusal(

@@ -33,14 +33,18 @@ impl ClaimService {
             return Ok(Ok(rollup));
         }
         self.catch_up_on_rollups().await?;
-        let unknown = || UnknownRollup { found: address, served: self.rollup_addresses(), family: self.log.family() };
+        let unknown = || UnknownRollup { found: address, served: self.rollup_addresses(), family: self.drop_in.family() };
         Ok(self.applied_rollup(address).ok_or_else(unknown))
     }
 
     /// Waits until this replica knows every rollup that the leader has added. A refusal is final for the node, so it must not
     /// rest on an outdated state.
     pub(crate) async fn catch_up_on_rollups(&self) -> Result<(), HoldError> {
-        if self.log.family() == Some(Family::V5) { self.log.catch_up(runtime::now() + self.waits.request).await } else { Ok(()) }
+        if self.drop_in.family() == Some(Family::V5) {
+            self.drop_in.catch_up(runtime::now() + self.waits.request).await
+        } else {
+            Ok(())
+        }
     }
 
     pub(crate) fn rollup_addresses(&self) -> Vec<Address> {
@@ -67,7 +71,7 @@ impl ClaimService {
 
     /// Returns the rollup at `address` if this replica's own state has it.
     pub(super) fn applied_rollup(&self, address: Address) -> Option<SelectedRollup> {
-        let (log, first) = (self.log.on_rollup(address)?, self.context.schedule);
+        let (log, first) = (self.drop_in.on_rollup(address)?, self.context.schedule);
         let is_first = self.chain().ok()?.rollup == address;
         let schedule = if is_first { first } else { log.rollup()?.parameters?.schedule(first.ethereum_slot_duration) };
         Some(SelectedRollup { address, schedule, log })

@@ -9,7 +9,7 @@ use ollin_planted::{Fault, planted};
 pub(super) const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay before a request is retried at a replica that was unavailable.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
-/// The time after the first local refusal in which another replica may still sign. The node gets the refusal within two seconds.
+/// The time after the first local refusal for which a replica that is down or hangs may hold that refusal back.
 const LOCAL_REFUSAL_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// The state of one request that the companion is forwarding: which replicas have a copy, and when the next copy is due.
@@ -46,8 +46,10 @@ pub(super) enum CopyOutcome {
     Answered,
     /// The replica's refusal rests on its own files or L1 endpoints. The node gets it unless another replica answers.
     LocalRefusal,
-    /// The connection failed, or the replica responded that it is unavailable.
+    /// The replica responded that it is unavailable.
     Unavailable,
+    /// The connection failed or timed out.
+    Unreachable,
     /// The companion's secret, certificate authority or database name does not match this replica.
     Misconfigured,
 }
@@ -107,10 +109,10 @@ impl Dispatch {
         match outcome {
             CopyOutcome::Answered => self.is_answered = true,
             CopyOutcome::LocalRefusal if planted(Fault::LocalRefusalIsFinal) => self.is_answered = true,
-            CopyOutcome::Unavailable if self.retries_at(now) => {
+            CopyOutcome::Unavailable | CopyOutcome::Unreachable if self.is_retried(outcome, now) => {
                 self.replicas[replica] = CopyState::Free { from: now + RETRY_BACKOFF }
             }
-            CopyOutcome::Unavailable | CopyOutcome::LocalRefusal | CopyOutcome::Misconfigured => {
+            CopyOutcome::Unavailable | CopyOutcome::Unreachable | CopyOutcome::LocalRefusal | CopyOutcome::Misconfigured => {
                 self.replicas[replica] = CopyState::Excluded
             }
         }
@@ -121,18 +123,20 @@ impl Dispatch {
     /// One replica's refusal does not end the wait for copies in flight, because the others may be delaying a claim on purpose.
     fn deadline(&self) -> Duration {
         match self.local_refusals.first() {
-            Some(first) if self.is_refused_by_half() => FORWARD_TIMEOUT.min(*first + LOCAL_REFUSAL_TIMEOUT),
+            Some(first) if self.is_refused_by_most() => FORWARD_TIMEOUT.min(*first + LOCAL_REFUSAL_TIMEOUT),
             Some(_) | None => FORWARD_TIMEOUT,
         }
     }
 
-    /// Checks whether a replica that is unavailable at `now` gets the request again.
-    fn retries_at(&self, now: Duration) -> bool {
-        self.local_refusals.first().is_none_or(|first| now < *first + LOCAL_REFUSAL_TIMEOUT && !self.is_refused_by_half())
+    /// Checks whether a replica gets the request again after it has failed with `outcome`. Until most replicas have refused, one that
+    /// responds may soon be able to sign, as after an election.
+    fn is_retried(&self, outcome: CopyOutcome, now: Duration) -> bool {
+        let may_return = |first: &Duration| outcome == CopyOutcome::Unavailable || now < *first + LOCAL_REFUSAL_TIMEOUT;
+        !self.is_refused_by_most() && self.local_refusals.first().is_none_or(may_return)
     }
 
-    fn is_refused_by_half(&self) -> bool {
-        self.local_refusals.len() * 2 >= self.replicas.len()
+    fn is_refused_by_most(&self) -> bool {
+        self.local_refusals.len() * 2 > self.replicas.len()
     }
 }
 
@@ -180,10 +184,13 @@ mod tests {
                     dispatch.report(replica, outcome, now);
                     match outcome {
                         CopyOutcome::Answered => run.answered_by.push(replica),
-                        CopyOutcome::Unavailable if dispatch.retries_at(now) => may_be_asked_from[replica] = now + RETRY_BACKOFF,
-                        CopyOutcome::Unavailable | CopyOutcome::LocalRefusal | CopyOutcome::Misconfigured => {
-                            may_be_asked_from[replica] = Duration::MAX
+                        CopyOutcome::Unavailable | CopyOutcome::Unreachable if dispatch.is_retried(outcome, now) => {
+                            may_be_asked_from[replica] = now + RETRY_BACKOFF
                         }
+                        CopyOutcome::Unavailable
+                        | CopyOutcome::Unreachable
+                        | CopyOutcome::LocalRefusal
+                        | CopyOutcome::Misconfigured => may_be_asked_from[replica] = Duration::MAX,
                     }
                 }
                 DispatchAction::Stop => {
@@ -222,7 +229,7 @@ mod tests {
     #[test]
     fn a_replica_that_is_down_or_hangs_holds_back_the_others_local_refusals_for_less_than_two_seconds() {
         let (refuses, is_down, hangs) =
-            ((2, CopyOutcome::LocalRefusal), (2, CopyOutcome::Unavailable), (4000, CopyOutcome::Unavailable));
+            ((2, CopyOutcome::LocalRefusal), (2, CopyOutcome::Unreachable), (4000, CopyOutcome::Unreachable));
         let stopped_at_ms = |script: &[_]| simulate(3, script).stopped_at.as_millis();
         assert_eq!(stopped_at_ms(&[refuses, refuses, is_down]), 6);
         assert_eq!(stopped_at_ms(&[hangs, refuses, refuses]), 1602);
@@ -231,14 +238,18 @@ mod tests {
 
     #[test]
     fn one_local_refusal_does_not_end_the_wait_for_a_delayed_claim_or_a_replica_that_returns() {
-        let (refuses, is_down) = ((2, CopyOutcome::LocalRefusal), (2, CopyOutcome::Unavailable));
+        let (refuses, is_down) = ((2, CopyOutcome::LocalRefusal), (2, CopyOutcome::Unreachable));
+        let lacks_leader = (3000, CopyOutcome::Unavailable);
+        assert_eq!(simulate(3, &[refuses, lacks_leader, lacks_leader, (2, CopyOutcome::Answered)]).answered_by, [1]);
+        assert_eq!(simulate(2, &[refuses, (2050, CopyOutcome::Answered)]).answered_by, [1]);
         assert_eq!(simulate(3, &[refuses, (2050, CopyOutcome::Answered), (2050, CopyOutcome::Answered)]).answered_by, [1]);
         assert_eq!(simulate(3, &[refuses, is_down, is_down, (2, CopyOutcome::Answered)]).answered_by, [1]);
     }
 
     fn ending() -> impl Strategy<Value = (u64, CopyOutcome)> {
         let outcome = prop_oneof![
-            6 => Just(CopyOutcome::Unavailable),
+            3 => Just(CopyOutcome::Unavailable),
+            3 => Just(CopyOutcome::Unreachable),
             2 => Just(CopyOutcome::Misconfigured),
             2 => Just(CopyOutcome::LocalRefusal),
             1 => Just(CopyOutcome::Answered),

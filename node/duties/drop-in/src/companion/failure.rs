@@ -39,7 +39,8 @@ impl ForwardFailure {
 
     pub(super) const fn outcome(&self) -> CopyOutcome {
         match self {
-            Self::Connection(_) | Self::AskElsewhere(_) => CopyOutcome::Unavailable,
+            Self::Connection(_) => CopyOutcome::Unreachable,
+            Self::AskElsewhere(_) => CopyOutcome::Unavailable,
             Self::Misconfigured(_) => CopyOutcome::Misconfigured,
         }
     }

@@ -88,11 +88,11 @@ impl Forwarder {
                 }))
             }
         };
-        let RoutedRequest { result, late_copies } = self.router.route(&ratings, upload_time(&request), send).await;
+        let RoutedRequest { result, other_answers, late_copies } = self.router.route(&ratings, upload_time(&request), send).await;
         if let Some(late_copies) = late_copies {
             self.finish_in_background(late_copies);
         }
-        result.map_err(|failures| {
+        result.map(|answer| C::combine(answer, other_answers)).map_err(|failures| {
             metrics::counter!("ollin_companion_unanswered_total", "port" => C::PORT).increment(1);
             let failures = failures.into_iter().map(|tried| (replicas[tried.replica].endpoint.host.to_string(), tried.failure));
             NoFinalResponse { failures: failures.collect() }

@@ -33,6 +33,11 @@ pub(super) trait ReplicaConnection: Sized + Send + 'static {
 
     fn kind_of(answer: &Self::Answer) -> AnswerKind;
 
+    /// Returns the response for the node, given the one that the router has selected and those of the other replicas.
+    fn combine(answer: Self::Answer, _others: Vec<Self::Answer>) -> Self::Answer {
+        answer
+    }
+
     /// Checks whether the connection is still open and has no unread data.
     fn is_reusable(&mut self) -> bool;
 }

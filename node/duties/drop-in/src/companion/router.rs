@@ -33,6 +33,8 @@ pub struct RequestRouter {
 pub struct RoutedRequest<A> {
     /// The response for the node, or else each replica's failure in the order in which they were tried.
     pub result: Result<A, Vec<ReplicaFailure>>,
+    /// The other replicas' responses, none of which was final.
+    pub other_answers: Vec<A>,
     /// The future that reads and discards the responses that are still outstanding, if there are any.
     pub late_copies: Option<BoxFuture<'static, ()>>,
 }
@@ -100,11 +102,10 @@ impl RequestRouter {
         }
         answered.cancel();
         let late_copies = (!copies.is_empty()).then(|| copies.count().map(drop).boxed());
-        let Some(best) = answers.into_iter().max_by_key(|received| received.kind) else {
-            return RoutedRequest { result: Err(failures), late_copies };
-        };
-        self.rate(ratings, &failures, &best);
-        RoutedRequest { result: Ok(best.answer), late_copies }
+        answers.sort_by_key(|received| received.kind);
+        let best = answers.pop().inspect(|best| self.rate(ratings, &failures, best));
+        let other_answers = answers.into_iter().map(|received| received.answer).collect();
+        RoutedRequest { result: best.map(|best| best.answer).ok_or(failures), other_answers, late_copies }
     }
 
     /// Returns the positions of `ratings` in the order in which a request tries the replicas.

@@ -1,5 +1,7 @@
 //! A connection from the companion to a replica's signer port.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -16,7 +18,7 @@ use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::client_kind::{COMPANION_NAME, EXPOSED_SECRET_HEADER};
 use crate::listener::ByteStream;
 use crate::secrets::Login;
-use crate::signer::{ASK_ELSEWHERE, LOCAL_REFUSAL, PARTIAL_LIST};
+use crate::signer::{ASK_ELSEWHERE, LOCAL_REFUSAL};
 
 /// The maximum size of a replica's response. It is large enough for a list of 20,000 accounts.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -81,16 +83,31 @@ impl ReplicaConnection for SignerConnection {
         if error["code"] == ASK_ELSEWHERE {
             return Err(ForwardFailure::ask_elsewhere(error["message"].as_str().unwrap_or("it cannot sign now")));
         }
-        let kind = match response["result"].as_array() {
-            Some(accounts) if response[PARTIAL_LIST] == true => AnswerKind::PartialList(accounts.len()),
-            None if error["data"] == LOCAL_REFUSAL => AnswerKind::LocalRefusal,
-            Some(_) | None => AnswerKind::Final,
+        let kind = match () {
+            () if response["result"].is_array() => AnswerKind::AccountList,
+            () if error["data"] == LOCAL_REFUSAL => AnswerKind::LocalRefusal,
+            () => AnswerKind::Final,
         };
         Ok(SignerResponse { status: head.status, body, kind })
     }
 
     fn kind_of(answer: &SignerResponse) -> AnswerKind {
         answer.kind
+    }
+
+    /// Adds the accounts that only other replicas list. A node refuses to start if the list lacks one of its attesters.
+    fn combine(answer: SignerResponse, others: Vec<SignerResponse>) -> SignerResponse {
+        let parse = |response: &SignerResponse| serde_json::from_slice::<Value>(&response.body).unwrap_or_default();
+        if answer.kind != AnswerKind::AccountList {
+            return answer;
+        }
+        let mut combined = parse(&answer);
+        let others: Vec<Value> = others.iter().map(parse).collect();
+        let lists = [&combined].into_iter().chain(&others).filter_map(|response| response["result"].as_array());
+        let mut seen = BTreeSet::new();
+        let accounts: Value = lists.flatten().filter_map(Value::as_str).filter(|account| seen.insert(*account)).collect();
+        combined["result"] = accounts;
+        SignerResponse { body: combined.to_string().into(), ..answer }
     }
 
     fn is_reusable(&mut self) -> bool {

@@ -51,7 +51,7 @@ pub(super) async fn execute(
             match kind {
                 AnswerKind::Final => StatementResult::Rows(rows),
                 AnswerKind::Delayed => StatementResult::DelayedRows(rows),
-                AnswerKind::LocalRefusal | AnswerKind::PartialList(_) => StatementResult::LocallyRefusedRows(rows),
+                AnswerKind::LocalRefusal | AnswerKind::AccountList => StatementResult::LocallyRefusedRows(rows),
             }
         }
         Statement::Update(_) => {

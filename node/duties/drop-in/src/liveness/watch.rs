@@ -44,7 +44,7 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
 /// Returns the nodes and the attesters without a live node, or `None` if this replica lacks the time or the cluster's
 /// attesters. The alerts take the minimum over all replicas, so a count of zero from here would silence them.
 fn judge(service: &SigningService, access: &AccessControl) -> Option<(Vec<NodeLiveness>, Vec<Address>)> {
-    service.claims.log.ready().ok()?;
+    service.claims.drop_in.ready().ok()?;
     let now = (service.claims.context.current_time)()?;
     let exists = |login: Option<&LoginName>| match (&access.secrets, login) {
         (Some(secrets), Some(login)) => secrets.login(&login.to_string()).is_some(),

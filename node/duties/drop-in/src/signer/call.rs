@@ -23,8 +23,6 @@ pub(crate) const ASK_ELSEWHERE: i32 = -32002;
 /// The `data` of a JSON-RPC error that tells a companion to pass a refusal on only if no other replica signs. The value is the one
 /// that older companions know.
 pub(crate) const LOCAL_REFUSAL: &str = "account_missing";
-/// The member of a response to `eth_accounts` that tells a companion that another replica may list more accounts.
-pub(crate) const PARTIAL_LIST: &str = "partial";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SignerCall {
@@ -86,9 +84,9 @@ impl SignerCallError {
     /// own files or L1 endpoints.
     ///
     /// Final are malformed requests, the spending caps, the log's verdicts, and refusals by a confirmed time. A replica that lags
-    /// behind the log or the time might sign.
+    /// behind the log or the time might sign. The log may be what shows that a sender is an attester or a native publisher.
     fn is_final(&self) -> bool {
-        use NodeTransactionError::{Attester, OtherChain, Spending, Target};
+        use NodeTransactionError::{Attester, NativePublisher, OtherChain, Spending, Target};
         match self {
             Self::TooLarge
             | Self::TooLargeForToken
@@ -105,6 +103,7 @@ impl SignerCallError {
                 error,
                 OtherChain { .. }
                     | Attester(_)
+                    | NativePublisher(_)
                     | Target { .. }
                     | Spending(SpendingRefusal::Amount { .. } | SpendingRefusal::Nonces { .. })
             ),
@@ -271,13 +270,12 @@ mod tests {
         assert!(is_local(SignRequestError::NoKey(from)) && is_local(TypedDataError::VoteContract(from)));
         let transactions = [
             NodeTransactionError::UnknownSender(from),
-            NodeTransactionError::NativePublisher(from),
             NodeTransactionError::Recipient { from, recipient: from },
             NodeTransactionError::Value { from, value_wei: 1 },
             SpendingRefusal::FutureNonce { account: from, nonce: 500, highest: 1 }.into(),
             SpendingRefusal::Tip { account: from, tip_wei: 2, limit_wei: 1 }.into(),
         ];
-        assert_eq!(transactions.map(is_local), [true; 6]);
+        assert_eq!(transactions.map(is_local), [true; 5]);
     }
 
     #[test]
@@ -289,6 +287,7 @@ mod tests {
         assert!(!is_local(SignerCallError::NoMethod) && !is_local(TypedDataError::Field("slot")));
         let cap = SpendingRefusal::Amount { account, what: "the fee", setting: "the cap", wei: 2, limit_wei: 1 };
         let nonces = SpendingRefusal::Nonces { account, count: 999 };
-        assert_eq!([NodeTransactionError::Attester(account), cap.into(), nonces.into()].map(is_local), [false; 3]);
+        assert!(!is_local(NodeTransactionError::from(cap)) && !is_local(NodeTransactionError::from(nonces)));
+        assert!(!is_local(NodeTransactionError::Attester(account)) && !is_local(NodeTransactionError::NativePublisher(account)));
     }
 }

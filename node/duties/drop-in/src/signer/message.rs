@@ -56,7 +56,7 @@ pub(super) fn requester(caller: &Caller) -> Requester {
 
 fn read(service: &SigningService, text: &str) -> Result<TypedMessage, SignerCallError> {
     let domains = Domains {
-        family: service.claims.log.require_family().map_err(SignRequestError::from)?,
+        family: service.claims.drop_in.require_family().map_err(SignRequestError::from)?,
         chain_id: service.claims.chain().map_err(SignRequestError::from)?.id,
         rollups: &service.claims.rollup_addresses(),
         vote_contracts: &|address| service.parts.rollups.get(address).map(|rollup| rollup.votes).unwrap_or_default(),

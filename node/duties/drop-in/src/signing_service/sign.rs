@@ -96,12 +96,6 @@ impl SigningService {
         drop_in.map(|(address, _)| address).filter(|address| self.keystore(*address).is_ok()).collect()
     }
 
-    /// Checks whether another replica may list more accounts for a login, because this replica lacks a key or has other login keys.
-    pub(crate) fn may_lack_accounts(&self, allowed: &AllowedKeys) -> bool {
-        let lacks_key = |address: &Address| allowed.contains(address) && self.keystore(*address).is_err();
-        self.activity.do_login_keys_differ() || self.claims.unreleased_attesters().iter().any(lacks_key)
-    }
-
     /// Fails if there are unreleased drop-in attesters among `allowed`, but this replica holds none of their keys.
     ///
     /// The replica's account list would then be empty, and a node that received that list would refuse to start.
@@ -149,7 +143,7 @@ impl SigningService {
         }
         // If this replica has halted meanwhile, it cannot tell whether the signature may be used. Report it as unavailable, so
         // that a companion may try another replica.
-        self.claims.log.ready().map_err(ReplicaUnavailable::from)?;
+        self.claims.drop_in.ready().map_err(ReplicaUnavailable::from)?;
         Err(SignRequestError::Withdrawn(signed.duty))
     }
 
@@ -162,10 +156,10 @@ impl SigningService {
     ) -> Result<Grant, SignRequestError> {
         let hash = message.hash();
         if rollup.log.duty_of(attester, hash).is_none() {
-            self.claims.log.catch_up(deadline).await?;
+            self.claims.drop_in.catch_up(deadline).await?;
         }
         let duty = rollup.log.duty_of(attester, hash).ok_or(SignRequestError::NoDuty(attester))?;
-        if !message.matches_duty(&duty, self.claims.log.require_family()?) {
+        if !message.matches_duty(&duty, self.claims.drop_in.require_family()?) {
             return Err(SignRequestError::OtherDuty(duty));
         }
         if let Some(refusal) = self.claims.refusal_if_late(rollup, &duty)? {

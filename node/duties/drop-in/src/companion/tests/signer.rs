@@ -84,7 +84,7 @@ async fn a_transaction_with_six_blobs_and_the_longest_calldata_crosses_a_slow_li
 }
 
 #[tokio::test]
-async fn the_node_gets_the_longest_list_of_accounts_if_the_replicas_files_differ() {
-    let (short, long) = (r#"{"result":["0x01"],"partial":true}"#, r#"{"result":["0x01","0x02"],"partial":true}"#);
-    assert_eq!(forward([short, long, MISSING]).await, long);
+async fn the_node_gets_every_account_that_any_replica_lists() {
+    let (old, new) = (r#"{"result":["0x01","0x02"]}"#, r#"{"result":["0x01","0x03"]}"#);
+    assert_eq!(forward([old, new, MISSING]).await, r#"{"result":["0x01","0x03","0x02"]}"#);
 }
