@@ -113,11 +113,16 @@ pub enum SimulationEvent {
     PunctualClaimHeldUp {
         asked_at: Duration,
     },
-    /// A node that makes no mistake has promptly got a refusal or an error.
+    /// A node that makes no mistake has been refused in time, or has promptly got an error.
     PunctualClaimRefused {
         duty: Duty,
     },
-    /// A node has given up waiting for a duty whose holder is silent.
+    /// A replica has decided on the claim of a node on standby, after waiting for another node.
+    StandbyClaimDecided {
+        host: HostId,
+        duty: Duty,
+    },
+    /// A node could not sign a duty whose holder is silent.
     NotTakenOver {
         duty: Duty,
         asked_at: Duration,
@@ -365,7 +370,8 @@ impl fmt::Display for SimulationEvent {
             Self::NodeSigned { node, rollup, duty, .. } => write!(f, "{node} signs {duty} on {rollup:#}"),
             Self::PunctualClaimHeldUp { asked_at } => write!(f, "the punctual claim from {asked_at:?} is held up"),
             Self::PunctualClaimRefused { duty } => write!(f, "the punctual claim of {duty} is refused"),
-            Self::NotTakenOver { duty, .. } => write!(f, "a node gives up waiting for the holder of {duty}"),
+            Self::NotTakenOver { duty, .. } => write!(f, "a node cannot take {duty} over"),
+            Self::StandbyClaimDecided { host, duty } => write!(f, "{host}: decides on a standby node's claim of {duty}"),
             Self::SuspectsNetwork { host, replicas } => write!(f, "{host}: suspects the network of {replicas:?}"),
             Self::TimeLags { host, lags } => write!(f, "{host}: its time {}", if *lags { "lags" } else { "is right or unknown" }),
             Self::CommandSubmitted { host, command, time, limit } => {

@@ -44,7 +44,7 @@ impl SimulatedCluster {
         drop(self.world.spawn_in(ProcessId::default(), async move {
             pause(faulty.first_duty).await;
             loop {
-                drop(world().spawn(attest(node.clone(), current_message(rollups, DutyKind::Attestation))));
+                drop(world().spawn(attest(node.clone(), rollups)));
                 pause(faulty.duty_interval).await;
             }
         }));
@@ -68,26 +68,32 @@ async fn take_over([silent, waiting]: [SimulatedNode; 2], message: DutyMessage) 
         return;
     }
     let asked_at = world().elapsed();
-    match waiting.claim(message).await {
-        Ok(held) => drop(waiting.update(held, message.hash).await),
-        Err(ClaimFailure::StillHeld) => {
-            waiting.recorder.record(world().elapsed(), SimulationEvent::NotTakenOver { duty: message.duty, asked_at })
-        }
-        Err(ClaimFailure::Refused | ClaimFailure::Failed) => {}
+    let is_taken_over = match waiting.claim(message).await {
+        Ok(held) => waiting.update(held, message.hash).await,
+        Err(_) => false,
+    };
+    if !is_taken_over {
+        waiting.recorder.record(world().elapsed(), SimulationEvent::NotTakenOver { duty: message.duty, asked_at });
     }
 }
 
-async fn attest(node: SimulatedNode, message: DutyMessage) {
+async fn attest(node: SimulatedNode, rollups: RollupSchedules) {
     let asked_at = world().elapsed();
-    let signing = async {
-        let Ok(held) = node.claim(message).await else { return false };
-        node.update(held, message.hash).await
-    };
-    let is_signed = runtime::timeout(GIVEN_UP_AFTER, signing).await == Ok(true);
-    // A simulated slot is so short that a claim that is held up may then be refused as late.
-    if world().elapsed() - asked_at > HELD_UP_AFTER {
+    let message = current_message(rollups, DutyKind::Attestation);
+    let signing = async { Ok(node.update(node.claim(message).await?, message.hash).await) };
+    let outcome = runtime::timeout(GIVEN_UP_AFTER, signing).await;
+    let is_held_up = world().elapsed() - asked_at > HELD_UP_AFTER;
+    if is_held_up {
         node.recorder.record(world().elapsed(), SimulationEvent::PunctualClaimHeldUp { asked_at });
-    } else if !is_signed {
+    }
+    // A simulated slot is so short that a claim that is held up may rightly be refused as late.
+    let is_late = rollups.first().slot_at((START + world().elapsed()).as_secs()) > Some(message.duty.slot);
+    let is_refused = match outcome {
+        Ok(Ok(true)) => false,
+        Ok(Err(ClaimFailure::Refused)) => !is_late,
+        Ok(Ok(false) | Err(ClaimFailure::Failed | ClaimFailure::StillHeld)) | Err(_) => !is_held_up,
+    };
+    if is_refused {
         node.recorder.record(world().elapsed(), SimulationEvent::PunctualClaimRefused { duty: message.duty });
     }
 }

@@ -9,7 +9,7 @@ use ollin_clock::{HorizonUpdater, TimeSources};
 use ollin_consensus::simulation::ProcessId;
 use ollin_consensus::{LoginName, RulesVersion, SetupPhase, SigningLog};
 use ollin_drop_in::{
-    AllowedKeys, ClaimContext, ClaimService, InsertOutcome, InsertRequest, NodeTimetable, PortActivity, RequestError,
+    AllowedKeys, AnswerKind, ClaimContext, ClaimService, InsertOutcome, InsertRequest, NodeTimetable, PortActivity, RequestError,
 };
 use ollin_guard::{Binding, Usage};
 use ollin_leader_policy::SelectorSettings;
@@ -187,6 +187,9 @@ impl SigningReplica {
                 self.site.not_granted(duty, error);
             }
         })?;
+        if response.kind == AnswerKind::Delayed {
+            self.site.record(SimulationEvent::StandbyClaimDecided { host: self.site.host, duty });
+        }
         match &response.outcome {
             InsertOutcome::Granted => {
                 let signed = SignedRoot { rollup, duty, root: Family::V5.form(duty.kind).root(hash) };

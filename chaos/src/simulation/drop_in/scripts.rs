@@ -155,3 +155,12 @@ fn every_rollup_with_named_signatures_signs_after_a_restore_and_a_release() {
         );
     }
 }
+
+#[test]
+fn a_node_on_standby_still_gets_a_first_block_that_no_other_node_claims() {
+    let is_granted_on_standby = |pair: &[TimedEvent]| {
+        matches!((&pair[0].event, &pair[1].event), (SimulationEvent::StandbyClaimDecided { .. }, SimulationEvent::Signed { .. }))
+            && pair[0].at == pair[1].at
+    };
+    assert!(play([]).iter().any(|story| story.events.windows(2).any(is_granted_on_standby)), "no claim on standby is granted");
+}

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ollin_consensus::RaftTimers;
 use rand::Rng;
+use rand::seq::IndexedRandom;
 
 use super::FaultyHost;
 use crate::simulation::drop_in::{ENDPOINT_COUNT, EndpointFault, EndpointSelection, NEW_KEYS, OperatorCommand, RollupSchedules};
@@ -26,8 +27,29 @@ const MAX_LOST_PERCENT: u64 = 90;
 const MAINNET_SLOT: Duration = Duration::from_secs(72);
 /// The host that creates the cluster, and so leads it at first.
 const FOUNDER: HostId = HostId(1);
-/// The number of kinds of lasting fault, of which the likeliest count more than once.
-const KINDS: u32 = 13;
+/// The kinds of lasting fault, each with how often it is drawn.
+const KINDS: [(FaultKind, u32); 8] = [
+    (FaultKind::Outage, 2),
+    (FaultKind::Clock, 2),
+    (FaultKind::L1, 1),
+    (FaultKind::Disk, 1),
+    (FaultKind::Link, 3),
+    (FaultKind::Stall, 1),
+    (FaultKind::Recurring, 2),
+    (FaultKind::Files, 1),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FaultKind {
+    Outage,
+    Clock,
+    L1,
+    Disk,
+    Link,
+    Stall,
+    Recurring,
+    Files,
+}
 
 impl FaultGenerator {
     /// Returns a plan with the default timers, in which one or two faults strike one host at the same moment.
@@ -44,9 +66,9 @@ impl FaultGenerator {
         }
         let host = if self.random.random_ratio(2, 3) { leader } else { self.other(leader) };
         let faulty = self.faulty_host(host, since, rollups);
-        let first = self.random.random_range(0..KINDS);
-        let second = self.random.random_range(0..KINDS * 4);
-        for kind in [first].into_iter().chain((first != second).then_some(second)) {
+        let first = self.kind();
+        let second = Some(self.kind()).filter(|second| self.random.random_ratio(1, 4) && *second != first);
+        for kind in [first].into_iter().chain(second) {
             self.lasting_fault(kind, faulty, slot, &mut faults);
         }
         for key in NEW_KEYS {
@@ -112,19 +134,22 @@ impl FaultGenerator {
         }
     }
 
-    fn lasting_fault(&mut self, kind: u32, faulty: FaultyHost, slot: Duration, faults: &mut FaultSchedule) {
+    fn kind(&mut self) -> FaultKind {
+        KINDS.choose_weighted(&mut self.random, |(_, weight)| *weight).expect("the weights are positive").0
+    }
+
+    fn lasting_fault(&mut self, kind: FaultKind, faulty: FaultyHost, slot: Duration, faults: &mut FaultSchedule) {
         let host = faulty.host;
         let fault = match kind {
-            0 | 1 => SimulatedFault::Cut { outage: self.lasting_outage(host), down: FOREVER },
-            2 | 3 => return self.lasting_clock_fault(faulty, slot, faults),
-            4 => self.lasting_l1_fault(host),
-            5 => SimulatedFault::SlowDisk { host, sync: self.size(), down: FOREVER },
-            6..=8 => SimulatedFault::Slow { link: self.slow_link(host), down: FOREVER },
-            9 if !has_pause(faults) => SimulatedFault::Pause { host, down: self.size() },
-            10 | 11 if !has_pause(faults) => self.recurring_fault(host),
-            12 if self.mode == SimulatedMode::DropIn => SimulatedFault::OldLoginKeys { host },
-            12 => SimulatedFault::Slow { link: self.slow_link(host), down: FOREVER },
-            _ => return,
+            FaultKind::Outage => SimulatedFault::Cut { outage: self.lasting_outage(host), down: FOREVER },
+            FaultKind::Clock => return self.lasting_clock_fault(faulty, slot, faults),
+            FaultKind::L1 => self.lasting_l1_fault(host),
+            FaultKind::Disk => SimulatedFault::SlowDisk { host, sync: self.size(), down: FOREVER },
+            FaultKind::Stall | FaultKind::Recurring if has_pause(faults) => return,
+            FaultKind::Stall => SimulatedFault::Pause { host, down: self.size() },
+            FaultKind::Recurring => self.recurring_fault(host),
+            FaultKind::Files if self.mode == SimulatedMode::DropIn => SimulatedFault::OldLoginKeys { host },
+            FaultKind::Link | FaultKind::Files => SimulatedFault::Slow { link: self.slow_link(host), down: FOREVER },
         };
         faults.push((faulty.since, fault));
     }

@@ -84,10 +84,10 @@ fn a_leader_with_a_long_round_trip_keeps_working_or_is_replaced() {
 
 #[test]
 fn a_follower_with_a_long_round_trip_is_no_successor() {
-    for (slow, near) in [(2, 3), (3, 2)] {
+    for (slow, near, ms) in [(2, 3, 250), (3, 2, 250), (2, 3, 700)] {
         let selection = EndpointSelection { host: Some(HostId(1)), count: ENDPOINT_COUNT };
         let loses_l1 = SimulatedFault::Endpoints { selection, fault: EndpointFault::Down, down: FOREVER };
-        let run = play_faults(IDLE, vec![delay(slow, 250), (IDLE.since, loses_l1)]);
+        let run = play_faults(IDLE, vec![delay(slow, ms), (IDLE.since, loses_l1)]);
         let is_chosen = |told: &TimedEvent| matches!(told.event, SimulationEvent::HandsOver { to, .. } if to.get() == slow);
         assert!(!run.story.events.iter().any(is_chosen), "replica {slow} is chosen");
         assert_eq!(new_leaders(&run), [near]);
@@ -104,4 +104,13 @@ fn stalls_of_500_ms_cause_no_election() {
         });
         assert_eq!(new_leaders(&play_faults(IDLE, stalls.collect())), [0; 0], "{hosts:?}");
     }
+}
+
+#[test]
+fn a_leader_gives_way_if_it_answers_its_followers_probes_but_loses_their_claims() {
+    let outage =
+        Outage::Filter { host: HostId(1), direction: TrafficDirection::Incoming, drops: DroppedTraffic::LargerThan(131) };
+    // With mainnet's slots, no check of the paths is due.
+    let faulty = FaultyHost { policy_slot: Duration::from_secs(72), ..IDLE };
+    assert_eq!(play_faults(faulty, vec![(faulty.since, SimulatedFault::Cut { outage, down: FOREVER })]).findings, []);
 }

@@ -137,8 +137,11 @@ fn stuck_slots(story: &SimulationTrace) -> Vec<SimulationViolation> {
 
 fn duties_not_taken_over(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let Some(from) = healed(story).map(|healed| healed + story.mode.recovery_timeout()) else { return Vec::new() };
+    let closed = story.final_limits(ROLLUP).closed;
     let violations = story.events.iter().filter_map(|told| match told.event {
-        SimulationEvent::NotTakenOver { duty, asked_at } if asked_at >= from => Some(SimulationViolation::NotTakenOver { duty }),
+        SimulationEvent::NotTakenOver { duty, asked_at } if asked_at >= from && Some(duty.slot) > closed => {
+            Some(SimulationViolation::NotTakenOver { duty })
+        }
         _ => None,
     });
     violations.collect()
