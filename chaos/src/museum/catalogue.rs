@@ -311,11 +311,10 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         DropInSeeds(50..56, "S3:"),
     ] },
     Exhibit { fault: Switch(Fault::LimitsNotShared), rule: "R36", place: "consensus/src/log/slot_limit.rs", catchers: &[
-        DropInSeeds(40..46, "S3:"),
+        DropInSeeds(30..36, "S3:"),
     ] },
     Exhibit { fault: Switch(Fault::LimitsUncheckedWithoutL1), rule: "R36", place: "node/chain/clock/src/lagging_limit.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::a_floor_from_a_lagging_leader_is_corrected_while_l1_is_late_for_the_right_clocks", "no slot is closed"),
-        DropInSeeds(785..790, "R28:"),
     ] },
     Exhibit { fault: Switch(Fault::OutvotedTimeKept), rule: "R36", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1", "the key is not added"),
@@ -330,25 +329,26 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::InactiveLeaderStays), rule: "V", place: "consensus/src/log/start.rs", catchers: &[
         Test(Chaos, "simulation::faulty_host::tests::a_leader_with_a_long_round_trip_keeps_working_or_is_replaced", "LongPause"),
+        LastingSeeds(190..200, "V4: the signing pauses"),
     ] },
     Exhibit { fault: Switch(Fault::SpareEndpointDeposes), rule: "V", place: "node/duties/leader-policy/src/selector.rs", catchers: &[
-        LastingSeeds(0..40, "hands over for a spare L1 endpoint"),
+        LastingSeeds(25..35, "hands over for a spare L1 endpoint"),
     ] },
     Exhibit { fault: Switch(Fault::FirstFailureWaits), rule: "V", place: "node/duties/leader-policy/src/fitness/decide.rs", catchers: &[
-        LastingSeeds(0..40, "V4: the signing pauses"),
+        LastingSeeds(225..235, "V4: the signing pauses"),
     ] },
     Exhibit { fault: Switch(Fault::LocalRefusalIsFinal), rule: "V", place: "node/duties/drop-in/src/companion/dispatch.rs", catchers: &[
-        LastingSeeds(0..40, "V4: a punctual claim"),
+        LastingSeeds(0..10, "V4: a punctual claim"),
     ] },
     Exhibit { fault: Switch(Fault::SilentHolderKept), rule: "V", place: "node/duties/drop-in/src/claim_service/insert.rs", catchers: &[
         DropInSeeds(0..10, "from its silent holder"),
     ] },
     Exhibit { fault: Switch(Fault::UnreachedLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
-        LastingSeeds(30..40, "V4: the signing pauses"),
+        LastingSeeds(20..30, "V4: the signing pauses"),
     ] },
     Exhibit { fault: Switch(Fault::StuckLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
         Test(Chaos, "simulation::faulty_host::tests::a_leader_behind_a_firewall_or_a_small_mtu_gives_way_once_and_such_a_follower_deposes_nobody", "LongPause"),
-        LastingSeeds(115..120, "V4: the signing pauses"),
+        LastingSeeds(25..35, "V4: the signing pauses"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_members_new_process_is_trusted_only_once_confirmed_at_the_members_address", "right: Other"),
@@ -578,7 +578,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::BlockTakenOver), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::no_interleaving_of_two_nodes_signs_a_block_beyond_the_slots_checkpoint", "the proposer is slashed"),
         Test(Consensus, "log::tests::drop_in::the_leader_lets_only_one_official_node_build_a_slot", "a block was taken over"),
-        DropInSeeds(0..10, "R28:"),
+        DropInSeeds(10..20, "R28:"),
     ] },
     Exhibit { fault: Switch(Fault::SecondBuilder), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::only_the_holder_of_block_0_may_claim_later_blocks_and_the_checkpoint", "a second builder"),
