@@ -24,8 +24,8 @@ pub enum SimulatedFault {
     Pause { host: HostId, down: Duration },
     /// A hypervisor pauses a machine for `down`. None of its clocks counts the pause.
     MachinePause { host: HostId, down: Duration },
-    /// All clocks of a machine run at twice the speed, until they have gained `by`.
-    Drift { host: HostId, by: Duration },
+    /// All clocks of a machine run fast until they have gained `by`. They gain one second in every `one_in` seconds.
+    Drift { host: HostId, by: Duration, one_in: u32 },
     /// The network drops all frames between the machines that `outage` selects.
     Cut { outage: Outage, down: Duration },
     /// One host's frames arrive late.

@@ -9,7 +9,7 @@ use super::fault::{Power, SimulatedFault};
 use super::host::{DiskReplacement, SimulatedHost};
 use super::trace::{HostId, SimulationEvent};
 
-/// The interval at which a drifting clock is moved, and the amount by which it is moved.
+/// The amount by which a drifting clock is moved at a time.
 const DRIFT_STEP_MS: u32 = 20;
 
 /// The disk contents with which a machine restarts after a fault.
@@ -58,10 +58,10 @@ impl SimulatedCluster {
                 self.after(down, ScheduledStep::MoveClocks { host, by_ms });
                 self.pause(host, down);
             }
-            SimulatedFault::Drift { host, by } => {
-                let moments = (1..).map(|step| Duration::from_millis(DRIFT_STEP_MS.into()) * step);
-                for wait in moments.take_while(|wait| *wait <= by) {
-                    self.after(wait, ScheduledStep::MoveClocks { host, by_ms: DRIFT_STEP_MS.into() });
+            SimulatedFault::Drift { host, by, one_in } => {
+                let gains = (1..).map(|step| Duration::from_millis(DRIFT_STEP_MS.into()) * step);
+                for gain in gains.take_while(|gain| *gain <= by) {
+                    self.after(gain * one_in, ScheduledStep::MoveClocks { host, by_ms: DRIFT_STEP_MS.into() });
                 }
             }
             SimulatedFault::Cut { outage, down } => {

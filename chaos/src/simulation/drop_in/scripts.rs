@@ -107,7 +107,7 @@ fn a_floor_from_a_lagging_leader_is_corrected_while_l1_is_late_for_the_right_clo
 
 #[test]
 fn a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1() {
-    let drift = (8, SimulatedFault::Drift { host: FOLLOWER, by: Duration::from_secs(8) });
+    let drift = (8, SimulatedFault::Drift { host: FOLLOWER, by: Duration::from_secs(8), one_in: 1 });
     for (second, host) in [(8, Some(FOLLOWER)), (18, None)] {
         let outage = (second, endpoints(host, ENDPOINT_COUNT, EndpointFault::Down, 20));
         play([drift.clone(), (17, ADD_KEY), outage]).iter().for_each(assert_key_added_without_closing);
@@ -116,7 +116,7 @@ fn a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1() {
 
 #[test]
 fn a_follower_whose_clocks_drift_ahead_costs_no_slot_although_one_of_its_paths_is_broken() {
-    let drift = (8, SimulatedFault::Drift { host: FOLLOWER, by: Duration::from_secs(8) });
+    let drift = (8, SimulatedFault::Drift { host: FOLLOWER, by: Duration::from_secs(8), one_in: 1 });
     for outage in [Outage::OneWay { from: FOLLOWER, to: HostId(2) }, Outage::OneWay { from: HostId(2), to: FOLLOWER }] {
         let cut = (8, SimulatedFault::Cut { outage, down: Duration::from_secs(20) });
         play([drift.clone(), cut, (17, ADD_KEY)]).iter().for_each(assert_key_added_without_closing);

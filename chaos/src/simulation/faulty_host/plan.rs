@@ -23,6 +23,9 @@ use crate::simulation::trace::HostId;
 pub(super) const FOREVER: Duration = Duration::from_secs(3600);
 /// The size of the largest fault, in milliseconds. The smallest is one millisecond.
 const MAX_SIZE_MS: u64 = 20_000;
+/// A clock that drifts beside another fault gains one second in this many. A leader without a lease must stay silent until the
+/// others have started an election, and measures that time with its own clock, which may thus be at most 50 % too fast.
+pub(super) const DRIFT_BESIDE_ANOTHER_FAULT: u32 = 3;
 const MAX_LOST_PERCENT: u64 = 90;
 const MAINNET_SLOT: Duration = Duration::from_secs(72);
 /// The host that creates the cluster, and so leads it at first.
@@ -70,6 +73,11 @@ impl FaultGenerator {
         let second = Some(self.kind()).filter(|second| self.random.random_ratio(1, 4) && *second != first);
         for kind in [first].into_iter().chain(second) {
             self.lasting_fault(kind, faulty, slot, &mut faults);
+        }
+        for (_, fault) in &mut faults {
+            if let (SimulatedFault::Drift { one_in, .. }, Some(_)) = (fault, second) {
+                *one_in = DRIFT_BESIDE_ANOTHER_FAULT;
+            }
         }
         for key in NEW_KEYS {
             if self.mode == SimulatedMode::DropIn && !faulty.is_idle && self.random.random_ratio(2, 3) {
@@ -214,7 +222,7 @@ impl FaultGenerator {
         let by_ms = i64::try_from(by.as_millis()).unwrap_or(i64::MAX);
         match self.random.random_range(0..5) {
             0 => faults.push((since, SimulatedFault::WrongClock { host, by_ms: if self.coin() { by_ms } else { -by_ms } })),
-            1 | 2 => faults.push((since, SimulatedFault::Drift { host, by })),
+            1 | 2 => faults.push((since, SimulatedFault::Drift { host, by, one_in: 1 })),
             _ if has_pause(faults) => {}
             _ => {
                 faults.push((since, SimulatedFault::MachinePause { host, down: by }));

@@ -1,6 +1,6 @@
 //! Fixed faults of one host, each of which asserts more than the oracles can demand of a random run.
 
-use super::plan::FOREVER;
+use super::plan::{DRIFT_BESIDE_ANOTHER_FAULT, FOREVER};
 use super::*;
 use crate::simulation::drop_in::{ENDPOINT_COUNT, EndpointFault, EndpointSelection, RollupSchedules};
 use crate::simulation::plan::FaultSchedule;
@@ -113,4 +113,12 @@ fn a_leader_gives_way_if_it_answers_its_followers_probes_but_loses_their_claims(
     // With mainnet's slots, no check of the paths is due.
     let faulty = FaultyHost { policy_slot: Duration::from_secs(72), ..IDLE };
     assert_eq!(play_faults(faulty, vec![(faulty.since, SimulatedFault::Cut { outage, down: FOREVER })]).findings, []);
+}
+
+#[test]
+fn a_leader_that_hears_nobody_is_replaced_although_its_clock_runs_fast() {
+    let link = SlowLink { host: HostId(1), direction: Some(TrafficDirection::Incoming), fault: LinkFault::Delay(FOREVER) };
+    let drift = SimulatedFault::Drift { host: HostId(1), by: Duration::from_secs(20), one_in: DRIFT_BESIDE_ANOTHER_FAULT };
+    let run = play_faults(BUSY, vec![(BUSY.since, SimulatedFault::Slow { link, down: FOREVER }), (BUSY.since, drift)]);
+    assert_eq!(run.findings, []);
 }
