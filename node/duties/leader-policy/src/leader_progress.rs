@@ -90,7 +90,7 @@ fn successors(log: &SigningLog, network: &NetworkView) -> BTreeSet<ReplicaId> {
     voters.retain(|member| member.voter && member.id != log.replica());
     let has_quorum = |successor: &&MemberView| {
         let is_reached = |voter: &&MemberView| {
-            network.responds(successor.id, voter.id).unwrap_or(voter.is_responsive())
+            network.responds_in_time(successor.id, voter.id).unwrap_or(voter.is_responsive())
                 && !network.fails_between(successor.id, voter.id)
         };
         log.is_quorum(&voters.iter().filter(is_reached).map(|voter| voter.id).collect())

@@ -49,10 +49,10 @@ pub struct LeaderSelector {
 /// How this replica's fitness has developed since it has become leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Tenure {
-    /// The replica has been unable so far. It has won an election and received no hand-over, so it cannot make leadership circle.
+    /// The replica has been unable so far. No leader hands over to such a replica, so it cannot make leadership circle.
     NotYetAble,
     Able,
-    /// The replica was able to lead, and has then become unable.
+    /// The replica was able to lead, and is unable now.
     Failed,
 }
 
@@ -80,9 +80,9 @@ pub enum HandOverCause {
 impl Tenure {
     fn after(self, class: FitnessClass) -> Self {
         match (self, class == FitnessClass::Unable) {
+            (_, false) => Self::Able,
             (Self::NotYetAble, true) => Self::NotYetAble,
-            (Self::NotYetAble | Self::Able, false) => Self::Able,
-            (Self::Able, true) | (Self::Failed, _) => Self::Failed,
+            (Self::Able | Self::Failed, true) => Self::Failed,
         }
     }
 }
@@ -159,9 +159,6 @@ impl LeaderSelector {
     /// # Errors
     /// [`HandOverError`].
     pub async fn hand_over(&mut self, to: ReplicaId, cause: HandOverCause) -> Result<HandedOver, HandOverError> {
-        if cause == HandOverCause::Fitness && self.tenure == Tenure::Failed {
-            self.failed_at_ms = Some(self.now_ms());
-        }
         let leadership = self.log.leadership();
         self.progress = LeaderProgress::default();
         self.gave_way = self.failure.take().map(|failure| (failure.problem, runtime::now())).or(self.gave_way);
@@ -172,6 +169,11 @@ impl LeaderSelector {
             HandOverCause::Fitness => leadership.hand_over_by_fitness(to).await,
             HandOverCause::Requested => leadership.hand_over(to).await,
         };
+        // A replica that is still the leader must be free to try another successor.
+        let still_leads = outcome.is_err() && leadership.leader() == Some(self.log.replica());
+        if cause == HandOverCause::Fitness && self.tenure == Tenure::Failed && !still_leads {
+            self.failed_at_ms = Some(self.now_ms());
+        }
         if matches!(outcome, Err(HandOverError::Refused(HandOverRefusal::NotTaken { .. }))) {
             // The failed transfer cost an election, so do not try this replica again for a slot. A leader without L1 performs no
             // duties that an election could disturb, so it retries sooner.
@@ -296,4 +298,18 @@ fn fresh_reports<'a>(
     let max_age_ms = rules.max_report_age_ms;
     let reports = peers.iter().filter_map(|peer| peer.report.as_ref());
     reports.filter(move |(_, age)| millis(*age) <= max_age_ms).map(|(report, _)| report)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_counts_as_failed_only_while_it_is_unable_after_it_was_able() {
+        use FitnessClass::{Degraded, Fit, Unable};
+        let after = |classes: &[FitnessClass]| classes.iter().copied().fold(Tenure::NotYetAble, Tenure::after);
+        assert_eq!(after(&[Unable, Unable]), Tenure::NotYetAble);
+        assert_eq!(after(&[Fit, Unable, Unable]), Tenure::Failed);
+        assert_eq!(after(&[Fit, Unable, Fit, Degraded]), Tenure::Able);
+    }
 }

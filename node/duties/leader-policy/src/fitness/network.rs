@@ -80,8 +80,8 @@ impl NetworkView {
         by_others.chain(by_itself).copied().chain([replica]).collect()
     }
 
-    /// Checks whether `to` responds to `from`. Returns `None` without a report of `from`.
-    pub(crate) fn responds(&self, from: ReplicaId, to: ReplicaId) -> Option<bool> {
+    /// Checks whether `to` responds to `from` in time for an election. Returns `None` without a report of `from`.
+    pub(crate) fn responds_in_time(&self, from: ReplicaId, to: ReplicaId) -> Option<bool> {
         Some(from == to || self.0.get(&from)?.timely.contains(&to))
     }
 
