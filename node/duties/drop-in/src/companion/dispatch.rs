@@ -9,7 +9,8 @@ use ollin_planted::{Fault, planted};
 pub(super) const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay before a request is retried at a replica that was unavailable.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
-/// The time after the first local refusal for which a replica that is down or hangs may hold that refusal back.
+/// The time after the first local refusal for which a replica that is down is tried again. Once most replicas have refused, it also
+/// limits the wait for one that hangs.
 const LOCAL_REFUSAL_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// The state of one request that the companion is forwarding: which replicas have a copy, and when the next copy is due.
@@ -27,6 +28,8 @@ pub(super) struct Dispatch {
     is_answered: bool,
     /// The time of each local refusal so far.
     local_refusals: Vec<Duration>,
+    /// True once a replica has said that it is unavailable. It may then close its ports until an election is over.
+    expects_return: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +79,7 @@ impl Dispatch {
             next_in_turn: 0,
             is_answered: false,
             local_refusals: Vec::new(),
+            expects_return: false,
         }
     }
 
@@ -105,11 +109,12 @@ impl Dispatch {
     /// Records the result of sending the request to `replica`. `now` is the time since the request arrived.
     pub(super) fn report(&mut self, replica: usize, outcome: CopyOutcome, now: Duration) {
         self.next_copy_at = now;
+        self.expects_return |= outcome == CopyOutcome::Unavailable;
         self.local_refusals.extend((outcome == CopyOutcome::LocalRefusal).then_some(now));
         match outcome {
             CopyOutcome::Answered => self.is_answered = true,
             CopyOutcome::LocalRefusal if planted(Fault::LocalRefusalIsFinal) => self.is_answered = true,
-            CopyOutcome::Unavailable | CopyOutcome::Unreachable if self.is_retried(outcome, now) => {
+            CopyOutcome::Unavailable | CopyOutcome::Unreachable if self.is_retried(now) => {
                 self.replicas[replica] = CopyState::Free { from: now + RETRY_BACKOFF }
             }
             CopyOutcome::Unavailable | CopyOutcome::Unreachable | CopyOutcome::LocalRefusal | CopyOutcome::Misconfigured => {
@@ -128,10 +133,10 @@ impl Dispatch {
         }
     }
 
-    /// Checks whether a replica gets the request again after it has failed with `outcome`. Until most replicas have refused, one that
+    /// Checks whether a replica gets the request again after it has failed. Until most replicas have refused, one that
     /// responds may soon be able to sign, as after an election.
-    fn is_retried(&self, outcome: CopyOutcome, now: Duration) -> bool {
-        let may_return = |first: &Duration| outcome == CopyOutcome::Unavailable || now < *first + LOCAL_REFUSAL_TIMEOUT;
+    fn is_retried(&self, now: Duration) -> bool {
+        let may_return = |first: &Duration| self.expects_return || now < *first + LOCAL_REFUSAL_TIMEOUT;
         !self.is_refused_by_most() && self.local_refusals.first().is_none_or(may_return)
     }
 
@@ -184,7 +189,7 @@ mod tests {
                     dispatch.report(replica, outcome, now);
                     match outcome {
                         CopyOutcome::Answered => run.answered_by.push(replica),
-                        CopyOutcome::Unavailable | CopyOutcome::Unreachable if dispatch.is_retried(outcome, now) => {
+                        CopyOutcome::Unavailable | CopyOutcome::Unreachable if dispatch.is_retried(now) => {
                             may_be_asked_from[replica] = now + RETRY_BACKOFF
                         }
                         CopyOutcome::Unavailable
@@ -241,6 +246,10 @@ mod tests {
         let (refuses, is_down) = ((2, CopyOutcome::LocalRefusal), (2, CopyOutcome::Unreachable));
         let lacks_leader = (3000, CopyOutcome::Unavailable);
         assert_eq!(simulate(3, &[refuses, lacks_leader, lacks_leader, (2, CopyOutcome::Answered)]).answered_by, [1]);
+        assert_eq!(
+            simulate(3, &[refuses, lacks_leader, lacks_leader, is_down, is_down, (2, CopyOutcome::Answered)]).answered_by,
+            [1]
+        );
         assert_eq!(simulate(2, &[refuses, (2050, CopyOutcome::Answered)]).answered_by, [1]);
         assert_eq!(simulate(3, &[refuses, (2050, CopyOutcome::Answered), (2050, CopyOutcome::Answered)]).answered_by, [1]);
         assert_eq!(simulate(3, &[refuses, is_down, is_down, (2, CopyOutcome::Answered)]).answered_by, [1]);
