@@ -61,7 +61,7 @@ impl Forwarder {
         *self.replicas.lock() = listed.into_iter().map(reuse).collect();
     }
 
-    /// Sends `request` to the replicas, and returns the response that [`RequestRouter::route`] selects.
+    /// Sends `request` to the replicas, and returns the response that [`RequestRouter::route`] selects. Lists of accounts are combined.
     pub(super) async fn forward<C: ReplicaConnection>(
         &self,
         login: &Login,

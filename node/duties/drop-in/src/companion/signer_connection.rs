@@ -33,7 +33,7 @@ pub(super) struct SignerConnection {
     _driver: JoinSet<hyper::Result<()>>,
 }
 
-/// A replica's response to a signer call, exactly as it was sent.
+/// A replica's response to a signer call. Only a list of accounts is ever changed before the node gets it.
 #[derive(Debug)]
 pub(super) struct SignerResponse {
     pub(super) status: StatusCode,

@@ -86,5 +86,9 @@ async fn a_transaction_with_six_blobs_and_the_longest_calldata_crosses_a_slow_li
 #[tokio::test]
 async fn the_node_gets_every_account_that_any_replica_lists() {
     let (old, new) = (r#"{"result":["0x01","0x02"]}"#, r#"{"result":["0x01","0x03"]}"#);
-    assert_eq!(forward([old, new, MISSING]).await, r#"{"result":["0x01","0x03","0x02"]}"#);
+    let mut response: serde_json::Value = serde_json::from_slice(forward([old, new, MISSING]).await.as_ref()).unwrap();
+    let mut accounts: Vec<String> = serde_json::from_value(response["result"].take()).unwrap();
+    // The order depends on which replica responds first.
+    accounts.sort();
+    assert_eq!(accounts, ["0x01", "0x02", "0x03"]);
 }
