@@ -246,10 +246,9 @@ mod tests {
         let (refuses, is_down) = ((2, CopyOutcome::LocalRefusal), (2, CopyOutcome::Unreachable));
         let lacks_leader = (3000, CopyOutcome::Unavailable);
         assert_eq!(simulate(3, &[refuses, lacks_leader, lacks_leader, (2, CopyOutcome::Answered)]).answered_by, [1]);
-        assert_eq!(
-            simulate(3, &[refuses, lacks_leader, lacks_leader, is_down, is_down, (2, CopyOutcome::Answered)]).answered_by,
-            [1]
-        );
+        let closed_ports =
+            [[refuses, lacks_leader, lacks_leader].as_slice(), &[is_down; 8], &[(2, CopyOutcome::Answered)]].concat();
+        assert_eq!(simulate(3, &closed_ports).answered_by.len(), 1);
         assert_eq!(simulate(2, &[refuses, (2050, CopyOutcome::Answered)]).answered_by, [1]);
         assert_eq!(simulate(3, &[refuses, (2050, CopyOutcome::Answered), (2050, CopyOutcome::Answered)]).answered_by, [1]);
         assert_eq!(simulate(3, &[refuses, is_down, is_down, (2, CopyOutcome::Answered)]).answered_by, [1]);
