@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Duty, DutyKind, Guard};
 use ollin_protocol::official::Family;
-use ollin_protocol::units::Slot;
+use ollin_protocol::units::{BlockIndex, Slot};
 use serde::{Deserialize, Serialize};
 
 use crate::state::holder::{Holder, HolderProgress, HolderToken, LoginName};
@@ -46,6 +46,17 @@ impl HolderRegister {
     pub(crate) fn duties_of(&self, slot: Slot, kind: DutyKind) -> impl Iterator<Item = &Duty> {
         let bound = |byte| Duty { slot, kind, attester: Address::repeat_byte(byte) };
         self.holdings.range(bound(0)..=bound(u8::MAX)).map(|(duty, _)| duty)
+    }
+
+    /// Returns the holders of the attester's blocks in the slot of `duty`, except for blocks that were given back.
+    pub(crate) fn block_holders(&self, duty: &Duty) -> impl Iterator<Item = &Holder> {
+        let Duty { slot, attester, .. } = *duty;
+        let first = Duty { slot, kind: DutyKind::BlockProposal { index: BlockIndex::new(0) }, attester };
+        self.holdings
+            .range(first..)
+            .take_while(move |(held, _)| held.slot == slot && matches!(held.kind, DutyKind::BlockProposal { .. }))
+            .filter(move |(held, holding)| held.attester == attester && holding.progress != HolderProgress::GivenBack)
+            .map(|(_, holding)| &holding.holder)
     }
 
     /// Returns the token of the duty's current holder, or `None` if the duty has no holder or was given back.

@@ -27,7 +27,7 @@ pub enum BuilderRefusal {
     /// No node has claimed block 0 of the slot, or its holder has given it back.
     #[error("no node holds block 0 of this slot, and only its holder may sign later blocks and the checkpoint")]
     NoFirstBlock,
-    /// Another official node holds the slot's first block, and only that node may build the rest of the slot.
+    /// Another official node has begun the slot, and only that node may build the rest of the slot.
     #[error("{builder} holds block 0 of this slot, and only that node may sign later blocks and the checkpoint")]
     OtherBuilder { builder: Holder },
     /// The slot's checkpoint is already bound, and the node does not already hold the requested block.
@@ -63,10 +63,16 @@ impl ReplicatedState {
         if is_block && has_checkpoint && !planted(Fault::BlockAfterCheckpoint) {
             return Some(BuilderRefusal::AfterCheckpoint);
         }
-        if hold.duty.kind == FIRST_BLOCK || planted(Fault::SecondBuilder) {
+        if planted(Fault::SecondBuilder) {
             return None;
         }
         match first_block_holding(holders, &hold.duty) {
+            // A node that has given block 0 back may still hold a later block.
+            None if hold.duty.kind == FIRST_BLOCK => holders
+                .block_holders(&hold.duty)
+                .find(|other| !other.is_same_node(holder))
+                .map(|other| BuilderRefusal::OtherBuilder { builder: other.clone() }),
+            Some(_) if hold.duty.kind == FIRST_BLOCK => None,
             None => Some(BuilderRefusal::NoFirstBlock),
             Some(first) if first.holder.is_same_node(holder) => None,
             Some(first) => Some(BuilderRefusal::OtherBuilder { builder: first.holder.clone() }),

@@ -87,6 +87,19 @@ fn only_the_holder_of_block_0_may_claim_later_blocks_and_the_checkpoint() {
     assert_eq!(refusals(&open(Family::V5), "a"), all(Some(BuilderRefusal::NoFirstBlock)));
 }
 
+#[test]
+fn block_0_goes_to_no_other_node_while_the_node_that_gave_it_back_holds_a_later_block() {
+    let mut state = open(Family::V5);
+    for proposal in [Proposal::Block(0), Proposal::Block(2)] {
+        assert!(propose(&mut state, &proposal.claim_by("a")));
+    }
+    execute(&mut state, Proposal::Block(0).give_back_by("a"));
+    let may_begin = |state: &ReplicatedState, node| state.keeps_one_builder(First, &Proposal::Block(0).claim_by(node));
+    assert_eq!([may_begin(&state, "a"), may_begin(&state, "b")], [true, false]);
+    execute(&mut state, Proposal::Block(2).give_back_by("a"));
+    assert!(may_begin(&state, "b"));
+}
+
 /// Returns a state under the rules `version` in which the login `first` holds block 0 under the id `a`. The claim takes the way
 /// of a real claim, through an encoded command and a snapshot.
 fn begun_by_login(version: RulesVersion) -> ReplicatedState {
