@@ -162,5 +162,7 @@ fn a_node_on_standby_still_gets_a_first_block_that_no_other_node_claims() {
         matches!((&pair[0].event, &pair[1].event), (SimulationEvent::StandbyClaimDecided { .. }, SimulationEvent::Signed { .. }))
             && pair[0].at == pair[1].at
     };
-    assert!(play([]).iter().any(|story| story.events.windows(2).any(is_granted_on_standby)), "no claim on standby is granted");
+    let options = SimulationOptions { mode: SimulatedMode::DropIn, ..SimulationOptions::default() };
+    let mut stories = (0..10).map(|seed| run_plan(seed, &SimulationPlan::generate(seed, options)).story);
+    assert!(stories.any(|story| story.events.windows(2).any(is_granted_on_standby)), "no claim on standby is granted");
 }
