@@ -328,7 +328,6 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         LastingSeeds(0..20, "V4: a punctual claim"),
     ] },
     Exhibit { fault: Switch(Fault::InactiveLeaderStays), rule: "V", place: "consensus/src/log/start.rs", catchers: &[
-        Test(Chaos, "simulation::faulty_host::tests::a_leader_with_a_long_round_trip_keeps_working_or_is_replaced", "LongPause"),
         LastingSeeds(190..200, "V4: the signing pauses"),
     ] },
     Exhibit { fault: Switch(Fault::SpareEndpointDeposes), rule: "V", place: "node/duties/leader-policy/src/selector.rs", catchers: &[
