@@ -28,7 +28,7 @@ pub enum SimulatedFault {
     Drift { host: HostId, by: Duration, one_in: u32 },
     /// The network drops all frames between the machines that `outage` selects.
     Cut { outage: Outage, down: Duration },
-    /// One host's frames arrive late.
+    /// The frames of one host arrive late.
     Slow { link: SlowLink, down: Duration },
     /// The network drops `lost_percent` percent of all frames, delays others by up to `late`, and duplicates some.
     Weather { lost_percent: u64, late: Duration, down: Duration },

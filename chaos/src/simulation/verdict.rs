@@ -122,7 +122,7 @@ pub enum SimulationViolation {
     /// move back and forth.
     #[error("V3: leadership went to and fro: {count} hand-overs by fitness")]
     LeadershipFlapped { count: usize },
-    /// One faulty host paused the signing for too long. This and the next four violate V4.
+    /// The signing paused for too long beside one faulty host. This and the next four violate V4.
     #[error("V4: the signing pauses from {from:?} until {until:?}, although two hosts are healthy")]
     LongPause { from: Duration, until: Duration },
     #[error("V4: a punctual claim of {duty} is refused for good at {at:?}")]

@@ -1,4 +1,4 @@
-//! One HTTP endpoint of L1, with its status and the rule by which it counts as lagging.
+//! An HTTP endpoint of L1, with its status and the rule by which it counts as lagging.
 
 use ollin_http::redact;
 use ollin_protocol::units::L1BlockNumber;

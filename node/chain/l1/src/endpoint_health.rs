@@ -16,7 +16,7 @@ pub(crate) const LAST_RESORT_BACKOFF: Duration = Duration::from_secs(1);
 /// The interval at which the chain id is read again while the endpoint's blocks give no reason to doubt it.
 const CHAIN_CHECK_INTERVAL: Duration = Duration::from_secs(600);
 
-/// What is known of one endpoint from its responses.
+/// The state of an endpoint, as its responses have shown it.
 #[derive(Debug, Default)]
 pub(crate) struct EndpointHealth {
     state: EndpointState,
