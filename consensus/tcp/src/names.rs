@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
+use ollin_text::counted;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -107,7 +108,8 @@ impl NameCache {
             |state: &NameState| state.fault.is_some() && state.asked_at.is_some_and(|at| at.elapsed() < REPORT_LIFETIME);
         let count = self.names.lock().values().filter(|host| is_faulty(&host.state.borrow())).count();
         (count > 0).then(|| {
-            format!("DNS is slow or fails for {count} name(s), so their last addresses are used: see the log, and check the name servers")
+            let names = counted(count, "name");
+            format!("DNS is slow or fails for {names}, so the last addresses are used: see the log, and check the name servers")
         })
     }
 

@@ -6,11 +6,14 @@
 //!    For UTF-16 or UTF-32, the error names the encoding.
 //! 2. [`unquoted`] removes quotes that were left around the value of a setting. [`key`] does so for a file that holds one key.
 
+mod count;
 pub mod key;
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Read, Result};
 use std::path::Path;
+
+pub use count::{counted, counted_as};
 
 /// Decodes a file's bytes as UTF-8, skipping a byte-order mark.
 ///

@@ -105,6 +105,6 @@ async fn keys_check_reports_the_file_field_and_remedy_of_every_error() {
         assert!(fault["file"] == "keys/keystore.json" && fault["field"] == format!("validators[0].{field}"), "{fault}");
         assert!(fault["remedy"].as_str().unwrap().contains(remedy), "{fault}");
     }
-    host.run("keys check").await.assert_exit(3).assert_contains("4 fault(s)").assert_omits(&key);
+    host.run("keys check").await.assert_exit(3).assert_contains("4 faults").assert_omits(&key);
     host.run(&format!("keys check 0x{key}")).await.assert_exit(1).assert_omits(&key);
 }

@@ -90,7 +90,7 @@ async fn wrong_registrations_send_nothing(l1: &DevL1, host: &OperatorShell, with
 
 async fn a_registration_that_broke_off_goes_on(l1: &DevL1, host: &OperatorShell, withdrawer: Address, second: Address) {
     let register = format!("sequencer register --withdrawer {withdrawer} --key-file withdrawer.key");
-    host.run_with_input(&register, "yes\nyes\nno\n").await.assert_exit(1).assert_contains("2 transaction(s) were mined");
+    host.run_with_input(&register, "yes\nyes\nno\n").await.assert_exit(1).assert_contains("2 transactions were mined");
     l1.pause_mining().await.unwrap();
     host.run(&format!("{register} --yes --timeout 1")).await.assert_exit(1).assert_contains("(unknown)");
     host.refused(&format!("{register} --yes"), "pending").await;

@@ -33,6 +33,7 @@ use ollin_console::{errln, out, outln};
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
 use ollin_schema::{DropInRequest, DutiesRequest, DutiesResponse};
+use ollin_text::{counted, counted_as};
 use serde::Serialize;
 
 use crate::cli::AdminAccess;
@@ -133,7 +134,12 @@ fn write_interchange(out: &Path, file: &str, admin: &AdminAccess) -> Result<Exit
     if admin.json {
         outln!("{}", serde_json::json!({ "file": out, "duties": duties, "stop_line": stop_line }));
     } else {
-        outln!("{duties} duties of {} attesters, stop line {stop_line}: {}", interchange.attesters().len(), out.display());
+        outln!(
+            "{} of {}, stop line {stop_line}: {}",
+            counted_as(duties, "duty", "duties"),
+            counted(interchange.attesters().len(), "attester"),
+            out.display()
+        );
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -216,7 +222,7 @@ async fn take_over_table(arguments: &ImportArgs, keystore: &BTreeSet<Address>) -
         .to_interchange(chain_id)
         .map_err(|fault| invalid_table_refusal(fault).with_advice("Their write privileges stay revoked"))?;
     if !keystore.is_empty() {
-        errln!("ollin: the table names {with_rows} attesters, and the keystore {without_rows} more");
+        errln!("ollin: the table names {}, and the keystore {without_rows} more", counted(with_rows, "attester"));
     } else if arguments.drop_in {
         let listed: Vec<_> = file.attesters().keys().map(ToString::to_string).collect();
         errln!(
@@ -227,7 +233,8 @@ async fn take_over_table(arguments: &ImportArgs, keystore: &BTreeSet<Address>) -
     }
     if unproven > 0 {
         errln!(
-            "ollin: {unproven} rows have no signature that confirms their signing root: nothing new is signed up to the stop line {}",
+            "ollin: no signature confirms the signing root of {}: nothing new is signed up to the stop line {}",
+            counted(unproven, "row"),
             file.stop_line()
         );
     }

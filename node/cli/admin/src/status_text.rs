@@ -9,6 +9,7 @@ use ollin_schema::view::{
     SlashingState, SlashingTarget, TransactionsSection,
 };
 use ollin_stake::display::date;
+use ollin_text::counted;
 
 use crate::health::ClusterHealth;
 use builder::StatusTextBuilder;
@@ -160,7 +161,7 @@ fn tips(text: &mut StatusTextBuilder, tips: &L2Tips) {
 fn official_nodes(text: &mut StatusTextBuilder, section: &OfficialNodesSection) {
     let OfficialNodesSection { database, attesters, releases, .. } = section;
     let releases = releases.as_ref().map(|releases| format!(", releases {releases}")).unwrap_or_default();
-    text.line("official nodes", &format!("{} attesters, database {database}{releases}", attesters.len()));
+    text.line("official nodes", &format!("{}, database {database}{releases}", counted(attesters.len(), "attester")));
     text.line("ports", &section.closed_because.as_ref().map_or("open".to_owned(), |reason| format!("closed: {reason}")));
     if !section.looks_for_foreign {
         text.line("evidence", "foreign signatures are not looked for: this replica cannot read the rollup's recent checkpoints");
@@ -190,17 +191,20 @@ fn transactions(text: &mut StatusTextBuilder, section: &TransactionsSection) {
     if let Some(block) = section.last_block {
         text.line(
             "last block",
-            &format!("{} in slot {}: {} transactions, {} mana", block.number, block.slot, block.transactions, block.mana),
+            &format!(
+                "{} in slot {}: {}, {} mana",
+                block.number,
+                block.slot,
+                counted(block.transactions, "transaction"),
+                block.mana
+            ),
         );
     }
     if let Some(block) = section.last_executed {
         let [execution, hashing] = [block.execution_us, block.hashing_us].map(milliseconds);
         let rehearsed = block.rehearsed_by.map(|replica| format!(", rehearsed by replica {replica}")).unwrap_or_default();
-        let (number, count) = (block.number, block.transactions);
-        text.line(
-            "last executed",
-            &format!("block {number}: {count} transactions in {execution}, hashed in {hashing}{rehearsed}"),
-        );
+        let (number, count) = (block.number, counted(block.transactions, "transaction"));
+        text.line("last executed", &format!("block {number}: {count} in {execution}, hashed in {hashing}{rehearsed}"));
     }
     let proofs = section.proofs.map(|proofs| {
         let state = if proofs.verifier_works { "checked" } else { "the verifier is broken" };

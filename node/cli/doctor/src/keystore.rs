@@ -9,6 +9,7 @@ use ollin_consensus::format_error_chain;
 use ollin_keystore::{
     AttesterEntry, BareAddresses, HardwareModule, Keystore, KeystoreError, KeystorePurpose, KeystoreWarningCode, ModuleSettings,
 };
+use ollin_text::counted;
 
 use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
@@ -28,7 +29,7 @@ pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResu
         Some(Err(error)) => lines.push(Diagnosis::KeystoreUnreadable.with_message(format_error_chain(&error))),
         Some(Ok(keystore)) => {
             let attesters: Vec<_> = keystore.attesters().cloned().collect();
-            lines.push(CheckResult::ok("keystore", format!("valid, with {} attester(s)", attesters.len())));
+            lines.push(CheckResult::ok("keystore", format!("valid, with {}", counted(attesters.len(), "attester"))));
             lines.extend(keystore.warnings().iter().chain(keystore.notes()).filter_map(|warning| match warning.code {
                 KeystoreWarningCode::Mode => Some(Diagnosis::KeystoreExposed.with_message(&warning.message)),
                 KeystoreWarningCode::Recipient if !settings.signs_only => {
@@ -75,7 +76,7 @@ async fn hardware_module(settings: ModuleSettings, data_directory: &Path, accoun
             return Diagnosis::ModuleFaulty.with_message(format!("the key of {account} does not sign: {fault}"));
         }
     }
-    CheckResult::ok("keystore", format!("the hardware module signs with {} key(s)", accounts.len()))
+    CheckResult::ok("keystore", format!("the hardware module signs with {}", counted(accounts.len(), "key")))
 }
 
 async fn signers(keystore: &Keystore, attesters: &[AttesterEntry]) -> Vec<CheckResult> {

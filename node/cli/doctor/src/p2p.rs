@@ -4,6 +4,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 use futures::{StreamExt, stream};
+use ollin_text::counted;
 use serde_json::Value;
 
 use crate::diagnosis::Diagnosis;
@@ -115,7 +116,7 @@ async fn listed_peer(ListedPeer { id, address }: &ListedPeer) -> CheckResult {
 fn peers(settings: &P2pCheckSettings, participation: P2pState) -> Vec<CheckResult> {
     // A replica that has peers is fine even without a bootnode or a listed peer, because other nodes can dial it.
     if let P2pState::Joined { peers: peers @ 1.. } = participation {
-        return vec![CheckResult::ok(SUBJECT, format!("this replica has {peers} peer(s)"))];
+        return vec![CheckResult::ok(SUBJECT, format!("this replica has {}", counted(peers, "peer")))];
     }
     let knows_nobody = settings.bootnodes == 0 && settings.listed.iter().all(|peer| peer.address.is_none());
     let lines = [

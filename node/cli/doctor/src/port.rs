@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use ollin_consensus::{ReplicaAddress, format_error_chain};
 use ollin_drop_in::PortsConfig;
+use ollin_text::{counted, counted_as};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpStream, ToSocketAddrs};
@@ -131,10 +132,13 @@ async fn check_inbound(listen: SocketAddr, own: &ReplicaAddress, others_running:
                 return Diagnosis::InboundUntold
                     .with_message(format!("cannot determine whether the other replicas reach {}", own.address));
             }
-            Ok(count) => return CheckResult::ok("ports", format!("port {port} is reached: {count} connection(s) have come in")),
+            Ok(count) => {
+                return CheckResult::ok("ports", format!("port {port} is reached: {} came in", counted(count, "connection")));
+            }
         }
     }
-    let message = format!("{others_running} other replica(s) run, and none gets through {} to port {port}", own.address);
+    let others = counted_as(others_running, "other replica runs", "other replicas run");
+    let message = format!("{others}, and none gets through {} to port {port}", own.address);
     Diagnosis::NoInbound.with_message(match own.address.parse::<SocketAddr>() {
         Ok(own) if own.is_ipv6() != listen.is_ipv6() && listen.ip() != Ipv6Addr::UNSPECIFIED => {
             format!(

@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Display};
 
+use ollin_text::counted;
 use serde::Serialize;
 
 use crate::diagnosis::{Diagnosis, Severity};
@@ -64,6 +65,12 @@ impl Display for DoctorReport {
             cure.iter().try_for_each(|cure| writeln!(f, "{:20}-> {cure}", ""))?;
         }
         let count = |verdict| self.lines.iter().filter(|line| line.verdict == verdict).count();
-        writeln!(f, "\n{} ok, {} warning(s), {} failure(s)", count(Severity::Ok), count(Severity::Warn), count(Severity::Fail))
+        writeln!(
+            f,
+            "\n{} ok, {}, {}",
+            count(Severity::Ok),
+            counted(count(Severity::Warn), "warning"),
+            counted(count(Severity::Fail), "failure")
+        )
     }
 }

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use ollin_console::path::PathArgument;
 use ollin_keystore::{BareAddresses, Keystore, KeystoreError, KeystoreFault, KeystorePurpose};
+use ollin_text::counted;
 use serde_json::{Value, json};
 
 use crate::error::KeysError;
@@ -43,8 +44,8 @@ pub(crate) fn run(arguments: &CheckArgs, json: bool) -> Result<ExitCode, KeysErr
         lines.extend(warnings.iter().map(|warning| format!("warning: {}", warning.message)));
         lines.extend(notes.iter().map(|note| format!("note: {}", note.message)));
         lines.push(match faults.len() {
-            0 => format!("the keystore is valid, with {attesters} attester(s)"),
-            count => format!("the keystore has {count} fault(s)"),
+            0 => format!("the keystore is valid, with {}", counted(attesters, "attester")),
+            count => format!("the keystore has {}", counted(count, "fault")),
         });
         lines.join("\n")
     };

@@ -8,6 +8,7 @@ use ollin_console::path::PathArgument;
 use ollin_keys::Registration;
 use ollin_l1::staking::StakeState;
 use ollin_l1::staking::abi::{IErc20, IStaking};
+use ollin_text::{counted, counted_as};
 
 use crate::call::{StakeCall, StakePlan};
 use crate::connection::StakeContext;
@@ -114,10 +115,12 @@ pub(crate) async fn flush(rollup: &StakeContext, arguments: &WalletArgs) -> Resu
     let places = rollup.l1.view(rollup.address(), IStaking::getAvailableValidatorFlushesCall {}).await?;
     let count = waiting.min(places).min(U256::from(ADMISSIONS_PER_FLUSH_MAX));
     if count.is_zero() {
-        let message = format!("{waiting} attesters wait, and this epoch admits {places} more: see `ollin sequencer status`");
+        let queue = counted_as(waiting, "attester waits", "attesters wait");
+        let message = format!("{queue}, and this epoch admits {places} more: see `ollin sequencer status`");
         return Err(StakeError::refused("nothing_to_flush", message));
     }
-    let explanation = format!("Admits the first {count} of {waiting} attesters in the entry queue, whoever they belong to.");
+    let explanation =
+        format!("Admits the first {count} of {} in the entry queue, whoever they belong to.", counted(waiting, "attester"));
     let call = StakeCall::new(rollup.address(), &IStaking::flushEntryQueueCall { toAdd: count }, explanation);
     let next = format!("They can be drawn for committees after this epoch and {} more.", rollup.terms.lag_epochs);
     wallet.execute(None, vec![call], next).await

@@ -3,6 +3,7 @@
 use alloy::primitives::B256;
 use ollin_keys::KeysError;
 use ollin_l1::L1Error;
+use ollin_text::counted_as;
 
 /// An error from a staking command. The variants are distinguished by what the operator should do next.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +31,10 @@ pub enum StakeError {
     #[error("transaction {0} was mined and reverted: run the command again to learn why")]
     Reverted(B256),
     /// A transaction failed after earlier transactions of the same command were mined.
-    #[error("{0} transaction(s) were mined (run the same command again to continue), but the next one failed")]
+    #[error(
+        "{} mined (run the same command again to continue), but the next one failed",
+        counted_as(.0, "transaction was", "transactions were")
+    )]
     HalfDone(usize, #[source] Box<Self>),
     /// The command succeeded, but its result could not be printed.
     #[error("the result cannot be printed")]

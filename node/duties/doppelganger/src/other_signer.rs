@@ -14,6 +14,7 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
 use ollin_schema::view::{StatusWarning, WarningCode};
+use ollin_text::counted;
 use tokio::sync::watch;
 
 use crate::record::{CheckpointSigners, RECENT_SLOTS};
@@ -92,11 +93,11 @@ impl OtherSigners {
             let ForeignSignature { duty, seen, .. } = recent().max_by_key(|finding| finding.expires_at)?.evidence;
             let message = format!(
                 "attester {} attested in slot {} of rollup {rollup} ({seen}) without this cluster's permission. This replica's log \
-                 names all {} such attester(s). Two signers of one key cost its stake: stop the other signer, or run `ollin attester \
+                 names {}. Two signers of one key cost its stake: stop the other signer, or run `ollin attester \
                  release`",
                 duty.attester,
                 duty.slot,
-                recent().count()
+                counted(recent().count(), "such attester")
             );
             Some(StatusWarning { code: WarningCode::OtherSigner, message })
         };

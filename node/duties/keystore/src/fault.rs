@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ollin_console::path::sought_in;
+use ollin_text::counted;
 
 /// An error from loading a keystore.
 #[derive(Debug, thiserror::Error)]
@@ -17,7 +18,7 @@ pub enum KeystoreError {
     #[error("{} holds no *.json file, expected at least one keystore file", path.display())]
     Empty { path: PathBuf },
     /// The files failed validation.
-    #[error("the keystore has {} fault(s){}", faults.len(), FaultListDisplay(faults))]
+    #[error("the keystore has {}{}", counted(faults.len(), "fault"), FaultListDisplay(faults))]
     Invalid {
         /// All faults that were found, ordered by file and field. The list is never empty.
         faults: Vec<KeystoreFault>,

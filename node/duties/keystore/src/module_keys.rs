@@ -7,6 +7,7 @@ use std::time::Instant;
 use alloy_primitives::Address;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
+use ollin_text::counted;
 use parking_lot::Mutex;
 
 use crate::device::DeviceRequest;
@@ -43,7 +44,7 @@ impl Keystore {
         }
         let mut faulty = listed.iter().filter_map(|address| Some((address, client.fault_of(address)?)));
         let Some((first, fault)) = faulty.next() else { return Some(client.pin_file_fault()?.to_string()) };
-        Some(format!("{} account(s) cannot sign, such as {first}: {fault}", faulty.count() + 1))
+        Some(format!("{} cannot sign, such as {first}: {fault}", counted(faulty.count() + 1, "account")))
     }
 
     /// Checks whether a publisher's key is in the hardware module. Each replica then gets another hash for the same transaction.

@@ -17,6 +17,7 @@ use ollin_protocol::multicall::MULTICALL3;
 use ollin_protocol::payload::{BundlePayload, DutyPayload, encode_bundle_calldata};
 use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_text::counted;
 
 pub use self::calls::CallParts;
 pub(crate) use self::calls::build_calls;
@@ -146,7 +147,10 @@ pub enum TransactionError {
         call: &'static str,
     },
     /// The blob sidecar does not match the blobs that the transaction commits to.
-    #[error("the sidecar holds {found} blob(s), expected the {expected} that the transaction commits to, with their proofs")]
+    #[error(
+        "the sidecar holds {}, expected the {expected} that the transaction commits to, with their proofs",
+        counted(found, "blob")
+    )]
     Sidecar { found: usize, expected: usize },
 }
 

@@ -166,10 +166,10 @@ pub enum FitnessProblem {
     #[error("an operator drained it")]
     Draining,
     /// None of the replica's L1 endpoints responds.
-    #[error("none of its {endpoints} L1 endpoints answers")]
-    L1Unreachable { endpoints: u16 },
+    #[error("none of its L1 endpoints answers")]
+    L1Unreachable,
     /// Some of the replica's L1 endpoints do not respond.
-    #[error("{down} of its {endpoints} L1 endpoints do not answer")]
+    #[error("it gets no answer from {down} of its {endpoints} L1 endpoints")]
     L1EndpointDown { down: u16, endpoints: u16 },
     /// The replica has not seen any L1 block yet.
     #[error("it has not read L1 yet")]
@@ -326,7 +326,7 @@ fn l1(report: &HealthReport, reference: &ClusterBaseline) -> Vec<(FitnessClass, 
     let (endpoints, up) = (report.l1_endpoints, report.l1_endpoints_up);
     match endpoints.saturating_sub(up) {
         0 => {}
-        _ if up == 0 => found.push((FitnessClass::Unable, FitnessProblem::L1Unreachable { endpoints })),
+        _ if up == 0 => found.push((FitnessClass::Unable, FitnessProblem::L1Unreachable)),
         down => found.push((FitnessClass::Degraded, FitnessProblem::L1EndpointDown { down, endpoints })),
     }
     match report.l1_head {

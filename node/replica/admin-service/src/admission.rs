@@ -21,6 +21,7 @@ use ollin_leader_policy::ChainHandles;
 use ollin_protocol::units::Slot;
 use ollin_schema::CommandRefused;
 use ollin_schema::view::{StatusWarning, WarningCode};
+use ollin_text::counted_as;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -138,7 +139,8 @@ impl KeyAdmission {
     fn describe<'a>(&self, keys: impl IntoIterator<Item = &'a Address>, reason: &str) -> Option<String> {
         let mut unknown = keys.into_iter().filter(|attester| self.is_unknown(attester));
         let first = unknown.next()?;
-        Some(format!("{} attester(s), such as {first}, are not admitted, because {reason}", unknown.count() + 1))
+        let attesters = counted_as(unknown.count() + 1, "attester is", "attesters are");
+        Some(format!("{attesters} not admitted, such as {first}, because {reason}"))
     }
 
     /// Returns the warning's message for the keys whose last check was inconclusive, with the reason for the first of them.

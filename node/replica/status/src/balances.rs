@@ -7,6 +7,7 @@ use alloy_primitives::Address;
 use ollin_consensus::SigningLog;
 use ollin_leader_policy::ChainHandles;
 use ollin_schema::view::{ClusterStatus, PublisherBalance, StatusWarning, WarningCode};
+use ollin_text::counted;
 use tokio::sync::watch;
 
 /// The balance below which a publisher needs ether. It is 0.1 ether, the minimum that the operators' guide recommends.
@@ -86,8 +87,9 @@ impl Balances {
         let low = self.official.partition_point(|publisher| publisher.balance_wei < LOW_BALANCE_WEI);
         if let Some(PublisherBalance { address, .. }) = self.official[..low].first() {
             let message = format!(
-                "{low} publisher(s) of official nodes, such as {address}, hold less than 0.1 ether: send them ether, because a node \
-                 that cannot pay loses its slot"
+                "official nodes have {} with less than 0.1 ether, such as {address}: send ether, because a node \
+                 that cannot pay loses its slot",
+                counted(low, "publisher")
             );
             status.advice.push(StatusWarning { code: WarningCode::PublisherBalance, message });
         }
@@ -104,6 +106,6 @@ mod tests {
         let mut status = ClusterStatus::default();
         Balances { official: (0..1_500).map(publisher).collect(), ..Balances::default() }.add_to(&mut status);
         assert_eq!(status.publishers, Vec::from_iter((0..15).chain([1_499]).map(publisher)));
-        assert!(status.warnings.is_empty() && status.advice[0].message.starts_with("100 publisher(s)"));
+        assert!(status.warnings.is_empty() && status.advice[0].message.contains("100 publishers"));
     }
 }

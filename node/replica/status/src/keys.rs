@@ -1,6 +1,7 @@
 //! The warnings about the hardware module, reloads of the keystore, keys that were not admitted, and other signers of our keys.
 
 use ollin_schema::view::{StatusWarning, WarningCode};
+use ollin_text::counted;
 
 use crate::StatusSources;
 
@@ -24,9 +25,9 @@ pub(crate) fn warnings(sources: &StatusSources) -> Vec<StatusWarning> {
         reload.removed.iter().filter(|key| sources.log.attester(key).is_some_and(|state| state.released.is_none()));
     if let Some(first) = unreleased.next() {
         let message = format!(
-            "the keys of {} unreleased attester(s), such as {first}, have left this replica's keystore: put them back, or run `ollin \
+            "this replica's keystore no longer lists {}, such as {first}: put each key back, or run `ollin \
              attester release`",
-            unreleased.count() + 1
+            counted(unreleased.count() + 1, "unreleased attester")
         );
         warnings.push(StatusWarning { code: WarningCode::KeyRemoved, message });
     }

@@ -2,7 +2,7 @@
 
 use ollin_drop_in::{NodeLiveness, PortActivitySnapshot};
 use ollin_schema::view::{AttestersWithoutNode, ClusterStatus, KnownNode, StatusWarning, WarningCode};
-use ollin_text::comma_separated;
+use ollin_text::{comma_separated, counted_as};
 
 /// The maximum number of silent nodes that the warning names.
 const MAX_NAMED: usize = 8;
@@ -30,9 +30,9 @@ pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot
     let silent: Vec<_> = section.liveness.iter().filter(|node| !node.alive && !node.drained).collect();
     if !silent.is_empty() {
         let message = format!(
-            "{} official node(s) have fallen silent: {}. Start each node and its companion. If a node is gone on purpose, drain it or \
+            "{} fallen silent: {}. Start each node and its companion. If a node is gone on purpose, drain it or \
              remove its login",
-            silent.len(),
+            counted_as(silent.len(), "official node has", "official nodes have"),
             comma_separated(silent.iter().take(MAX_NAMED).map(|node| name_with_login(node)))
         );
         status.warnings.push(StatusWarning { code: WarningCode::NodeSilent, message });

@@ -1,6 +1,7 @@
 //! Decides from the rest of the status whether a duty that is due now would be signed.
 
 use ollin_schema::view::{ClusterStatus, FitnessName, OfficialNodesSection, SigningAbility, WarningCode};
+use ollin_text::counted_as;
 
 pub(crate) fn ability(status: &ClusterStatus) -> SigningAbility {
     let reason = obstacle(status);
@@ -29,11 +30,11 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
     } else if warns(WarningCode::Signer) {
         Some("a key or its signer fails at this replica".to_owned())
     } else if !status.frozen.is_empty() {
-        Some(format!("{} of {} attesters are frozen", status.frozen.len(), status.attesters.len()))
+        Some(format!("{} frozen", counted_as(status.frozen.len(), "attester is", "attesters are")))
     } else if official.is_some_and(is_node_liveness_unknown) {
         Some("this replica cannot tell whether each attester has a live official node".to_owned())
     } else {
-        (without_node > 0).then(|| format!("{without_node} of {} attesters have no live node", status.attesters.len()))
+        (without_node > 0).then(|| format!("{} no live node", counted_as(without_node, "attester has", "attesters have")))
     }
 }
 

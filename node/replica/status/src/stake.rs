@@ -7,6 +7,7 @@ use ollin_consensus::SigningLog;
 use ollin_l1::{L1Error, RollupStake};
 use ollin_leader_policy::ChainHandles;
 use ollin_schema::view::{StakeSection, StatusWarning, WarningCode};
+use ollin_text::counted_as;
 use tokio::sync::watch;
 
 /// The stakes at one L1 block.
@@ -65,12 +66,12 @@ pub(crate) async fn watch(chain: Option<ChainHandles>, log: SigningLog, section:
 /// Returns the advice. It names no attester, because advice is public.
 pub(crate) fn advice(section: &StakeSection) -> impl Iterator<Item = StatusWarning> {
     let kinds = [
-        (WarningCode::StakeFallen, section.reduced.len(), "have lost stake"),
-        (WarningCode::NotValidating, section.stopped.len(), "have stopped validating"),
+        (WarningCode::StakeFallen, section.reduced.len(), "lost stake"),
+        (WarningCode::NotValidating, section.stopped.len(), "stopped validating"),
     ];
     kinds.into_iter().filter(|(_, count, _)| *count > 0).map(|(code, count, what)| StatusWarning {
         code,
-        message: format!("{count} attester(s) {what}. This replica's log names them: see `ollin sequencer status`"),
+        message: format!("{} {what}: see `ollin sequencer status`", counted_as(count, "attester has", "attesters have")),
     })
 }
 

@@ -5,6 +5,7 @@ use ollin_consensus::{ClusterView, ForeignSignature, RecoveryStatus, SetupPhase}
 use ollin_guard::Duty;
 use ollin_leader_policy::signers::SigningFaults;
 use ollin_schema::view::{L1Section, StatusWarning, WarningCode};
+use ollin_text::counted_as;
 use ollin_verifier::VerifierStatus;
 
 use crate::StatusFeed;
@@ -117,7 +118,8 @@ impl StatusFeed {
         }
         let passed_over = l1.endpoints.iter().filter(|endpoint| !endpoint.healthy).count();
         if passed_over > 0 {
-            warn(WarningCode::L1Endpoint, format!("{passed_over} of {} L1 endpoints are passed over", l1.endpoints.len()));
+            let endpoints = counted_as(passed_over, "L1 endpoint is", "L1 endpoints are");
+            warn(WarningCode::L1Endpoint, format!("{endpoints} passed over, out of {}", l1.endpoints.len()));
         }
         warnings
     }

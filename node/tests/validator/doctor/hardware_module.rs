@@ -27,7 +27,7 @@ pub(super) async fn diagnose(patient: &DoctorFixture) {
     let host = host.with("KEY_STORE_DIRECTORY", "addresses.json").with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
     patient.expect_diagnoses(&host, &[Diagnosis::ModuleLacksKey]).await.assert_contains(ABSENT);
     token.import(ABSENT_KEY, 2).unwrap();
-    host.run("doctor").await.assert_contains("the hardware module signs with 2 key(s)");
+    host.run("doctor").await.assert_contains("the hardware module signs with 2 keys");
     let _hanging = token.hang().unwrap();
     patient.expect_diagnoses(&host, &[Diagnosis::ModuleFaulty]).await.assert_contains("does not answer");
 }

@@ -33,7 +33,7 @@ pub(super) async fn at_work(
     until("two checkpoints", look, |ran| ran.json()["checkpointed"].as_u64() >= Some(2)).await;
     let well = until("a green report", async || host.run("doctor").await, |ran| ran.exit == 0).await;
     well.assert_contains("has those of checkpoint")
-        .assert_contains("have come in")
+        .assert_contains("came in")
         .assert_contains("leads to this replica")
         .assert_contains("answers with its certificate");
     served_rollups(patient).await;

@@ -139,7 +139,7 @@ async fn the_doctor_command_reports_the_error_message_of_a_remote_signer_that_re
         let ran = host.run("doctor --json").await;
         match words {
             Some(words) => ran.assert_contains("signer_silent").assert_contains(words),
-            None => ran.assert_contains("1 attester(s)").assert_omits("signer_silent"),
+            None => ran.assert_contains("1 attester").assert_omits("signer_silent"),
         };
     }
 }

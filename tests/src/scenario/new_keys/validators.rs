@@ -20,7 +20,7 @@ pub(super) async fn admit_and_watch(stage: &KeysFixture<'_>, outcome: &mut Scena
             stage.sign_with_own_key(&stage.attestation(key)).await?;
         }
         let warnings = stage.leader_status().await?["warnings"].to_string();
-        ensure!(warnings.contains(&format!("{}, are not admitted, because their keys are at work", busy.address)), "{warnings}");
+        ensure!(warnings.contains(&format!("{}, because their keys are at work", busy.address)), "{warnings}");
         stage.floor(idle.address).await?.context("the idle validator is unbound")
     })
     .await?;

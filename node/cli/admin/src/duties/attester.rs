@@ -13,6 +13,7 @@ use ollin_protocol::units::Slot;
 use ollin_schema::view::AttestersChanged;
 use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest};
 use ollin_stake::display::date;
+use ollin_text::{counted, counted_as};
 
 use super::{read_interchange, request_and_print};
 use crate::cli::AdminAccess;
@@ -48,19 +49,27 @@ pub(super) async fn release(ReleaseArgs { attesters, last_slot, admin }: &Releas
 }
 
 pub(super) fn added_text(AttestersChanged { changed, unchanged, released }: &AttestersChanged) -> String {
-    let mut text = format!("{} attesters added, and {} were bound already\n", changed.len(), unchanged.len());
+    let mut text = format!(
+        "{} added, and {} bound already\n",
+        counted(changed.len(), "attester"),
+        counted_as(unchanged.len(), "was", "were")
+    );
     if let Some(floor) = changed.iter().map(|attester| attester.slot).max() {
         text += &format!("all added attesters sign after slot {floor} of the cluster's first rollup\n");
     }
     if let Some(first) = released.first() {
-        text += &format!("{} attesters of the keystore stay released, such as {first}\n", released.len());
+        text += &format!("{} of the keystore will stay released, such as {first}\n", counted(released.len(), "attester"));
     }
     text
 }
 
 pub(super) fn released_text(AttestersChanged { changed, unchanged, .. }: &AttestersChanged) -> String {
     let all = || changed.iter().chain(unchanged);
-    let mut text = format!("{} attesters released, and {} were released already\n", changed.len(), unchanged.len());
+    let mut text = format!(
+        "{} released, and {} released already\n",
+        counted(changed.len(), "attester"),
+        counted_as(unchanged.len(), "was", "were")
+    );
     if let Some(last_slot) = all().map(|attester| attester.slot).max() {
         text += &format!("this cluster never signs for them after slot {last_slot} of its first rollup\n");
     }

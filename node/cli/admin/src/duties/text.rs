@@ -6,6 +6,7 @@ use ollin_protocol::units::Slot;
 use ollin_schema::DutiesResponse;
 use ollin_schema::view::{AttesterSummary, DutyList, ListedDuty, MissedDuties, RollupAdded};
 use ollin_stake::display::date;
+use ollin_text::{counted, counted_as};
 
 use super::attester;
 use crate::status_text::duty_label;
@@ -21,9 +22,9 @@ pub(super) fn text(answer: &DutiesResponse) -> String {
         }
         DutiesResponse::Imported(imported) => {
             let mut text = format!(
-                "{} duties of {} attesters taken over, stop line {}: nothing is signed at or below it\n",
-                imported.duties,
-                imported.attesters.len(),
+                "{} of {} taken over, stop line {}: nothing is signed at or below it\n",
+                counted_as(imported.duties, "duty", "duties"),
+                counted(imported.attesters.len(), "attester"),
                 imported.stop_line
             );
             for attester in &imported.unlisted {
@@ -64,11 +65,16 @@ fn list_text(list: &DutyList) -> String {
         let _ = writeln!(text, "rollup {rollup} on chain {chain_id}");
     }
     let _ = writeln!(text, "floor {}, watermark {}, closed {}", slot(list.floor), slot(list.watermark), slot(list.closed));
-    let _ = writeln!(text, "audit {} records, head {}", list.audit.records, list.audit.hash);
+    let _ = writeln!(text, "audit {}, head {}", counted(list.audit.records, "record"), list.audit.hash);
     for attester in &list.attesters {
         let _ = writeln!(text, "attester {}{}", attester.address, attester_status_text(attester));
     }
-    let _ = writeln!(text, "{} duties{}", list.total, if list.total > list.duties.len() { ", the newest are" } else { "" });
+    let _ = writeln!(
+        text,
+        "{}{}",
+        counted_as(list.total, "duty", "duties"),
+        if list.total > list.duties.len() { ", the newest are" } else { "" }
+    );
     for duty in &list.duties {
         let _ = writeln!(text, "  {}", line(duty));
     }

@@ -11,6 +11,7 @@ use anyhow::{Context, bail};
 use ollin_consensus::state::audit::file::{AuditCheck, AuditFault, AuditSummary, FORMAT};
 use ollin_duty_monitor::audit_file::segments;
 use ollin_guard::interchange::Interchange;
+use ollin_text::{counted, counted_as};
 use serde::Serialize;
 use serde_json::json;
 
@@ -186,7 +187,11 @@ impl PathFinding {
             Self::Fault { fault } => vec![format!("NOT VALID: {fault}")],
             Self::Audit { cluster, records, duties, first_record, head_records, head, gaps, torn } => {
                 let mut lines = vec![
-                    format!("audit of cluster {cluster}: {records} records hold, {duties} duties, each with one root"),
+                    format!(
+                        "audit of cluster {cluster}: {}, {}, each with one root",
+                        counted_as(records, "record holds", "records hold"),
+                        counted_as(duties, "duty", "duties")
+                    ),
                     format!("from record {first_record} to {head_records}, head {head}"),
                 ];
                 lines.extend(gaps.iter().map(|(first, next)| {
@@ -198,13 +203,23 @@ impl PathFinding {
             Self::Interchange { chain_id, rollup, attesters, unreleased, frozen, duties, stop_line } => {
                 let mut lines = vec![
                     format!("interchange file for rollup {rollup} on chain {chain_id}: the checksum holds"),
-                    format!("{attesters} attesters, {duties} duties, stop line {stop_line}"),
+                    format!(
+                        "{}, {}, stop line {stop_line}",
+                        counted(attesters, "attester"),
+                        counted_as(duties, "duty", "duties")
+                    ),
                 ];
                 if *unreleased > 0 {
-                    lines.push(format!("{unreleased} attesters were not released: the cluster that wrote it may sign on"));
+                    lines.push(format!(
+                        "{} not released: the cluster that wrote it may sign on",
+                        counted_as(unreleased, "attester was", "attesters were")
+                    ));
                 }
                 if *frozen > 0 {
-                    lines.push(format!("{frozen} attesters are frozen: their keys have signed elsewhere"));
+                    lines.push(format!(
+                        "{} frozen for having signed elsewhere",
+                        counted_as(frozen, "attester is", "attesters are")
+                    ));
                 }
                 lines
             }

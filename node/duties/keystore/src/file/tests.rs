@@ -128,7 +128,7 @@ fn placeholders_left_in_a_keystore_are_each_reported_with_the_expected_format() 
     let folder = Folder::new(&[("keystore.json", &document)]);
     let message = folder.load().unwrap_err().to_string();
     for part in [
-        "4 fault(s)",
+        "4 faults",
         "keystore.json: validators[0].attester[0] is \"ETH_PRIVATE_KEY_0\", expected a private key: 0x and 64 hex digits: this is the \
          guide's placeholder",
         "validators[0].publisher[0] is \"ETH_PRIVATE_KEY_1\"",

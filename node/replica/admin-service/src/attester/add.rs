@@ -12,6 +12,7 @@ use ollin_guard::limit::{MAX_ATTESTERS, MAX_KNOWN_ATTESTERS};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{AttesterChanged, AttestersChanged};
 use ollin_schema::{AddAttestersRequest, CommandRefused, DropInRequest};
+use ollin_text::counted_as;
 
 use super::batch_deadline;
 use crate::context::AdminContext;
@@ -174,7 +175,8 @@ impl AdminContext {
         }
         let remedy =
             "release unused attesters, which frees their places after `ollin cluster upgrade --all`, or use another cluster";
-        Err(refused("rejected", format!("{count} attesters are new, and the cluster has room for {room}: {remedy}")))
+        let attesters = counted_as(count, "attester is", "attesters are");
+        Err(refused("rejected", format!("{attesters} new, and the cluster has room for {room}: {remedy}")))
     }
 
     /// Returns the floor of a bound attester. Fails if an earlier or automatic addition has left it below the stop line.

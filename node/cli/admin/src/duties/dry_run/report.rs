@@ -4,6 +4,7 @@ use std::fmt;
 
 use alloy_primitives::Address;
 use ollin_protocol::official::Family;
+use ollin_text::{counted, counted_as};
 use serde::Serialize;
 
 use super::replay::RowRefusal;
@@ -95,7 +96,9 @@ impl fmt::Display for RollupReport {
         let Self { rollup, duties, attesters, attesters_without_rows, refused_count, refused, .. } = self;
         writeln!(
             f,
-            "rollup {rollup}: {duties} duties of {attesters} attesters, of which Ollin would have refused {refused_count}"
+            "rollup {rollup}: {} of {}, of which Ollin would have refused {refused_count}",
+            counted_as(duties, "duty", "duties"),
+            counted(attesters, "attester")
         )?;
         for RefusedDuty { attester, slot, duty_type, block_index, node, reason } in refused {
             let index = block_index.map(|index| format!(" {index}")).unwrap_or_default();

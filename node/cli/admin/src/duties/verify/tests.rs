@@ -46,7 +46,7 @@ fn verify_accepts_a_data_directory_an_audit_directory_and_an_interchange_file() 
     let verified = verify(&[one, two, file], Some(&head)).unwrap();
     assert!(verified.valid, "{}", verified.text());
     assert!(verified.text().contains("3 records hold, 3 duties"));
-    assert!(verified.text().contains("1 attesters were not released"));
+    assert!(verified.text().contains("1 attester was not released"));
 }
 
 #[test]
