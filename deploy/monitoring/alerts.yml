@@ -206,12 +206,13 @@ groups:
           summary: "{{ $labels.instance }} does not respond."
           runbook: docs/trouble.md#a-replica-is-down
 
-      # The codes that are left out have alerts of their own.
+      # The codes that are left out have alerts of their own, or are only advice.
       - alert: OllinWarning
         expr: |
           ollin_warning{
             code!~"frozen|missed_duties|no_leader|other_signer|publisher_balance|slashing_votes",
-            code!~"login_keys_mismatch|node_silent|secrets_differ"
+            code!~"login_keys_mismatch|node_silent|secrets_differ",
+            code!~"not_validating|rules_for_logins|signer_certificate|stake_fallen"
           }
         for: 10m
         labels: {severity: warning}

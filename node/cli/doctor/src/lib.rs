@@ -127,7 +127,7 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
         lines.extend(p2p::examine(p2p, status.as_ref().map(replica::RawClusterStatus::p2p)).await);
     }
     lines.extend(match &status {
-        Some(status) => replica::examine(settings, status, tips),
+        Some(status) => replica::examine(status, tips),
         None => vec![Diagnosis::NotRunning.with_message(format!("it does not answer at {}", port::local(settings.public)))],
     });
     DoctorReport { lines }

@@ -6,33 +6,16 @@ use std::time::Duration;
 
 use ollin_l1::RollupStatus;
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::view::{ClusterStatus, MemberStatus, ReplicaFitness, RollupSummary, StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterStatus, DoctorVerdict, MemberStatus, ReplicaFitness, RollupSummary, StatusWarning};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
-use crate::settings::DoctorSettings;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_STATUS_BYTES: usize = 4 << 20;
-/// The warnings that the doctor skips, because its own checks report the same problems.
-const COVERED_BY_OTHER_CHECKS: [WarningCode; 4] =
-    [WarningCode::NotCreated, WarningCode::NoLeader, WarningCode::KeystoreMode, WarningCode::PublisherBalance];
-/// The warnings that count as failures, because they keep the replica from performing its duties.
-const PREVENTS_DUTIES: [WarningCode; 10] = [
-    WarningCode::Archiver,
-    WarningCode::Frozen,
-    WarningCode::L1Missing,
-    WarningCode::PortsClosed,
-    WarningCode::Recovering,
-    WarningCode::Signer,
-    WarningCode::MissedDuties,
-    WarningCode::NotReached,
-    WarningCode::SecretsRevoked,
-    WarningCode::Certificate,
-];
 
 /// The response of `/cluster/status`. It is kept as untyped JSON, because the replica may run a different release than the
 /// doctor.
@@ -98,12 +81,10 @@ pub(crate) async fn fetch_status(address: SocketAddr, id: ReplicaId) -> Option<R
 
 /// Checks the replica's status for a leader, warnings, unreachable members, sync progress and version differences. `tips` holds
 /// the rollup's tips on L1, read before the status was fetched.
-pub(crate) fn examine(settings: &DoctorSettings, status: &RawClusterStatus, tips: Option<RollupStatus>) -> Vec<CheckResult> {
+pub(crate) fn examine(status: &RawClusterStatus, tips: Option<RollupStatus>) -> Vec<CheckResult> {
     let quorum = status.quorum_fields();
     let mut lines = vec![check_leadership(&quorum)];
     let warnings = status.list("/warnings").iter().filter_map(|warning| StatusWarning::deserialize(warning).ok());
-    // Skip the `no_peers` warning if p2p is configured, because the p2p check reports the same problem.
-    let warnings = warnings.filter(|warning| settings.p2p.is_none() || warning.code != WarningCode::NoPeers);
     lines.extend(warnings.filter_map(warning));
     let advice = status.list("/official_nodes/advice").iter().filter_map(|advice| advice["message"].as_str());
     lines.extend(advice.map(|message| Diagnosis::SaferSetup.with_message(message)));
@@ -132,8 +113,12 @@ fn check_leadership(status: &ClusterStatus) -> CheckResult {
 }
 
 fn warning(StatusWarning { code, message }: StatusWarning) -> Option<CheckResult> {
-    let diagnosis = if PREVENTS_DUTIES.contains(&code) { Diagnosis::Hindered } else { Diagnosis::ReplicaWarns };
-    (!COVERED_BY_OTHER_CHECKS.contains(&code)).then(|| diagnosis.with_message(format!("{code}: {message}")))
+    let diagnosis = match code.meaning().doctor {
+        DoctorVerdict::DoctorWarns => Diagnosis::ReplicaWarns,
+        DoctorVerdict::DoctorFails => Diagnosis::Hindered,
+        DoctorVerdict::DoctorHasOwnCheck => return None,
+    };
+    Some(diagnosis.with_message(format!("{code}: {message}")))
 }
 
 fn silent_member(member: &MemberStatus) -> CheckResult {

@@ -1,27 +1,17 @@
 //! Decides whether a replica is ready for requests, as a load balancer or Kubernetes asks at `/ready`.
 
 use ollin_admin::ClusterHealth;
-use ollin_schema::view::{ClusterStatus, WarningCode};
-
-/// The codes of the warnings about a fault of this replica itself.
-const OWN_FAULTS: [WarningCode; 7] = [
-    WarningCode::Recovering,
-    WarningCode::NotReached,
-    WarningCode::Archiver,
-    WarningCode::CatchingUp,
-    WarningCode::Signer,
-    WarningCode::PortsClosed,
-    WarningCode::Certificate,
-];
-/// The codes of the warnings about L1. They do not count for a replica with open ports for official nodes that builds no blocks.
-/// It signs without L1, and an outage of L1 would otherwise take all replicas out of service at once.
-const L1_FAULTS: [WarningCode; 2] = [WarningCode::ClockSkew, WarningCode::L1Missing];
+use ollin_schema::view::{ClusterStatus, ReadinessEffect, WarningCode};
 
 /// Returns the codes of the reasons why the replica is not ready. It is ready if it is part of a quorum and has no fault of its
 /// own. The loss of another replica does not count.
 pub fn unready_because(status: &ClusterStatus) -> Vec<String> {
     let needs_l1 = !(status.replica.signs_only && status.official_nodes.as_ref().is_some_and(|section| section.ports_open));
-    let is_fault = |code: &&WarningCode| OWN_FAULTS.contains(code) || (needs_l1 && L1_FAULTS.contains(code));
+    let is_fault = |code: &&WarningCode| match code.meaning().readiness {
+        ReadinessEffect::Ready => false,
+        ReadinessEffect::Unready => true,
+        ReadinessEffect::UnreadyIfL1IsNeeded => needs_l1,
+    };
     let faults = status.warnings.iter().map(|warning| &warning.code).filter(is_fault).map(WarningCode::as_str);
     (!has_quorum(status)).then_some("no_quorum").into_iter().chain(faults).map(str::to_owned).collect()
 }
@@ -56,7 +46,7 @@ mod tests {
 
     #[test]
     fn an_l1_outage_fails_readiness_except_on_a_signing_only_replica_with_open_ports() {
-        let mut status = warning_of(&L1_FAULTS);
+        let mut status = warning_of(&[WarningCode::ClockSkew, WarningCode::L1Missing]);
         status.official_nodes = Some(OfficialNodesSection { ports_open: true, ..OfficialNodesSection::default() });
         assert_eq!(unready_because(&status), ["clock_skew", "l1_missing"]);
         status.replica.signs_only = true;

@@ -1,6 +1,6 @@
 //! Decides from the rest of the status whether a duty that is due now would be signed.
 
-use ollin_schema::view::{ClusterStatus, FitnessName, OfficialNodesSection, SigningAbility, WarningCode};
+use ollin_schema::view::{ClusterStatus, FitnessName, OfficialNodesSection, SigningAbility, SigningEffect};
 use ollin_text::counted_as;
 
 pub(crate) fn ability(status: &ClusterStatus) -> SigningAbility {
@@ -14,28 +14,29 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
     let without_node = official.and_then(|section| section.without_node.as_ref()).map_or(0, |without| without.count);
     // A replica that only signs goes on without L1, although it is then rated as unable to lead.
     let serves_nodes = status.replica.signs_only && official.is_some_and(|section| section.ports_open);
-    let warns = |code: WarningCode| status.warnings.iter().any(|warning| warning.code == code);
     if status.halted.is_some() {
         Some("this replica is halted, so ask another".to_owned())
     } else if status.phase != "open" {
         Some("the cluster is not created".to_owned())
     } else if !crate::readiness::has_quorum(status) {
         Some("this replica knows no leader with a quorum".to_owned())
-    } else if warns(WarningCode::Doubtful) {
-        Some("the slots that have begun are being closed".to_owned())
+    } else if let Some(reason) = obstacle_among_warnings(status) {
+        Some(reason.to_owned())
     } else if let Some(leader) = leader.filter(|leader| leader.class == Some(FitnessName::Unable) && !serves_nodes) {
         Some(format!("the leader cannot work a slot: {}", leader.reasons.join("; ")))
-    } else if warns(WarningCode::PortsClosed) && !status.leadership.draining {
-        Some("this replica's ports for official nodes are closed, so ask another".to_owned())
-    } else if warns(WarningCode::Signer) {
-        Some("a key or its signer fails at this replica".to_owned())
-    } else if !status.frozen.is_empty() {
-        Some(format!("{} frozen", counted_as(status.frozen.len(), "attester is", "attesters are")))
     } else if official.is_some_and(is_node_liveness_unknown) {
         Some("this replica cannot tell whether each attester has a live official node".to_owned())
     } else {
         (without_node > 0).then(|| format!("{} no live node", counted_as(without_node, "attester has", "attesters have")))
     }
+}
+
+fn obstacle_among_warnings(status: &ClusterStatus) -> Option<&'static str> {
+    status.warnings.iter().find_map(|warning| match warning.code.meaning().signing {
+        SigningEffect::CanSign => None,
+        SigningEffect::CannotSign(reason) => Some(reason),
+        SigningEffect::CannotSignUnlessDrained(reason) => (!status.leadership.draining).then_some(reason),
+    })
 }
 
 /// Checks whether some attester may lack a live node although this replica counts none, as on a witness or just after a start.
@@ -46,7 +47,7 @@ fn is_node_liveness_unknown(section: &OfficialNodesSection) -> bool {
 #[cfg(test)]
 mod tests {
     use alloy_primitives::Address;
-    use ollin_schema::view::{AttestersWithoutNode, StatusWarning};
+    use ollin_schema::view::{AttestersWithoutNode, StatusWarning, WarningCode};
 
     use super::*;
     use crate::failover::tests::healthy;

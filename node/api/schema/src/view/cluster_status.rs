@@ -17,6 +17,7 @@ use super::stake::StakeSection;
 use super::transactions::TransactionsSection;
 use super::votes::VotesSection;
 use super::warning_code::WarningCode;
+use super::warning_meaning::MessageAudience;
 
 /// The maximum number of slots in [`ClusterStatus::released`].
 pub const RECENT_SLOTS: usize = 32;
@@ -116,19 +117,6 @@ pub struct ClusterStatus {
     pub leadership: LeadershipSection,
 }
 
-/// The warnings whose messages the public port hides. Errors from L1 endpoints and remote signers contain host names, and
-/// warnings about official nodes quote what those nodes have sent.
-const ADMIN_ONLY_MESSAGES: [WarningCode; 7] = [
-    WarningCode::Signer,
-    WarningCode::Archiver,
-    WarningCode::ArchiveCopy,
-    WarningCode::OfficialRefused,
-    WarningCode::SharedLogin,
-    WarningCode::LoginKeysFile,
-    WarningCode::LoginKeysMismatch,
-];
-const ON_THE_ADMIN_PORT: &str = "the admin port says why";
-
 impl ClusterStatus {
     /// Returns the status for the public port, with replica addresses, endpoint URLs, error texts and the attesters that slashing
     /// votes name removed.
@@ -159,10 +147,8 @@ impl ClusterStatus {
         }
         let official_advice = summary.official_nodes.iter_mut().flat_map(|section| &mut section.advice);
         for warning in summary.warnings.iter_mut().chain(&mut summary.advice).chain(official_advice) {
-            if ADMIN_ONLY_MESSAGES.contains(&warning.code) {
-                ON_THE_ADMIN_PORT.clone_into(&mut warning.message);
-            } else if warning.code == WarningCode::NodeSilent {
-                "an official node has fallen silent, and the admin port names it".clone_into(&mut warning.message);
+            if warning.code.meaning().audience == MessageAudience::AdminOnly {
+                "the details need the admin key".clone_into(&mut warning.message);
             }
         }
         summary
@@ -371,7 +357,7 @@ pub enum DutyName {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusWarning {
     pub code: WarningCode,
-    /// The human-readable message. The public port shows it too, so it must not contain hosts, paths or secrets.
+    /// The human-readable message. It contains no secret, and hosts or paths only if the code is [`MessageAudience::AdminOnly`].
     pub message: String,
 }
 

@@ -19,6 +19,7 @@ mod stake;
 mod transactions;
 mod votes;
 mod warning_code;
+mod warning_meaning;
 
 pub use admin_config::AdminConfig;
 pub use catch_up::{CatchUpSection, CatchUpStep};
@@ -44,3 +45,6 @@ pub use stake::StakeSection;
 pub use transactions::{LastBlock, LastExecuted, PoolSection, ProofsSection, StateSection, TransactionsSection};
 pub use votes::{SignalState, VotesSection};
 pub use warning_code::WarningCode;
+pub use warning_meaning::{
+    DoctorVerdict, MessageAudience, ReadinessEffect, RestartEffect, SigningEffect, WarningMeaning, WarningModes,
+};

@@ -4,31 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use ollin_console::{errln, secret};
-use ollin_schema::view::{ClusterStatus, FitnessName, WarningCode};
+use ollin_schema::view::{ClusterStatus, FitnessName, RestartEffect};
 
 use super::{TargetPort, WATCH_INTERVAL, fetch};
 
-/// The warnings with which this replica, or the quorum with it, may be unable to sign. No other warning holds a restart up, because
-/// a restart of the next host is harmless then, and may be the remedy.
-const BLOCKING_WARNINGS: &[WarningCode] = &[
-    WarningCode::NotCreated,
-    WarningCode::NotReached,
-    WarningCode::Unreachable,
-    WarningCode::PathFails,
-    WarningCode::Behind,
-    WarningCode::Recovering,
-    WarningCode::Doubtful,
-    WarningCode::Diverged,
-    WarningCode::L1Missing,
-    WarningCode::TimeBorrowed,
-    WarningCode::Certificate,
-    WarningCode::CatchingUp,
-    WarningCode::Signer,
-    WarningCode::HardwareModule,
-    WarningCode::KeyRemoved,
-    WarningCode::PortsClosed,
-    WarningCode::SecretsRevoked,
-];
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Returns the first status without an obstacle, and meanwhile prints the obstacle to standard error.
@@ -51,7 +30,7 @@ pub(super) async fn until_next_host_may_stop(port: &TargetPort, timeout: Duratio
 
 fn first_obstacle(status: &ClusterStatus) -> Option<String> {
     let halt = status.halted.as_ref().map(|reason| format!("this replica is halted: {reason}"));
-    let warning = status.warnings.iter().find(|warning| BLOCKING_WARNINGS.contains(&warning.code));
+    let warning = status.warnings.iter().find(|warning| warning.code.meaning().restart == RestartEffect::HoldsRestart);
     let silent_voter = status.silent_members().find(|member| member.voter);
     halt.or_else(|| warning.map(|warning| format!("this replica warns of {}: {}", warning.code, warning.message)))
         .or_else(|| status.quorum_loss().map(|loss| loss.to_string()))
@@ -83,7 +62,7 @@ fn own_obstacle(status: &ClusterStatus) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use ollin_protocol::units::ReplicaId;
-    use ollin_schema::view::{ReplicaFitness, StatusWarning};
+    use ollin_schema::view::{ReplicaFitness, StatusWarning, WarningCode};
 
     use super::*;
 
