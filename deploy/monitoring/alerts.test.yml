@@ -424,3 +424,15 @@ tests:
           - {labels: '{alertname="OllinSlashExecuted"}', value: 1}
           - {labels: '{alertname="OllinStakeFell"}', value: 1}
           - {labels: '{alertname="OllinAttesterStopped"}', value: 1}
+
+  - name: quick and slow series of restarts are reported, and maintenance is not
+    interval: 10m
+    input_series:
+      - {series: 'process_start_time_seconds{job="ollin", instance="quick"}', values: 0x20 1+1x7}
+      - {series: 'process_start_time_seconds{job="ollin-companion", instance="slow"}', values: 0x2 1x2 2x2 3x2 4x2 5x2 6x2 7x2 8x2 9x2}
+      - {series: 'process_start_time_seconds{job="ollin", instance="maintained"}', values: 0x23 1 2 3 4 4}
+      - {series: 'process_start_time_seconds{job="ollin", instance="repaired"}', values: 0+1x9 9x20}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="OllinRestartsOften"})
+        eval_time: 281m
+        exp_samples: [{labels: '{instance="quick"}', value: 1}, {labels: '{instance="slow"}', value: 1}]

@@ -206,6 +206,16 @@ groups:
           summary: "{{ $labels.instance }} does not respond."
           runbook: docs/trouble.md#a-replica-is-down
 
+      # A process that is restarted at once is never down for long enough. The limits leave room for a day of maintenance.
+      - alert: OllinRestartsOften
+        expr: |
+          changes(process_start_time_seconds{job=~"ollin|ollin-companion"}[1h]) > 4
+          or changes(process_start_time_seconds{job=~"ollin|ollin-companion"}[1d]) > 8 and changes(process_start_time_seconds[3h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} restarts again and again. Its log says why it has stopped."
+          runbook: docs/trouble.md#a-replica-is-down
+
       # The codes that are left out have alerts of their own, or are only advice.
       - alert: OllinWarning
         expr: |
