@@ -1,6 +1,9 @@
 //! Derives the health of a cluster from one replica's status.
 
-use ollin_schema::view::{ClusterStatus, FitnessName, WarningCode};
+use std::collections::BTreeMap;
+
+use ollin_schema::view::{ClusterStatus, MemberStatus, ReadinessEffect, WarningCode};
+use ollin_text::comma_separated;
 
 /// The health of a cluster, with the reasons if it is not healthy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,32 +19,21 @@ pub enum ClusterHealth {
 impl ClusterHealth {
     /// Derives the cluster's health from one replica's status.
     pub fn from_status(status: &ClusterStatus) -> Self {
-        // Skip these two warnings, because the checks below report the same conditions as the first reason.
-        let warnings =
-            status.warnings.iter().filter(|warning| ![WarningCode::NotCreated, WarningCode::NoLeader].contains(&warning.code));
+        let warnings = status.warnings.iter().filter(|warning| !is_consequence(&warning.code, status));
         let warnings = warnings.map(|warning| format!("{}: {}", warning.code, warning.message));
-        let and_warnings = |first: &str| [first.to_owned()].into_iter().chain(warnings.clone()).collect();
+        let and_warnings = |first: String| [first].into_iter().chain(warnings.clone()).collect();
         // A halted replica may have no log. It then reports the phase `sealed` even if the cluster exists, so the phase is
         // ignored.
         if status.phase == "sealed" && status.halted.is_none() {
-            return Self::Degraded(and_warnings("the cluster is not created yet: `ollin cluster create`, once, on one replica"));
+            return Self::Degraded(and_warnings(
+                "the cluster is not created yet: `ollin cluster create`, once, on one replica".to_owned(),
+            ));
         }
         if let Some(loss) = status.quorum_loss() {
-            return Self::NoQuorum(and_warnings(&loss.to_string()));
+            return Self::NoQuorum(and_warnings(format!("{loss}. Start the replicas that are down, or run `ollin doctor`")));
         }
         let halted = status.halted.iter().map(|reason| format!("this replica is halted: {reason}"));
-        let silent = status.silent_members().map(|member| {
-            // While a replica is being healed, it is a member under two Raft ids, and the old id never answers again. Show which
-            // id is meant.
-            let is_double = status.members.iter().filter(|other| other.id == member.id).count() > 1;
-            let id = if is_double { format!(" under Raft id {}", member.raft_id) } else { String::new() };
-            format!("replica {} does not answer{id}", member.id)
-        });
-        // Leadership moves to the fittest replica. If even the leader is unable to work a slot, no other replica would do better.
-        let leader = status.leadership.replicas.iter().find(|replica| Some(replica.id) == status.leader);
-        let unable = leader.filter(|leader| leader.class == Some(FitnessName::Unable) && !leader.reasons.is_empty());
-        let unable = unable.map(|leader| format!("the leader cannot work a slot: {}", leader.reasons.join("; ")));
-        let reasons: Vec<_> = halted.chain(unable).chain(silent).chain(warnings).collect();
+        let reasons: Vec<_> = halted.chain(unable_members(status)).chain(silent_members(status)).chain(warnings).collect();
         if reasons.is_empty() { Self::Healthy } else { Self::Degraded(reasons) }
     }
 
@@ -72,10 +64,65 @@ impl ClusterHealth {
     }
 }
 
+/// Checks whether a warning only follows from a cause that has its own line among the reasons.
+pub(crate) fn is_consequence(code: &WarningCode, status: &ClusterStatus) -> bool {
+    use WarningCode::{ClockSkew, Drained, L1Endpoint, NoLeader, NotCreated, PortsClosed, SignerSearch, SlashingUnreadable};
+    let warns = |cause: WarningCode| status.warnings.iter().any(|warning| warning.code == cause);
+    let is_out_of_service = status.phase == "sealed" || status.halted.is_some() || status.quorum_loss().is_some();
+    let is_l1_down = warns(L1Endpoint) && !status.l1.endpoints.iter().any(|endpoint| endpoint.healthy);
+    // An old L1 head explains one warning about the clock. A second one rests on the other replicas' clocks.
+    let skew_warnings = status.warnings.iter().filter(|warning| warning.code == ClockSkew).count();
+    matches!(code, NotCreated | NoLeader)
+        || (*code == PortsClosed && (is_out_of_service || warns(Drained)))
+        || (matches!(code, SignerSearch | SlashingUnreadable) && is_l1_down)
+        || (*code == ClockSkew && is_l1_down && skew_warnings == 1)
+}
+
+/// Returns one line for each set of problems that keeps full members from working.
+fn unable_members(status: &ClusterStatus) -> Vec<String> {
+    // A halted replica's knowledge of the others is outdated, and the warning `no_successor` names the followers already.
+    let skips_followers =
+        status.halted.is_some() || status.warnings.iter().any(|warning| warning.code == WarningCode::NoSuccessor);
+    let explains_own_fault =
+        |code: &WarningCode| code.meaning().readiness == ReadinessEffect::Unready && !is_consequence(code, status);
+    let skips_itself = status.warnings.iter().any(|warning| explains_own_fault(&warning.code));
+    let unexplained = status.unable_members().filter(|member| member.id != status.replica.id || !skips_itself);
+    let mut by_problems = BTreeMap::<_, Vec<_>>::new();
+    for member in unexplained.filter(|member| Some(member.id) == status.leader || !skips_followers) {
+        by_problems.entry(member.reasons.join("; ")).or_default().push(member.id);
+    }
+    let line = |(problems, ids): (String, Vec<_>)| {
+        let (subject, hosts) = match ids[..] {
+            [id] if Some(id) == status.leader => ("the leader".to_owned(), "its host"),
+            [id] => (format!("replica {id}"), "its host"),
+            _ => (format!("replicas {}", comma_separated(&ids)), "their hosts"),
+        };
+        format!("{subject} cannot work a slot: {problems}. Run `ollin doctor` on {hosts}")
+    };
+    by_problems.into_iter().map(line).collect()
+}
+
+fn silent_members(status: &ClusterStatus) -> Vec<String> {
+    // Each warning `unreachable` names a member that runs but does not answer, with a better remedy.
+    let explained = status.warnings.iter().filter(|warning| warning.code == WarningCode::Unreachable).count();
+    if explained == status.silent_members().count() {
+        return Vec::new();
+    }
+    let line = |MemberStatus { id, raft_id, .. }: &MemberStatus| {
+        // While a replica is being healed, it is a member under two Raft ids, and the old id never answers again.
+        if status.members.iter().filter(|other| other.id == *id).count() > 1 {
+            format!("replica {id} does not answer under Raft id {raft_id}: let `ollin cluster heal {id}` finish")
+        } else {
+            format!("replica {id} does not answer: start it, or check its network")
+        }
+    };
+    status.silent_members().map(line).collect()
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use ollin_protocol::units::ReplicaId;
-    use ollin_schema::view::{DutyState, MEMBER_TIMEOUT_MS, MemberStatus, ReplicaFitness, RoleName, StatusWarning};
+    use ollin_schema::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, ReplicaFitness, RoleName, StatusWarning};
 
     use super::*;
 
@@ -114,7 +161,7 @@ pub(crate) mod tests {
         status.members[2].reachable = Some(false);
         status.warnings.push(StatusWarning { code: WarningCode::ClockSkew, message: "20 s apart".to_owned() });
         let health = ClusterHealth::from_status(&status);
-        assert_eq!(health.reasons(), ["replica 3 does not answer", "clock_skew: 20 s apart"]);
+        assert_eq!(health.reasons(), ["replica 3 does not answer: start it, or check its network", "clock_skew: 20 s apart"]);
         assert_eq!(health.exit_code(), 1);
     }
 
@@ -131,14 +178,54 @@ pub(crate) mod tests {
         };
         status.members.iter_mut().for_each(|member| member.reachable = None);
         status.leadership.replicas = vec![report(1, Some(400)), report(2, Some(0)), report(3, Some(MEMBER_TIMEOUT_MS))];
-        assert_eq!(ClusterHealth::from_status(&status).reasons(), ["replica 3 does not answer"]);
+        assert_eq!(ClusterHealth::from_status(&status).reasons(), ["replica 3 does not answer: start it, or check its network"]);
         status.leadership.replicas[2] = report(3, Some(0));
         (status.leadership.replicas[0].class, status.leadership.replicas[0].reasons) =
             (Some(FitnessName::Unable), vec!["the archiver is behind".to_owned()]);
-        assert_eq!(ClusterHealth::from_status(&status).reasons(), ["the leader cannot work a slot: the archiver is behind"]);
+        assert_eq!(
+            ClusterHealth::from_status(&status).reasons(),
+            ["the leader cannot work a slot: the archiver is behind. Run `ollin doctor` on its host"]
+        );
         status.leadership.replicas =
             vec![report(1, Some(MEMBER_TIMEOUT_MS)), report(2, Some(0)), report(3, Some(MEMBER_TIMEOUT_MS))];
         assert_eq!(ClusterHealth::from_status(&status).exit_code(), 2, "the leader that it names is gone");
+    }
+
+    /// Returns the fitness of a replica whose disk is full.
+    pub(crate) fn with_full_disk(id: u64) -> ReplicaFitness {
+        let reasons = vec!["its disk has 0 MiB left".to_owned()];
+        ReplicaFitness { id: ReplicaId::new(id), class: Some(FitnessName::Unable), reasons, age_ms: Some(0), round_trip_us: None }
+    }
+
+    #[test]
+    fn a_follower_that_cannot_work_degrades_the_cluster_unless_it_is_a_witness() {
+        let mut status = well();
+        status.leadership.replicas.push(with_full_disk(3));
+        let line = "replica 3 cannot work a slot: its disk has 0 MiB left. Run `ollin doctor` on its host";
+        assert_eq!(ClusterHealth::from_status(&status), ClusterHealth::Degraded(vec![line.to_owned()]));
+        status.members[2].witness = true;
+        assert_eq!(ClusterHealth::from_status(&status), ClusterHealth::Healthy);
+    }
+
+    #[test]
+    fn one_cause_gives_one_reason() {
+        use WarningCode::{ClockSkew, Drained, L1Endpoint, NoLeader, NoSuccessor, PortsClosed, SignerSearch, Unreachable};
+        let assert_only_reason = |start: &str, codes: &[WarningCode], change: fn(&mut ClusterStatus)| {
+            let warnings = codes.iter().map(|code| StatusWarning { code: code.clone(), message: String::new() });
+            let mut status = ClusterStatus { warnings: warnings.collect(), ..well() };
+            change(&mut status);
+            let health = ClusterHealth::from_status(&status);
+            assert!(matches!(health.reasons(), [reason] if reason.starts_with(start)), "{health:?}");
+        };
+        assert_only_reason("ports_closed", &[PortsClosed], |_| ());
+        assert_only_reason("drained", &[Drained, PortsClosed], |_| ());
+        assert_only_reason("no leader", &[NoLeader, PortsClosed], |status| status.leader = None);
+        assert_only_reason("l1_endpoint", &[ClockSkew, L1Endpoint, SignerSearch], |_| ());
+        assert_only_reason("unreachable", &[Unreachable], |status| status.members[2].reachable = Some(false));
+        assert_only_reason("no_successor", &[NoSuccessor], |status| {
+            status.leadership.replicas = [2, 3].map(with_full_disk).into()
+        });
+        assert_only_reason("replicas 1, 2, 3", &[], |status| status.leadership.replicas = [1, 2, 3].map(with_full_disk).into());
     }
 
     #[test]
@@ -157,7 +244,10 @@ pub(crate) mod tests {
             warnings: vec![warning(WarningCode::NoLeader), warning(WarningCode::Recovering)],
             ..well()
         };
-        assert_eq!(ClusterHealth::from_status(&status).reasons(), ["no leader is known", "recovering: see there"]);
+        assert_eq!(
+            ClusterHealth::from_status(&status).reasons(),
+            ["no leader is known. Start the replicas that are down, or run `ollin doctor`", "recovering: see there"]
+        );
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::time::Duration;
 use ollin_consensus::{RaftTimers, SigningLog};
 use ollin_link::ServiceRequest;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId};
-use ollin_schema::view::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};
+use ollin_schema::view::{FitnessName, LeadershipSection, MEMBER_TIMEOUT_MS, ReplicaFitness, TimersSection};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -307,12 +307,16 @@ impl LeaderPolicy {
             age_ms: Some(0),
             round_trip_us: None,
         };
-        let others = classes.others.iter().map(|(peer, class, assessment)| ReplicaFitness {
-            id: peer.id,
-            class: assessment.as_ref().map(|_| fitness_name(*class)),
-            reasons: assessment.as_ref().map(reasons).unwrap_or_default(),
-            age_ms: peer.report.as_ref().map(|(_, age)| millis(*age)),
-            round_trip_us: peer.round_trip.map(|trip| u64::try_from(trip.as_micros()).unwrap_or(u64::MAX)),
+        let others = classes.others.iter().map(|(peer, class, assessment)| {
+            let age_ms = peer.report.as_ref().map(|(_, age)| millis(*age));
+            // An old report would be rated by how far L1 has moved on since, which is not that member's fault.
+            let (class, reasons) = if age_ms >= Some(MEMBER_TIMEOUT_MS) {
+                (Some(FitnessName::Unable), vec!["it does not answer".to_owned()])
+            } else {
+                (assessment.as_ref().map(|_| fitness_name(*class)), assessment.as_ref().map(reasons).unwrap_or_default())
+            };
+            let round_trip_us = peer.round_trip.map(|trip| u64::try_from(trip.as_micros()).unwrap_or(u64::MAX));
+            ReplicaFitness { id: peer.id, class, reasons, age_ms, round_trip_us }
         });
         LeadershipSection {
             draining: self.leaving == LeaveIntent::Draining,

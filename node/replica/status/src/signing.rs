@@ -1,6 +1,6 @@
 //! Decides from the rest of the status whether a duty that is due now would be signed.
 
-use ollin_schema::view::{ClusterStatus, FitnessName, OfficialNodesSection, SigningAbility, SigningEffect};
+use ollin_schema::view::{ClusterStatus, OfficialNodesSection, SigningAbility, SigningEffect};
 use ollin_text::counted_as;
 
 pub(crate) fn ability(status: &ClusterStatus) -> SigningAbility {
@@ -9,7 +9,7 @@ pub(crate) fn ability(status: &ClusterStatus) -> SigningAbility {
 }
 
 fn obstacle(status: &ClusterStatus) -> Option<String> {
-    let leader = status.leadership.replicas.iter().find(|replica| Some(replica.id) == status.leader);
+    let leader = status.unable_members().find(|replica| Some(replica.id) == status.leader);
     let official = status.official_nodes.as_ref();
     let without_node = official.and_then(|section| section.without_node.as_ref()).map_or(0, |without| without.count);
     // A replica that only signs goes on without L1, although it is then rated as unable to lead.
@@ -22,7 +22,7 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
         Some("this replica knows no leader with a quorum".to_owned())
     } else if let Some(reason) = obstacle_among_warnings(status) {
         Some(reason.to_owned())
-    } else if let Some(leader) = leader.filter(|leader| leader.class == Some(FitnessName::Unable) && !serves_nodes) {
+    } else if let Some(leader) = leader.filter(|_| !serves_nodes) {
         Some(format!("the leader cannot work a slot: {}", leader.reasons.join("; ")))
     } else if official.is_some_and(is_node_liveness_unknown) {
         Some("this replica cannot tell whether each attester has a live official node".to_owned())

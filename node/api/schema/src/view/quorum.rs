@@ -1,7 +1,7 @@
 //! Decides from one replica's status whether the cluster has a quorum. `ollin status`, `ollin doctor`, `/ready` and the metrics
 //! all use this rule.
 
-use super::{ClusterStatus, DutyState, MemberStatus, RoleName};
+use super::{ClusterStatus, DutyState, FitnessName, MemberStatus, ReplicaFitness, RoleName};
 
 /// The time, in milliseconds, without a health report from a member after which the member counts as unreachable.
 pub const MEMBER_TIMEOUT_MS: u64 = 3_000;
@@ -22,10 +22,27 @@ impl ClusterStatus {
     /// status, a member counts as silent if its last health report is too old.
     pub fn silent_members(&self) -> impl Iterator<Item = &MemberStatus> {
         self.members.iter().filter(|member| {
-            let report = self.leadership.replicas.iter().find(|report| report.id == member.id);
+            let report = self.leadership.replicas.iter().rfind(|report| report.id == member.id);
+            // A member that is being healed is listed twice, and only its new Raft id answers.
+            let is_replaced = self.members.iter().any(|other| other.id == member.id && other.raft_id > member.raft_id);
             let is_heard = report.is_none_or(|report| report.age_ms.is_some_and(|age| age < MEMBER_TIMEOUT_MS));
-            !member.reachable.unwrap_or(is_heard)
+            !member.reachable.unwrap_or(is_heard && !is_replaced)
         })
+    }
+
+    /// Returns the fitness of a full member that answers and has a problem now. A class outlasts its problems by some seconds,
+    /// which differ between the replicas, so the class alone does not count.
+    pub fn lowered_fitness(&self, member: &MemberStatus) -> Option<&ReplicaFitness> {
+        if member.witness || self.silent_members().any(|silent| silent.raft_id == member.raft_id) {
+            return None;
+        }
+        self.leadership.replicas.iter().find(|fitness| fitness.id == member.id && !fitness.reasons.is_empty())
+    }
+
+    /// Returns the fitness of each full member that answers, but could not perform a slot's duties.
+    pub fn unable_members(&self) -> impl Iterator<Item = &ReplicaFitness> {
+        let lowered = self.members.iter().filter_map(|member| self.lowered_fitness(member));
+        lowered.filter(|fitness| fitness.class == Some(FitnessName::Unable))
     }
 
     /// Returns the reason why the cluster has no quorum, or `None` if the quorum is not known to be lost.
