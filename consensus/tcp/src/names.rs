@@ -104,9 +104,20 @@ impl NameCache {
 
     /// Returns the message for the status if recent lookups were slow or have failed. It is public, so only the log has the names.
     pub fn warning(&self) -> Option<String> {
+        self.warning_except(&[])
+    }
+
+    /// Checks whether any lookup of `name` has succeeded.
+    pub fn has_resolved(&self, name: &str) -> bool {
+        self.names.lock().get(name).is_some_and(|host| host.state.borrow().resolved_at.is_some())
+    }
+
+    /// Returns the message of [`Self::warning`] without counting the `ignored` names.
+    pub fn warning_except(&self, ignored: &[&str]) -> Option<String> {
         let is_faulty =
             |state: &NameState| state.fault.is_some() && state.asked_at.is_some_and(|at| at.elapsed() < REPORT_LIFETIME);
-        let count = self.names.lock().values().filter(|host| is_faulty(&host.state.borrow())).count();
+        let count =
+            self.names.lock().values().filter(|host| !ignored.contains(&&*host.name) && is_faulty(&host.state.borrow())).count();
         (count > 0).then(|| {
             let names = counted(count, "name");
             format!("DNS is slow or fails for {names}, so the last addresses are used: see the log, and check the name servers")

@@ -42,10 +42,6 @@ impl FailoverWarnings {
     }
 }
 
-pub(crate) fn dns_warning() -> Option<StatusWarning> {
-    Some(StatusWarning { code: WarningCode::Dns, message: ollin_tcp::NameCache::system().warning()? })
-}
-
 /// Returns the warning about the paths between replicas whose checks fail.
 pub(crate) fn path_warning(network: &NetworkView) -> Option<StatusWarning> {
     let paths: Vec<_> = network.failing_paths().map(|(from, to)| format!("from replica {from} to replica {to}")).collect();

@@ -12,6 +12,7 @@ mod catch_up;
 mod certificates;
 mod clock;
 mod committee;
+mod dns;
 mod failover;
 mod gauges;
 mod keys;
@@ -51,6 +52,7 @@ use ollin_schema::view::{
     StatusWarning,
 };
 use ollin_sequencer::{DraftSender, Protection};
+use ollin_tcp::NameCache;
 use ollin_votes::Votes;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
@@ -135,6 +137,7 @@ pub struct StatusFeed {
     leadership: LeaderHistory,
     stragglers: Stragglers,
     failover: FailoverWarnings,
+    dns: dns::DnsWarning,
     listed: watch::Sender<Option<ClusterFile>>,
     committee_warning: watch::Sender<Option<StatusWarning>>,
     slashing: watch::Sender<slashing::SlashingReports>,
@@ -167,6 +170,7 @@ impl StatusFeed {
             leadership: LeaderHistory::default(),
             stragglers: Stragglers::default(),
             failover: FailoverWarnings::default(),
+            dns: dns::DnsWarning::default(),
             listed: watch::Sender::default(),
             committee_warning: watch::Sender::default(),
             slashing: watch::Sender::default(),
@@ -237,7 +241,7 @@ impl StatusFeed {
         status.warnings.extend(self.sources.streak.borrow().and_then(|streak| streak.warning()));
         let failover = self.failover.poll(&status, self.sources.reports.is_unreached(), Instant::now());
         status.warnings.extend(failover);
-        status.warnings.extend(failover::dns_warning());
+        status.warnings.extend(self.dns.poll(NameCache::system(), &view.members, Instant::now()));
         status.warnings.extend(failover::path_warning(&self.sources.reports.network()));
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
         status.warnings.extend(rollup::warning(&self.sources, &self.cluster.borrow().warnings));

@@ -87,8 +87,8 @@ warning_codes! {
     /// every tunnel between their hosts.
     PathFails = "path_fails":
         Ready, CanSign, DoctorWarns, HoldsRestart, Public, BothModes, ["OllinWarning"];
-    /// A lookup has failed or taken over 2 s, and the log has the name. Its last address is still used. Unless the name is that
-    /// of a stopped container, repair DNS before you restart a replica.
+    /// A lookup has failed or taken over 2 s, and the log has the name. Its last address is still used. Repair DNS before
+    /// you restart a replica. The name of a member that is down does not count.
     Dns = "dns":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// A member is running, but has not stored a committed log entry for 8 s. Read that member's status and log.
