@@ -187,7 +187,7 @@ groups:
         expr: sum by (cluster) (increase(ollin_official_refusals_total{reason="unbound"}[1h])) > 0
         labels: {severity: critical}
         annotations:
-          summary: A node was refused a duty of an attester that was never added. `ollin status` names it.
+          summary: A node was refused a duty of an attester that was never added. `ollin status --verbose` names it.
           runbook: docs/trouble.md#a-new-key-or-rollup-does-not-sign
 
       # A refused transaction usually costs a checkpoint, and so does each further one until an operator acts.
@@ -195,7 +195,7 @@ groups:
         expr: sum by (cluster) (increase(ollin_official_refusals_total{reason="transaction"}[1h])) > 0
         labels: {severity: critical}
         annotations:
-          summary: A node's L1 transaction was not signed. `ollin status` and the replica's log give the reason.
+          summary: A node's L1 transaction was not signed. `ollin status --verbose` and the replica's log give the reason.
           runbook: docs/trouble.md#a-transaction-is-refused
 
       - alert: OllinReplicaDown

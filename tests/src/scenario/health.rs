@@ -63,7 +63,7 @@ async fn check_healthy(replicas: &[ReplicaProcess], what: &str, outcome: &mut Sc
         let waited = until_every(POLL_INTERVAL, what, WARNING_TIMEOUT, look).await;
         let is_healthy = waited.is_ok();
         let (_, text) = if let Ok(healthy) = waited { healthy } else { ollin_status(replica).await? };
-        let head: Vec<_> = text.lines().take_while(|line| !line.starts_with("cluster")).flat_map(str::split_whitespace).collect();
+        let head: Vec<_> = text.lines().take_while(|line| !line.starts_with("members")).flat_map(str::split_whitespace).collect();
         outcome.check(format!("{what}, replica {}: {}", replica.id(), head.join(" ")), is_healthy);
     }
     Ok(())

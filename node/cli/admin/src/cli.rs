@@ -58,6 +58,9 @@ pub struct ClusterStatusArgs {
     /// Print the JSON document as the replica sent it
     #[arg(long)]
     pub(crate) json: bool,
+    /// Also show the log, the rollups, the L1 endpoints, the official nodes, the publishers and the recent slots
+    #[arg(long, short)]
+    pub(crate) verbose: bool,
     /// Refresh the status every second until interrupted
     #[arg(long)]
     pub(crate) watch: bool,

@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use crate::cli::{AdminAccess, ClusterStatusArgs, CreateArgs};
 use crate::health::ClusterHealth;
 use crate::refusal::{CliError, exit};
-use crate::status_text::{self, ColourMode};
+use crate::status_text::{self, ColourMode, Verbosity};
 pub(crate) use search_progress::with_search_progress;
 use target::TargetPort;
 
@@ -92,7 +92,8 @@ fn format_status(status: &ClusterStatus, arguments: &ClusterStatusArgs) -> anyho
     }
     let can_colour = stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     let ink = if can_colour { ColourMode::Colour } else { ColourMode::Plain };
-    Ok(status_text::render(status, &ClusterHealth::from_status(status), ink))
+    let verbosity = if arguments.verbose { Verbosity::Verbose } else { Verbosity::Short };
+    Ok(status_text::render(status, verbosity, ink))
 }
 
 pub(crate) async fn create_cluster(arguments: &CreateArgs) -> ExitCode {

@@ -66,7 +66,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "companion.database_name",
         "OLLIN_DATABASE_NAME",
         Portable,
-        "The name of the cluster's database. `ollin cluster create` prints it, and `ollin status` shows it.",
+        "The name of the cluster's database. `ollin cluster create` prints it, and `ollin status --verbose` shows it.",
     )
     .flag("database-name")
     .when_unset("required"),
@@ -240,7 +240,8 @@ fn database_name(text: &str) -> Result<String, ExpectedValue> {
     if text.strip_prefix("ollin-").is_some_and(is_id) {
         return Ok(text.to_owned());
     }
-    Err(ExpectedValue::rule("`ollin-` and 8 hex digits").remedy("`ollin status` at a replica shows the name of its database"))
+    Err(ExpectedValue::rule("`ollin-` and 8 hex digits")
+        .remedy("`ollin status --verbose` at a replica shows the name of its database"))
 }
 
 /// Parses a path and rejects it if no such file exists. The value could be a secret pasted by mistake, and a later error from

@@ -39,7 +39,7 @@ pub(super) async fn retire_second_rollup(stage: &mut RollupFixture<'_>, cluster:
     stage.outcome.check("the warning of missed duties ends on a rollup on which the cluster has none left", true);
     cluster.wait_for_status(1, "the third rollup", |status| status["rollups"][2]["canonical"] == true).await?;
     let replica = cluster.replica(1);
-    let status = ollin_beside(replica, &format!("status --url {}", replica.public().url())).await?.text;
+    let status = ollin_beside(replica, &format!("status --verbose --url {}", replica.public().url())).await?.text;
     stage.outcome.check("`ollin status` marks the canonical rollup", status.contains(&format!("{}  yes", THIRD.address)));
 
     stage.deploy(StubRollup { slot_s: 60, ..THIRD }).await?;

@@ -85,7 +85,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     set_second_slasher(site, &l1, Address::repeat_byte(0x51)).await?;
     let is_unreadable = |status: &Value| status["slashing"].to_string().contains("unreadable");
     signing.wait_for_status(1, "an unreadable contract", is_unreadable).await?;
-    let text = signing.ollin(1, &["status"]).await?.text;
+    let text = signing.ollin(1, &["status", "--verbose"]).await?.text;
     let line = text.lines().find(|line| line.contains("cannot be read")).unwrap_or_default();
     outcome.check(format!("a slasher without code is reported: {line}"), line.contains(&SECOND_ROLLUP.to_string()));
     Ok(outcome)

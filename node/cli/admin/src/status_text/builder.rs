@@ -9,6 +9,8 @@ pub(super) struct StatusTextBuilder(pub(super) String);
 
 impl StatusTextBuilder {
     const LABEL_WIDTH: usize = 16;
+    /// The width beyond which one long value no longer widens the other rows.
+    const MAX_COLUMN_WIDTH: usize = 120;
 
     /// Appends a labelled line, with the value in the ANSI colour `colour` if that is given. Control characters are not replaced,
     /// because the value is a constant and does not come from the network.
@@ -26,25 +28,24 @@ impl StatusTextBuilder {
         writeln!(self.0, "{label:<width$}{}", printable(value)).expect("a String takes every write");
     }
 
+    /// Appends a table, without the columns in which no row has a value.
     pub(super) fn table(&mut self, title: &str, heads: &[&str], rows: &[Vec<String>]) {
         if rows.is_empty() {
             return;
         }
-        let cell = |row: &Vec<String>, column: usize| row.get(column).map(|cell| printable(cell)).unwrap_or_default();
-        let widths: Vec<_> = (0..heads.len())
-            .map(|column| {
-                let cells = rows.iter().map(|row| cell(row, column).chars().count());
-                cells.chain([heads[column].chars().count()]).max().unwrap_or_default()
-            })
-            .collect();
-        let padded = |texts: Vec<String>| {
-            let cells: Vec<_> = texts.iter().zip(&widths).map(|(text, &width)| format!("{text:<width$}")).collect();
-            format!("  {}", cells.join("  ")).trim_end().to_owned()
-        };
-        let head = padded(heads.iter().map(|&head| head.to_owned()).collect());
-        let body = rows.iter().map(|row| padded((0..heads.len()).map(|column| cell(row, column)).collect()));
-        let lines: Vec<_> = [title.to_owned(), head].into_iter().chain(body).collect();
-        writeln!(self.0, "{}", lines.join("\n")).expect("a String takes every write");
+        let mut lines = vec![String::new(); rows.len() + 1];
+        for (column, head) in heads.iter().enumerate() {
+            let values = rows.iter().map(|row| row.get(column).map_or("", String::as_str));
+            if values.clone().all(|value| matches!(value, "" | "-")) {
+                continue;
+            }
+            let cells = Vec::from_iter([*head].into_iter().chain(values).map(printable));
+            let width = cells.iter().map(|cell| cell.chars().count()).max().unwrap_or_default().min(Self::MAX_COLUMN_WIDTH);
+            lines.iter_mut().zip(cells).for_each(|(line, cell)| *line += &format!("  {cell:<width$}"));
+        }
+        for line in [title].into_iter().chain(lines.iter().map(|line| line.trim_end())) {
+            writeln!(self.0, "{line}").expect("a String takes every write");
+        }
     }
 }
 

@@ -5,15 +5,8 @@ use ollin_stake::display::date;
 
 use super::builder::StatusTextBuilder;
 
-/// Appends what an operator asks first.
+/// Appends the next and the last duties.
 pub(super) fn overview(text: &mut StatusTextBuilder, status: &ClusterStatus) {
-    if let Some(signing) = &status.signing {
-        text.line("can sign", &signing.reason.as_ref().map_or("yes".to_owned(), |reason| format!("no: {reason}")));
-    }
-    if let Some(section) = status.official_nodes.as_ref().filter(|section| section.without_node.is_some()) {
-        let alive = section.liveness.iter().filter(|node| node.alive).count();
-        text.line("nodes", &format!("{alive} alive, of {} that were heard", section.liveness.len()));
-    }
     match &status.next_duties {
         Some(next) => first_duties(text, next),
         None => text.line("next duties", "shown with the admin key or the metrics key"),

@@ -46,7 +46,7 @@ pub(crate) enum SqlError {
     NoTls,
     #[error(
         "the database here is {name}, and another was asked for: compare the node's URL and its companion's OLLIN_DATABASE_NAME with \
-         `ollin status`, and see that each host name leads to one cluster only"
+         `ollin status --verbose`, and see that each host name leads to one cluster only"
     )]
     OtherDatabase { name: String },
     #[error("more than {MAX_CONNECTIONS} connections: lower VALIDATOR_HA_POOL_MAX")]

@@ -238,7 +238,7 @@ fn description(statement: &Statement) -> Option<Backend> {
 fn notice_for_companion(outcome: &Result<StatementResult, SqlError>) -> Option<Backend> {
     let local_refusal = (LOCAL_REFUSAL_NOTICE, "this refusal rests on one replica's files");
     let (code, message) = match outcome {
-        Ok(StatementResult::DelayedRows(_)) => ("00000", "this node is on standby: see `ollin status`"),
+        Ok(StatementResult::DelayedRows(_)) => ("00000", "this node is on standby: see `ollin status --verbose`"),
         Ok(StatementResult::LocallyRefusedRows(_)) => local_refusal,
         Err(SqlError::Request(error)) if error.answer_kind() == Some(AnswerKind::LocalRefusal) => local_refusal,
         Ok(_) | Err(_) => return None,

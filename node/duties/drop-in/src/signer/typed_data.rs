@@ -53,7 +53,7 @@ pub(super) enum TypedDataError {
     Domain { name: &'static str, chain_id: u64 },
     #[error(
         "typed data of another domain: {0} does not count these votes for a rollup of this cluster. Compare the node's rollup with \
-         `ollin status`"
+         `ollin status --verbose`"
     )]
     VoteContract(Address),
     #[error("the field {0} of the typed data is missing or cannot be read")]

@@ -112,7 +112,10 @@ fn unrequested_reason(FinishedSlot { seen, .. }: &FinishedSlot) -> (MissReason, 
     } else if seen.leaderless.saturating_mul(2) > seen.samples {
         (MissReason::NoQuorum, format!("no leader in {} of {} looks", seen.leaderless, seen.samples))
     } else {
-        (MissReason::NotAsked, "no official node asked for it: see their logs, and the refusals in `ollin status`".to_owned())
+        (
+            MissReason::NotAsked,
+            "no official node asked for it: see their logs, and the refusals in `ollin status --verbose`".to_owned(),
+        )
     }
 }
 

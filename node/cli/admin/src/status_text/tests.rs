@@ -1,0 +1,158 @@
+use alloy_primitives::Address;
+use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
+use ollin_schema::view::{
+    AttestationTally, MemberStatus, OfficialNode, P2pSection, ProtectionName, PublisherBalance, ReleasedSlot, ReplicaFitness,
+    StatusWarning, WarningCode,
+};
+
+use super::*;
+use crate::health::tests::{well, with_full_disk};
+
+fn status() -> ClusterStatus {
+    let mut status =
+        ClusterStatus { cluster_id: Some("ab".repeat(16)), leader: Some(ReplicaId::new(2)), ..ClusterStatus::default() };
+    status.replica.id = ReplicaId::new(1);
+    for (id, reachable) in [(1, Some(true)), (2, None), (13, Some(false))] {
+        let (id, raft_id) = (ReplicaId::new(id), id);
+        let (voter, lag) = (raft_id < 3, Some(raft_id));
+        status.members.push(MemberStatus {
+            id,
+            raft_id,
+            address: None,
+            voter,
+            witness: false,
+            reachable,
+            rules: None,
+            version: None,
+            lag,
+        });
+    }
+    status.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 1_234_567_890_123_456_789 });
+    status.released = (0..12)
+        .map(|slot| ReleasedSlot {
+            slot: Slot::new(slot),
+            kinds: vec![DutyName::BlockProposal, DutyName::AttestationsAndSigners],
+            landed_l1_block: Some(L1BlockNumber::new(100)),
+            led_by: vec![ReplicaId::new(1), ReplicaId::new(2)],
+            protection: Some(if slot < 11 { ProtectionName::Ready } else { ProtectionName::Unprotected }),
+        })
+        .collect();
+    let (from, to) = (ReplicaId::new(1), ReplicaId::new(2));
+    status.last_failover = Some(LeaderChange { from, to, term: 6, at_ms: 45_296_000, gap_ms: 512 });
+    status
+}
+
+#[test]
+fn status_text_shows_the_last_failover_and_the_leaders_of_each_slot() {
+    let text = render(&status(), Verbosity::Verbose, ColourMode::Plain);
+    assert!(text.contains("last failover   replica 1 to replica 2, term 6, at 12:34:56 UTC, seen within 512 ms\n"), "{text}");
+    assert!(text.contains("1, then 2  ready ") && text.contains("1, then 2  NONE "), "{text}");
+}
+
+#[test]
+fn a_leader_and_a_follower_show_the_same_table_of_members() {
+    let mut leader = well();
+    leader.members.iter_mut().for_each(|member| member.version = Some("0.5.0".to_owned()));
+    leader.members[2].reachable = Some(false);
+    leader.leadership.replicas = vec![with_full_disk(2), ReplicaFitness { age_ms: Some(20_000), ..with_full_disk(3) }];
+    let mut follower = leader.clone();
+    follower.members.iter_mut().for_each(|member| member.reachable = None);
+    let table = "members
+  id  role      state   release  reason
+  1   leader    fit     0.5.0
+  2   follower  unable  0.5.0    its disk has 0 MiB left
+  3   follower  DOWN    -        it does not answer
+";
+    for status in [leader, follower] {
+        let text = render(&status, Verbosity::Short, ColourMode::Plain);
+        assert!(text.contains(table), "{text}");
+    }
+}
+
+#[test]
+fn status_text_starts_with_cluster_health_and_its_reasons() {
+    let text = render(&status(), Verbosity::Short, ColourMode::Plain);
+    assert!(text.starts_with("health          degraded\n                replica 13 does not answer"), "{text}");
+    assert!(render(&status(), Verbosity::Short, ColourMode::Colour).contains("\u{1b}[33mdegraded\u{1b}[0m"));
+}
+
+#[test]
+fn a_column_without_any_value_is_left_out() {
+    let mut status = status();
+    status.released.iter_mut().for_each(|slot| slot.landed_l1_block = None);
+    let text = render(&status, Verbosity::Verbose, ColourMode::Plain);
+    assert!(text.contains("  slot  led by ") && text.contains("1.234567"), "{text}");
+}
+
+#[test]
+fn status_text_shows_only_the_newest_slots() {
+    let text = render(&status(), Verbosity::Verbose, ColourMode::Plain);
+    assert!(!text.contains("\n  3 ") && text.contains("\n  4 ") && text.contains("\n  11 "), "{text}");
+    assert!(text.contains("block, bundle"));
+}
+
+#[test]
+fn status_text_replaces_control_characters_in_warnings() {
+    let mut hostile = status();
+    hostile.warnings.push(StatusWarning { code: WarningCode::Unknown("x\u{1b}[2J".into()), message: "a\nb".into() });
+    let text = render(&hostile, Verbosity::Short, ColourMode::Plain);
+    assert!(!text.contains('\u{1b}') && text.contains("a\u{fffd}b"));
+}
+
+/// Renders a sample cluster status whose p2p section is `p2p`, and returns only the lines of that section.
+fn p2p_lines(p2p: P2pSection) -> Vec<String> {
+    let text = render(&ClusterStatus { p2p, ..status() }, Verbosity::Verbose, ColourMode::Plain);
+    let lines = text.lines().skip_while(|line| !line.starts_with("p2p"));
+    lines.take_while(|line| !line.starts_with("version")).map(str::to_owned).collect()
+}
+
+#[test]
+fn status_text_shows_p2p_peers_and_collected_and_required_attestations() {
+    let section = P2pSection {
+        in_use: true,
+        reason: None,
+        peer_id: Some("16Uiu2HAk".to_owned()),
+        address: Some("203.0.113.7:40400".to_owned()),
+        peers: Some(5),
+        mesh: [("block_proposal".to_owned(), 4), ("tx".to_owned(), 3)].into(),
+        attestations: Some(AttestationTally { slot: Slot::new(12), collected: 2, needed: 3, committee: 4 }),
+    };
+    let expected = [
+        "p2p peers       5",
+        "p2p mesh        block_proposal 4, tx 3",
+        "p2p address     203.0.113.7:40400",
+        "p2p peer id     16Uiu2HAk",
+        "attestations    slot 12: 2 collected, 3 needed, committee of 4",
+    ];
+    assert_eq!(p2p_lines(section), expected);
+}
+
+#[test]
+fn status_text_says_that_a_replica_without_a_p2p_address_only_dials_out() {
+    let lines = p2p_lines(P2pSection { in_use: true, peers: Some(0), ..P2pSection::default() });
+    assert_eq!(lines[2], "p2p address     none: this replica only dials out");
+    assert_eq!(lines[4], "attestations    none known");
+}
+
+#[test]
+fn status_text_gives_the_reason_why_p2p_is_off_in_one_line() {
+    let section = P2pSection { reason: Some("P2P_ENABLED is off".to_owned()), ..P2pSection::default() };
+    assert_eq!(p2p_lines(section), ["p2p             not in use: P2P_ENABLED is off"]);
+}
+
+#[test]
+fn the_short_status_of_a_sealed_cluster_says_not_created() {
+    let sealed = ClusterStatus { phase: "sealed".to_owned(), ..ClusterStatus::default() };
+    assert!(render(&sealed, Verbosity::Short, ColourMode::Plain).contains("not created"));
+}
+
+#[test]
+fn status_text_of_a_signing_only_replica_lists_official_nodes_and_omits_l2_tips() {
+    let nodes = vec![OfficialNode { node: "node-1".to_owned(), last_asked_ms: 45_296_000 }];
+    let mut status =
+        ClusterStatus { official_nodes: Some(OfficialNodesSection { nodes, ..OfficialNodesSection::default() }), ..status() };
+    status.replica.signs_only = true;
+    let text = render(&status, Verbosity::Verbose, ColourMode::Plain);
+    assert!(text.contains("node-1  1970-01-01T12:34:56Z") && text.contains("foreign signatures are not looked for"), "{text}");
+    assert!(!text.contains("L2 proven"), "{text}");
+}
