@@ -118,6 +118,7 @@ fn warning(StatusWarning { code, message }: StatusWarning) -> Option<CheckResult
         DoctorVerdict::DoctorFails => Diagnosis::Hindered,
         DoctorVerdict::DoctorHasOwnCheck => return None,
     };
+    let message = message.trim_end_matches(". Run `ollin doctor`").trim_end_matches(". If this lasts, run `ollin doctor`");
     Some(diagnosis.with_message(format!("{code}: {message}")))
 }
 

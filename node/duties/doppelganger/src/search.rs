@@ -155,7 +155,8 @@ impl SignerSearch {
     /// Returns a warning if the record of the rollup at `address` has not been complete for a few slots at the Unix time `now`.
     pub fn warning(&self, address: Address, now: u64) -> Option<StatusWarning> {
         let reason = self.find(address)?.lasting_obstacle(now)?;
-        let message = format!("another signer of the keys would go unnoticed on rollup {address}, because {reason}");
+        let message =
+            format!("another signer of the keys would go unnoticed on rollup {address}, because {reason}. Run `ollin doctor`");
         Some(StatusWarning { code: WarningCode::SignerSearch, message })
     }
 

@@ -77,7 +77,7 @@ impl Balances {
         for (&address, &balance_wei) in &self.native {
             status.publishers.push(PublisherBalance { address, balance_wei });
             if balance_wei < LOW_BALANCE_WEI && !is_official(&address) {
-                let message = format!("publisher {address} holds {balance_wei} wei, less than 0.1 ether");
+                let message = format!("publisher {address} holds {balance_wei} wei, less than 0.1 ether: send it ether");
                 status.warnings.push(StatusWarning { code: WarningCode::PublisherBalance, message });
             }
         }

@@ -110,10 +110,9 @@ fn advice(rules: Option<RulesVersion>, exposed_secrets: usize) -> Vec<StatusWarn
 /// Returns the status warnings about official nodes, such as refused duties. Call it only if this replica has a port for them and
 /// the cluster is created.
 pub(crate) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<StatusWarning> {
-    let closed = section
-        .closed_because
-        .iter()
-        .map(|reason| (WarningCode::PortsClosed, format!("official nodes cannot connect here: {reason}")));
+    let closed = section.closed_because.iter().map(|reason| {
+        (WarningCode::PortsClosed, format!("official nodes cannot connect here: {reason}. If this lasts, run `ollin doctor`"))
+    });
     let is_warned = |refusal: &&OfficialRefusal| {
         let reason = refusal.reason.as_str();
         let duration_ms =
@@ -159,7 +158,9 @@ pub(crate) fn login_warnings(activity: &PortActivitySnapshot) -> Vec<StatusWarni
     });
     let invalid = activity.login_keys_fault.iter().map(|fault| StatusWarning {
         code: WarningCode::LoginKeysFile,
-        message: format!("{fault}. The earlier restrictions stay in effect, but this replica cannot start again"),
+        message: format!(
+            "{fault}. The earlier restrictions stay in effect, but correct the file, or this replica cannot start again"
+        ),
     });
     let differing = (!activity.other_login_keys.is_empty()).then(|| StatusWarning {
         code: WarningCode::LoginKeysDiffer,

@@ -107,7 +107,7 @@ fn report(mut section: SlashingSection, failing_for: Duration) -> SlashingReport
         if let Some(SlashingTarget { round, votes, quorum, .. }) = first {
             let message = format!(
                 "in slashing round {round} of rollup {rollup}, {votes} votes name one of the cluster's attesters, and the quorum \
-                 is {quorum}. The round {state}. The status on the admin port lists the attesters"
+                 is {quorum}. The round {state}. See docs/trouble.md#votes-to-slash-an-attester"
             );
             warnings.push((Some((*round, stage)), StatusWarning { code: WarningCode::SlashingVotes, message }));
         }
@@ -115,7 +115,7 @@ fn report(mut section: SlashingSection, failing_for: Duration) -> SlashingReport
     if failing_for >= UNREADABLE_GRACE {
         let message = format!(
             "the slashing contract of rollup {rollup} cannot be read, so votes against the cluster's attesters would go \
-             unnoticed. The status on the admin port gives the reason"
+             unnoticed. Check the L1 endpoints"
         );
         warnings.push((None, StatusWarning { code: WarningCode::SlashingUnreadable, message }));
     }

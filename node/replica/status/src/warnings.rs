@@ -27,7 +27,11 @@ impl StatusFeed {
                 "the cluster is not created: run `ollin cluster create` once, on one replica".to_owned(),
             );
         } else if view.leader.is_none() {
-            warn(WarningCode::NoLeader, "no leader is known: an election is under way, or no quorum is reachable".to_owned());
+            warn(
+                WarningCode::NoLeader,
+                "no leader is known: an election is under way, or no quorum is reachable. If this lasts, run `ollin doctor`"
+                    .to_owned(),
+            );
         }
         if view.memory == RecoveryStatus::Recovering && view.halted.is_none() && view.phase == SetupPhase::Open
             || !view.waits_for.is_empty()
@@ -47,7 +51,7 @@ impl StatusFeed {
         if view.memory == RecoveryStatus::Doubtful {
             warn(
                 WarningCode::Doubtful,
-                "the cluster may have forgotten something: the slots that have begun are being closed".to_owned(),
+                "the cluster may have forgotten something: the slots that have begun are being closed. If this lasts, check the clock".to_owned(),
             );
         }
         for replica in &view.diverged {
@@ -71,7 +75,10 @@ impl StatusFeed {
                 0 => String::new(),
                 others => format!(", nor for {others} more"),
             };
-            warn(WarningCode::Signer, format!("this replica cannot sign for attester {attester}{others}: {reason}"));
+            warn(
+                WarningCode::Signer,
+                format!("this replica cannot sign for attester {attester}{others}: {reason}. Run `ollin doctor`"),
+            );
         }
         if self.sources.started_without_l1 {
             let does = "this replica votes, and does nothing else until it answers";
@@ -100,10 +107,14 @@ impl StatusFeed {
         }
         let slot_s = self.sources.chain.as_ref().map_or(u64::MAX, |chain| chain.rollup.schedule().slot_duration);
         if let Some(reason) = archiver.and_then(|archiver| archiver.fault.clone().or_else(|| lasting_error(archiver, slot_s))) {
-            warn(WarningCode::Archiver, reason);
+            warn(WarningCode::Archiver, format!("{reason}. Run `ollin doctor`"));
         }
         if let Some(skew) = l1.clock_skew_s.filter(|skew| skew.unsigned_abs() > slot_s) {
-            warn(WarningCode::ClockSkew, format!("error: clock and L1 head are {skew} s apart, more than a slot of {slot_s} s"));
+            let remedy = "check NTP and the L1 endpoints";
+            warn(
+                WarningCode::ClockSkew,
+                format!("clock and L1 head are {skew} s apart, more than a slot of {slot_s} s: {remedy}"),
+            );
         }
         let leadership = self.sources.leadership.borrow();
         if leadership.draining {
@@ -114,12 +125,14 @@ impl StatusFeed {
             );
         }
         for misfit in &leadership.timers.misfits {
-            warn(WarningCode::Timers, format!("raft's timers ({}) do not fit: {misfit}", leadership.timers.profile));
+            let remedy = "Check the network and the disk, or choose a slower OLLIN_TIMER_PROFILE";
+            warn(WarningCode::Timers, format!("raft's timers ({}) do not fit: {misfit}. {remedy}", leadership.timers.profile));
         }
         let passed_over = l1.endpoints.iter().filter(|endpoint| !endpoint.healthy).count();
         if passed_over > 0 {
             let endpoints = counted_as(passed_over, "L1 endpoint is", "L1 endpoints are");
-            warn(WarningCode::L1Endpoint, format!("{endpoints} passed over, out of {}", l1.endpoints.len()));
+            let remedy = "read the error in `ollin status --verbose`, and repair or replace the endpoint";
+            warn(WarningCode::L1Endpoint, format!("{endpoints} passed over, out of {}: {remedy}", l1.endpoints.len()));
         }
         warnings
     }
