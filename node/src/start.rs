@@ -228,6 +228,7 @@ impl ReplicaRuntime {
             cluster_file: config.cluster.directory.join("cluster.json"),
             certificates: ollin_status::read_certificate_dates(config),
             streak,
+            by_attester,
             last_duties,
             reports,
             peering: gossip.clone().map(P2pStatusView),
@@ -242,7 +243,7 @@ impl ReplicaRuntime {
         spawn(tasks, "signing log", ok(log::wait_until_raft_stops(log.role(), shutdown.clone())));
         let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1, config)));
         let views = http.views(node.zip(transactions), gossip.clone().map(P2pStatusView), config, status.views);
-        let commands = http.serve(views, (config, votes.clone()), (log.clone(), by_attester), tasks, shutdown);
+        let commands = http.serve(views, (config, votes.clone()), tasks, shutdown);
         let sources = ollin_admin_service::AdminContext {
             log: log.clone(),
             chain,

@@ -7,14 +7,12 @@ use std::time::Duration;
 use anyhow::Context;
 use metrics_exporter_prometheus::PrometheusHandle;
 use ollin_config::NodeConfig;
-use ollin_consensus::SigningLog;
 use ollin_console::output;
-use ollin_duty_monitor::streak::AttesterCountsFeed;
 use ollin_l1::{L1, RelatedContracts};
-use ollin_rpc::{AdminKey, AdminViews, AttesterMetrics, NodeDescription, P2pView, Views, serve_admin, serve_public};
+use ollin_rpc::{AdminKey, AdminViews, NodeDescription, P2pView, ReaderKeys, Views, serve_admin, serve_public};
 use ollin_schema::AdminCommand;
 use ollin_schema::view::{AdminConfig, L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
-use ollin_status::{Feeds, P2pStatusView, render_attester_metrics, unready_because};
+use ollin_status::{Feeds, P2pStatusView, unready_because};
 use ollin_telemetry::metric;
 use ollin_votes::Votes;
 use tokio::net::TcpListener;
@@ -84,6 +82,7 @@ impl HttpPorts {
                 ollin_telemetry::collect_metrics();
                 metrics.render() + &feeds.gauges.render()
             }),
+            attester_metrics: Arc::new(move || feeds.attesters.render_metrics()),
             limits: config.rpc.limits,
         }
     }
@@ -94,25 +93,13 @@ impl HttpPorts {
         self,
         views: Views,
         (config, votes): (&NodeConfig, Option<Votes>),
-        (log, by_attester): (SigningLog, AttesterCountsFeed),
         tasks: &mut Tasks,
         shutdown: &CancellationToken,
     ) -> mpsc::Receiver<AdminCommand> {
         let (send, commands) = mpsc::channel(4);
-        let status = views.cluster.clone();
-        let render: Arc<dyn Fn() -> String + Send + Sync> = Arc::new(move || {
-            let status = status.borrow().clone();
-            render_attester_metrics(&log, &by_attester, &status)
-        });
-        let attester_metrics = config.rpc.metrics_key.map(|key| AttesterMetrics { key, render: Arc::clone(&render) });
-        let admin_views = AdminViews {
-            views: views.clone(),
-            config: admin_config(config, votes),
-            attester_metrics: render,
-            key: self.key,
-            commands: send,
-        };
-        let public = serve_public(self.public, views, attester_metrics, shutdown.clone());
+        let keys = ReaderKeys { metrics: config.rpc.metrics_key, admin: self.key.hash() };
+        let admin_views = AdminViews { views: views.clone(), config: admin_config(config, votes), key: self.key, commands: send };
+        let public = serve_public(self.public, views, keys, shutdown.clone());
         tasks.spawn_on(async move { ("public port", ok(public).await) }, &self.runtime);
         let admin = serve_admin(self.admin, admin_views, shutdown.clone());
         tasks.spawn_on(async move { ("admin port", ok(admin).await) }, &self.runtime);

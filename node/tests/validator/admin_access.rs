@@ -56,3 +56,11 @@ async fn the_wait_for_a_replica_ends_at_its_timeout_with_the_obstacle() {
     let said = OperatorShell::new().run("status --wait --timeout 1 --url http://127.0.0.1:1").await.assert_exit(1);
     said.assert_contains("do not stop another host").assert_contains("no replica answers");
 }
+
+#[tokio::test]
+async fn a_key_on_standard_input_goes_with_every_request_of_a_command() {
+    let (url, had_key) = recording_port(true).await;
+    let command = format!("status --wait --timeout 3 --url {url} --api-key-file /dev/stdin");
+    OperatorShell::new().run_with_input(&command, KEY).await.assert_exit(1);
+    assert_eq!(had_key.try_iter().last(), Some(true));
+}

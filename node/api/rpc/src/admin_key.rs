@@ -107,6 +107,11 @@ impl AdminKey {
         self.fresh.as_ref()
     }
 
+    /// Returns the key's hash, or `None` if authentication is disabled.
+    pub const fn hash(&self) -> Option<KeyHash> {
+        self.hash
+    }
+
     /// Returns true if authentication is disabled, so that every request is accepted.
     pub fn is_disabled(&self) -> bool {
         self.hash.is_none()

@@ -53,5 +53,5 @@ pub use admin_key::{AdminKey, AdminKeyError, AdminKeySource, KeyHash};
 pub use chain_api::{ChainApi, l2_tips};
 pub use limit::Limits;
 pub use p2p_api::P2pView;
-pub use port::{AdminViews, AttesterMetrics, NodeDescription, Views};
+pub use port::{AdminViews, NodeDescription, ReaderKeys, Views};
 pub use server::{serve_admin, serve_public};

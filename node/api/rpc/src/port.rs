@@ -30,6 +30,8 @@ pub struct Views {
     pub unready_because: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
     /// A function that renders the metrics in Prometheus' text format.
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
+    /// A function that renders each attester's counts of duties in Prometheus' text format.
+    pub attester_metrics: Arc<dyn Fn() -> String + Send + Sync>,
     pub limits: Limits,
 }
 
@@ -48,12 +50,13 @@ impl Views {
     }
 }
 
-/// The route `/metrics/attesters` of the public port. It needs a key, because it shows how well each attester performs.
-pub struct AttesterMetrics {
-    /// The hash of the metrics key, which opens nothing else.
-    pub key: KeyHash,
-    /// A function that renders each attester's counts of duties in Prometheus' text format.
-    pub render: Arc<dyn Fn() -> String + Send + Sync>,
+/// The hashes of the keys with which the public port shows more. Neither opens a command there.
+#[derive(Clone, Copy, Default)]
+pub struct ReaderKeys {
+    /// The metrics key, which opens the coming duties and the figures of each attester.
+    pub metrics: Option<KeyHash>,
+    /// The admin key, which opens the full status. It is `None` if the admin port needs no key.
+    pub admin: Option<KeyHash>,
 }
 
 /// The data sources, the API key and the command channel of the admin port.
@@ -62,8 +65,6 @@ pub struct AdminViews {
     pub views: Views,
     /// A function that returns the current result of `nodeAdmin_getConfig`.
     pub config: Arc<dyn Fn() -> AdminConfig + Send + Sync>,
-    /// A function that renders each attester's counts of duties in Prometheus' text format.
-    pub attester_metrics: Arc<dyn Fn() -> String + Send + Sync>,
     /// The API key that requests must present.
     pub key: AdminKey,
     /// The bounded channel on which operators' commands are sent to the `ollin` binary.

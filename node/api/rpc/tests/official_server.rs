@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use alloy_primitives::{Address, B256};
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, ReplicaId, Slot};
-use ollin_rpc::{AdminKey, AdminKeySource, AdminViews, KeyHash, Limits, NodeDescription, Views, serve_admin, serve_public};
+use ollin_rpc::{
+    AdminKey, AdminKeySource, AdminViews, KeyHash, Limits, NodeDescription, ReaderKeys, Views, serve_admin, serve_public,
+};
 use ollin_schema::view::{
     AdminConfig, AttesterChanged, BlockRef, CheckpointRef, CheckpointTip, ClusterStatus, L1ContractAddresses, L1Endpoint, L2Tips,
     MemberStatus, NodeInfo, VersionHeaders,
@@ -60,7 +62,7 @@ impl RpcTestServer {
     async fn showing((views, senders): (Views, Senders)) -> Self {
         let (listener, address) = bind().await;
         let shutdown = CancellationToken::new();
-        let task = tokio::spawn(serve_public(listener, views, None, shutdown.clone()));
+        let task = tokio::spawn(serve_public(listener, views, ReaderKeys::default(), shutdown.clone()));
         Self { address, shutdown, task, _senders: senders }
     }
 
@@ -71,7 +73,7 @@ impl RpcTestServer {
         let key = AdminKey::resolve(source).unwrap();
         let config = Arc::new(|| AdminConfig { min_txs_per_block: 1, build_checkpoint_if_empty: true, ..AdminConfig::default() });
         let shutdown = CancellationToken::new();
-        let views = AdminViews { views, config, attester_metrics: Arc::new(String::new), key, commands };
+        let views = AdminViews { views, config, key, commands };
         let task = tokio::spawn(serve_admin(listener, views, shutdown.clone()));
         (Self { address, shutdown, task, _senders: senders }, received)
     }
@@ -156,8 +158,18 @@ fn views(limits: Limits) -> (Views, Senders) {
     };
     let metrics = Arc::new(|| "# TYPE ollin_test counter\nollin_test 1\n".to_owned());
     let node = Some(NodeDescription { info: Arc::new(node_info), version });
-    let views =
-        Views { l2_tips, cluster, node, chain: None, p2p: None, ready, unready_because: Arc::new(Vec::new), metrics, limits };
+    let views = Views {
+        l2_tips,
+        cluster,
+        node,
+        chain: None,
+        p2p: None,
+        ready,
+        unready_because: Arc::new(Vec::new),
+        metrics,
+        attester_metrics: Arc::new(String::new),
+        limits,
+    };
     (views, (tips_in, cluster_in, ready_in))
 }
 

@@ -48,8 +48,7 @@ pub enum OperatorCommand {
 /// The arguments of `ollin status`.
 #[derive(Debug, Args)]
 pub struct ClusterStatusArgs {
-    /// URL of a replica's public port or admin port [default: port 8080 of 127.0.0.1, or the admin port if OLLIN_ADMIN_KEY_FILE
-    /// is set]
+    /// URL of a replica's public port or admin port [default: port 8080 of 127.0.0.1, or the admin port if a key is given]
     #[arg(long, visible_alias = "admin-url", value_parser = parse_http_url)]
     pub(crate) url: Option<Url>,
     /// File that holds the admin key [env: OLLIN_ADMIN_KEY_FILE]

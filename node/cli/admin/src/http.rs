@@ -24,6 +24,7 @@ use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode, Verbosity};
 pub(crate) use search_progress::with_search_progress;
 use target::TargetPort;
+pub use target::read_admin_key;
 
 const STATUS_ROUTE: &str = "/cluster/status";
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);

@@ -37,6 +37,7 @@ use cli::ClusterCommand;
 pub use cli::OperatorCommand;
 use cli::node::NodeCommand;
 pub use health::ClusterHealth;
+pub use http::read_admin_key;
 
 impl OperatorCommand {
     /// Runs the command, prints its result and returns its exit code.

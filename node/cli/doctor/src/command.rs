@@ -1,7 +1,7 @@
 //! The `ollin doctor` command. It loads the settings of `ollin start` and passes them to the checks.
 
 use std::net::SocketAddrV4;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use ollin_config::{Modules, NodeConfig, P2pConfig, SettingFlags, StartRequest};
@@ -24,6 +24,9 @@ pub struct DoctorArgs {
     /// TOML file with settings [env: OLLIN_CONFIG]
     #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
     config: Option<PathArgument>,
+    /// File that holds the admin key, which the details of some warnings need [env: OLLIN_ADMIN_KEY_FILE]
+    #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
+    api_key_file: Option<PathArgument>,
     #[command(flatten)]
     settings: SettingFlags,
 }
@@ -33,11 +36,14 @@ pub async fn run(arguments: &DoctorArgs) -> ExitCode {
     let modules = Modules { node: true, archiver: true, sequencer: arguments.sequencer || !arguments.node };
     let request = StartRequest { modules, file: arguments.config.clone().map(Into::into), flags: arguments.settings.clone() };
     let loaded = NodeConfig::resolve(&request, &ollin_config::environment()).await;
-    let loaded = loaded.map(settings).map_err(|error| error.faults.iter().map(ToString::to_string).collect());
+    let admin_key_file = arguments.api_key_file.clone().map(Into::into);
+    let loaded = loaded
+        .map(|config| settings(config, admin_key_file))
+        .map_err(|error| error.faults.iter().map(ToString::to_string).collect());
     crate::examine_and_print(loaded, &arguments.output).await
 }
 
-fn settings(config: NodeConfig) -> DoctorSettings {
+fn settings(config: NodeConfig, admin_key_file: Option<PathBuf>) -> DoctorSettings {
     let written_paths = WrittenPath::all(&config);
     let rollup = config.l1.map(|l1| RollupSettings { l1: l1.client(), address: l1.rollup_address, genesis: l1.genesis });
     DoctorSettings {
@@ -57,6 +63,7 @@ fn settings(config: NodeConfig) -> DoctorSettings {
         cluster_directory: config.cluster.directory,
         public: config.rpc.public,
         admin: config.rpc.admin,
+        admin_key_file,
         external_ip: config.external_ip,
         p2p: config.p2p.as_ref().map(p2p),
         verifier: config.proofs.map(|proofs| proofs.verifier),

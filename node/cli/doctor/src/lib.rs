@@ -119,7 +119,7 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
     }
     lines.extend(settings.ports.as_ref().map(port::check_official_ports));
     lines.extend(validity::examine(settings));
-    let status = replica::fetch_status(port::local(settings.public), settings.replica).await;
+    let status = replica::fetch_status_with_details(settings, &mut lines).await;
     if let Some(cluster) = certificate::examine(settings, &mut lines) {
         lines.extend(port::examine(settings, &cluster, status.as_ref()).await);
     }

@@ -7,12 +7,15 @@ use std::time::Duration;
 use ollin_l1::RollupStatus;
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::view::{ClusterStatus, DoctorVerdict, MemberStatus, ReplicaFitness, RollupSummary, StatusWarning};
+use reqwest::header::{HeaderMap, HeaderName};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::diagnosis::Diagnosis;
+use crate::port;
 use crate::report::CheckResult;
+use crate::settings::DoctorSettings;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_STATUS_BYTES: usize = 4 << 20;
@@ -71,8 +74,35 @@ impl RawClusterStatus {
 
 /// Fetches the status from a public port. Returns `None` unless the replica with this `id` responds there.
 pub(crate) async fn fetch_status(address: SocketAddr, id: ReplicaId) -> Option<RawClusterStatus> {
+    fetch_with_headers(address, id, HeaderMap::new()).await
+}
+
+/// Fetches the status from the admin port if the admin key is given, and else from the public port. Adds a line if the key is of no use.
+pub(crate) async fn fetch_status_with_details(
+    settings: &DoctorSettings,
+    lines: &mut Vec<CheckResult>,
+) -> Option<RawClusterStatus> {
+    let public = fetch_status(port::local(settings.public), settings.replica).await?;
+    let fault = match ollin_admin::read_admin_key(settings.admin_key_file.clone()) {
+        Ok(None) => return Some(public),
+        Ok(Some(key)) => {
+            let address = port::local(settings.admin);
+            let headers = HeaderMap::from_iter([(HeaderName::from_static("x-api-key"), key)]);
+            if let Some(full) = fetch_with_headers(address, settings.replica, headers).await {
+                return Some(full);
+            }
+            format!("the admin port at {address} does not answer, or refuses the key")
+        }
+        Err(error) => format!("{error:#}"),
+    };
+    lines.push(Diagnosis::AdminKeyUnusable.with_message(fault));
+    Some(public)
+}
+
+async fn fetch_with_headers(address: SocketAddr, id: ReplicaId, headers: HeaderMap) -> Option<RawClusterStatus> {
     let client = ollin_http::direct_client().redirect(reqwest::redirect::Policy::none()).timeout(STATUS_TIMEOUT).build().ok()?;
-    let (mut response, mut body) = (client.get(format!("http://{address}/cluster/status")).send().await.ok()?, Vec::new());
+    let (mut response, mut body) =
+        (client.get(format!("http://{address}/cluster/status")).headers(headers).send().await.ok()?, Vec::new());
     while let Some(chunk) = response.chunk().await.ok().filter(|_| body.len() <= MAX_STATUS_BYTES)? {
         body.extend_from_slice(&chunk);
     }

@@ -44,6 +44,8 @@ pub struct DoctorSettings {
     pub cluster_listen: Option<SocketAddr>,
     pub public: SocketAddr,
     pub admin: SocketAddr,
+    /// The file of the doctor's own flag `--api-key-file`.
+    pub admin_key_file: Option<PathBuf>,
     /// The IP address at which other hosts reach this host (`P2P_IP`).
     pub external_ip: Option<IpAddr>,
     /// The p2p settings. `None` if the replica does not use p2p.

@@ -9,7 +9,7 @@ use ollin_telemetry::metric;
 
 /// Returns the duties of each unreleased attester in Prometheus's text format. Zeros are included, because Prometheus cannot see
 /// the first increase of a counter that it has never seen at zero.
-pub fn render_attester_metrics(log: &SigningLog, counts: &AttesterCountsFeed, status: &ClusterStatus) -> String {
+pub(crate) fn render_attester_metrics(log: &SigningLog, counts: &AttesterCountsFeed, status: &ClusterStatus) -> String {
     let (counts, recorder) = (counts.borrow().clone(), PrometheusBuilder::new().build_recorder());
     metrics::with_local_recorder(&recorder, || {
         metric::describe(metric::REPLICA);

@@ -7,6 +7,7 @@
 //! defines the status document, and `ollin-rpc` serves it.
 
 mod attester_metrics;
+mod attesters;
 mod balances;
 mod catch_up;
 mod certificates;
@@ -40,7 +41,7 @@ use ollin_consensus::{ClusterFile, ClusterView, ForeignSignature, MemberKind, Ro
 use ollin_doppelganger::OtherSigners;
 use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::list::duty_name;
-use ollin_duty_monitor::streak::{LastDutiesFeed, StreakFeed};
+use ollin_duty_monitor::streak::{AttesterCountsFeed, LastDutiesFeed, StreakFeed};
 use ollin_keystore::CertificateValidity;
 use ollin_l1::L1Block;
 use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers};
@@ -58,7 +59,7 @@ use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-pub use attester_metrics::render_attester_metrics;
+pub use attesters::AttesterFeeds;
 pub use certificates::read_certificate_dates;
 use failover::FailoverWarnings;
 pub use gauges::StatusGauges;
@@ -101,6 +102,7 @@ pub struct StatusSources {
     pub cluster_file: PathBuf,
     pub certificates: Vec<CertificateValidity>,
     pub streak: StreakFeed,
+    pub by_attester: AttesterCountsFeed,
     pub last_duties: LastDutiesFeed,
     pub reports: HealthReports,
     /// The view of the p2p network. `None` unless this replica has joined the network.
@@ -116,6 +118,7 @@ pub struct Feeds {
     pub cluster: watch::Receiver<ClusterStatus>,
     pub ready: watch::Receiver<bool>,
     pub gauges: StatusGauges,
+    pub attesters: AttesterFeeds,
 }
 
 /// A new status task, with the channels on which it publishes.
@@ -178,7 +181,15 @@ impl StatusFeed {
             stake: watch::Sender::default(),
         };
         feed.gather();
-        StartedStatusFeed { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view, gauges } }
+        let attesters = AttesterFeeds {
+            log: feed.sources.log.clone(),
+            status: cluster_view.clone(),
+            counts: feed.sources.by_attester.clone(),
+        };
+        StartedStatusFeed {
+            feed,
+            views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view, gauges, attesters },
+        }
     }
 
     /// Gathers the status periodically until `shutdown`.

@@ -49,6 +49,7 @@ pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .
             cluster_listen: None,
             public: nowhere,
             admin: nowhere,
+            admin_key_file: None,
             external_ip: None,
             p2p: None,
             verifier: None,

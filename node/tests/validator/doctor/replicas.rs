@@ -37,6 +37,9 @@ pub(super) async fn at_work(
         .assert_contains("leads to this replica")
         .assert_contains("answers with its certificate");
     served_rollups(patient).await;
+    host.run("doctor --api-key-file admin.key").await.assert_omits("admin key");
+    host.write("wrong.key", "wrong");
+    patient.expect_diagnoses(&host.with("OLLIN_ADMIN_KEY_FILE", "wrong.key"), &[Diagnosis::AdminKeyUnusable]).await;
 
     third.kill().await.unwrap();
     let (host_3, elsewhere) = (cluster.host(3), format!("{}:{}", cluster.ip(3), UNUSED - 1));

@@ -25,7 +25,7 @@ use crate::envelope::{self, Api, JsonRpcReply, JsonRpcResponse};
 use crate::limit::Limits;
 use crate::listener;
 use crate::node_api::NodeApi;
-use crate::port::{AdminViews, AttesterMetrics, Views};
+use crate::port::{AdminViews, ReaderKeys, Views};
 use ollin_schema::AdminCommand;
 use request::{BodyError, HttpRoute, NOT_JSON, read_body_within_budget};
 
@@ -38,15 +38,9 @@ const COMPRESS_ABOVE_BYTES: u16 = 1024;
 const MAX_DUTIES_BYTES: usize = 96 << 20;
 
 /// Serves the public port until `shutdown` is cancelled. Requests in progress then get [`Limits::drain_timeout`] to finish.
-pub async fn serve_public(
-    listener: TcpListener,
-    views: Views,
-    attester_metrics: Option<AttesterMetrics>,
-    shutdown: CancellationToken,
-) {
+pub async fn serve_public(listener: TcpListener, views: Views, keys: ReaderKeys, shutdown: CancellationToken) {
     let limits = views.limits;
-    let served =
-        Arc::new(PortState { version: views.headers(), budget: MemoryBudget::default(), views: (views, attester_metrics) });
+    let served = Arc::new(PortState { version: views.headers(), budget: MemoryBudget::default(), views: (views, keys) });
     serve(listener, Router::new().fallback(public).with_state(served), limits, shutdown).await;
 }
 
@@ -74,17 +68,19 @@ async fn serve(listener: TcpListener, router: Router, limits: Limits, shutdown: 
     listener::serve(listener, router.layer(compression), limits, shutdown).await;
 }
 
-type PublicViews = (Views, Option<AttesterMetrics>);
+type PublicViews = (Views, ReaderKeys);
 
 async fn public(State(served): State<Arc<PortState<PublicViews>>>, request: Request) -> Response {
-    let (views, attester_metrics) = &served.views;
+    let (views, keys) = &served.views;
+    let has_metrics_key = keys.metrics.is_some_and(|key| key.admits_request(request.headers()));
+    let has_admin_key = keys.admin.is_some_and(|key| key.admits_request(request.headers()));
     let mut response = match HttpRoute::of(&request, HttpRoute::PUBLIC) {
         Ok(HttpRoute::JsonRpc) => json_rpc(&NodeApi(views), &views.limits, served.budget.new_reservation(), request).await,
         Ok(HttpRoute::Status) => response::text(StatusCode::OK, "OK"),
         Ok(HttpRoute::Ready) => readiness(views),
         Ok(HttpRoute::Metrics) => response::metrics((views.metrics)()),
-        Ok(HttpRoute::AttesterMetrics) => match attester_metrics {
-            Some(AttesterMetrics { key, render }) if key.admits_request(request.headers()) => response::metrics(render()),
+        Ok(HttpRoute::AttesterMetrics) => match keys.metrics {
+            Some(_) if has_metrics_key => response::metrics((views.attester_metrics)()),
             Some(_) => {
                 response::text(StatusCode::UNAUTHORIZED, "Unauthorized: send the key of OLLIN_METRICS_KEY_HASH as a bearer token")
             }
@@ -92,9 +88,10 @@ async fn public(State(served): State<Arc<PortState<PublicViews>>>, request: Requ
                 response::text(StatusCode::NOT_FOUND, "Not Found: this port serves the route if OLLIN_METRICS_KEY_HASH is set")
             }
         },
-        Ok(HttpRoute::ClusterStatus)
-            if attester_metrics.as_ref().is_some_and(|metrics| metrics.key.admits_request(request.headers())) =>
-        {
+        Ok(HttpRoute::ClusterStatus) if has_admin_key => {
+            response::uncached(response::json(StatusCode::OK, &*views.cluster.borrow()))
+        }
+        Ok(HttpRoute::ClusterStatus) if has_metrics_key => {
             response::uncached(response::json(StatusCode::OK, &views.cluster.borrow().for_monitoring()))
         }
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &views.cluster.borrow().summary()),
@@ -130,7 +127,7 @@ async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Reques
         Ok(HttpRoute::Status) => response::text(StatusCode::OK, "OK"),
         Ok(HttpRoute::Ready) => readiness(views),
         Ok(HttpRoute::Metrics) => response::metrics((views.metrics)()),
-        Ok(HttpRoute::AttesterMetrics) => response::metrics((served.views.attester_metrics)()),
+        Ok(HttpRoute::AttesterMetrics) => response::metrics((views.attester_metrics)()),
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &*views.cluster.borrow()),
         Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
         Ok(HttpRoute::ClusterCreate) => create_cluster(commands, &views.limits, request).await,

@@ -24,7 +24,7 @@ pub const RECENT_SLOTS: usize = 32;
 
 /// The current state of the cluster, as one replica sees it.
 ///
-/// Both HTTP ports serve it as JSON at `GET /cluster/status`. The admin port serves all fields. The public port serves
+/// Both HTTP ports serve it as JSON at `GET /cluster/status`. A reader with the admin key gets all fields. Others get
 /// [`ClusterStatus::summary`], which omits the fields marked *admin only*. No field ever contains a signing root of this cluster,
 /// a key, a password, or the path or query of an endpoint's URL.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -148,7 +148,7 @@ impl ClusterStatus {
         let official_advice = summary.official_nodes.iter_mut().flat_map(|section| &mut section.advice);
         for warning in summary.warnings.iter_mut().chain(&mut summary.advice).chain(official_advice) {
             if warning.code.meaning().audience == MessageAudience::AdminOnly {
-                "the details need the admin key".clone_into(&mut warning.message);
+                "the details need the admin key: give it with --api-key-file, or on the page".clone_into(&mut warning.message);
             }
         }
         summary

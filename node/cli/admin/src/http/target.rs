@@ -1,8 +1,10 @@
 //! Decides which port a command asks, and whether the admin key goes along. A flag overrides its variable.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use anyhow::{Result, anyhow};
+use reqwest::header::HeaderValue;
 use reqwest::{RequestBuilder, StatusCode, Url};
 
 use super::{STATUS_ROUTE, STATUS_TIMEOUT, admin_key, client, no_answer};
@@ -34,14 +36,14 @@ impl TargetPort {
         Ok(Self { url: admin.admin_url.clone().map_or_else(admin_url, Ok)?, key })
     }
 
-    /// Without `--url`, the status comes from the admin port if either variable is set, and else from the public port.
+    /// Without `--url`, the status comes from the admin port if a key or OLLIN_ADMIN_URL is given, and else from the public port.
     pub(crate) fn of_status(arguments: &ClusterStatusArgs) -> Result<Self> {
         let named = arguments.api_key_file.clone().map(PathBuf::from);
         if let Some(url) = arguments.url.clone() {
             return Ok(Self { url, key: named.map(KeyFile::ForThisPort).or_else(key_from_variable) });
         }
         let key = named.map(KeyFile::IfDemanded).or_else(key_from_variable);
-        let uses_admin_port = variable(URL_VARIABLE).or_else(|| variable(KEY_FILE_VARIABLE)).is_some();
+        let uses_admin_port = key.is_some() || variable(URL_VARIABLE).is_some();
         Ok(Self { url: if uses_admin_port { admin_url()? } else { DEFAULT_PUBLIC_URL.parse()? }, key })
     }
 
@@ -58,7 +60,7 @@ impl TargetPort {
             Some(KeyFile::ForThisPort(file)) => (file, true),
             Some(KeyFile::IfDemanded(file)) => (file, self.demands_key().await?),
         };
-        Ok(if is_meant { request.header(admin_key::HEADER, admin_key::read(file)?) } else { request })
+        Ok(if is_meant { request.header(admin_key::HEADER, read_once(file)?) } else { request })
     }
 
     async fn demands_key(&self) -> Result<bool> {
@@ -66,6 +68,21 @@ impl TargetPort {
         let response = client()?.head(url.clone()).timeout(STATUS_TIMEOUT).send().await;
         Ok(response.map_err(|error| no_answer(error, &url))?.status() == StatusCode::UNAUTHORIZED)
     }
+}
+
+/// Reads the admin key from the `named` file, or else from that of `OLLIN_ADMIN_KEY_FILE`. Returns `None` without either.
+///
+/// # Errors
+/// If the file cannot be read, or holds more than a key.
+pub fn read_admin_key(named: Option<PathBuf>) -> Result<Option<HeaderValue>> {
+    named.or_else(|| variable(KEY_FILE_VARIABLE).map(PathBuf::from)).map(|file| admin_key::read(&file)).transpose()
+}
+
+/// Returns the key of this process's command. The file may be standard input, which a second request would find empty.
+fn read_once(file: &Path) -> Result<HeaderValue> {
+    static KEY: OnceLock<HeaderValue> = OnceLock::new();
+    let key = KEY.get().cloned().map_or_else(|| admin_key::read(file), Ok)?;
+    Ok(KEY.get_or_init(|| key).clone())
 }
 
 fn admin_url() -> Result<Url> {
