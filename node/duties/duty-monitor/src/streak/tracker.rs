@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use futures::future::{join, join_all};
-use ollin_consensus::{ServiceLink, SigningLog};
+use ollin_consensus::{ServiceLink, SetupPhase, SigningLog};
 use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_schema::view::{MissReason, RECENT_SLOTS, SlotDuties};
@@ -42,6 +42,8 @@ pub(crate) struct StreakTracker {
     streak: watch::Sender<Option<MissStreak>>,
     by_attester: watch::Sender<BTreeMap<Address, AttesterCounts>>,
     last_duties: watch::Sender<VecDeque<SlotDuties>>,
+    /// True if the cluster was created while this process ran, and has not done a duty yet.
+    awaits_first_duty: bool,
 }
 
 /// The handle with which one rollup's recorder of missed duties submits its reviews.
@@ -73,6 +75,7 @@ impl StreakTracker {
             streak,
             by_attester: watch::Sender::default(),
             last_duties: watch::Sender::default(),
+            awaits_first_duty: log.view().phase != SetupPhase::Open,
         };
         (tracker, ReviewSender { rollup: None, reviews: send_reviews, tallies: send_tallies }, feed)
     }
@@ -87,7 +90,8 @@ impl StreakTracker {
 
     /// Counts the reviewed slots and serves the other replicas, for as long as the signing log runs.
     pub(crate) async fn run(self) {
-        let Self { replica, link, mut requests, mut reviews, tallies, streak, by_attester, last_duties } = self;
+        let Self { replica, link, mut requests, mut reviews, tallies, streak, by_attester, last_duties, mut awaits_first_duty } =
+            self;
         let serve = async {
             while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
                 if let Some((rollup, slot)) = decode_request(&bytes) {
@@ -107,6 +111,11 @@ impl StreakTracker {
                     let (tally, recorded_by) = review.conclude(replica, &opinions);
                     add_to_metrics(&tally);
                     by_attester.send_modify(|counts| review.attesters.add_to(counts, &tally));
+                    if awaits_first_duty && (tally.proposals.done > 0 || tally.attestations.done > 0) {
+                        // Official nodes can start only after the cluster's creation, so the slots until then show no fault.
+                        last_duties.send_modify(|list| list.retain(|slot| slot.reason != Some(MissReason::NotAsked)));
+                        awaits_first_duty = false;
+                    }
                     last_duties.send_modify(|list| append_slot(list, later_rollup, review.slot, &tally));
                     let after = MissStreak::after(before, review.slot, &tally, recorded_by);
                     streaks.extend(after.map(|streak| (later_rollup, MissStreak { later_rollup, ..streak })));
