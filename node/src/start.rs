@@ -189,6 +189,7 @@ impl ReplicaRuntime {
     ) -> anyhow::Result<ShutdownHandles> {
         let StartupResources { outlets, keystore, ports, http, p2p, verifier } = resources;
         let is_keystore_exposed = keystore.is_exposed();
+        let keys = keystore.attesters().count();
         let chain = reached.map(|reached| self.engines().follow_l1(reached, keystore, outlets, p2p.as_ref())).transpose()?;
         let leading = self.spawn_leader_policy(chain.clone(), reports.clone());
         let activity = ports.as_ref().map(Ports::activity);
@@ -256,7 +257,14 @@ impl ReplicaRuntime {
         let admission = KeyAdmission::new(sources.clone(), config.auto_admit, new_admission_warnings);
         spawn(tasks, "admission of keys", ok(shutdown.clone().run_until_cancelled_owned(admission.run())));
         spawn(tasks, "admin", ok(ollin_admin_service::serve(sources, leading.clone(), commands, shutdown.clone())));
-        tracing::info!(replica = %config.cluster.replica, public = %config.rpc.public, admin = %config.rpc.admin, "replica started");
+        tracing::info!(
+            replica = %config.cluster.replica,
+            release = env!("CARGO_PKG_VERSION"),
+            keys,
+            public = %config.rpc.public,
+            admin = %config.rpc.admin,
+            "replica started"
+        );
         Ok(ShutdownHandles { leading, serving, restart_needed: to_start_anew })
     }
 

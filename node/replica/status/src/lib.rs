@@ -246,6 +246,9 @@ impl StatusFeed {
         // block.
         let led = head.and_then(|head| schedule?.slot_of_next_block(head));
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
+        if let Some(leader) = view.leader.filter(|leader| self.cluster.borrow().leader != Some(*leader)) {
+            tracing::info!(%leader, term = %view.term, "the cluster has a new leader");
+        }
         let mut status = self.status(&view, role, archiver);
         self.balances.borrow().add_to(&mut status);
         catch_up::add_to(&mut status, archiver, &self.sources.archive_copy.borrow());
