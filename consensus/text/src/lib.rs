@@ -8,12 +8,14 @@
 
 mod count;
 pub mod key;
+mod similar;
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Read, Result};
 use std::path::Path;
 
 pub use count::{counted, counted_as};
+pub use similar::summarise_similar;
 
 /// Decodes a file's bytes as UTF-8, skipping a byte-order mark.
 ///

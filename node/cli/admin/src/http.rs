@@ -32,6 +32,8 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// that the replica's response arrives first.
 const ADMIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(200);
 
+/// The number of attesters up to which `ollin cluster create` prints their addresses.
+const MAX_NAMED_ATTESTERS: usize = 5;
 /// The refresh interval of `ollin status --watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -119,8 +121,9 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
     }
     outln!("cluster {} is created", created.cluster_id);
     outln!("floor: slot {} (nothing is signed at or below it)", created.floor);
-    for attester in &created.attesters {
-        outln!("attester {attester}");
+    match created.attesters.len() {
+        ..=MAX_NAMED_ATTESTERS => created.attesters.iter().for_each(|attester| outln!("attester {attester}")),
+        count => outln!("{count} attesters, which `ollin attester list` shows"),
     }
     if let (Some(family), Some(database)) = (created.family, &created.database) {
         outln!("official nodes of {family} sign by the database {database}");

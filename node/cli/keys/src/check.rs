@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use ollin_console::path::PathArgument;
 use ollin_keystore::{BareAddresses, Keystore, KeystoreError, KeystoreFault, KeystorePurpose};
-use ollin_text::counted;
+use ollin_text::{counted, summarise_similar};
 use serde_json::{Value, json};
 
 use crate::error::KeysError;
@@ -41,8 +41,9 @@ pub(crate) fn run(arguments: &CheckArgs, json: bool) -> Result<ExitCode, KeysErr
         json!({"valid": faults.is_empty(), "faults": listed, "warnings": warnings, "notes": notes}).to_string()
     } else {
         let mut lines: Vec<_> = faults.iter().map(|fault| format!("fault: {fault}")).collect();
-        lines.extend(warnings.iter().map(|warning| format!("warning: {}", warning.message)));
-        lines.extend(notes.iter().map(|note| format!("note: {}", note.message)));
+        let mut remarks: Vec<_> = warnings.iter().map(|warning| format!("warning: {}", warning.message)).collect();
+        remarks.extend(notes.iter().map(|note| format!("note: {}", note.message)));
+        lines.extend(summarise_similar(&remarks));
         lines.push(match faults.len() {
             0 => format!("the keystore is valid, with {}", counted(attesters, "attester")),
             count => format!("the keystore has {}", counted(count, "fault")),

@@ -6,7 +6,7 @@ use ollin_protocol::units::Slot;
 use ollin_schema::DutiesResponse;
 use ollin_schema::view::{AttesterSummary, DutyList, ListedDuty, MissedDuties, RollupAdded};
 use ollin_stake::display::date;
-use ollin_text::{counted, counted_as};
+use ollin_text::{counted, counted_as, summarise_similar};
 
 use super::attester;
 use crate::status_text::duty_label;
@@ -27,8 +27,9 @@ pub(super) fn text(answer: &DutiesResponse) -> String {
                 counted(imported.attesters.len(), "attester"),
                 imported.stop_line
             );
-            for attester in &imported.unlisted {
-                text += &format!("attester {attester} is not in the file: is it new?\n");
+            let unlisted = imported.unlisted.iter().map(|attester| format!("attester {attester} is not in the file: is it new?"));
+            for line in summarise_similar(&Vec::from_iter(unlisted)) {
+                let _ = writeln!(text, "{line}");
             }
             text + "now create the cluster: ollin cluster create, at the same replica\n"
         }
