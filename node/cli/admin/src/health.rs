@@ -72,10 +72,14 @@ pub(crate) fn is_consequence(code: &WarningCode, status: &ClusterStatus) -> bool
     let is_l1_down = warns(L1Endpoint) && !status.l1.endpoints.iter().any(|endpoint| endpoint.healthy);
     // An old L1 head explains one warning about the clock. A second one rests on the other replicas' clocks.
     let skew_warnings = status.warnings.iter().filter(|warning| warning.code == ClockSkew).count();
+    let mut differences = status.keys.iter().flat_map(|keys| &keys.differences);
+    let is_own_key_fault = [WarningCode::Signer, WarningCode::KeyRemoved, WarningCode::HardwareModule].into_iter().any(warns)
+        && differences.all(|key| key.missing_at == [status.replica.id]);
     matches!(code, NotCreated | NoLeader)
         || (*code == PortsClosed && (is_out_of_service || warns(Drained)))
         || (matches!(code, SignerSearch | SlashingUnreadable) && is_l1_down)
         || (*code == ClockSkew && is_l1_down && skew_warnings == 1)
+        || (*code == WarningCode::KeysDiffer && is_own_key_fault)
 }
 
 /// Returns one line for each set of problems that keeps full members from working.
@@ -218,6 +222,10 @@ pub(crate) mod tests {
             assert!(matches!(health.reasons(), [reason] if reason.starts_with(start)), "{health:?}");
         };
         assert_only_reason("ports_closed", &[PortsClosed], |_| ());
+        assert_only_reason("signer", &[WarningCode::Signer, WarningCode::KeysDiffer], |status| {
+            status.replica.id = ReplicaId::new(1);
+            status.leadership.replicas.push(with_full_disk(1));
+        });
         assert_only_reason("drained", &[Drained, PortsClosed], |_| ());
         assert_only_reason("no leader", &[NoLeader, PortsClosed], |status| status.leader = None);
         assert_only_reason("l1_endpoint", &[ClockSkew, L1Endpoint, SignerSearch], |_| ());

@@ -48,6 +48,9 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
     if arguments.wait {
         let status = restart_wait::until_next_host_may_stop(&port, Duration::from_secs(arguments.timeout.into())).await?;
         out!("{}", format_status(&status, arguments)?);
+        if !arguments.json {
+            outln!("\n{}", restart_wait::verdict(&status));
+        }
         return Ok(ExitCode::SUCCESS);
     }
     if !arguments.watch {

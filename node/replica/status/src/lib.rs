@@ -16,6 +16,8 @@ mod committee;
 mod dns;
 mod failover;
 mod gauges;
+mod key_comparison;
+mod key_exchange;
 mod keys;
 mod members;
 mod next_duties;
@@ -146,6 +148,7 @@ pub struct StatusFeed {
     slashing: watch::Sender<slashing::SlashingReports>,
     forecasts: watch::Sender<next_duties::Forecasts>,
     stake: watch::Sender<Option<StakeSection>>,
+    keys: watch::Sender<key_comparison::KeyComparison>,
 }
 
 impl StatusFeed {
@@ -179,6 +182,7 @@ impl StatusFeed {
             slashing: watch::Sender::default(),
             forecasts: watch::Sender::default(),
             stake: watch::Sender::default(),
+            keys: watch::Sender::default(),
         };
         feed.gather();
         let attesters = AttesterFeeds {
@@ -203,6 +207,7 @@ impl StatusFeed {
         let of_nodes = chain.clone().filter(|_| self.sources.has_signer_port);
         let official_balances = balances::watch_official(of_nodes, log.clone(), self.balances.clone());
         let stake = stake::watch(chain.clone(), log.clone(), self.stake.clone());
+        let keys = key_exchange::run(log.clone(), chain.as_ref().map(|chain| chain.keystore.clone()), self.keys.clone());
         // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
@@ -212,6 +217,7 @@ impl StatusFeed {
             () = slashing => {}
             () = forecasts => {}
             () = stake => {}
+            () = keys => {}
             () = self.gather_until(shutdown) => {}
         }
     }
@@ -276,6 +282,7 @@ impl StatusFeed {
             nodes::add_to(&mut status, &activity);
         }
         status.warnings.extend(keys::warnings(&self.sources));
+        self.keys.borrow().add_to(&mut status, Instant::now());
         status.warnings.extend(certificates::warnings(&self.sources.certificates));
         status.warnings.extend(self.sources.chain.iter().flat_map(clock::warnings));
         status.advice.extend(self.sources.chain.iter().filter_map(|chain| certificates::signer_advice(&chain.keystore)));
@@ -357,6 +364,7 @@ impl StatusFeed {
             rollups: rollup::summaries(&self.sources),
             members: members(view, leads),
             attesters: unreleased_attesters(log),
+            keys: None,
             warnings: self.warnings(view, archiver, &l1),
             advice: Vec::new(),
             l1,

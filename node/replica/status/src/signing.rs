@@ -1,6 +1,6 @@
 //! Decides from the rest of the status whether a duty that is due now would be signed.
 
-use ollin_schema::view::{ClusterStatus, OfficialNodesSection, SigningAbility, SigningEffect};
+use ollin_schema::view::{ClusterStatus, KeyRole, KeysSection, OfficialNodesSection, SigningAbility, SigningEffect};
 use ollin_text::counted_as;
 
 pub(crate) fn ability(status: &ClusterStatus) -> SigningAbility {
@@ -24,6 +24,8 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
         Some(reason.to_owned())
     } else if let Some(leader) = leader.filter(|_| !serves_nodes) {
         Some(format!("the leader cannot work a slot: {}", leader.reasons.join("; ")))
+    } else if status.keys.as_ref().is_some_and(|keys| has_attester_without_key(status, keys)) {
+        Some("an attester's key is only on replicas that are down".to_owned())
     } else if official.is_some_and(is_node_liveness_unknown) {
         Some("this replica cannot tell whether each attester has a live official node".to_owned())
     } else {
@@ -37,6 +39,14 @@ fn obstacle_among_warnings(status: &ClusterStatus) -> Option<&'static str> {
         SigningEffect::CannotSign(reason) => Some(reason),
         SigningEffect::CannotSignUnlessDrained(reason) => (!status.leadership.draining).then_some(reason),
     })
+}
+
+/// Checks whether no running replica has some attester's key. One that lists no keys, as older releases do, may have it.
+fn has_attester_without_key(status: &ClusterStatus, keys: &KeysSection) -> bool {
+    let full = status.members.iter().filter(|member| !member.witness);
+    let running = full.filter(|member| !status.silent_members().any(|silent| silent.raft_id == member.raft_id));
+    let mut attesters = keys.differences.iter().filter(|key| key.role == KeyRole::Attester);
+    attesters.any(|key| running.clone().all(|member| key.missing_at.contains(&member.id)))
 }
 
 /// Checks whether some attester may lack a live node although this replica counts none, as on a witness or just after a start.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::P2pSection;
 use super::catch_up::CatchUpSection;
 use super::decimal;
+use super::keys::KeysSection;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
 use super::next_duties::{NextDuties, SlotDuties};
@@ -66,6 +67,9 @@ pub struct ClusterStatus {
     pub members: Vec<MemberStatus>,
     /// The attesters that this cluster signs for.
     pub attesters: Vec<Address>,
+    /// The comparison of the replicas' keys. Absent in the status of releases up to 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<KeysSection>,
     /// The state of this replica's L1 endpoints, and the latest L1 block.
     pub l1: L1Section,
     pub l2_tips: L2Tips,

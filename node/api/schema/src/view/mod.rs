@@ -6,6 +6,7 @@ mod catch_up;
 mod cluster_status;
 pub(crate) mod decimal;
 mod duties;
+mod keys;
 mod l2_tips;
 mod leadership;
 mod next_duties;
@@ -32,6 +33,7 @@ pub use duties::{
     AttesterChanged, AttesterSummary, AttestersChanged, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason,
     MissedDuties, MissedDuty,
 };
+pub use keys::{KeyDifference, KeyRole, KeysSection};
 pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
 pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};
 pub use next_duties::{ComingDuty, EpochDuties, NextDuties, RollupDuties, SlotDuties};

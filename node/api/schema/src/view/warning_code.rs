@@ -263,9 +263,14 @@ warning_codes! {
     KeystoreNotReloaded = "keystore_not_reloaded":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// A key has left this replica's keystore, although its attester is not released. Put the key back, or run
-    /// `ollin attester release`. If the key has moved to the official nodes, restart the replica.
+    /// `ollin attester release`. If the key has moved to the official nodes, remove it on all hosts, and then restart them.
     KeyRemoved = "key_removed":
         Ready, CanSign, DoctorWarns, HoldsRestart, Public, BothModes, ["OllinWarning"];
+    /// For 75 s, a running replica has been unable to sign for an attester or a publisher whose key another replica has. The
+    /// message names the key and the replica. Give all replicas the same keystore, or repair that replica's signer.
+    /// A publisher in native mode has 30 minutes.
+    KeysDiffer = "keys_differ":
+        Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// The [hardware module](keys.md#keys-in-a-hardware-module) does not answer, has refused the PIN, or lacks a key. The message
     /// says which. Keys outside the module still sign.
     HardwareModule = "hardware_module":

@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use ollin_console::{errln, secret};
-use ollin_schema::view::{ClusterStatus, FitnessName, RestartEffect};
+use ollin_protocol::units::ReplicaId;
+use ollin_schema::view::{ClusterStatus, FitnessName, KeyDifference, KeyRole, MemberStatus, RestartEffect};
 
 use super::{TargetPort, WATCH_INTERVAL, fetch};
 
@@ -36,6 +37,40 @@ fn first_obstacle(status: &ClusterStatus) -> Option<String> {
         .or_else(|| status.quorum_loss().map(|loss| loss.to_string()))
         .or_else(|| silent_voter.map(|member| format!("replica {} does not answer", member.id)))
         .or_else(|| own_obstacle(status))
+        .or_else(|| key_obstacle(status))
+}
+
+/// Names a key in use that would sign nothing if its only replica were stopped.
+fn key_obstacle(status: &ClusterStatus) -> Option<String> {
+    let keys = status.keys.as_ref()?;
+    if keys.compared.is_none() {
+        return Some("the replicas have not compared their keys yet".to_owned());
+    }
+    // A native leader pays with whichever publishers it has, and gets new ones only by a rolling restart.
+    let mut needed = keys.differences.iter().filter(|key| key.role == KeyRole::Attester || status.official_nodes.is_some());
+    let is_voter = |id: &&ReplicaId| status.members.iter().any(|member| member.id == **id && member.voter);
+    needed.find_map(|KeyDifference { address, role, held_by, .. }| {
+        let [holder] = Vec::from_iter(held_by.iter().filter(is_voter))[..] else { return None };
+        Some(format!("only replica {holder} can sign for {role} {address}: add the key to each other replica's keystore"))
+    })
+}
+
+/// Says which host may be stopped, given a status without an obstacle.
+pub(super) fn verdict(status: &ClusterStatus) -> String {
+    let mut voters = status.members.iter().filter(|member| member.voter);
+    if voters.clone().count() < 2 {
+        return "the cluster has only one voter, so it signs nothing while that host is stopped".to_owned();
+    }
+    let is_successor =
+        |member: &MemberStatus| member.id != status.replica.id && !member.witness && status.lowered_fitness(member).is_none();
+    let may_lead = voters.clone().any(|member| member.id == status.replica.id && !member.witness);
+    if let Some(unable) = status.unable_members().next() {
+        format!("replica {} cannot work, so you may stop only its host until it is repaired", unable.id)
+    } else if !may_lead || voters.any(is_successor) {
+        "you may stop any one host now".to_owned()
+    } else {
+        format!("you may stop any one host but that of replica {}, because no other replica is fit to lead", status.replica.id)
+    }
 }
 
 fn own_obstacle(status: &ClusterStatus) -> Option<String> {
@@ -61,8 +96,8 @@ fn own_obstacle(status: &ClusterStatus) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use ollin_protocol::units::ReplicaId;
-    use ollin_schema::view::{ReplicaFitness, StatusWarning, WarningCode};
+    use alloy_primitives::Address;
+    use ollin_schema::view::{KeysSection, OfficialNodesSection, ReplicaFitness, StatusWarning, WarningCode};
 
     use super::*;
 
@@ -80,6 +115,35 @@ mod tests {
         }
         change(&mut status);
         first_obstacle(&status)
+    }
+
+    #[test]
+    fn a_restart_waits_while_one_replica_alone_has_a_needed_key() {
+        let blocks = |role, holders: u64, official_nodes| {
+            let (held_by, missing_at) = (1..=3).map(ReplicaId::new).partition(|id| id.get() <= holders);
+            let differences = vec![KeyDifference { address: Address::ZERO, role, held_by, missing_at }];
+            let obstacle = obstacle_after(|status| {
+                status.keys = Some(KeysSection { compared: Some(Vec::new()), differences, omitted: 0 });
+                status.official_nodes = official_nodes;
+            });
+            obstacle.is_some()
+        };
+        assert_eq!([1, 2].map(|holders| blocks(KeyRole::Attester, holders, None)), [true, false]);
+        assert_eq!(
+            [Some(OfficialNodesSection::default()), None].map(|nodes| blocks(KeyRole::Publisher, 1, nodes)),
+            [true, false]
+        );
+        assert!(obstacle_after(|status| status.keys = Some(KeysSection::default())).unwrap().contains("not compared"));
+    }
+
+    #[test]
+    fn the_wait_for_a_restart_ends_by_naming_the_hosts_that_may_stop() {
+        let mut status = crate::health::tests::well();
+        assert_eq!(verdict(&status), "you may stop any one host now");
+        status.leadership.replicas.push(crate::health::tests::with_full_disk(3));
+        assert!(verdict(&status).starts_with("replica 3 cannot work, so you may stop only its host"));
+        status.members.truncate(1);
+        assert!(verdict(&status).contains("signs nothing"));
     }
 
     #[test]

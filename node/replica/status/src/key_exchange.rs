@@ -1,0 +1,130 @@
+//! Asks the other replicas which keys they can sign with, and answers their requests. Only addresses are sent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use alloy_primitives::{B256, keccak256};
+use futures::future::{join, join_all};
+use ollin_consensus::{MemberKind, ServiceLink, SigningLog};
+use ollin_keystore::Keystore;
+use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_protocol::units::ReplicaId;
+use ollin_schema::view::KeyRole;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use crate::key_comparison::{KeyComparison, KeyList};
+
+const KEYS_SERVICE: Service = Service { number: 19, version: 1, audience: Audience::Members, queue: 16 };
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// The maximum size of another replica's list, which allows for over 40,000 keys.
+const MAX_LIST_BYTES: usize = 1 << 20;
+
+#[derive(Serialize, Deserialize)]
+enum KeysRequest {
+    /// The response is the hash of the response to `List`.
+    Hash,
+    /// The response is a [`KeyList`].
+    List,
+}
+
+#[derive(Clone)]
+struct HashedKeyList {
+    keys: Arc<KeyList>,
+    hash: B256,
+}
+
+/// Keeps `comparison` current, forever. A replica without a `keystore` only asks.
+pub(crate) async fn run(log: SigningLog, keystore: Option<Arc<Keystore>>, comparison: watch::Sender<KeyComparison>) {
+    let (link, mut requests) = log.link(KEYS_SERVICE);
+    let read_own = || keystore.as_ref().map(|keystore| own_keys(keystore, &log));
+    let own = watch::Sender::new(read_own());
+    let answer = async {
+        while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
+            let response = match (KEYS_SERVICE.decode(&bytes), &*own.borrow()) {
+                (Some(KeysRequest::Hash), Some(own)) => KEYS_SERVICE.encode(&own.hash),
+                (Some(KeysRequest::List), Some(own)) => KEYS_SERVICE.encode(&*own.keys),
+                (None, _) | (_, None) => continue,
+            };
+            // An error only means that the other replica has stopped waiting.
+            drop(reply.send(response));
+        }
+    };
+    let ask = async {
+        let mut known = BTreeMap::new();
+        loop {
+            let full = log.leadership().members().into_iter().filter(|member| member.kind == MemberKind::Full);
+            let members = BTreeSet::from_iter(full.map(|member| member.id));
+            let others = members.iter().copied().filter(|id| *id != log.replica());
+            let responses = join_all(others.map(|id| request_keys(&link, id, known.get(&id)))).await;
+            own.send_replace(read_own());
+            known = responses.into_iter().flatten().collect();
+            known.extend(own.borrow().clone().map(|own| (log.replica(), own)));
+            let lists = known.iter().map(|(id, list)| (*id, Arc::clone(&list.keys)));
+            comparison.send_modify(|comparison| comparison.update(&members, lists, Instant::now()));
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    join(answer, ask).await;
+}
+
+/// Returns the keys of `replica`, which are transferred only if they differ from the `known` ones.
+async fn request_keys(
+    link: &ServiceLink,
+    replica: ReplicaId,
+    known: Option<&HashedKeyList>,
+) -> Option<(ReplicaId, HashedKeyList)> {
+    let response = link.ask(replica, &KEYS_SERVICE.encode(&KeysRequest::Hash), REQUEST_TIMEOUT).await.ok()?;
+    let hash: B256 = KEYS_SERVICE.decode(&response)?;
+    if let Some(known) = known.filter(|known| known.hash == hash) {
+        return Some((replica, known.clone()));
+    }
+    // The list gets a connection of its own. On a slow path it would otherwise hold up messages that a signature needs.
+    let response = link.ask_on(None, replica, &KEYS_SERVICE.encode(&KeysRequest::List), REQUEST_TIMEOUT).await?.ok()?;
+    Some((replica, decode_list(&response)?))
+}
+
+fn decode_list(bytes: &[u8]) -> Option<HashedKeyList> {
+    if bytes.len() > MAX_LIST_BYTES {
+        return None;
+    }
+    Some(HashedKeyList { keys: Arc::new(KEYS_SERVICE.decode(bytes)?), hash: keccak256(bytes) })
+}
+
+/// Lists the attesters that can sign here, and the publishers that can pay for an attester of the cluster.
+fn own_keys(keystore: &Keystore, log: &SigningLog) -> HashedKeyList {
+    let in_use = BTreeSet::from_iter(crate::unreleased_attesters(log));
+    let mut keys = KeyList::new();
+    let mut publishers = BTreeSet::new();
+    for entry in keystore.attesters() {
+        if keystore.signer_fault(&entry.address).is_none() {
+            keys.insert((KeyRole::Attester, entry.address));
+        }
+        if in_use.contains(&entry.address) {
+            publishers.extend(entry.publishers);
+        }
+    }
+    publishers.retain(|publisher| !keystore.holds(publisher) && keystore.check_publisher(*publisher).is_ok());
+    keys.extend(publishers.into_iter().map(|publisher| (KeyRole::Publisher, publisher)));
+    HashedKeyList { hash: keccak256(KEYS_SERVICE.encode(&keys)), keys: Arc::new(keys) }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::Address;
+    use ollin_fuzz::Fuzz;
+
+    use super::*;
+
+    #[test]
+    fn a_list_of_keys_has_a_stable_encoding_and_a_fuzzed_one_survives_a_round_trip() {
+        let encoded = KEYS_SERVICE.encode(&KeyList::from([(KeyRole::Publisher, Address::repeat_byte(7))])).to_vec();
+        assert_eq!(encoded, [[1, 1, 1, 20].as_slice(), &[7; 20]].concat());
+        Fuzz::new("key-list").seeds([encoded]).run(|bytes| {
+            let Some(list) = decode_list(bytes) else { return };
+            assert_eq!(decode_list(&KEYS_SERVICE.encode(&*list.keys)).unwrap().keys, list.keys);
+        });
+    }
+}
