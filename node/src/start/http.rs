@@ -69,6 +69,7 @@ impl HttpPorts {
         process.describe();
         let (node, chain) = node.map(|(node, transactions)| (node, transactions.api)).unzip();
         let status = feeds.cluster.clone();
+        let attesters = feeds.attesters.clone();
         Views {
             l2_tips: feeds.l2_tips,
             cluster: feeds.cluster,
@@ -83,6 +84,7 @@ impl HttpPorts {
                 metrics.render() + &feeds.gauges.render()
             }),
             attester_metrics: Arc::new(move || feeds.attesters.render_metrics()),
+            attester_list: Arc::new(move || attesters.list()),
             limits: config.rpc.limits,
         }
     }

@@ -10,7 +10,7 @@ use crate::chain_api::ChainApi;
 use crate::limit::Limits;
 use crate::p2p_api::P2pView;
 use ollin_schema::AdminCommand;
-use ollin_schema::view::{AdminConfig, ClusterStatus, L2Tips, NodeInfo, VersionHeaders};
+use ollin_schema::view::{AdminConfig, AttesterList, ClusterStatus, L2Tips, NodeInfo, VersionHeaders};
 
 /// The data sources and limits of the public port.
 #[derive(Clone)]
@@ -32,6 +32,7 @@ pub struct Views {
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
     /// A function that renders each attester's counts of duties in Prometheus' text format.
     pub attester_metrics: Arc<dyn Fn() -> String + Send + Sync>,
+    pub attester_list: Arc<dyn Fn() -> AttesterList + Send + Sync>,
     pub limits: Limits,
 }
 

@@ -168,6 +168,7 @@ fn views(limits: Limits) -> (Views, Senders) {
         unready_because: Arc::new(Vec::new),
         metrics,
         attester_metrics: Arc::new(String::new),
+        attester_list: Arc::new(Default::default),
         limits,
     };
     (views, (tips_in, cluster_in, ready_in))

@@ -31,7 +31,7 @@ pub enum OperatorCommand {
     /// Show signed and missed duties, and move signing history between clusters
     #[command(subcommand)]
     Duties(duties::DutiesCommand),
-    /// Add, release or unfreeze an attester
+    /// List the attesters, or add, release or unfreeze them
     #[command(subcommand)]
     Attester(duties::AttesterCommand),
     /// Add a rollup to a cluster that signs for official nodes

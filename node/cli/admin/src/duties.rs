@@ -10,6 +10,7 @@
 
 mod advice;
 mod attester;
+mod attester_list;
 mod connection;
 mod dry_run;
 mod official;
@@ -62,6 +63,7 @@ pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
 
 pub(crate) async fn attester(command: &AttesterCommand) -> ExitCode {
     match command {
+        AttesterCommand::List(arguments) => exit(arguments.admin.json, attester_list::run(arguments).await),
         AttesterCommand::Add(arguments) => exit(arguments.admin.json, attester::add(arguments).await),
         AttesterCommand::Release(arguments) => exit(arguments.admin.json, attester::release(arguments).await),
         AttesterCommand::Unfreeze(UnfreezeArgs { attester, last_seen, reason, admin }) => {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use ollin_console::address::AddressList;
 use ollin_console::{errln, out, outln, output, secret};
-use ollin_schema::view::ClusterStatus;
+use ollin_schema::view::{AttesterList, ClusterStatus};
 use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateRequest};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 use serde::Serialize;
@@ -79,6 +79,19 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
 /// Fetches the status from the admin port of a command.
 pub(crate) async fn fetch_status(admin: &AdminAccess) -> anyhow::Result<ClusterStatus> {
     fetch(&TargetPort::of_command(admin)?).await
+}
+
+pub(crate) async fn fetch_attesters(admin: &AdminAccess) -> anyhow::Result<AttesterList> {
+    let port = TargetPort::of_command(admin)?;
+    let url = &ollin_http::join(&port.url, "/cluster/attesters");
+    let request = port.authorize(client()?.get(url.clone())).await?.timeout(STATUS_TIMEOUT);
+    let response = send_allowing_error_status(request, url).await?;
+    let status = response.status();
+    let text = response.text().await.with_context(|| format!("the answer of {url}"))?;
+    if !status.is_success() {
+        bail!("{url} answered {status} ({}): check that this is a replica of a release after 0.5.0", quote(&text, url));
+    }
+    serde_json::from_str(&text).with_context(|| format!("the answer of {url} is not a list of attesters"))
 }
 
 async fn fetch(port: &TargetPort) -> anyhow::Result<ClusterStatus> {

@@ -1,5 +1,6 @@
 //! Formats a replica's status as the aligned text that `ollin status` prints.
 
+mod attesters;
 mod builder;
 mod details;
 mod duties;
@@ -11,6 +12,7 @@ use ollin_schema::view::{ClusterStatus, DutyName, LeaderChange, OfficialNodesSec
 use ollin_text::counted;
 
 use crate::health::ClusterHealth;
+pub(crate) use attesters::render_attesters;
 use builder::StatusTextBuilder;
 pub(crate) use duties::render_next_duties;
 

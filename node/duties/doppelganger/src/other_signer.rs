@@ -86,6 +86,11 @@ impl OtherSigners {
         }
     }
 
+    /// Checks whether `attester` has a finding that is still recent at the Unix time `now`.
+    pub fn has_recent_finding(&self, attester: &Address, now: u64) -> bool {
+        self.findings.borrow().values().filter_map(|findings| findings.get(attester)).any(|finding| now < finding.expires_at)
+    }
+
     /// Returns one warning for each rollup with findings that are still recent at the Unix time `now`.
     pub fn warnings(&self, now: u64) -> Vec<StatusWarning> {
         let warning = |(rollup, findings): (&Address, &BTreeMap<Address, OtherSignerFinding>)| {

@@ -55,6 +55,12 @@ impl KeyComparison {
         self.running = Some(running.map(|(id, _)| *id).collect());
     }
 
+    /// Returns the attesters in each replica's list, so an address may appear several times.
+    pub(crate) fn attesters(&self) -> impl Iterator<Item = Address> {
+        let keys = self.lists.values().flat_map(|(list, _)| list.iter());
+        keys.filter(|(role, _)| *role == KeyRole::Attester).map(|(_, address)| *address)
+    }
+
     /// Returns the running replicas that can sign with `key`.
     pub(crate) fn held_by(&self, key: &ListedKey) -> Vec<ReplicaId> {
         let holds = |id: &ReplicaId| self.lists.get(id).is_some_and(|(list, _)| list.contains(key));

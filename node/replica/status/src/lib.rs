@@ -6,6 +6,7 @@
 //! This crate only reads the other parts of the replica. It never shows a claim of the current slot (rule R25). `ollin-schema`
 //! defines the status document, and `ollin-rpc` serves it.
 
+mod attester_list;
 mod attester_metrics;
 mod attesters;
 mod balances;
@@ -51,8 +52,7 @@ use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_rollup_connector::CanonicalRollup;
 use ollin_schema::view::{
     ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition,
-    MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, StakeSection,
-    StatusWarning,
+    MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, StatusWarning,
 };
 use ollin_sequencer::{DraftSender, Protection};
 use ollin_tcp::NameCache;
@@ -147,7 +147,7 @@ pub struct StatusFeed {
     committee_warning: watch::Sender<Option<StatusWarning>>,
     slashing: watch::Sender<slashing::SlashingReports>,
     forecasts: watch::Sender<next_duties::Forecasts>,
-    stake: watch::Sender<Option<StakeSection>>,
+    stake: watch::Sender<stake::Stakes>,
     keys: watch::Sender<key_comparison::KeyComparison>,
 }
 
@@ -189,6 +189,10 @@ impl StatusFeed {
             log: feed.sources.log.clone(),
             status: cluster_view.clone(),
             counts: feed.sources.by_attester.clone(),
+            stakes: feed.stake.subscribe(),
+            keys: feed.keys.subscribe(),
+            other_signers: feed.sources.other_signers.clone(),
+            keystore: gauges.keystore.clone(),
         };
         StartedStatusFeed {
             feed,
@@ -375,7 +379,7 @@ impl StatusFeed {
             search_progress: self.sources.chain.as_ref().map(|chain| chain.signers.progress()).unwrap_or_default(),
             votes: self.sources.votes.as_ref().map(Votes::status),
             slashing: self.slashing.borrow().values().map(|report| report.section.clone()).collect(),
-            stake: self.stake.borrow().clone(),
+            stake: self.stake.borrow().section.clone(),
             next_duties: Some(next_duties),
             last_duties: self.sources.last_duties.borrow().clone().into(),
             publishers: Vec::new(),

@@ -102,8 +102,7 @@ fn report(mut section: SlashingSection, failing_for: Duration) -> SlashingReport
     section.targets.sort_by_key(|target| Reverse((danger(target), target.round)));
     let (rollup, mut warnings) = (section.rollup, Vec::new());
     for (stage, state) in [(SlashingStage::Open, "is open"), (SlashingStage::Agreed, "waits for its execution")] {
-        // The alert `OllinSlashingVotes` has the same threshold.
-        let first = section.targets.iter().find(|target| target.stage == stage && danger(target).0 >= 100);
+        let first = section.targets.iter().find(|target| target.stage == stage && is_endangered(target));
         if let Some(SlashingTarget { round, votes, quorum, .. }) = first {
             let message = format!(
                 "in slashing round {round} of rollup {rollup}, {votes} votes name one of the cluster's attesters, and the quorum \
@@ -120,6 +119,11 @@ fn report(mut section: SlashingSection, failing_for: Duration) -> SlashingReport
         warnings.push((None, StatusWarning { code: WarningCode::SlashingUnreadable, message }));
     }
     SlashingReport { section, warnings }
+}
+
+/// Checks whether the votes against a seat have reached a tenth of the quorum. The alert `OllinSlashingVotes` has the same threshold.
+pub(crate) fn is_endangered(target: &SlashingTarget) -> bool {
+    danger(target).0 >= 100
 }
 
 /// Returns a key that orders seats by how near they are to being slashed. Its first part is the votes in thousandths of the quorum,

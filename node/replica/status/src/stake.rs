@@ -10,6 +10,13 @@ use ollin_schema::view::{StakeSection, StatusWarning, WarningCode};
 use ollin_text::counted_as;
 use tokio::sync::watch;
 
+/// The result of the last reading.
+#[derive(Clone, Default)]
+pub(crate) struct Stakes {
+    pub(crate) section: Option<StakeSection>,
+    pub(crate) by_attester: BTreeMap<Address, RollupStake>,
+}
+
 /// The stakes at one L1 block.
 struct StakeReading {
     canonical: Address,
@@ -28,7 +35,7 @@ struct SeenStake {
 }
 
 /// Reads the stakes once an epoch and after each change of the attesters, forever. Does nothing on a replica that does not read L1.
-pub(crate) async fn watch(chain: Option<ChainHandles>, log: SigningLog, section: watch::Sender<Option<StakeSection>>) {
+pub(crate) async fn watch(chain: Option<ChainHandles>, log: SigningLog, stakes: watch::Sender<Stakes>) {
     let Some(chain) = chain else { return std::future::pending().await };
     let epoch_slots = chain.rollup.schedule().epoch_duration;
     let mut ticker = chain.rollup.slot_ticker();
@@ -41,14 +48,15 @@ pub(crate) async fn watch(chain: Option<ChainHandles>, log: SigningLog, section:
             Ok(reading) => {
                 let new = history.judge(&reading);
                 // A replica without the log must not report a loss of 0, because an old loss would then seem to be new.
-                let shown = (!attesters.is_empty()).then(|| new.clone());
-                log_changes(&section.send_replace(shown).unwrap_or_default(), &new);
+                let section = (!attesters.is_empty()).then(|| new.clone());
+                let by_attester = reading.stakes.iter().map(|(attester, (stake, _))| (*attester, *stake)).collect();
+                log_changes(&stakes.send_replace(Stakes { section, by_attester }).section.unwrap_or_default(), &new);
                 retry_slots = 1;
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot read the attesters' stakes, retrying");
                 if retry_slots >= epoch_slots {
-                    section.send_replace(None);
+                    stakes.send_replace(Stakes::default());
                 }
                 pause_slots = retry_slots.min(epoch_slots);
                 retry_slots = retry_slots.saturating_mul(2);
@@ -71,7 +79,7 @@ pub(crate) fn advice(section: &StakeSection) -> impl Iterator<Item = StatusWarni
     ];
     kinds.into_iter().filter(|(_, count, _)| *count > 0).map(|(code, count, what)| StatusWarning {
         code,
-        message: format!("{} {what}: see `ollin sequencer status`", counted_as(count, "attester has", "attesters have")),
+        message: format!("{} {what}: see `ollin attester list --attention`", counted_as(count, "attester has", "attesters have")),
     })
 }
 

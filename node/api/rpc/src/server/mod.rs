@@ -95,6 +95,10 @@ async fn public(State(served): State<Arc<PortState<PublicViews>>>, request: Requ
             response::uncached(response::json(StatusCode::OK, &views.cluster.borrow().for_monitoring()))
         }
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &views.cluster.borrow().summary()),
+        Ok(HttpRoute::ClusterAttesters) if has_metrics_key || has_admin_key => attester_list(views),
+        Ok(HttpRoute::ClusterAttesters) => {
+            response::text(StatusCode::UNAUTHORIZED, "Unauthorized: send the metrics key as x-api-key")
+        }
         Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
         Ok(
             HttpRoute::ClusterCreate
@@ -130,6 +134,7 @@ async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Reques
         Ok(HttpRoute::AttesterMetrics) => response::metrics((views.attester_metrics)()),
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &*views.cluster.borrow()),
         Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
+        Ok(HttpRoute::ClusterAttesters) => attester_list(views),
         Ok(HttpRoute::ClusterCreate) => create_cluster(commands, &views.limits, request).await,
         Ok(HttpRoute::Duties) => answer_duties(commands, &views.limits, request).await,
         Ok(HttpRoute::ClusterLeadership) => change_leadership(commands, &views.limits, request).await,
@@ -140,6 +145,10 @@ async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Reques
     };
     response.headers_mut().extend(served.version.clone());
     response
+}
+
+fn attester_list(views: &Views) -> Response {
+    response::uncached(response::json(StatusCode::OK, &(views.attester_list)()))
 }
 
 /// Answers a readiness probe. A replica that is not ready responds with status 503 and the reasons' codes.

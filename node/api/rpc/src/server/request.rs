@@ -40,6 +40,7 @@ pub(crate) enum HttpRoute {
     Metrics,
     AttesterMetrics,
     ClusterStatus,
+    ClusterAttesters,
     ClusterPage,
     ClusterCreate,
     Duties,
@@ -50,8 +51,16 @@ pub(crate) enum HttpRoute {
 }
 
 impl HttpRoute {
-    pub(super) const PUBLIC: &'static [Self] =
-        &[Self::JsonRpc, Self::Status, Self::Ready, Self::Metrics, Self::AttesterMetrics, Self::ClusterStatus, Self::ClusterPage];
+    pub(super) const PUBLIC: &'static [Self] = &[
+        Self::JsonRpc,
+        Self::Status,
+        Self::Ready,
+        Self::Metrics,
+        Self::AttesterMetrics,
+        Self::ClusterStatus,
+        Self::ClusterAttesters,
+        Self::ClusterPage,
+    ];
     pub(super) const ADMIN: &'static [Self] = &[
         Self::JsonRpc,
         Self::Status,
@@ -59,6 +68,7 @@ impl HttpRoute {
         Self::Metrics,
         Self::AttesterMetrics,
         Self::ClusterStatus,
+        Self::ClusterAttesters,
         Self::ClusterPage,
         Self::ClusterCreate,
         Self::ClusterLeadership,
@@ -97,6 +107,7 @@ impl HttpRoute {
             "/metrics" | "/metrics/" => Self::Metrics,
             "/metrics/attesters" | "/metrics/attesters/" => Self::AttesterMetrics,
             "/cluster/status" | "/cluster/status/" => Self::ClusterStatus,
+            "/cluster/attesters" | "/cluster/attesters/" => Self::ClusterAttesters,
             "/cluster" | "/cluster/" => Self::ClusterPage,
             "/cluster/create" | "/cluster/create/" => Self::ClusterCreate,
             "/duties" | "/duties/" => Self::Duties,
@@ -117,9 +128,13 @@ impl HttpRoute {
             | Self::NodeDrain
             | Self::ClusterMembers
             | Self::ClusterUpgrade => &[Method::POST],
-            Self::Status | Self::Ready | Self::Metrics | Self::AttesterMetrics | Self::ClusterStatus | Self::ClusterPage => {
-                &[Method::HEAD, Method::GET]
-            }
+            Self::Status
+            | Self::Ready
+            | Self::Metrics
+            | Self::AttesterMetrics
+            | Self::ClusterStatus
+            | Self::ClusterAttesters
+            | Self::ClusterPage => &[Method::HEAD, Method::GET],
         }
     }
 
@@ -132,9 +147,13 @@ impl HttpRoute {
             | Self::NodeDrain
             | Self::ClusterMembers
             | Self::ClusterUpgrade => "POST",
-            Self::Status | Self::Ready | Self::Metrics | Self::AttesterMetrics | Self::ClusterStatus | Self::ClusterPage => {
-                "HEAD, GET"
-            }
+            Self::Status
+            | Self::Ready
+            | Self::Metrics
+            | Self::AttesterMetrics
+            | Self::ClusterStatus
+            | Self::ClusterAttesters
+            | Self::ClusterPage => "HEAD, GET",
         }
     }
 }

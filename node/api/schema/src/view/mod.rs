@@ -2,6 +2,7 @@
 //! `ollin status` reads them.
 
 mod admin_config;
+mod attester_list;
 mod catch_up;
 mod cluster_status;
 pub(crate) mod decimal;
@@ -23,6 +24,7 @@ mod warning_code;
 mod warning_meaning;
 
 pub use admin_config::AdminConfig;
+pub use attester_list::{AttesterList, AttesterRow, AttesterStake, AttesterStateName, CommitteeSeat, DutyTotals};
 pub use catch_up::{CatchUpSection, CatchUpStep};
 pub use cluster_status::{
     ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, MemberStatus,

@@ -27,12 +27,27 @@ pub enum DutiesCommand {
 /// The subcommands of `ollin attester`.
 #[derive(Debug, Subcommand)]
 pub enum AttesterCommand {
+    /// Show each attester's state, its stake, the replicas that hold its key, and its past and next duties
+    List(ListAttestersArgs),
     /// Add attesters, for which the cluster signs from the next slot on
     Add(AddAttesterArgs),
     /// Stop signing for attesters, irrevocably, so that another cluster can take over their keys
     Release(ReleaseArgs),
     /// Resume signing for a frozen attester from the next slot on. Use this only after the other signer that held its key is gone
     Unfreeze(UnfreezeArgs),
+}
+
+/// The arguments of `ollin attester list`.
+#[derive(Debug, Args)]
+pub struct ListAttestersArgs {
+    /// Show only these attesters
+    #[arg(value_name = "ADDRESS")]
+    pub(crate) attesters: Vec<AddressList>,
+    /// Show only the attesters that need attention
+    #[arg(long)]
+    pub(crate) attention: bool,
+    #[command(flatten)]
+    pub(crate) admin: AdminAccess,
 }
 
 /// The arguments that select the data source: a running replica's admin port, or a stopped replica's data directory.

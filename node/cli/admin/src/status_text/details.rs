@@ -119,8 +119,7 @@ fn slashing_row(target: &SlashingTarget) -> Vec<String> {
         target.attester.map_or("needs the admin key".to_owned(), |attester| attester.to_string()),
         target.round.to_string(),
         number(target.epoch),
-        // The staking token has 18 decimals, as ether does.
-        ether(target.amount).trim_end_matches('0').trim_end_matches('.').to_owned(),
+        tokens(target.amount),
         format!("{votes}{more} of {quorum}"),
         date(target.executable_from),
         format!("{stage}{payload}"),
@@ -269,4 +268,9 @@ fn or_dash(text: &str) -> &str {
 /// Formats wei as ether, truncated to six decimals.
 fn ether(wei: u128) -> String {
     format!("{}.{:06}", wei / WEI_PER_ETHER, wei % WEI_PER_ETHER / WEI_PER_MICROETHER)
+}
+
+/// Formats an amount of the staking token, which has 18 decimals as ether does.
+pub(super) fn tokens(amount: u128) -> String {
+    ether(amount).trim_end_matches('0').trim_end_matches('.').to_owned()
 }

@@ -17,6 +17,15 @@ pub struct AttesterCounts {
     pub proposals_missed: u64,
     pub attestations_done: u64,
     pub attestations_missed: u64,
+    pub missed_last_proposal: bool,
+    pub missed_last_attestation: bool,
+}
+
+impl AttesterCounts {
+    pub(super) const fn forget_last_misses(&mut self) {
+        self.missed_last_proposal = false;
+        self.missed_last_attestation = false;
+    }
 }
 
 /// The attesters to whom the duties in a slot's tally belong, as this replica has seen them.
@@ -34,12 +43,17 @@ impl SlotAttesters {
             let counts = counts.entry(proposer).or_default();
             counts.proposals_done += u64::from(tally.proposals.done > 0);
             counts.proposals_missed += u64::from(tally.proposals.missed > 0);
+            counts.missed_last_proposal = tally.proposals.missed > 0;
         }
         for attester in self.attested.iter().filter(|_| tally.attestations.done > 0) {
-            counts.entry(*attester).or_default().attestations_done += 1;
+            let counts = counts.entry(*attester).or_default();
+            counts.attestations_done += 1;
+            counts.missed_last_attestation = false;
         }
         for attester in self.unattested.iter().filter(|_| tally.attestations.missed > 0) {
-            counts.entry(*attester).or_default().attestations_missed += 1;
+            let counts = counts.entry(*attester).or_default();
+            counts.attestations_missed += 1;
+            counts.missed_last_attestation = true;
         }
     }
 }
@@ -59,7 +73,13 @@ mod tests {
         assert!(counts.is_empty());
         let attestations = DutyCount { done: 1, missed: 1, reason: Some(MissReason::NotSigned) };
         slot.add_to(&mut counts, &SlotTally { attestations, ..SlotTally::missed_proposal(MissReason::NotMined) });
-        assert_eq!(counts[&one], AttesterCounts { proposals_missed: 1, attestations_done: 1, ..AttesterCounts::default() });
-        assert_eq!(counts[&two], AttesterCounts { attestations_missed: 1, ..AttesterCounts::default() });
+        assert_eq!(
+            counts[&one],
+            AttesterCounts { proposals_missed: 1, missed_last_proposal: true, attestations_done: 1, ..AttesterCounts::default() }
+        );
+        assert_eq!(
+            counts[&two],
+            AttesterCounts { attestations_missed: 1, missed_last_attestation: true, ..AttesterCounts::default() }
+        );
     }
 }

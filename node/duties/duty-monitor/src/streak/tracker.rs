@@ -110,12 +110,13 @@ impl StreakTracker {
                     let opinions = gather_opinions(&link, replica, later_rollup, &review).await;
                     let (tally, recorded_by) = review.conclude(replica, &opinions);
                     add_to_metrics(&tally);
-                    by_attester.send_modify(|counts| review.attesters.add_to(counts, &tally));
                     if awaits_first_duty && (tally.proposals.done > 0 || tally.attestations.done > 0) {
                         // Official nodes can start only after the cluster's creation, so the slots until then show no fault.
                         last_duties.send_modify(|list| list.retain(|slot| slot.reason != Some(MissReason::NotAsked)));
+                        by_attester.send_modify(|counts| counts.values_mut().for_each(AttesterCounts::forget_last_misses));
                         awaits_first_duty = false;
                     }
+                    by_attester.send_modify(|counts| review.attesters.add_to(counts, &tally));
                     last_duties.send_modify(|list| append_slot(list, later_rollup, review.slot, &tally));
                     let after = MissStreak::after(before, review.slot, &tally, recorded_by);
                     streaks.extend(after.map(|streak| (later_rollup, MissStreak { later_rollup, ..streak })));
