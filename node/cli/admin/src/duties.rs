@@ -13,6 +13,7 @@ mod attester;
 mod attester_list;
 mod connection;
 mod dry_run;
+mod missed;
 mod official;
 mod offline;
 mod postgres;
@@ -39,7 +40,7 @@ use serde::Serialize;
 
 use crate::cli::AdminAccess;
 use crate::cli::duties::{
-    AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListDutiesArgs, MissedArgs, SourceArgs, UnfreezeArgs, VerifyArgs,
+    AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListDutiesArgs, SourceArgs, UnfreezeArgs, VerifyArgs,
 };
 use crate::http::{fetch_status, post_admin_request, with_search_progress};
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
@@ -56,7 +57,7 @@ pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
         DutiesCommand::Export(arguments) => exit(arguments.source.admin.json, export(arguments).await),
         DutiesCommand::Import(arguments) => exit(arguments.admin.json, import(arguments).await),
         DutiesCommand::Verify(arguments) => exit(arguments.json, verify_and_print(arguments).map_err(CliError::from)),
-        DutiesCommand::Missed(arguments) => exit(arguments.source.admin.json, missed(arguments).await),
+        DutiesCommand::Missed(arguments) => exit(arguments.source.admin.json, missed::run(arguments).await),
         DutiesCommand::Next(arguments) => exit(arguments.admin.json, next(&arguments.admin).await),
     }
 }
@@ -77,10 +78,6 @@ pub(crate) async fn attester(command: &AttesterCommand) -> ExitCode {
 async fn list(ListDutiesArgs { source, attester, slot, limit }: &ListDutiesArgs) -> Result<ExitCode, CliError> {
     let list = DutySource::open(source).await?.list(attester.map(AddressArgument::get), slot.map(Slot::new), *limit).await?;
     print_response(&source.admin, &DutiesResponse::List(list))
-}
-
-async fn missed(MissedArgs { source }: &MissedArgs) -> Result<ExitCode, CliError> {
-    print_response(&source.admin, &DutiesResponse::Missed(DutySource::open(source).await?.missed().await?))
 }
 
 async fn next(admin: &AdminAccess) -> Result<ExitCode, CliError> {

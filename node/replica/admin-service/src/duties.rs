@@ -91,7 +91,13 @@ impl AdminContext {
         let selected = self.select(rollup)?.0.selected;
         let recorded =
             selected.and_then(|rollup| self.missed.borrow().get(&rollup.address).map(|missed| missed.as_ref().clone()));
-        Ok(recorded.unwrap_or(MissedDuties { replica: self.log.replica(), since: None, until: None, missed: Vec::new() }))
+        let schedule = selected.and_then(|rollup| self.schedule_of(&rollup));
+        Ok(MissedDuties {
+            replica: self.log.replica(),
+            genesis_time: schedule.map(|schedule| schedule.genesis_time),
+            slot_duration_s: schedule.map(|schedule| schedule.slot_duration),
+            ..recorded.unwrap_or_default()
+        })
     }
 
     fn export(&self, rollup: Option<Address>, attesters: &[Address]) -> Result<String, CommandRefused> {

@@ -87,7 +87,7 @@ pub struct ListedDuty {
 }
 
 /// The duties that the cluster's attesters failed to complete, newest first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MissedDuties {
     /// The replica that produced this list. Each replica records only what it observed itself.
     pub replica: ReplicaId,
@@ -96,6 +96,11 @@ pub struct MissedDuties {
     /// The last slot that the replica has checked for missed duties.
     pub until: Option<Slot>,
     pub missed: Vec<MissedDuty>,
+    /// The start of slot 0 in Unix seconds, or `null` if the replica does not know the rollup's schedule.
+    #[serde(default)]
+    pub genesis_time: Option<u64>,
+    #[serde(default)]
+    pub slot_duration_s: Option<u64>,
 }
 
 /// A missed duty, or a group of duties of the same kind that were missed for the same reason.

@@ -164,6 +164,9 @@ pub struct VerifyArgs {
 /// The arguments of `ollin duties missed`.
 #[derive(Debug, Args)]
 pub struct MissedArgs {
+    /// Show only the duties of this attester
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) attester: Option<AddressArgument>,
     #[command(flatten)]
     pub(crate) source: SourceArgs,
 }

@@ -65,7 +65,12 @@ impl<'a> StoppedReplica<'a> {
             Some(rollup) => directory_of_later_rollup(self.data_directory, rollup.address),
             None => self.data_directory.to_owned(),
         };
-        Ok(read_missed(&directory, self.log.replica())?)
+        let parameters = self.select(rollup)?.selected.and_then(|rollup| rollup.parameters);
+        Ok(MissedDuties {
+            genesis_time: parameters.map(|parameters| parameters.genesis_time),
+            slot_duration_s: parameters.map(|parameters| parameters.slot_duration.get()),
+            ..read_missed(&directory, self.log.replica())?
+        })
     }
 
     fn select(&self, rollup: Option<Address>) -> Result<RollupSelection, CliError> {

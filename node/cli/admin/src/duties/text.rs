@@ -4,18 +4,18 @@ use std::fmt::Write as _;
 
 use ollin_protocol::units::Slot;
 use ollin_schema::DutiesResponse;
-use ollin_schema::view::{AttesterSummary, DutyList, ListedDuty, MissedDuties, RollupAdded};
+use ollin_schema::view::{AttesterSummary, DutyList, ListedDuty, RollupAdded};
 use ollin_stake::display::date;
 use ollin_text::{counted, counted_as, summarise_similar};
 
-use super::attester;
+use super::{attester, missed};
 use crate::status_text::duty_label;
 
 pub(super) fn text(answer: &DutiesResponse) -> String {
     match answer {
         DutiesResponse::List(list) => list_text(list),
         DutiesResponse::Exported(file) => file.clone(),
-        DutiesResponse::Missed(missed) => missed_text(missed),
+        DutiesResponse::Missed(missed) => missed::text(missed),
         DutiesResponse::RollupAdded(RollupAdded { rollup, floor, over_at, already }) => {
             let outcome = if *already { "is already served" } else { "added" };
             format!("rollup {rollup} {outcome}: its first slot is after {floor}, which ends at {}\n", date(*over_at))
@@ -110,30 +110,4 @@ fn line(duty: &ListedDuty) -> String {
     let index = duty.index.map_or(String::new(), |index| format!(" {index}"));
     let root = duty.root.map_or("(not over)".to_owned(), |root| root.to_string());
     format!("slot {} {}{index} of {} {root}", duty.slot, duty_label(duty.kind), duty.attester)
-}
-
-fn count(missed: &MissedDuties) -> u64 {
-    missed.missed.iter().map(|duty| duty.count).fold(0, u64::saturating_add)
-}
-
-fn missed_text(missed: &MissedDuties) -> String {
-    let (Some(since), Some(until)) = (missed.since, missed.until) else {
-        return format!("replica {} has not judged a slot yet\n", missed.replica);
-    };
-    let mut text = format!("{} missed in slots {since} to {until}, as replica {} saw them\n", count(missed), missed.replica);
-    for duty in &missed.missed {
-        let reason = serde_json::to_value(duty.reason).ok().and_then(|word| word.as_str().map(str::to_owned)).unwrap_or_default();
-        let whose = match duty.attesters.as_slice() {
-            [one] => one.to_string(),
-            several => format!("{} attesters", several.len()),
-        };
-        let (slot, until, kind) = (duty.slot, duty.until, duty_label(duty.kind));
-        let what = if slot == until {
-            format!("slot {slot} {kind}")
-        } else {
-            format!("slots {slot} to {until} {kind} {} times", duty.count)
-        };
-        let _ = writeln!(text, "  {what} of {whose}: {reason}: {}", duty.detail);
-    }
-    text
 }

@@ -76,7 +76,13 @@ impl RecentMisses {
 
     /// Returns the missed duties, newest first.
     fn view(&self, replica: ReplicaId) -> MissedDuties {
-        MissedDuties { replica, since: self.since, until: self.until, missed: self.missed.iter().rev().cloned().collect() }
+        MissedDuties {
+            replica,
+            since: self.since,
+            until: self.until,
+            missed: self.missed.iter().rev().cloned().collect(),
+            ..MissedDuties::default()
+        }
     }
 }
 
