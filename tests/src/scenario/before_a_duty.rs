@@ -1,6 +1,7 @@
 //! The scenarios in which the operator learns of a fault while no duty is due.
 
 pub(super) mod alert;
+pub(super) mod differing_keys;
 pub(super) mod page;
 pub(super) mod silent_node;
 

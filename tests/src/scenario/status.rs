@@ -18,9 +18,19 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     expect(world, leader, "all replicas run", 0, "healthy", &mut outcome).await?;
 
+    let short = world.replica(leader).ollin_status().await?.text;
+    outcome
+        .check(format!("the status has at most 20 lines:\n{short}"), short.lines().count() <= 20 && short.contains("\nchain "));
+    let has_duties =
+        |text: &str| text.lines().any(|row| row.contains("1, 2, 3") && row.contains("attests from") && !row.contains(" 0 done"));
+    let list = || async { world.ollin(leader, &["attester", "list"]).await.ok().filter(|list| has_duties(&list.text)) };
+    let list = until("an attester with past and next duties", super::SETTLE_TIMEOUT, list).await?.text;
+    outcome.check(format!("the list of attesters has their stake:\n{list}"), !list.contains("not read"));
+
     let [first, second] = super::leadership::others(world, leader)?;
     world.kill(first)?;
     expect(world, leader, "one is dead", 1, &format!("replica {first} does not answer"), &mut outcome).await?;
+    expect(world, second, "a follower is asked", 1, &format!("{first}   follower  DOWN"), &mut outcome).await?;
     world.kill(second)?;
     expect(world, leader, "two are dead", 2, "no quorum", &mut outcome).await?;
     world.replica_mut(first).start()?;
