@@ -197,7 +197,7 @@ async fn start_raft(identified: &IdentifiedProcess, raft_config: Config) -> Resu
         shared.halt.clone(),
         config.rules,
     );
-    let network = RaftClientFactory::new(client.clone(), shared.clone(), config.timers().heartbeat_timeout());
+    let network = RaftClientFactory::new(client.clone(), shared.clone(), config.timers());
     let raft = openraft::Raft::new(raft_id, Arc::new(raft_config), network, log_store, machine).await;
     let raft = raft.map_err(|error| match shared.halt.reason() {
         Some(reason) => OpenError::Apply { reason },

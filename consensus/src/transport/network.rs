@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::future::Future;
 use std::iter;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -23,11 +23,12 @@ use tokio::sync::watch;
 use super::client::{TransportCallError, TransportClient};
 use super::frame::{AppendRequestBody, Appended, FrameRefusal, FrameRequest, FrameResponse, TransferRefused, VoteRequestBody};
 use super::peers::TransportState;
+use crate::config::RaftTimers;
 use crate::membership::Member;
 use crate::primitives::chain::TermIndex;
 use crate::primitives::incarnation::RaftId;
 use crate::raft::{LogId, Raft, RaftEntryOf, RaftSnapshot, Vote, VoteRecord, from_log_id, log_id};
-use crate::runtime::{sleep, timeout};
+use crate::runtime::{self, sleep, timeout};
 use crate::state::entry::LogEntry;
 
 /// The delay before retrying an unreachable replica.
@@ -61,7 +62,7 @@ pub(crate) struct RaftClientFactory {
     client: TransportClient,
     shared: TransportState,
     halted: Halted,
-    heartbeat_timeout: Duration,
+    timers: RaftTimers,
 }
 
 /// The openraft client for one other replica on one lane (replication, heartbeats or snapshots).
@@ -71,17 +72,17 @@ pub(crate) struct RaftClient {
     target: RaftId,
     lane: Lane,
     halted: Halted,
-    heartbeat_timeout: Duration,
+    timers: RaftTimers,
 }
 
 impl RaftClientFactory {
-    pub(crate) fn new(client: TransportClient, shared: TransportState, heartbeat_timeout: Duration) -> Self {
-        Self { client, shared, halted: Halted::default(), heartbeat_timeout }
+    pub(crate) fn new(client: TransportClient, shared: TransportState, timers: RaftTimers) -> Self {
+        Self { client, shared, halted: Halted::default(), timers }
     }
 
     fn peer(&self, target: RaftId, lane: Lane) -> RaftClient {
         let (client, shared, halted) = (self.client.clone(), self.shared.clone(), Arc::clone(&self.halted));
-        RaftClient { client, shared, target, lane, halted, heartbeat_timeout: self.heartbeat_timeout }
+        RaftClient { client, shared, target, lane, halted, timers: self.timers }
     }
 }
 
@@ -185,15 +186,19 @@ impl RaftClient {
         let commit = place(rpc.leader_commit.as_ref());
         let request = FrameRequest::Append(AppendRequestBody { vote, prev, prev_chain, entries, commit, follows });
         let wait = match self.lane {
-            Lane::Replication => self.heartbeat_timeout.max(transfer_timeout(bytes)),
-            Lane::Heartbeat | Lane::Snapshot | Lane::Link | Lane::Relay => self.heartbeat_timeout,
+            Lane::Replication => self.timers.heartbeat_timeout().max(transfer_timeout(bytes)),
+            Lane::Heartbeat | Lane::Snapshot | Lane::Link | Lane::Relay => self.timers.heartbeat_timeout(),
         };
         if bytes > 0 {
             self.shared.contacts.note_append_timeout(self.target, wait);
         }
+        let sent = runtime::now();
         let FrameResponse::Append(appended) = self.call(request, RPCTypes::AppendEntries, wait).await? else {
             return Err(unexpected(RPCTypes::AppendEntries));
         };
+        if self.lane == Lane::Replication && !matches!(appended, Appended::HigherVote(_)) {
+            self.keep_late_response_from_renewing_lease(sent).await;
+        }
         Ok(match appended {
             Appended::Success => Ok(last),
             // This append may have overtaken the previous append, which has been accepted since. Reporting a conflict would make
@@ -210,6 +215,17 @@ impl RaftClient {
             }
             Appended::HigherVote(vote) => Err(AppendError::HigherVote(self.validate_vote(vote)?.into_raft())),
         })
+    }
+
+    /// Holds back a response that took longer than a heartbeat may take, until its request is as old as the lease.
+    ///
+    /// openraft renews the lease with every response, from the time at which the request was `sent`. A busy leader whose
+    /// heartbeats all time out would thus regain its lease again and again, and never be replaced. The response cannot be
+    /// discarded, because large entries may need that long.
+    async fn keep_late_response_from_renewing_lease(&self, sent: Instant) {
+        if runtime::elapsed(sent) > self.timers.heartbeat_timeout() {
+            runtime::sleep_until(sent + self.timers.election_timeout_max).await;
+        }
     }
 
     /// Validates a vote from a response. Rejects a vote that shows this replica as the elected leader of a term in which it never

@@ -75,21 +75,10 @@ fn a_fault_that_all_hosts_share_does_not_make_leadership_circle() {
 
 #[test]
 fn a_leader_with_a_long_round_trip_keeps_working_or_is_replaced() {
-    for (ms, faulty) in [(900, IDLE), (900, BUSY), (400, IDLE), (340, IDLE), (340, BUSY), (250, IDLE), (250, BUSY)] {
-        assert_eq!(play_faults(faulty, vec![delay(1, ms)]).findings, [], "{ms} ms, {faulty:?}");
-    }
-}
-
-/// Such a leader may stay, and its claims may then be slow enough for the oracle of pauses to object.
-#[test]
-fn signing_goes_on_while_only_the_responses_to_its_entries_renew_a_leaders_lease() {
-    for ms in [400, 600] {
-        let run = play_faults(BUSY, vec![delay(1, ms)]);
-        let signed = run.story.events.iter().filter(|told| matches!(told.event, SimulationEvent::NodeSigned { .. }));
-        let times = signed.map(|told| told.at).filter(|at| (BUSY.since..BUSY.until).contains(at));
-        let times = Vec::from_iter([BUSY.since].into_iter().chain(times).chain([BUSY.until]));
-        let longest_gap = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
-        assert!(longest_gap < Duration::from_secs(10), "{ms} ms: no signature for {longest_gap:?}");
+    for ms in [150, 250, 340, 400, 600, 900] {
+        for faulty in [IDLE, BUSY] {
+            assert_eq!(play_faults(faulty, vec![delay(1, ms)]).findings, [], "{ms} ms, {faulty:?}");
+        }
     }
 }
 

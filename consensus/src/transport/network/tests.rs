@@ -164,7 +164,8 @@ fn replication_client(wire: impl Wire) -> RaftClient {
     let (database, _) = Database::open(Box::new(MemoryDisk::new("leader"))).unwrap();
     let shared = shared(1);
     let client = TransportClient::new(shared.clone(), Arc::new(wire), RetiredMark::new(&Arc::new(database)));
-    RaftClientFactory::new(client, shared, Duration::from_secs(5)).peer(RaftId::new(2), Lane::Replication)
+    let timers = RaftTimers { election_timeout_max: Duration::from_secs(10), ..RaftTimers::SHARED_HOSTS };
+    RaftClientFactory::new(client, shared, timers).peer(RaftId::new(2), Lane::Replication)
 }
 
 fn append(index: u64) -> AppendEntriesRequest<Raft> {
