@@ -190,3 +190,21 @@ async fn cluster_init_makes_a_metrics_key_unless_the_operator_has_one() {
     shell.run(&format!("{line} --out second --set {setting}")).await.assert_exit(0);
     assert!(shell.read("second/host-1/.env").contains(&setting) && !shell.path("second/metrics.key").exists());
 }
+
+#[tokio::test]
+async fn cluster_init_names_the_attesters_that_lack_a_separate_publisher() {
+    let [own, other] = ["12", "34"].map(|byte| format!("0x{}", byte.repeat(32)));
+    for (mut validator, warns) in [
+        (json!({}), true),
+        (json!({"publisher": []}), true),
+        (json!({"publisher": own}), true),
+        (json!({"publisher": other}), false),
+    ] {
+        validator["attester"] = json!(own);
+        validator["feeRecipient"] = json!(RECIPIENT);
+        let shell = OperatorShell::new();
+        shell.write("keystore.json", json!({"schemaVersion": 1, "validators": [validator]}));
+        let report = shell.run_json(&format!("{CLUSTER} {HOSTS} --use signing --keystore keystore.json")).await;
+        assert_eq!(report["warnings"].to_string().contains("no separate publisher key for 1 attester (0x"), warns, "{report}");
+    }
+}

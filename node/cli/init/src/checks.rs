@@ -1,5 +1,6 @@
 //! Checks the keystore, the L1 endpoints and the hosts of a new cluster, as far as the operator's own machine can.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,12 +11,14 @@ use ollin_config::is_local_host;
 use ollin_consensus::format_error_chain;
 use ollin_keystore::{BareAddresses, Keystore, KeystoreError, KeystoreWarningCode, UnboundKeystore};
 use ollin_l1::diagnostics::ExecutionEndpoint;
+use ollin_text::{comma_separated, counted};
 use url::Url;
 
 use crate::arguments::{ClusterUse, Host, InitArgs};
 use crate::settings::L1_ENDPOINTS;
 
 const L1_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_NAMED_ATTESTERS: usize = 5;
 
 /// Loads the keystore as the replicas will, and adds the warnings about it. Returns the accounts whose L1 transactions the
 /// cluster will sign for official nodes.
@@ -38,8 +41,28 @@ pub(crate) fn keystore(arguments: &InitArgs, warnings: &mut Vec<String>) -> Resu
             ));
         }
     }
+    if arguments.usage == ClusterUse::Signing {
+        warnings.extend(missing_publishers(&keystore));
+    }
     let signs_transactions = arguments.usage == ClusterUse::Signing && !arguments.without_publishers;
     Ok(if signs_transactions { keystore.node_senders() } else { Vec::new() })
+}
+
+/// Returns a warning about the attesters whose checkpoints a node would pay for with an attester's key, which rule R35 forbids.
+fn missing_publishers(keystore: &UnboundKeystore) -> Option<String> {
+    let attesters = BTreeSet::from_iter(keystore.attesters().map(|entry| entry.address));
+    let lacking = keystore.attesters().filter(|entry| entry.publishers.iter().all(|publisher| attesters.contains(publisher)));
+    let lacking = Vec::from_iter(lacking.map(|entry| entry.address));
+    let more = if lacking.len() > MAX_NAMED_ATTESTERS { " and others" } else { "" };
+    (!lacking.is_empty()).then(|| {
+        format!(
+            "the keystore has no separate publisher key for {} ({}{more}). Ollin signs no L1 transaction with an attester's \
+             key, so a node without a publisher loses every checkpoint: give each node a funded account of its own under \
+             `publisher` in its keystore",
+            counted(lacking.len(), "attester"),
+            comma_separated(lacking.iter().take(MAX_NAMED_ATTESTERS))
+        )
+    })
 }
 
 /// Loads a keystore for the cluster's use. It contacts no hardware module, which only the hosts may be able to reach.
