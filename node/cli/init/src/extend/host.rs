@@ -66,7 +66,11 @@ pub(super) fn add(folder: &ClusterFolder, host: &Host, replaced: Option<u64>) ->
     };
     let install = if folder.runtime() == Runtime::Systemd { "Install Ollin on the new host. " } else { "" };
     let mut steps = vec![
-        format!("{name} is made from {model}. Add the keys, secrets and settings that you have changed only on the hosts."),
+        format!(
+            "{name} is made from {model}, which lacks what you have changed only on the hosts. Replace its keys and its files of \
+             secrets, login keys and schemas with those of a running host, or a revoked secret or a removed key works again. \
+             Carry changed settings over too."
+        ),
         format!("{install}Run ./{script}, which copies the folder to {} and starts the replica.", host.name),
         format!("Copy certificates/cluster.json to a host that stays. There, run {command}."),
         distribute_cluster_file(folder, &cluster)?,
