@@ -1,4 +1,5 @@
 # A Prometheus configuration that scrapes one cluster. See docs/operate.md#monitor.
+# Each replica needs OLLIN_LISTEN_ADDRESS set to an address that Prometheus can reach, in a private network.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -11,6 +11,7 @@ OLLIN_PKCS11_PIN_FILE: {key: pkcs11.pin_file, nature: InputFile, form: Text, tak
 LOG_LEVEL: {key: log.level, nature: Portable, form: Text, takesNumber: false, default: "info"}
 LOG_JSON: {key: log.json, nature: Portable, form: Switch, takesNumber: true, default: "false"}
 OLLIN_LISTEN_ADDRESS: {key: rpc.listen_address, nature: PublishedAddress, form: Text, takesNumber: false, default: "0.0.0.0"}
+OLLIN_ADMIN_LISTEN_ADDRESS: {key: rpc.admin_listen_address, nature: ListenAddress, form: Text, takesNumber: false, default: ""}
 AZTEC_PORT: {key: rpc.port, nature: Portable, form: Number, takesNumber: true, default: "8080"}
 AZTEC_ADMIN_PORT: {key: rpc.admin_port, nature: Portable, form: Number, takesNumber: true, default: "8880"}
 RPC_MAX_BATCH_SIZE: {key: rpc.max_batch_size, nature: Portable, form: Number, takesNumber: true, default: "100"}

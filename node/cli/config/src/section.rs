@@ -71,6 +71,7 @@ pub struct RpcConfig {
 impl RpcConfig {
     pub(crate) fn read(reader: &mut SettingsReader<'_>, data_directory: Option<&Path>) -> Option<Self> {
         let ip = reader.required("rpc.listen_address", parse::ip);
+        let admin_ip = reader.optional("rpc.admin_listen_address", parse::ip).or(ip);
         let port = reader.required("rpc.port", parse::port);
         let admin_port = reader.required("rpc.admin_port", parse::port);
         if port.is_some() && port == admin_port {
@@ -100,7 +101,7 @@ impl RpcConfig {
         };
         Some(Self {
             public: SocketAddr::new(ip?, port?),
-            admin: SocketAddr::new(ip?, admin_port?),
+            admin: SocketAddr::new(admin_ip?, admin_port?),
             admin_key,
             metrics_key,
             limits,

@@ -52,6 +52,17 @@ fn faults(environment: &Environment) -> Vec<String> {
 }
 
 #[test]
+fn the_admin_port_listens_on_the_public_ports_address_unless_it_has_its_own() {
+    let addresses = |changes| {
+        let rpc = NodeConfig::load(&request(), &with(changes)).unwrap().rpc;
+        [rpc.public, rpc.admin].map(|address| address.ip().to_string())
+    };
+    assert_eq!(addresses(&[("OLLIN_LISTEN_ADDRESS", "10.0.0.2")]), ["10.0.0.2"; 2]);
+    assert_eq!(addresses(&[("OLLIN_ADMIN_LISTEN_ADDRESS", "127.0.0.1")]), ["0.0.0.0", "127.0.0.1"]);
+    assert_eq!(faults(&with(&[("OLLIN_ADMIN_LISTEN_ADDRESS", "nowhere")])).len(), 1);
+}
+
+#[test]
 fn archive_limits_are_converted_to_bytes_and_invalid_values_are_rejected() {
     let limits = |changes| NodeConfig::load(&request(), &with(changes)).unwrap().archive_limits;
     assert_eq!((limits(&[]).bytes_per_second, limits(&[]).reserve.bytes), (16 << 20, None));

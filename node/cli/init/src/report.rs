@@ -69,7 +69,11 @@ impl fmt::Display for InitReport {
             writeln!(f, "If the nodes keep those keys, delete the written files and run this again with --without-publishers.")?;
         }
         writeln!(f, "Keep {} off the hosts. You need it only to add or replace a replica.", self.ca_key.display())?;
-        writeln!(f, "prometheus.yml scrapes these hosts, once it can reach their port 8080. See docs/operate.md#monitor.")?;
+        writeln!(
+            f,
+            "prometheus.yml scrapes port 8080, which is on loopback unless OLLIN_LISTEN_ADDRESS in each host's .env names its \
+             address in your private network. That does not open the admin port. See docs/operate.md#monitor."
+        )?;
         let first = if self.is_for_systemd { "Install Ollin on each host. Then run" } else { "Run" };
         writeln!(f, "\n{first} this script, which copies the files to the hosts by SSH as root, and starts the replicas:\n")?;
         let script = self.start_script.to_string_lossy();

@@ -77,7 +77,11 @@ pub(crate) fn of_host(arguments: &InitArgs, shared: &SharedValues, id: u64, host
     let all_interfaces = if host.is_ipv6() { "::" } else { "0.0.0.0" };
     let ports_address = (arguments.usage == ClusterUse::Signing).then_some(("OLLIN_PORTS_LISTEN_ADDRESS", all_interfaces));
     let metrics_key = shared.metrics_key_hash.as_deref().map(|hash| (METRICS_KEY_HASH, hash));
-    for (name, default) in [("OLLIN_LISTEN_ADDRESS", "127.0.0.1")].into_iter().chain(ports_address).chain(metrics_key) {
+    // Compose publishes the admin port only on loopback anyway.
+    let admin_address = arguments.systemd.then_some(("OLLIN_ADMIN_LISTEN_ADDRESS", "127.0.0.1"));
+    for (name, default) in
+        [("OLLIN_LISTEN_ADDRESS", "127.0.0.1")].into_iter().chain(admin_address).chain(ports_address).chain(metrics_key)
+    {
         if !settings.has(name) {
             settings.variables.push((name.to_owned(), default.to_owned()));
         }

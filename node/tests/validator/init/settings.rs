@@ -129,3 +129,10 @@ async fn cluster_init_writes_nothing_that_a_replica_or_a_companion_could_not_use
         assert_eq!(std::fs::read_dir(shell.path(".")).unwrap().count(), 3, "{line}");
     }
 }
+
+#[tokio::test]
+async fn opening_the_public_port_of_a_new_cluster_keeps_the_admin_port_on_loopback() {
+    let shell = shell_with_keystore();
+    shell.run(&sequencer("--set OLLIN_LISTEN_ADDRESS=0.0.0.0 --systemd")).await.assert_exit(0);
+    assert_eq!(value_on(&shell, 1, "OLLIN_ADMIN_LISTEN_ADDRESS").as_deref(), Some("127.0.0.1"));
+}

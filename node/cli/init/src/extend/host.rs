@@ -185,7 +185,9 @@ fn derive_settings(folder: &ClusterFolder, model: &str, id: u64, host: &Host) ->
             }
             Some((name, value)) if belongs_to_one_host(name, &value) => {
                 // Without this variable, the ports would be open to everybody.
-                derived.lines.extend((name == "OLLIN_LISTEN_ADDRESS").then(|| format!("{name}=127.0.0.1")));
+                derived.lines.extend(
+                    matches!(name, "OLLIN_LISTEN_ADDRESS" | "OLLIN_ADMIN_LISTEN_ADDRESS").then(|| format!("{name}=127.0.0.1")),
+                );
                 derived
                     .warnings
                     .push(format!("the value of {name} belongs to {model}, and was not copied: set it in host-{id}/.env"));
