@@ -86,6 +86,7 @@ pub fn node_setup(heading: &str, access: &NodeAccess, attesters: &[DevAccount], 
         ("/ca.pem", access.authority.as_ref().map(|file| file.display().to_string()).unwrap_or_default()),
         ("ADDRESS", attesters.iter().map(|account| account.address.to_string()).collect::<Vec<_>>().join("\",\"")),
         ("PUBLISHER_KEY", publisher.private_key.to_string()),
+        ("COINBASE", publisher.address.to_string()),
         ("FEE_RECIPIENT", format!("{:#066x}", 0)),
     ];
     let section = ManualSection::read(heading)?;
