@@ -21,11 +21,29 @@ impl LogLimits {
         self.span.filter(|(_, learnt)| learnt.elapsed() < LIMIT_EXPIRY_TIMEOUT).map_or(u64::MAX, |(span, _)| span)
     }
 
+    /// Records a limit. Using the known limit again does not renew it, because that does not show that it still applies.
     pub(crate) fn learn(&mut self, span: u64) {
-        self.span = Some((span, Instant::now()));
+        if span != self.span() {
+            self.span = Some((span, Instant::now()));
+        }
     }
 
     pub(crate) fn lacks_logs(&self) -> bool {
         self.lacked_logs.is_some_and(|learnt| learnt.elapsed() < LIMIT_EXPIRY_TIMEOUT)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn using_a_known_limit_on_log_queries_does_not_delay_its_expiry() {
+        let known = Some((2, Instant::now() - Duration::from_secs(1)));
+        let mut limits = LogLimits { span: known, lacked_logs: None };
+        limits.learn(2);
+        assert_eq!(limits.span, known);
+        limits.learn(4);
+        assert_eq!(limits.span(), 4);
     }
 }
