@@ -13,6 +13,7 @@ mod attester;
 mod attester_list;
 mod connection;
 mod dry_run;
+mod given_up;
 mod missed;
 mod official;
 mod offline;

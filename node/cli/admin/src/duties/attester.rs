@@ -8,16 +8,18 @@ use std::process::ExitCode;
 use alloy_primitives::Address;
 use ollin_consensus::format_error_chain;
 use ollin_console::address::AddressList;
+use ollin_console::errln;
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
 use ollin_schema::view::AttestersChanged;
-use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest};
+use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResponse};
 use ollin_stake::display::date;
 use ollin_text::{counted, counted_as};
 
-use super::{read_interchange, request_and_print};
+use super::{given_up, print_response, read_interchange, request_and_print, send_request};
 use crate::cli::AdminAccess;
 use crate::cli::duties::{AddAttesterArgs, ReleaseArgs};
+use crate::http::fetch_status;
 use crate::refusal::CliError;
 
 pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliError> {
@@ -34,7 +36,7 @@ pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliErro
         add_stop_lines(&mut request, file)?;
     }
     let (&[attester], None) = (attesters.as_slice(), keystore) else {
-        return request_several(admin, DutiesRequest::AddAttesters(request)).await;
+        return print_response(admin, &request_several(admin, DutiesRequest::AddAttesters(request)).await?);
     };
     let AddAttestersRequest { after, drop_in, accept, .. } = request;
     request_and_print(admin, DutiesRequest::AddAttester { attester, after: after.get(&attester).copied(), drop_in, accept }).await
@@ -42,10 +44,19 @@ pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliErro
 
 pub(super) async fn release(ReleaseArgs { attesters, last_slot, admin }: &ReleaseArgs) -> Result<ExitCode, CliError> {
     let (attesters, last_slot) = (AddressList::join(attesters)?, last_slot.map(Slot::new));
-    if let [attester] = attesters[..] {
-        return request_and_print(admin, DutiesRequest::ReleaseAttester { attester, last_slot }).await;
+    // The status is read first, because it leaves out a released attester's later duties. Its failure must not prevent a release.
+    let next = fetch_status(admin).await.ok().and_then(|status| status.next_duties).unwrap_or_default();
+    let response = match attesters[..] {
+        [attester] => send_request(admin, &DutiesRequest::ReleaseAttester { attester, last_slot }).await?,
+        _ => {
+            request_several(admin, DutiesRequest::ReleaseAttesters { attesters: attesters.iter().copied().collect(), last_slot })
+                .await?
+        }
+    };
+    for warning in given_up::warnings(&next, &response) {
+        errln!("warning: {warning}");
     }
-    request_several(admin, DutiesRequest::ReleaseAttesters { attesters: attesters.iter().copied().collect(), last_slot }).await
+    print_response(admin, &response)
 }
 
 pub(super) fn added_text(AttestersChanged { changed, unchanged, released }: &AttestersChanged) -> String {
@@ -82,9 +93,9 @@ pub(super) fn released_text(AttestersChanged { changed, unchanged, .. }: &Attest
     text + "hand their file over: ollin duties export --attester ADDRESS,... --out released.json\n"
 }
 
-async fn request_several(admin: &AdminAccess, request: DutiesRequest) -> Result<ExitCode, CliError> {
+async fn request_several(admin: &AdminAccess, request: DutiesRequest) -> Result<DutiesResponse, CliError> {
     let advice = "A replica of an earlier release takes only one address at a time: upgrade it";
-    let outcome = request_and_print(admin, request).await;
+    let outcome = send_request(admin, &request).await;
     outcome.map_err(|refusal| if refusal.code == "malformed" { refusal.with_advice(advice) } else { refusal })
 }
 
