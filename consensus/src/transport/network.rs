@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, Stream, StreamExt};
 use ollin_link::{Lane, transfer_timeout};
+use ollin_planted::{Fault, planted};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{Backoff, RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
@@ -50,6 +51,10 @@ const BATCHING_DELAY: Duration = Duration::from_millis(1);
 /// late.
 const MAX_BYTES_IN_FLIGHT: usize = 64 << 10;
 
+/// The number of `Hello` requests in a row that must be answered in time before a leader without a lease sends appends again. A
+/// single one would often succeed by chance on a link with varying delays.
+const PROBES_TO_RESUME: usize = 3;
+
 type RpcOutcome<T> = Result<T, RPCError<Raft>>;
 /// A stream of responses to pipelined appends.
 type AppendResponses<'s> = BoxStream<'s, RpcOutcome<AppendResult<Raft>>>;
@@ -57,11 +62,15 @@ type AppendResponses<'s> = BoxStream<'s, RpcOutcome<AppendResult<Raft>>>;
 /// The Raft ids of the replicas whose last response reported that they are halted or have a diverged log.
 type Halted = Arc<Mutex<BTreeSet<RaftId>>>;
 
+/// The last time at which any replica responded within the heartbeat timeout. All clients of one process share it.
+type LastTimelyResponse = Arc<Mutex<Option<Instant>>>;
+
 /// The factory with which openraft creates a client for each other replica.
 pub(crate) struct RaftClientFactory {
     client: TransportClient,
     shared: TransportState,
     halted: Halted,
+    last_timely_response: LastTimelyResponse,
     timers: RaftTimers,
 }
 
@@ -72,17 +81,19 @@ pub(crate) struct RaftClient {
     target: RaftId,
     lane: Lane,
     halted: Halted,
+    last_timely_response: LastTimelyResponse,
     timers: RaftTimers,
 }
 
 impl RaftClientFactory {
     pub(crate) fn new(client: TransportClient, shared: TransportState, timers: RaftTimers) -> Self {
-        Self { client, shared, halted: Halted::default(), timers }
+        Self { client, shared, halted: Halted::default(), last_timely_response: Arc::default(), timers }
     }
 
     fn peer(&self, target: RaftId, lane: Lane) -> RaftClient {
         let (client, shared, halted) = (self.client.clone(), self.shared.clone(), Arc::clone(&self.halted));
-        RaftClient { client, shared, target, lane, halted, timers: self.timers }
+        let last_timely_response = Arc::clone(&self.last_timely_response);
+        RaftClient { client, shared, target, lane, halted, last_timely_response, timers: self.timers }
     }
 }
 
@@ -109,7 +120,29 @@ impl RaftClient {
         if self.halted.lock().contains(&self.target) {
             self.send(FrameRequest::Hello, action, wait).await?;
         }
-        self.send(request, action, wait).await
+        let sent = runtime::now();
+        let response = self.send(request, action, wait).await?;
+        if runtime::elapsed(sent) <= self.timers.heartbeat_timeout() {
+            *self.last_timely_response.lock() = Some(runtime::now());
+        }
+        Ok(response)
+    }
+
+    /// Fails if nobody has responded in time for a whole lease. It then probes the target, so that the next attempt can succeed.
+    ///
+    /// openraft lets a leader without a lease be silent and send in turns. Delayed appends would arrive during the silence, and
+    /// keep the followers from electing another leader. A `Hello` does not postpone an election.
+    async fn require_working_link(&self) -> RpcOutcome<()> {
+        let has_lapsed =
+            self.last_timely_response.lock().is_some_and(|at| runtime::elapsed(at) > self.timers.election_timeout_max);
+        if !has_lapsed || planted(Fault::InactiveLeaderStays) {
+            return Ok(());
+        }
+        for _ in 0..PROBES_TO_RESUME {
+            self.send(FrameRequest::Hello, RPCTypes::AppendEntries, self.timers.heartbeat_timeout()).await?;
+        }
+        *self.last_timely_response.lock() = Some(runtime::now());
+        Err(RPCError::Network(NetworkError::from_string("the link works again, but this append is too old to renew the lease")))
     }
 
     async fn send(&self, request: FrameRequest, action: RPCTypes, wait: Duration) -> RpcOutcome<FrameResponse> {
@@ -176,6 +209,7 @@ impl RaftClient {
 
     /// Sends one append request. `follows` is true if an earlier append has not been answered yet.
     async fn append(&self, rpc: AppendEntriesRequest<Raft>, follows: bool) -> RpcOutcome<AppendResult<Raft>> {
+        self.require_working_link().await?;
         let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
         let prev = place(rpc.prev_log_id.as_ref());
         let prev_chain = prev

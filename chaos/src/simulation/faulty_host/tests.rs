@@ -83,6 +83,22 @@ fn a_leader_with_a_long_round_trip_keeps_working_or_is_replaced() {
 }
 
 #[test]
+fn a_leader_is_replaced_although_its_delayed_appends_arrive_while_it_is_silent() {
+    for ms in [1_660, 2_500, 4_000] {
+        let fault = LinkFault::Jitter(Duration::from_millis(ms));
+        let link = SlowLink { host: HostId(1), direction: Some(TrafficDirection::Outgoing), fault };
+        let run = play_faults(IDLE, vec![(IDLE.since, SimulatedFault::Slow { link, down: FOREVER })]);
+        assert_eq!(run.findings, [], "{ms} ms");
+        assert!(matches!(new_leaders(&run).last(), Some(2 | 3)), "{ms} ms");
+    }
+    // This seed has such a link in native mode.
+    assert_eq!(
+        crate::simulation::run(8_001_266, SimulationOptions { lasting: true, ..SimulationOptions::default() }).findings,
+        []
+    );
+}
+
+#[test]
 fn a_follower_with_a_long_round_trip_is_no_successor() {
     for (slow, near, ms) in [(2, 3, 250), (3, 2, 250), (2, 3, 700)] {
         let selection = EndpointSelection { host: Some(HostId(1)), count: ENDPOINT_COUNT };
