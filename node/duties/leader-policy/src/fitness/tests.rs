@@ -63,10 +63,7 @@ fn health_report_values_map_to_the_expected_fitness_class_and_problem() {
         (FitnessClass::Draining, vec![FitnessProblem::Draining])
     );
     assert_eq!(class_of(|report| report.leaving = LeaveIntent::Stopping), (FitnessClass::Unable, vec![FitnessProblem::Stopping]));
-    assert_eq!(
-        class_of(|report| report.l1_endpoints_up = 0),
-        (FitnessClass::Unable, vec![FitnessProblem::L1Unreachable])
-    );
+    assert_eq!(class_of(|report| report.l1_endpoints_up = 0), (FitnessClass::Unable, vec![FitnessProblem::L1Unreachable]));
     let one_down = FitnessProblem::L1EndpointDown { down: 1, endpoints: 2 };
     assert_eq!(class_of(|report| report.l1_endpoints_up = 1), (FitnessClass::Degraded, vec![one_down]));
     let head = |head: u64| {
