@@ -265,7 +265,8 @@ impl StatusFeed {
         status.warnings.extend(self.sources.streak.borrow().and_then(|streak| streak.warning()));
         let failover = self.failover.poll(&status, self.sources.reports.is_unreached(), Instant::now());
         status.warnings.extend(failover);
-        status.warnings.extend(self.dns.poll(NameCache::system(), &view.members, Instant::now()));
+        let others = Vec::from_iter(view.members.iter().filter(|member| member.id != view.replica));
+        status.warnings.extend(self.dns.poll(NameCache::system(), &others, Instant::now()));
         status.warnings.extend(failover::path_warning(&self.sources.reports.network()));
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
         status.warnings.extend(rollup::warning(&self.sources, &self.cluster.borrow().warnings));
