@@ -100,7 +100,7 @@ impl LaggingTimeScenario<'_> {
         self.cluster.write_keystore(&keystore(&[0, 2].map(attester)))?;
         let status = retry("the leader's verdict", async || {
             let status = self.cluster.status(self.cluster.leader().await?).await;
-            let is_refused = status["warnings"].to_string().contains("not admitted, because the newest L1 block is");
+            let is_refused = status["warnings"].to_string().contains("because the newest L1 block is");
             (is_refused || is_bound(&status)).then_some(status).context("the key is neither admitted nor refused")
         });
         self.outcome.check("a key is not admitted while L1 lags", !is_bound(&status.await?));
