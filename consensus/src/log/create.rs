@@ -25,7 +25,7 @@ pub(super) const CREATE_TIMEOUT: Duration = Duration::from_secs(30);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause during cluster creation before a failed step is retried, or before this replica asks again for leadership if another
 /// replica was elected.
-const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 impl SigningLog {
     /// Creates the cluster that `cluster.json` describes. Makes its replicas the members, binds the chain, rollup and attesters,

@@ -105,15 +105,24 @@ impl DropIn {
     /// [`CreateError`]. Retrying is safe.
     pub async fn declare_family(&self, family: Family) -> Result<(), CreateError> {
         let (inner, deadline) = (&self.log.inner, runtime::now() + create::CREATE_TIMEOUT);
-        if inner.state.read().guard().phase() != SetupPhase::Open && inner.writer.leader().is_some() {
-            self.log.initialize_members(deadline).await?;
-        }
-        inner.state.read().admits_family(family)?;
-        if self.family().is_none() {
+        let is_sealed = || inner.state.read().guard().phase() != SetupPhase::Open;
+        loop {
+            if is_sealed() && inner.shared.chain.read().last_position().is_some() {
+                self.log.initialize_members(deadline).await?;
+            }
+            inner.state.read().admits_family(family)?;
+            if self.family().is_some() {
+                return Ok(());
+            }
             let declared: Result<_, CommandError> = inner.writer.submit(submission::family(family), deadline).await;
-            declared??;
+            match declared {
+                // The leader policy may move the leadership in the middle of a cluster's creation.
+                Err(LogError::NotLeader { .. } | LogError::Unknown { .. }) if is_sealed() && runtime::now() < deadline => {
+                    runtime::sleep(create::RETRY_INTERVAL).await;
+                }
+                declared => return Ok(declared??),
+            }
         }
-        Ok(())
     }
 
     /// Adds an attester that signs for official nodes, on all rollups. `floor` is its floor as a slot of the first rollup.
