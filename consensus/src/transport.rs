@@ -16,6 +16,7 @@ mod fuzz;
 mod greeter;
 mod inline;
 mod known_members;
+mod lease;
 mod link;
 mod network;
 mod peers;

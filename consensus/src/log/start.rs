@@ -198,11 +198,13 @@ async fn start_raft(identified: &IdentifiedProcess, raft_config: Config) -> Resu
         config.rules,
     );
     let network = RaftClientFactory::new(client.clone(), shared.clone(), config.timers());
+    let lease = network.lease();
     let raft = openraft::Raft::new(raft_id, Arc::new(raft_config), network, log_store, machine).await;
     let raft = raft.map_err(|error| match shared.halt.reason() {
         Some(reason) => OpenError::Apply { reason },
         None => OpenError::Raft { reason: error.to_string() },
     })?;
+    lease.attach(raft.metrics());
     server.attach(raft.clone());
     Ok(StartedRaft { raft, state, progress, sync, serving, orders, relays, disconnected, stop })
 }

@@ -23,6 +23,7 @@ use tokio::sync::watch;
 
 use super::client::{TransportCallError, TransportClient};
 use super::frame::{AppendRequestBody, Appended, FrameRefusal, FrameRequest, FrameResponse, TransferRefused, VoteRequestBody};
+use super::lease::LeaseMonitor;
 use super::peers::TransportState;
 use crate::config::RaftTimers;
 use crate::membership::Member;
@@ -62,15 +63,12 @@ type AppendResponses<'s> = BoxStream<'s, RpcOutcome<AppendResult<Raft>>>;
 /// The Raft ids of the replicas whose last response reported that they are halted or have a diverged log.
 type Halted = Arc<Mutex<BTreeSet<RaftId>>>;
 
-/// The last time at which any replica responded within the heartbeat timeout. All clients of one process share it.
-type LastTimelyResponse = Arc<Mutex<Option<Instant>>>;
-
 /// The factory with which openraft creates a client for each other replica.
 pub(crate) struct RaftClientFactory {
     client: TransportClient,
     shared: TransportState,
     halted: Halted,
-    last_timely_response: LastTimelyResponse,
+    lease: Arc<LeaseMonitor>,
     timers: RaftTimers,
 }
 
@@ -81,19 +79,22 @@ pub(crate) struct RaftClient {
     target: RaftId,
     lane: Lane,
     halted: Halted,
-    last_timely_response: LastTimelyResponse,
+    lease: Arc<LeaseMonitor>,
     timers: RaftTimers,
 }
 
 impl RaftClientFactory {
     pub(crate) fn new(client: TransportClient, shared: TransportState, timers: RaftTimers) -> Self {
-        Self { client, shared, halted: Halted::default(), last_timely_response: Arc::default(), timers }
+        Self { client, shared, halted: Halted::default(), lease: Arc::new(LeaseMonitor::new(timers)), timers }
+    }
+
+    pub(crate) fn lease(&self) -> Arc<LeaseMonitor> {
+        Arc::clone(&self.lease)
     }
 
     fn peer(&self, target: RaftId, lane: Lane) -> RaftClient {
         let (client, shared, halted) = (self.client.clone(), self.shared.clone(), Arc::clone(&self.halted));
-        let last_timely_response = Arc::clone(&self.last_timely_response);
-        RaftClient { client, shared, target, lane, halted, last_timely_response, timers: self.timers }
+        RaftClient { client, shared, target, lane, halted, lease: self.lease(), timers: self.timers }
     }
 }
 
@@ -120,28 +121,19 @@ impl RaftClient {
         if self.halted.lock().contains(&self.target) {
             self.send(FrameRequest::Hello, action, wait).await?;
         }
-        let sent = runtime::now();
-        let response = self.send(request, action, wait).await?;
-        if runtime::elapsed(sent) <= self.timers.heartbeat_timeout() {
-            *self.last_timely_response.lock() = Some(runtime::now());
-        }
-        Ok(response)
+        self.send(request, action, wait).await
     }
 
-    /// Fails if nobody has responded in time for a whole lease. It then probes the target, so that the next attempt can succeed.
-    ///
-    /// openraft lets a leader without a lease be silent and send in turns. Delayed appends would arrive during the silence, and
-    /// keep the followers from electing another leader. A `Hello` does not postpone an election.
+    /// Fails if the lease has lapsed. It then probes the target, so that the next attempt can succeed. A probe is a `Hello`, which
+    /// does not postpone an election.
     async fn require_working_link(&self) -> RpcOutcome<()> {
-        let has_lapsed =
-            self.last_timely_response.lock().is_some_and(|at| runtime::elapsed(at) > self.timers.election_timeout_max);
-        if !has_lapsed || planted(Fault::InactiveLeaderStays) {
+        let Some(wait) = self.lease.probe_timeout(self.target).filter(|_| !planted(Fault::InactiveLeaderStays)) else {
             return Ok(());
-        }
+        };
         for _ in 0..PROBES_TO_RESUME {
-            self.send(FrameRequest::Hello, RPCTypes::AppendEntries, self.timers.heartbeat_timeout()).await?;
+            self.send(FrameRequest::Hello, RPCTypes::AppendEntries, wait).await?;
         }
-        *self.last_timely_response.lock() = Some(runtime::now());
+        self.lease.note_probes_passed(self.target);
         Err(RPCError::Network(NetworkError::from_string("the link works again, but this append is too old to renew the lease")))
     }
 
@@ -233,6 +225,8 @@ impl RaftClient {
         if self.lane == Lane::Replication && !matches!(appended, Appended::HigherVote(_)) {
             self.keep_late_response_from_renewing_lease(sent).await;
         }
+        // This response may renew the lease, and a lapse before it must still be noticed.
+        self.lease.poll();
         Ok(match appended {
             Appended::Success => Ok(last),
             // This append may have overtaken the previous append, which has been accepted since. Reporting a conflict would make

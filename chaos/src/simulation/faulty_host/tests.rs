@@ -75,7 +75,7 @@ fn a_fault_that_all_hosts_share_does_not_make_leadership_circle() {
 
 #[test]
 fn a_leader_with_a_long_round_trip_keeps_working_or_is_replaced() {
-    for ms in [150, 250, 340, 400, 600, 900] {
+    for ms in [150, 250, 346, 400, 600, 900] {
         for faulty in [IDLE, BUSY] {
             assert_eq!(play_faults(faulty, vec![delay(1, ms)]).findings, [], "{ms} ms, {faulty:?}");
         }
