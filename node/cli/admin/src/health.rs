@@ -108,10 +108,10 @@ fn unable_members(status: &ClusterStatus) -> Vec<String> {
 
 fn silent_members(status: &ClusterStatus) -> Vec<String> {
     // Each warning `unreachable` names a member that runs but does not answer, with a better remedy.
-    let explained = status.warnings.iter().filter(|warning| warning.code == WarningCode::Unreachable).count();
-    if explained == status.silent_members().count() {
-        return Vec::new();
-    }
+    let is_explained = |member: &MemberStatus| {
+        let mut warnings = status.warnings.iter().filter(|warning| warning.code == WarningCode::Unreachable);
+        warnings.any(|warning| warning.message.starts_with(&format!("replica {} ", member.id)))
+    };
     let line = |MemberStatus { id, raft_id, .. }: &MemberStatus| {
         // While a replica is being healed, it is a member under two Raft ids, and the old id never answers again.
         if status.members.iter().filter(|other| other.id == *id).count() > 1 {
@@ -120,7 +120,7 @@ fn silent_members(status: &ClusterStatus) -> Vec<String> {
             format!("replica {id} does not answer: start it, or check its network")
         }
     };
-    status.silent_members().map(line).collect()
+    status.silent_members().filter(|member| !is_explained(member)).map(line).collect()
 }
 
 #[cfg(test)]
@@ -215,7 +215,7 @@ pub(crate) mod tests {
     fn one_cause_gives_one_reason() {
         use WarningCode::{ClockSkew, Drained, L1Endpoint, NoLeader, NoSuccessor, PortsClosed, SignerSearch, Unreachable};
         let assert_only_reason = |start: &str, codes: &[WarningCode], change: fn(&mut ClusterStatus)| {
-            let warnings = codes.iter().map(|code| StatusWarning { code: code.clone(), message: String::new() });
+            let warnings = codes.iter().map(|code| StatusWarning { code: code.clone(), message: "replica 3 runs".to_owned() });
             let mut status = ClusterStatus { warnings: warnings.collect(), ..well() };
             change(&mut status);
             let health = ClusterHealth::from_status(&status);
@@ -234,6 +234,14 @@ pub(crate) mod tests {
             status.leadership.replicas = [2, 3].map(with_full_disk).into()
         });
         assert_only_reason("replicas 1, 2, 3", &[], |status| status.leadership.replicas = [1, 2, 3].map(with_full_disk).into());
+    }
+
+    #[test]
+    fn a_warning_about_one_member_does_not_hide_that_another_is_down() {
+        let mut status = well();
+        status.members[2].reachable = Some(false);
+        status.warnings.push(StatusWarning { code: WarningCode::Unreachable, message: "replica 2 runs".to_owned() });
+        assert_eq!(ClusterHealth::from_status(&status).reasons().len(), 2);
     }
 
     #[test]

@@ -87,7 +87,7 @@ impl AttesterFacts {
                 if self.keys.held_by(&key).is_empty()
                     && (state.usage == Usage::Native || self.with_signer_fault.contains(&address)) =>
             {
-                (Active, Some("no replica can sign for it".to_owned()))
+                (Active, Some("no replica is known to sign for it".to_owned()))
             }
             Some(_) => (Active, None),
         }
@@ -146,7 +146,13 @@ mod tests {
         assert_eq!(order, [native, idle, faulty, on_nodes, released]);
         assert_eq!(
             problems,
-            ["no replica can sign for it", "it missed its last attestation", "no replica can sign for it", "", ""]
+            [
+                "no replica is known to sign for it",
+                "it missed its last attestation",
+                "no replica is known to sign for it",
+                "",
+                ""
+            ]
         );
     }
 

@@ -106,7 +106,7 @@ pub(crate) fn name_replicas(ids: &[ReplicaId]) -> String {
 
 fn warning(KeyDifference { address, role, missing_at, .. }: &KeyDifference, more: usize) -> StatusWarning {
     let more = if more == 0 { String::new() } else { format!(", and the replicas differ in {}", counted(more, "more key")) };
-    let remedy = "give all replicas the same keystore, or repair the signer there";
+    let remedy = "give all replicas the same keystore, or repair the signer that fails";
     let message = format!("{} cannot sign for {role} {address}{more}: {remedy}", name_replicas(missing_at));
     StatusWarning { code: WarningCode::KeysDiffer, message }
 }

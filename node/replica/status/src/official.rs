@@ -99,7 +99,7 @@ fn advice(rules: Option<RulesVersion>, exposed_secrets: usize) -> Vec<StatusWarn
     });
     let exposed = (exposed_secrets > 0).then(|| {
         let message = format!(
-            "{exposed_secrets} of the nodes' secrets appear in a signer's URL, which an official node logs, so a reader of that \
+            "a signer's URL contains {exposed_secrets} of the nodes' secrets. An official node logs that URL, so a reader of its \
              log can claim duties. This replica's log names them: replace each, and write its signer token into the URL"
         );
         (WarningCode::SecretInUrl, message)

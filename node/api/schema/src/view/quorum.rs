@@ -30,8 +30,8 @@ impl ClusterStatus {
         })
     }
 
-    /// Returns the fitness of a full member that answers and has a problem now. A class outlasts its problems by some seconds,
-    /// which differ between the replicas, so the class alone does not count.
+    /// Returns the fitness of a full member that answers and has a problem now. A fitness class stays low for some seconds
+    /// after its problem has ended, so the class alone does not count.
     pub fn lowered_fitness(&self, member: &MemberStatus) -> Option<&ReplicaFitness> {
         if member.witness || self.silent_members().any(|silent| silent.raft_id == member.raft_id) {
             return None;

@@ -64,8 +64,12 @@ pub(super) fn verdict(status: &ClusterStatus) -> String {
     let is_successor =
         |member: &MemberStatus| member.id != status.replica.id && !member.witness && status.lowered_fitness(member).is_none();
     let may_lead = voters.clone().any(|member| member.id == status.replica.id && !member.witness);
-    if let Some(unable) = status.unable_members().next() {
-        format!("replica {} cannot work, so you may stop only its host until it is repaired", unable.id)
+    let unable = status.unable_members().map(|member| member.id).filter(|id| voters.clone().any(|voter| voter.id == *id));
+    let unable = Vec::from_iter(unable);
+    if let [unable] = unable[..] {
+        format!("replica {unable} cannot work, so you may stop only its host until it is repaired")
+    } else if !unable.is_empty() {
+        format!("replicas {} cannot work, so you may stop only one of their hosts", ollin_text::comma_separated(&unable))
     } else if !may_lead || voters.any(is_successor) {
         "you may stop any one host now".to_owned()
     } else {
@@ -142,6 +146,10 @@ mod tests {
         assert_eq!(verdict(&status), "you may stop any one host now");
         status.leadership.replicas.push(crate::health::tests::with_full_disk(3));
         assert!(verdict(&status).starts_with("replica 3 cannot work, so you may stop only its host"));
+        status.leadership.replicas.push(crate::health::tests::with_full_disk(2));
+        assert!(verdict(&status).starts_with("replicas 2, 3 cannot work"));
+        status.members[2].voter = false;
+        assert!(verdict(&status).starts_with("replica 2 cannot work"));
         status.members.truncate(1);
         assert!(verdict(&status).contains("signs nothing"));
     }
