@@ -55,7 +55,8 @@ pub use attester::AttesterEntry;
 pub use certificate_validity::CertificateValidity;
 pub use fault::{KeystoreError, KeystoreFault};
 pub use file::{
-    BareAddresses, BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore, attester_addresses,
+    BareAddresses, BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore, account_addresses,
+    attester_addresses,
 };
 pub use hardware::{HardwareModule, ModuleClient, ModuleError, ModuleSettings};
 pub use keystore::{Keystore, SignError, SignedDuty};

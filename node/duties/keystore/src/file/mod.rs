@@ -35,7 +35,7 @@ use crate::json::Json;
 use crate::key_set::KeySet;
 use crate::reload::KeystoreReloader;
 use crate::signer::Signer;
-pub use addresses::attester_addresses;
+pub use addresses::{account_addresses, attester_addresses};
 pub use bls::BlsSource;
 pub(crate) use diagnostics::{LoadDiagnostics, LoadMode};
 use directory::{DirectoryListing, FileKind, UnreadableFile};
