@@ -49,7 +49,7 @@ use fault::ExpectedValue;
 pub use fault::{ConfigError, ConfigFault};
 pub use local_address::{LocalEndpoint, is_local_host};
 pub use markdown::without_links;
-pub use network::{NetworkSettings, is_public_chain};
+pub use network::{NetworkSettings, is_public_chain, registry_of_network};
 pub use p2p::P2pConfig;
 pub use proofs::ProofsConfig;
 pub use request::{Environment, Modules, StartRequest};

@@ -9,7 +9,7 @@ mod profile;
 mod resolve;
 
 pub(crate) use file::NetworkFile;
-pub use resolve::NetworkSettings;
+pub use resolve::{NetworkSettings, registry_of_network};
 
 use crate::fault::ExpectedValue;
 use crate::layer::MergedSettings;

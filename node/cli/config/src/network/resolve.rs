@@ -103,6 +103,21 @@ impl NodeConfig {
     }
 }
 
+/// Reads a network's registry from the file at `location`, or else from Aztec's.
+///
+/// # Errors
+/// If no valid file can be read.
+pub async fn registry_of_network(
+    network: &'static str,
+    location: Option<&str>,
+) -> Result<alloy_primitives::Address, ConfigFault> {
+    let named = location.map(Location::parse).transpose();
+    let named = named.map_err(|_| ConfigFault::plain("NETWORK_CONFIG_LOCATION is neither a URL nor a path".to_owned()))?;
+    let locations = named.map_or_else(Location::official, |location| vec![location]);
+    let (file, _) = FileSources { network, locations, copy_path: None, has_registry: false, is_optional: false }.fetch().await?;
+    Ok(file.registry)
+}
+
 impl FileSources {
     /// Returns `None` if the replica reads no network's file, or if the file's location is invalid. Faults in the settings are
     /// ignored here, because loading them reports each one.
