@@ -47,12 +47,21 @@ pub struct InitArgs {
     /// The Aztec network
     #[arg(long, default_value = "local")]
     pub(crate) network: String,
-    /// The address of Aztec's registry contract on L1
+    /// The address of Aztec's registry contract on L1. By default, that of mainnet or testnet is read from the network's file
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) registry_contract_address: Option<AddressArgument>,
     /// The names of the official nodes, with --use signing [default: node-1,node-2]
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = parse_node_name)]
     nodes: Vec<String>,
+    /// The hosts of the official nodes, in the order of --nodes. A host may also be in --hosts, and its replica then gets other ports
+    #[arg(long, value_name = "HOST,...", value_delimiter = ',', value_parser = Host::parse)]
+    pub(crate) node_hosts: Vec<Host>,
+    /// The user as whom `ollin cluster apply` logs in. Any other than root needs sudo without a password
+    #[arg(long, value_name = "USER", default_value = "root")]
+    pub(crate) ssh_user: String,
+    /// Make a publisher key for each official node that has none
+    #[arg(long, requires = "keystore")]
+    pub(crate) make_publishers: bool,
     /// An extra host name or IP address by which official nodes reach the replicas without a companion. Repeatable
     #[arg(long = "port-name", value_name = "NAME", value_parser = parse_host_name)]
     pub(crate) port_names: Vec<String>,
@@ -77,8 +86,9 @@ pub struct InitArgs {
     pub json: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ClusterUse {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ClusterUse {
     /// Ollin's own sequencer builds and publishes the blocks
     Sequencer,
     /// Official nodes build the blocks, and the replicas are their signing log
@@ -101,6 +111,11 @@ impl InitArgs {
             ClusterUse::Signing if self.nodes.is_empty() => DEFAULT_NODES.to_vec(),
             ClusterUse::Signing => self.nodes.iter().map(String::as_str).collect(),
         }
+    }
+
+    /// Checks whether an official node runs on a replica's host too.
+    pub(crate) fn is_shared(&self, host: &Host) -> bool {
+        self.node_hosts.iter().any(|other| other.name == host.name)
     }
 
     pub(crate) const fn runtime(&self) -> Runtime {
@@ -139,6 +154,8 @@ impl InitArgs {
             self.usage == ClusterUse::Signing || !self.without_publishers,
             "--without-publishers is for official nodes, and a sequencer needs its publishers: leave it out, or give --use signing"
         );
+        let nodes = self.node_names().len();
+        ensure!([0, nodes].contains(&self.node_hosts.len()), "--node-hosts must name one host for each of the {nodes} nodes");
         self.check_assignments()
     }
 
@@ -174,7 +191,7 @@ impl ClusterUse {
     }
 
     /// Returns the name of the replica's folder in the home directory of its host.
-    pub(crate) const fn remote_folder(self) -> &'static str {
+    pub const fn remote_folder(self) -> &'static str {
         match self {
             Self::Sequencer => "aztec-sequencer",
             Self::Signing => "ollin",
@@ -183,6 +200,11 @@ impl ClusterUse {
 }
 
 impl Host {
+    /// Returns the host as `ssh` takes it. An empty `user` leaves the choice to the configuration of `ssh`.
+    pub(crate) fn ssh_destination(&self, user: &str) -> String {
+        format!("{user}@{}", self.name.trim_matches(['[', ']'])).trim_start_matches('@').to_owned()
+    }
+
     pub(crate) fn is_ipv6(&self) -> bool {
         self.name.starts_with('[')
     }
@@ -219,7 +241,7 @@ pub(crate) fn parse_node_name(text: &str) -> Result<String, &'static str> {
     if !is_plain {
         return Err("expected a name of at most 32 letters, digits, `-` and `_`");
     }
-    if text == "certificates" || text == "start-hosts" || text.starts_with("host-") {
+    if ["certificates", "start-hosts", "all-hosts"].contains(&text) || text.starts_with("host-") {
         return Err("this name is taken by another folder, expected a name such as node-1");
     }
     Ok(text.to_owned())

@@ -15,6 +15,7 @@ use ollin_text::{comma_separated, counted};
 use url::Url;
 
 use crate::arguments::{ClusterUse, Host, InitArgs};
+use crate::assignment::Assignment;
 use crate::settings::L1_ENDPOINTS;
 
 const L1_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,7 +42,7 @@ pub(crate) fn keystore(arguments: &InitArgs, warnings: &mut Vec<String>) -> Resu
             ));
         }
     }
-    if arguments.usage == ClusterUse::Signing {
+    if arguments.usage == ClusterUse::Signing && !arguments.make_publishers {
         warnings.extend(missing_publishers(&keystore));
     }
     let signs_transactions = arguments.usage == ClusterUse::Signing && !arguments.without_publishers;
@@ -96,6 +97,27 @@ pub(crate) fn keystore_files(path: &Path) -> Result<Vec<PathBuf>> {
     let mut files = fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     files.retain(|file| file.is_file() && file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json")));
     Ok(files)
+}
+
+/// Completes the arguments with the registry of a public network. A replica in drop-in mode does not read the network's file, so
+/// the address becomes one of its settings.
+pub(crate) async fn with_registry(arguments: &InitArgs) -> Result<InitArgs> {
+    let setting = |name: &str| arguments.settings.iter().find(|given| given.variable == name).map(|given| given.value.as_str());
+    let is_named = arguments.registry_contract_address.is_some() || setting("REGISTRY_CONTRACT_ADDRESS").is_some();
+    let network = ["mainnet", "testnet"].into_iter().find(|name| *name == arguments.network);
+    let mut completed = arguments.clone();
+    if let Some(network) =
+        network.filter(|_| arguments.usage == ClusterUse::Signing && !is_named && setting("ROLLUP_CONTRACT_ADDRESS").is_none())
+    {
+        let registry = ollin_config::registry_of_network(network, setting("NETWORK_CONFIG_LOCATION")).await;
+        let registry = registry.map_err(|fault| anyhow::anyhow!("{fault}: add --registry-contract-address"))?;
+        completed.settings.push(Assignment {
+            host: None,
+            variable: "REGISTRY_CONTRACT_ADDRESS".to_owned(),
+            value: registry.to_string(),
+        });
+    }
+    Ok(completed)
 }
 
 /// Returns the chain id of L1, and checks that all endpoints that answer agree on it. An endpoint that does not answer gives only

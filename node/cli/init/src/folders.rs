@@ -15,19 +15,19 @@ use sha2::{Digest, Sha256};
 use crate::arguments::{ClusterUse, Host, InitArgs};
 use crate::checks::keystore_files;
 use crate::runtime::Runtime;
-use crate::settings::{self, DATABASE_PORT, HostSettings, SIGNER_PORT, SharedValues};
+use crate::settings::{self, HostSettings, SharedValues};
 use crate::{monitoring, publishers};
 
 pub(crate) const COMPOSE_FILE: &str = include_str!("../../../../deploy/compose.operator.yml");
-const COMPOSE_SIGNING: &str = include_str!("../../../../deploy/compose.signing.yml");
-const COMPOSE_COMPANION: &str = include_str!("../../../../deploy/compose.companion.yml");
-const COMPOSE_START: &str = include_str!("../../../../deploy/init/start-compose");
+pub(crate) const COMPOSE_SIGNING: &str = include_str!("../../../../deploy/compose.signing.yml");
+pub(crate) const COMPOSE_COMPANION: &str = include_str!("../../../../deploy/compose.companion.yml");
+pub(crate) const COMPOSE_START: &str = include_str!("../../../../deploy/init/start-compose");
 /// The script that runs `ollin` from the image.
-pub(crate) const OLLIN_SCRIPT: &str = include_str!("../../../../deploy/ollin");
-const SYSTEMD_START: &str = include_str!("../../../../deploy/init/start-systemd");
-const SYSTEMD_SIGNING: &str = include_str!("../../../../deploy/init/signing.conf");
-const COMPOSE_START_COMPANION: &str = include_str!("../../../../deploy/init/start-companion-compose");
-const SYSTEMD_START_COMPANION: &str = include_str!("../../../../deploy/init/start-companion-systemd");
+pub const OLLIN_SCRIPT: &str = include_str!("../../../../deploy/ollin");
+pub(crate) const SYSTEMD_START: &str = include_str!("../../../../deploy/init/start-systemd");
+pub(crate) const SYSTEMD_SIGNING: &str = include_str!("../../../../deploy/init/signing.conf");
+pub(crate) const COMPOSE_START_COMPANION: &str = include_str!("../../../../deploy/init/start-companion-compose");
+pub(crate) const SYSTEMD_START_COMPANION: &str = include_str!("../../../../deploy/init/start-companion-systemd");
 /// The beginning of the script `start-hosts`, to which a line for each host is appended.
 const START_HOSTS: &str = include_str!("../../../../deploy/init/start-hosts");
 
@@ -51,7 +51,8 @@ pub(crate) struct Node<'a> {
 pub(crate) struct NodeLayout {
     pub(crate) hosts: Vec<String>,
     pub(crate) database: String,
-    pub(crate) has_signer: bool,
+    pub(crate) database_port: String,
+    pub(crate) signer_port: Option<String>,
     pub(crate) runtime: Runtime,
 }
 
@@ -95,7 +96,8 @@ pub(crate) fn write(root: &Path, arguments: &InitArgs, chain_id: u64) -> Result<
     let layout = NodeLayout {
         hosts: arguments.hosts.iter().map(|host| host.name.clone()).collect(),
         database: database_name(&cluster.cluster_id),
-        has_signer: arguments.keystore.is_some(),
+        database_port: settings::node_ports(arguments).0.to_string(),
+        signer_port: arguments.keystore.is_some().then(|| settings::node_ports(arguments).1.to_string()),
         runtime: arguments.runtime(),
     };
     for node in &nodes {
@@ -158,10 +160,11 @@ fn write_host_files(folder: &Path, arguments: &InitArgs, nodes: &[Node<'_>]) -> 
 
 /// Writes the files of a node's companion, and the node's own settings.
 pub(crate) fn write_node_files(folder: &Path, layout: &NodeLayout, node: &Node<'_>) -> Result<()> {
-    let (hosts, database, has_signer) = (layout.hosts.join(","), &layout.database, layout.has_signer);
-    let signer_port = if has_signer { format!("OLLIN_REPLICA_SIGNER_PORT={SIGNER_PORT}\n") } else { String::new() };
+    let NodeLayout { database, database_port, .. } = layout;
+    let hosts = layout.hosts.join(",");
+    let signer_port = layout.signer_port.as_ref().map(|port| format!("OLLIN_REPLICA_SIGNER_PORT={port}\n")).unwrap_or_default();
     let companion_settings = format!(
-        "OLLIN_REPLICA_HOSTS={hosts}\nOLLIN_REPLICA_DATABASE_PORT={DATABASE_PORT}\n{signer_port}OLLIN_DATABASE_NAME={database}\n\
+        "OLLIN_REPLICA_HOSTS={hosts}\nOLLIN_REPLICA_DATABASE_PORT={database_port}\n{signer_port}OLLIN_DATABASE_NAME={database}\n\
          OLLIN_PORTS_AUTHORITY=ca.pem\nOLLIN_PORTS_SECRET_FILE=secret\n"
     );
     write_file(&folder.join("companion/companion.env"), FILE_MODE, companion_settings)?;
@@ -184,7 +187,7 @@ pub(crate) fn write_node_files(folder: &Path, layout: &NodeLayout, node: &Node<'
             CompanionConfig::DEFAULT_DATABASE_PORT
         ),
     ];
-    if has_signer {
+    if layout.signer_port.is_some() {
         let (port, token) = (CompanionConfig::DEFAULT_SIGNER_PORT, signer_token(secret));
         lines.push(format!("# In the node's keystore, write \"remoteSigner\": \"http://{companion}:{port}/{token}\"."));
     }

@@ -4,9 +4,9 @@
 //!    chain id.
 //! 2. `settings` derives each host's variables, by the nature that each setting declares. `folders` writes all files into a
 //!    temporary folder.
-//! 3. `validation` reads those files as the replicas and the companions will. `publishers` then gives the nodes fee ceilings
-//!    that fit the replicas' caps.
-//! 4. The finished folders are moved into place, so a command that is refused leaves no files.
+//! 3. `validation` reads those files as the replicas and the companions will.
+//! 4. [`source`] describes those folders in `cluster.toml`, from which `ollin cluster apply` later derives them again.
+//! 5. The finished folders are moved into place, so a command that is refused leaves no files.
 //!
 //! `ollin cluster extend` later adds a host or an official node to those folders.
 
@@ -24,6 +24,7 @@ mod publishers;
 mod report;
 mod runtime;
 mod settings;
+pub mod source;
 mod validation;
 
 use std::collections::BTreeSet;
@@ -31,10 +32,12 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, ensure};
-pub use arguments::InitArgs;
+pub use arguments::{ClusterUse, InitArgs};
 pub use extend::{ExtendArgs, ExtendReport, extend};
+pub use folders::OLLIN_SCRIPT;
 use merge::MergedKeystores;
 pub use report::InitReport;
+pub use runtime::Runtime;
 
 /// Writes the folders that `arguments` describe.
 ///
@@ -42,6 +45,7 @@ pub use report::InitReport;
 /// If an argument, the keystore or a setting is invalid, or if a file that would be written exists already.
 pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
     arguments.check()?;
+    let arguments = &checks::with_registry(arguments).await?;
     let merged = arguments.keystore.as_deref().map(|source| MergedKeystores::write(source, &arguments.out));
     let Some(merged) = merged.transpose()?.flatten() else { return write_cluster(arguments, None).await };
     let mut arguments = arguments.clone();
@@ -64,10 +68,9 @@ async fn write_cluster(arguments: &InitArgs, merged: Option<&MergedKeystores>) -
     let cluster = folders::write(staging.path(), arguments, chain_id)?;
     validation::keystore(staging.path(), arguments)?;
     validation::companions(staging.path(), arguments)?;
-    let transaction_fee_wei = validation::hosts(staging.path(), arguments, &cluster.settings, &mut warnings).await?;
-    if !senders.is_empty() {
-        publishers::append_fee_ceilings(staging.path(), arguments, transaction_fee_wei)?;
-    }
+    validation::hosts(staging.path(), arguments, &cluster.settings, &mut warnings).await?;
+    let unmerged = merged.map(MergedKeystores::source).or(arguments.keystore.as_deref());
+    warnings.extend(source::new_cluster::describe(staging.path(), arguments, unmerged).await?);
     if let Some(merged) = merged {
         warnings = warnings.iter().map(|warning| merged.name_source(warning)).chain([merged.warning()]).collect();
     }

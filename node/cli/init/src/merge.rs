@@ -57,6 +57,10 @@ impl MergedKeystores {
         Ok(Some(Self { folder, source: source.to_owned() }))
     }
 
+    pub(crate) fn source(&self) -> &Path {
+        &self.source
+    }
+
     pub(crate) fn path(&self) -> &Path {
         self.folder.path()
     }
@@ -134,7 +138,7 @@ fn add_accounts(first: &mut Value, later: &Value, field: &str, defaults: &[Value
 }
 
 /// Returns the items of a field that holds a list, a single item or nothing.
-fn items(field: &Value) -> Vec<Value> {
+pub(crate) fn items(field: &Value) -> Vec<Value> {
     field.as_array().cloned().unwrap_or_else(|| if field.is_null() { Vec::new() } else { vec![field.clone()] })
 }
 

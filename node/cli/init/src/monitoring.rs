@@ -53,7 +53,8 @@ fn has_given_hash(arguments: &InitArgs) -> bool {
 
 /// Fills the hosts into the example. Its last paragraph is the companions' job, whose hosts this command does not know.
 fn prometheus_config(arguments: &InitArgs) -> String {
-    let targets = Vec::from_iter(arguments.hosts.iter().map(|host| format!("\"{}:8080\"", host.name))).join(", ");
+    let port_of = |host| if arguments.is_shared(host) { crate::settings::SHARED_PUBLIC_PORT } else { 8080 };
+    let targets = Vec::from_iter(arguments.hosts.iter().map(|host| format!("\"{}:{}\"", host.name, port_of(host)))).join(", ");
     let (replicas, companions) = EXAMPLE.rsplit_once("\n\n").expect("the example has several jobs");
     let mut lines = vec![replicas.replace(EXAMPLE_TARGETS, &targets)];
     if !arguments.node_names().is_empty() {

@@ -1,14 +1,8 @@
 //! Prepares the files of a cluster that signs the L1 transactions of official nodes, or leaves the keys for that out.
 
-use std::fs::File;
-use std::io::Write;
-use std::path::Path;
-
 use alloy_primitives::utils::format_units;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde_json::Value;
-
-use crate::arguments::InitArgs;
 
 /// The fields of a keystore, and of each of its validators, that hold the accounts which send L1 transactions.
 const SENDER_FIELDS: [&str; 2] = ["publisher", "fundingAccount"];
@@ -32,25 +26,8 @@ pub(crate) fn remove_from(file: Vec<u8>) -> Result<Vec<u8>> {
     Ok(if keystore == original { file } else { serde_json::to_vec_pretty(&keystore)? })
 }
 
-/// Appends fee ceilings to each `node.env` in `root`, which keep a checkpoint's fee below the replicas' cap on one transaction.
-pub(crate) fn append_fee_ceilings(root: &Path, arguments: &InitArgs, transaction_fee_wei: u128) -> Result<()> {
-    let [gas, blob_gas] = fee_ceilings_gwei(transaction_fee_wei);
-    let lines = format!(
-        "# These ceilings keep the node below OLLIN_MAX_TRANSACTION_FEE_ETH. Leave them out if the node has its publishers' keys.\n\
-         L1_GAS_PRICE_MAX={gas}\nL1_BLOB_FEE_PER_GAS_MAX={blob_gas}\n"
-    );
-    for path in arguments.node_names().into_iter().map(|node| root.join(node).join("node.env")) {
-        let append = || {
-            let mut file = File::options().append(true).open(&path)?;
-            file.write_all(lines.as_bytes()).and_then(|()| file.sync_all())
-        };
-        append().with_context(|| format!("{} cannot be written", path.display()))?;
-    }
-    Ok(())
-}
-
 /// Returns the ceilings for gas and for blob gas, rounded down to two digits. Gas gets four fifths of the cap.
-fn fee_ceilings_gwei(transaction_fee_wei: u128) -> [String; 2] {
+pub(crate) fn fee_ceilings_gwei(transaction_fee_wei: u128) -> [String; 2] {
     let fifth = transaction_fee_wei / 5;
     // A node reads a ceiling of zero as no ceiling.
     [4 * fifth / CHECKPOINT_GAS, fifth / CHECKPOINT_BLOB_GAS].map(|wei| wei.max(1)).map(|wei| {

@@ -68,27 +68,20 @@ impl fmt::Display for InitReport {
             }
             writeln!(f, "If the nodes keep those keys, delete the written files and run this again with --without-publishers.")?;
         }
-        writeln!(f, "Keep {} off the hosts. You need it only to add or replace a replica.", self.ca_key.display())?;
+        writeln!(f, "Keep this folder on an encrypted disk, and {} off the hosts.", self.ca_key.display())?;
         writeln!(
             f,
-            "prometheus.yml scrapes port 8080, which is on loopback unless OLLIN_LISTEN_ADDRESS in each host's .env names its \
+            "prometheus.yml scrapes the public port, which is on loopback unless OLLIN_LISTEN_ADDRESS names each host's \
              address in your private network. That does not open the admin port. See docs/operate.md#monitor."
         )?;
         let first = if self.is_for_systemd { "Install Ollin on each host. Then run" } else { "Run" };
-        writeln!(f, "\n{first} this script, which copies the files to the hosts by SSH as root, and starts the replicas:\n")?;
-        let script = self.start_script.to_string_lossy();
-        writeln!(f, "  {}", shlex::try_quote(&script).expect("the path of a file that was written has no NUL byte"))?;
-        let remote = self.usage.remote_folder();
+        let create = if self.usage == ClusterUse::Sequencer { "create" } else { "migrate --from-postgres URL" };
+        writeln!(f, "\n{first} these commands in this folder:\n\n  ollin cluster apply\n  ollin cluster {create}\n")?;
         if self.usage == ClusterUse::Sequencer {
-            writeln!(f, "\nMake sure that nobody else signs with the keys. Then run this on one host, in ~/{remote}:\n")?;
-            return write!(f, "  ollin cluster create --api-key-file admin.key");
+            writeln!(f, "Before the second one, make sure that nobody else signs with the keys.")?;
         }
-        let nodes: Vec<_> = self.nodes.iter().map(|folder| folder.display().to_string()).collect();
-        write!(
-            f,
-            "\nThen import the nodes' database, as docs/official-nodes.md#move-from-postgresql describes. Only after that, give \
-             each official node the files in its folder, and run `start-companion` there: {}",
-            nodes.join(", ")
-        )
+        writeln!(f, "If you manage the hosts by hand instead (docs/by-hand.md), this script starts the replicas:\n")?;
+        let script = self.start_script.to_string_lossy();
+        write!(f, "  {}", shlex::try_quote(&script).expect("the path of a file that was written has no NUL byte"))
     }
 }

@@ -11,8 +11,8 @@ use crate::file::{self, CopiedFile};
 use crate::monitoring::METRICS_KEY_HASH;
 use crate::runtime::Runtime;
 
-pub(crate) const DATABASE_PORT: u16 = 5432;
-pub(crate) const SIGNER_PORT: u16 = 9000;
+/// The public port of a replica that shares its host with an official node.
+pub(crate) const SHARED_PUBLIC_PORT: u16 = 28080;
 pub(crate) const AUTO_ADMIT: &str = "OLLIN_AUTO_ADMIT";
 pub(crate) const L1_ENDPOINTS: &str = "ETHEREUM_HOSTS";
 pub(crate) const CONTAINER_KEYSTORE: &str = "OLLIN_CONTAINER_KEYSTORE";
@@ -89,6 +89,12 @@ pub(crate) fn of_host(arguments: &InitArgs, shared: &SharedValues, id: u64, host
     Ok(settings)
 }
 
+/// Returns the database port and the signer port. On a node's host, PostgreSQL and Web3Signer may have the usual ones, and a
+/// companion expects the same ports at all replicas.
+pub(crate) fn node_ports(arguments: &InitArgs) -> (u16, u16) {
+    if arguments.hosts.iter().any(|host| arguments.is_shared(host)) { (25432, 29000) } else { (5432, 9000) }
+}
+
 /// Returns the variables that follow from the command's own flags.
 fn decided(arguments: &InitArgs, shared: &SharedValues, id: u64, host: &Host) -> Variables {
     let mut variables = Variables::new();
@@ -105,13 +111,14 @@ fn decided(arguments: &InitArgs, shared: &SharedValues, id: u64, host: &Host) ->
         set("OLLIN_CLUSTER_PORT", &host.port);
     }
     if arguments.usage == ClusterUse::Signing {
+        let (database_port, signer_port) = node_ports(arguments);
         let cluster = arguments.runtime().cluster_directory();
-        set("OLLIN_DATABASE_PORT", &DATABASE_PORT);
+        set("OLLIN_DATABASE_PORT", &database_port);
         set("OLLIN_PORTS_SECRET_FILE", &format!("{cluster}/secrets"));
         set("OLLIN_PORTS_CERTIFICATE", &format!("{cluster}/ports-cert.pem"));
         set("OLLIN_PORTS_KEY", &format!("{cluster}/ports-key.pem"));
         match arguments.keystore {
-            Some(_) => set("OLLIN_SIGNER_PORT", &SIGNER_PORT),
+            Some(_) => set("OLLIN_SIGNER_PORT", &signer_port),
             None => set(if arguments.systemd { "KEY_STORE_DIRECTORY" } else { CONTAINER_KEYSTORE }, &""),
         }
     }

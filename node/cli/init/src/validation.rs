@@ -9,19 +9,19 @@ use ollin_config::{CompanionRequest, CompanionSettings, Environment, Modules, No
 use ollin_p2p::PeerKey;
 
 use crate::arguments::{ClusterUse, Host, InitArgs};
+use crate::file::CopiedFile;
 use crate::runtime::Runtime;
-use crate::settings::{COMPOSE_VARIABLES, HostSettings};
+use crate::settings::{COMPOSE_VARIABLES, CONTAINER_KEYSTORE, HostSettings};
 use crate::{address, checks};
 
-/// Validates the hosts' folders in `root`, and adds the warnings. Returns the lowest of the hosts' caps on the fee of one L1
-/// transaction, in wei.
+/// Validates the hosts' folders in `root`, and adds the warnings.
 pub(crate) async fn hosts(
     root: &Path,
     arguments: &InitArgs,
     settings: &[HostSettings],
     warnings: &mut Vec<String>,
-) -> Result<u128> {
-    let (mut transaction_fee_wei, mut owners, mut shared) = (u128::MAX, BTreeMap::new(), None);
+) -> Result<()> {
+    let (mut owners, mut shared) = (BTreeMap::new(), None);
     for ((id, host), settings) in (1..).zip(&arguments.hosts).zip(settings) {
         // Reading the settings may download the network's file, so it is done once for all hosts that have no `--set-on`.
         let mut own = None;
@@ -29,9 +29,12 @@ pub(crate) async fn hosts(
         let refusal = || format!("the replica on {} would refuse the settings, so correct them with a flag or --set", host.name);
         let config = match loaded {
             Some(config) => config,
-            None => loaded.insert(load(&root.join(format!("host-{id}")), arguments, settings).await.with_context(refusal)?),
+            None => loaded.insert(
+                load(&root.join(format!("host-{id}")), (arguments.usage, arguments.runtime()), &settings.copies)
+                    .await
+                    .with_context(refusal)?,
+            ),
         };
-        transaction_fee_wei = transaction_fee_wei.min(config.spending.transaction_fee_wei);
         warnings.extend(check_port_numbers(config, host)?);
         for identity in identities(config, settings).with_context(refusal)? {
             if let Some(other) = owners.insert(identity.clone(), &host.name) {
@@ -46,7 +49,7 @@ pub(crate) async fn hosts(
             warnings.extend(config.local_endpoints.iter().map(address::container_warning));
         }
     }
-    Ok(transaction_fee_wei)
+    Ok(())
 }
 
 /// Loads the copy of the keystore, which is the same for all hosts. A keystore that needs other files has a warning instead.
@@ -74,23 +77,23 @@ pub(crate) fn companions(root: &Path, arguments: &InitArgs) -> Result<()> {
 }
 
 /// Reads a host's `.env` and the files that it names, with the host's paths replaced by those on this machine.
-async fn load(folder: &Path, arguments: &InitArgs, settings: &HostSettings) -> Result<NodeConfig> {
+pub(crate) async fn load(folder: &Path, (usage, runtime): (ClusterUse, Runtime), copies: &[CopiedFile]) -> Result<NodeConfig> {
     let path_of = |name: &str| folder.join(name).display().to_string();
     let mut environment = read_environment(&folder.join(".env"))?;
     environment.retain(|name, _| !COMPOSE_VARIABLES.contains(&name.as_str()));
     for value in environment.values_mut() {
-        if let Ok(name) = Path::new(value).strip_prefix(arguments.runtime().cluster_directory()) {
+        if let Ok(name) = Path::new(value).strip_prefix(runtime.cluster_directory()) {
             *value = folder.join("cluster").join(name).display().to_string();
         }
     }
     // A fault in a copied file is reported under the name that the operator knows.
-    environment.extend(settings.copies.iter().map(|copy| (copy.variable.clone(), copy.source.display().to_string())));
+    environment.extend(copies.iter().map(|copy| (copy.variable.clone(), copy.source.display().to_string())));
     environment.insert("DATA_DIRECTORY".to_owned(), path_of("data"));
     environment.insert("OLLIN_CLUSTER_DIRECTORY".to_owned(), path_of("cluster"));
-    if arguments.keystore.is_some() {
+    if [CONTAINER_KEYSTORE, "KEY_STORE_DIRECTORY"].iter().all(|name| environment.get(*name).is_none_or(|path| !path.is_empty())) {
         environment.insert("KEY_STORE_DIRECTORY".to_owned(), path_of("keys"));
     }
-    let modules = Modules { node: true, archiver: false, sequencer: arguments.usage == ClusterUse::Sequencer };
+    let modules = Modules { node: true, archiver: false, sequencer: usage == ClusterUse::Sequencer };
     let config = NodeConfig::resolve(&StartRequest { modules, ..StartRequest::default() }, &environment).await?;
     config.cluster.listen_address()?;
     if let Some(mut ports) = config.ports.clone() {
@@ -104,10 +107,8 @@ async fn load(folder: &Path, arguments: &InitArgs, settings: &HostSettings) -> R
     Ok(config)
 }
 
-/// Reads a file of variables that this command has written, and that therefore has no quotes.
 fn read_environment(path: &Path) -> Result<Environment> {
-    let text = fs::read_to_string(path)?;
-    Ok(text.lines().filter_map(|line| line.split_once('=')).map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    Ok(crate::source::env_file::parse(&fs::read_to_string(path)?))
 }
 
 /// Checks that the replica's ports differ. Returns a warning if the replica listens on another port than the others dial.

@@ -11,18 +11,18 @@ use tempfile::TempDir;
 use crate::arguments::{ClusterUse, Host};
 use crate::runtime::Runtime;
 
-pub(super) struct ClusterFolder {
+pub(crate) struct ClusterFolder {
     root: PathBuf,
     staging: TempDir,
-    pub(super) cluster: ClusterFile,
+    pub(crate) cluster: ClusterFile,
     /// The replicas that have a folder `host-N`. There is at least one.
-    pub(super) host_ids: Vec<u64>,
+    pub(crate) host_ids: Vec<u64>,
     /// The folders of the official nodes, relative to the root.
-    pub(super) nodes: Vec<PathBuf>,
+    pub(crate) nodes: Vec<PathBuf>,
 }
 
 impl ClusterFolder {
-    pub(super) fn open(root: &Path) -> Result<Self> {
+    pub(crate) fn open(root: &Path) -> Result<Self> {
         let remedy =
             || format!("{} is not a complete folder of `ollin cluster init`: name that folder with --out", root.display());
         let cluster = ClusterFile::load(&root.join("certificates/cluster.json")).with_context(remedy)?;
@@ -36,21 +36,21 @@ impl ClusterFolder {
         Ok(Self { root: root.to_owned(), staging, cluster, host_ids, nodes })
     }
 
-    pub(super) fn path(&self, name: impl AsRef<Path>) -> PathBuf {
+    pub(crate) fn path(&self, name: impl AsRef<Path>) -> PathBuf {
         self.root.join(name)
     }
 
     /// Returns the path at which the new version of a file is written.
-    pub(super) fn staged(&self, name: impl AsRef<Path>) -> PathBuf {
+    pub(crate) fn staged(&self, name: impl AsRef<Path>) -> PathBuf {
         self.staging.path().join(name)
     }
 
-    pub(super) fn read(&self, name: impl AsRef<Path>) -> Result<String> {
+    pub(crate) fn read(&self, name: impl AsRef<Path>) -> Result<String> {
         let path = self.path(name);
         ollin_text::read(&path).with_context(|| format!("{} cannot be read", path.display()))
     }
 
-    pub(super) fn require_absent(&self, name: &str) -> Result<()> {
+    pub(crate) fn require_absent(&self, name: &str) -> Result<()> {
         ensure!(
             self.path(name).symlink_metadata().is_err(),
             "{} exists already: move it away if it is unused",
@@ -59,16 +59,16 @@ impl ClusterFolder {
         Ok(())
     }
 
-    pub(super) fn usage(&self) -> ClusterUse {
+    pub(crate) fn usage(&self) -> ClusterUse {
         if self.first_host_has("cluster/secrets") { ClusterUse::Signing } else { ClusterUse::Sequencer }
     }
 
-    pub(super) fn runtime(&self) -> Runtime {
+    pub(crate) fn runtime(&self) -> Runtime {
         if self.first_host_has("docker-compose.yml") { Runtime::Compose } else { Runtime::Systemd }
     }
 
     /// Returns the path of the folder `cluster` on a host that runs.
-    pub(super) fn remote_cluster_folder(&self) -> String {
+    pub(crate) fn remote_cluster_folder(&self) -> String {
         match self.runtime() {
             Runtime::Compose => format!("~/{}/cluster", self.usage().remote_folder()),
             Runtime::Systemd => Runtime::Systemd.cluster_directory().to_owned(),
@@ -76,7 +76,7 @@ impl ClusterFolder {
     }
 
     /// Returns the address of a replica that has a host's folder.
-    pub(super) fn host(&self, id: u64) -> Result<Host> {
+    pub(crate) fn host(&self, id: u64) -> Result<Host> {
         let listed = self.cluster.replicas.iter().find(|replica| replica.id.get() == id && self.host_ids.contains(&id));
         let listed =
             listed.with_context(|| format!("replica {id} has no folder host-{id}, expected one of {:?}", self.host_ids))?;
@@ -84,7 +84,7 @@ impl ClusterFolder {
     }
 
     /// Returns the hosts that the companion in a node's folder uses, written as in [`Host::name`].
-    pub(super) fn companion_hosts(&self, node: &Path) -> Result<Vec<String>> {
+    pub(crate) fn companion_hosts(&self, node: &Path) -> Result<Vec<String>> {
         let file = node.join("companion").join(CompanionConfig::HOSTS_FILE_NAME);
         let text = if self.path(&file).exists() {
             self.read(file)?
@@ -98,7 +98,7 @@ impl ClusterFolder {
 
     /// Returns a warning for each node's folder that lists a host which no replica has. The operator may have edited the list on
     /// the node's host, so this folder's copy may be outdated.
-    pub(super) fn outdated_list_warnings(&self) -> Result<Vec<String>> {
+    pub(crate) fn outdated_list_warnings(&self) -> Result<Vec<String>> {
         let replicas = self.cluster.replicas.iter().filter_map(|replica| Host::parse(&replica.address).ok());
         let known = Vec::from_iter(replicas.map(|host| host.name));
         let mut warnings = Vec::new();
@@ -114,7 +114,7 @@ impl ClusterFolder {
     }
 
     /// Moves the staged files into place.
-    pub(super) fn commit(self) -> Result<()> {
+    pub(crate) fn commit(self) -> Result<()> {
         merge(self.staging.path(), &self.root)
     }
 
@@ -124,18 +124,18 @@ impl ClusterFolder {
 }
 
 /// Returns the variable that a line of an environment file sets, with its value.
-pub(super) fn assignment(line: &str) -> Option<(&str, String)> {
+pub(crate) fn assignment(line: &str) -> Option<(&str, String)> {
     let (name, value) = line.trim().trim_start_matches("export ").split_once('=').filter(|(name, _)| !name.starts_with('#'))?;
     Some((name.trim(), ollin_text::unquoted(value)))
 }
 
 /// Returns the last value that an environment file gives to `variable`, unless it is empty.
-pub(super) fn value_of(file: &str, variable: &str) -> Option<String> {
+pub(crate) fn value_of(file: &str, variable: &str) -> Option<String> {
     let (_, value) = file.lines().filter_map(assignment).rfind(|(name, _)| *name == variable)?;
     Some(value).filter(|value| !value.is_empty())
 }
 
-pub(super) fn entry_names(folder: &Path) -> Result<Vec<PathBuf>> {
+pub(crate) fn entry_names(folder: &Path) -> Result<Vec<PathBuf>> {
     let entries = fs::read_dir(folder).with_context(|| format!("{} cannot be read", folder.display()))?;
     let mut names = entries.map(|entry| Ok(entry?.file_name().into())).collect::<Result<Vec<PathBuf>>>()?;
     names.sort();

@@ -173,13 +173,14 @@ fn finish_certificates(folder: &ClusterFolder, replica: &ReplicaAddress, names: 
 fn derive_settings(folder: &ClusterFolder, model: &str, id: u64, host: &Host) -> Result<DerivedSettings> {
     let all = folder.host_ids.iter().map(|id| folder.read(format!("host-{id}/.env"))).collect::<Result<Vec<_>>>()?;
     let (original, mut derived) = (folder.read(format!("{model}/.env"))?, DerivedSettings::default());
-    derived.lines.push(format!("OLLIN_REPLICA_ID={id}"));
+
     if host.port != DEFAULT_CLUSTER_PORT && folder.runtime() == Runtime::Compose {
         derived.lines.push(format!("OLLIN_CLUSTER_PORT={}", host.port));
     }
     for line in original.lines() {
         match assignment(line) {
-            Some(("OLLIN_REPLICA_ID" | "OLLIN_CLUSTER_PORT", _)) => {}
+            Some((name @ "OLLIN_REPLICA_ID", _)) => derived.lines.push(format!("{name}={id}")),
+            Some(("OLLIN_CLUSTER_PORT", _)) => {}
             Some((name @ "OLLIN_PORTS_LISTEN_ADDRESS", value)) if value.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) => {
                 derived.lines.push(format!("{name}={}", if host.is_ipv6() { "::" } else { "0.0.0.0" }));
             }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use ollin_drop_in::database_name;
 
 use super::ExtendReport;
@@ -32,7 +32,8 @@ pub(super) fn add(folder: &ClusterFolder, name: &str) -> Result<ExtendReport> {
             None => folder.host_ids.iter().map(|id| Ok(folder.host(*id)?.name)).collect::<Result<_>>()?,
         },
         database: database_name(&folder.cluster.cluster_id),
-        has_signer: value_of(&host_settings, "OLLIN_SIGNER_PORT").is_some(),
+        database_port: value_of(&host_settings, "OLLIN_DATABASE_PORT").context("the hosts have no OLLIN_DATABASE_PORT")?,
+        signer_port: value_of(&host_settings, "OLLIN_SIGNER_PORT"),
         runtime: folder.runtime(),
     };
     copy_into(&folder.path("certificates/ca.pem"), &folder.staged(name).join("companion"))?;

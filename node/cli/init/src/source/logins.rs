@@ -1,0 +1,100 @@
+//! Reads and edits the files whose lines begin with a login: the secrets, the login keys and the schemas.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::Address;
+use anyhow::{Context, Result, ensure};
+use toml_edit::{Item, value};
+
+use super::{ALL_HOSTS, Files, SECRETS_FILE, SourceFolder, env_file, text_of};
+use crate::folders::random_secret;
+
+const LOGIN_KEYS_VARIABLE: &str = "OLLIN_PORTS_LOGIN_KEYS_FILE";
+
+/// Returns each login's secret in a host's files.
+pub fn secrets(host: &Files) -> BTreeMap<String, String> {
+    entries(&text_of(host, "cluster/secrets")).map(|(login, words)| (login, words.concat())).collect()
+}
+
+/// Returns the addresses that each login may use at a host, or `None` if logins are not tied to keys.
+pub fn login_keys(host: &Files) -> Option<BTreeMap<String, BTreeSet<Address>>> {
+    let mut allowed = BTreeMap::<_, BTreeSet<_>>::new();
+    for (login, words) in entries(&text_of(host, &path_in(host, LOGIN_KEYS_VARIABLE)?)) {
+        allowed.entry(login).or_default().extend(words.iter().filter_map(|word| word.parse::<Address>().ok()));
+    }
+    Some(allowed)
+}
+
+/// Returns the paths of a host's files of logins, which a replica reads again when they change.
+pub fn login_files(host: &Files) -> BTreeSet<String> {
+    let named = [LOGIN_KEYS_VARIABLE, "OLLIN_PORTS_SCHEMA_FILE"].into_iter().filter_map(|variable| path_in(host, variable));
+    named.chain(["cluster/secrets", "cluster/schemas"].map(str::to_owned)).collect()
+}
+
+/// Returns the path among a host's files that a setting names.
+fn path_in(host: &Files, variable: &str) -> Option<String> {
+    let variables = env_file::parse(&text_of(host, ".env"));
+    Some(format!("cluster/{}", variables.get(variable)?.rsplit_once("/cluster/")?.1))
+}
+
+fn entries(text: &str) -> impl Iterator<Item = (String, Vec<&str>)> {
+    text.split(['\n', '\r']).filter_map(|line| {
+        let mut words = line.split('#').next()?.split([' ', '\t', ',']).filter(|word| !word.is_empty());
+        Some((words.next()?.to_owned(), words.collect()))
+    })
+}
+
+impl SourceFolder {
+    /// Lists a further node, whose login has the line `secret_line`.
+    pub(crate) fn add_node(&mut self, name: &str, ssh: Option<&str>, secret_line: &str) -> Result<()> {
+        let secrets = self.text(SECRETS_FILE);
+        ensure!(
+            !self.description.nodes.contains_key(name) && entries(&secrets).all(|(login, _)| login != name),
+            "the folder has a node or a login {name} already: give each official node a name of its own"
+        );
+        self.files.insert(SECRETS_FILE.to_owned(), format!("{}\n{secret_line}", secrets.trim_end()).into_bytes());
+        self.set_field(["nodes", name, "ssh"], ssh.map_or(Item::None, value))
+    }
+
+    /// Gives a node a new login with a new secret, and with the old login's keys and schema.
+    pub(crate) fn replace_login(&mut self, name: &str) -> Result<()> {
+        let node = self.description.nodes.get(name).with_context(|| format!("cluster.toml lists no node {name}"))?;
+        ensure!(
+            node.replaced_login.is_none(),
+            "{name} does not use its last new secret yet: run `ollin cluster apply`, restart the node, and apply again"
+        );
+        let old = node.login.clone().unwrap_or_else(|| name.to_owned());
+        let new = format!("{name}-{:.4}", random_secret());
+        self.edit_login_files(|path, text| {
+            let own = entries(text).filter(|(login, _)| *login == old).map(|(_, words)| words.join(" "));
+            let values = if path == SECRETS_FILE { vec![random_secret()] } else { own.collect() };
+            values.iter().fold(text.to_owned(), |text, value| format!("{}\n{new} {value}\n", text.trim_end()))
+        })?;
+        self.set_field(["nodes", name, "login"], value(new))?;
+        self.set_field(["nodes", name, "replaced_login"], value(old))
+    }
+
+    /// Removes the lines of a node's replaced login.
+    ///
+    /// # Errors
+    /// If the hosts' files cannot be derived.
+    pub fn retire_replaced_login(&mut self, name: &str) -> Result<()> {
+        let Some(old) = self.description.nodes.get(name).and_then(|node| node.replaced_login.clone()) else { return Ok(()) };
+        self.edit_login_files(|_, text| {
+            text.split_inclusive(['\n', '\r']).filter(|line| entries(line).all(|(login, _)| login != old)).collect()
+        })?;
+        self.history.retired_logins.insert(old);
+        self.set_field(["nodes", name, "replaced_login"], Item::None)
+    }
+
+    fn edit_login_files(&mut self, change: impl Fn(&str, &str) -> String) -> Result<()> {
+        for path in login_files(&self.host_files(self.first_host()?)?) {
+            let path = path.replacen("cluster", ALL_HOSTS, 1);
+            if self.files.contains_key(&path) {
+                let text = change(&path, &self.text(&path));
+                self.files.insert(path, text.into_bytes());
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,179 @@
+//! Derives the files of each official node and its companion from the folder.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::Address;
+use anyhow::{Context, Result};
+use ollin_drop_in::{CompanionConfig, database_name, signer_token};
+use serde_json::json;
+
+use super::description::DEFAULT_IMAGE;
+use super::env_file::{self, EnvVariables};
+use super::keys::FolderKeys;
+use super::node_keystore::{KeystoreRecipient, KeystoreTemplate};
+use super::render::GENERATED_NOTICE;
+use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
+use crate::folders::COMPOSE_COMPANION;
+use crate::publishers::fee_ceilings_gwei;
+use crate::runtime::Runtime;
+
+pub const OVERRIDE_FILE: &str = "docker-compose.override.yml";
+/// The folder of a node's generated keystore.
+pub const NODE_KEYS: &str = "ollin-keys";
+
+#[derive(Clone, Default)]
+pub struct RenderedNode {
+    pub login: String,
+    /// The files that run the companion, and that leave the node as it is.
+    pub companion_files: Files,
+    /// The files with which the node signs through Ollin from its next start. They take precedence over `companion_files`.
+    pub signing_files: Files,
+    /// The variables that `signing_files` give to the node.
+    pub environment: EnvVariables,
+    pub signer_url: Option<String>,
+    /// The attesters in the generated keystore.
+    pub attesters: BTreeSet<Address>,
+    pub publishers: BTreeSet<Address>,
+    pub lacks_publisher: bool,
+}
+
+/// Checks whether a Compose override beside a node was written by `ollin cluster init` or `ollin cluster apply`.
+pub fn is_generated_override(contents: &[u8]) -> bool {
+    contents == COMPOSE_COMPANION.as_bytes() || contents.starts_with(GENERATED_NOTICE.as_bytes())
+}
+
+impl SourceFolder {
+    pub(super) fn render_nodes(
+        &mut self,
+        keys: &FolderKeys,
+        transaction_fee_wei: u128,
+        rendered: &mut RenderedCluster,
+    ) -> Result<()> {
+        let host = &rendered.replicas[&self.first_host()?];
+        let secrets = logins::secrets(host);
+        let login_keys = logins::login_keys(host);
+        let nodes = self.description.nodes.clone();
+        let mut recipients = Vec::new();
+        for (name, described) in &nodes {
+            let login = described.login.as_ref().unwrap_or(name);
+            if !secrets.contains_key(login) {
+                rendered.warnings.push(format!(
+                    "{SECRETS_FILE} has no login {login}, so {name} cannot sign: run `ollin cluster extend --node {name} \
+                     --new-secret`, or remove the node from cluster.toml"
+                ));
+                continue;
+            }
+            let mut node = self.render_companion(name, login, &secrets)?;
+            if let Some(signer_url) = node.signer_url.clone().filter(|_| !keys.documents.is_empty() && !described.own_keystore) {
+                let allowed = login_keys.as_ref().map(|allowed| allowed.get(login).cloned().unwrap_or_default());
+                recipients.push(KeystoreRecipient { name, allowed, signer_url });
+                node.environment.insert("KEY_STORE_DIRECTORY".to_owned(), format!("/etc/ollin-node/{NODE_KEYS}"));
+            }
+            if !keys.senders.is_empty() {
+                let names = ["L1_GAS_PRICE_MAX", "L1_BLOB_FEE_PER_GAS_MAX"].map(str::to_owned);
+                node.environment.extend(names.into_iter().zip(fee_ceilings_gwei(transaction_fee_wei)));
+            }
+            node.environment.extend(described.settings.clone());
+            node.environment.retain(|_, value| !value.is_empty());
+            self.add_service_files(&described.service, &mut node)?;
+            rendered.nodes.insert(name.clone(), node);
+        }
+        if recipients.is_empty() { Ok(()) } else { self.add_keystores(&KeystoreTemplate::new(keys)?, &recipients, rendered) }
+    }
+
+    fn add_keystores(
+        &mut self,
+        template: &KeystoreTemplate,
+        recipients: &[KeystoreRecipient<'_>],
+        rendered: &mut RenderedCluster,
+    ) -> Result<()> {
+        let known = self.publisher_owners()?;
+        let mut owners = known.clone();
+        // A node without a generated keystore may be using any of the publishers.
+        if recipients.len() == self.description.nodes.len() {
+            template.distribute(recipients, &mut owners);
+        }
+        for (address, node) in owners.iter().filter(|(address, _)| !known.contains_key(*address)) {
+            self.assign_publisher(node, *address);
+        }
+        recipients.iter().try_for_each(|recipient| {
+            template.write(recipient, &owners, rendered.nodes.entry(recipient.name.to_owned()).or_default())
+        })
+    }
+
+    /// Returns the settings that all companions have.
+    pub(super) fn companion_variables(&self) -> Result<EnvVariables> {
+        let replica = self.host_variables(self.first_host()?)?;
+        let hosts = self.hosts_in_use().into_iter().map(|id| Ok(self.address(id)?.name)).collect::<Result<Vec<_>>>()?;
+        let port = replica.get("OLLIN_DATABASE_PORT").context("cluster.toml lists nodes, so it must set OLLIN_DATABASE_PORT")?;
+        let variables = [
+            ("OLLIN_REPLICA_HOSTS", Some(hosts.join(","))),
+            ("OLLIN_REPLICA_DATABASE_PORT", Some(port.clone())),
+            ("OLLIN_REPLICA_SIGNER_PORT", replica.get("OLLIN_SIGNER_PORT").cloned()),
+            ("OLLIN_DATABASE_NAME", Some(database_name(&self.cluster.cluster_id))),
+            ("OLLIN_PORTS_AUTHORITY", Some("ca.pem".to_owned())),
+            ("OLLIN_PORTS_SECRET_FILE", Some("secret".to_owned())),
+        ];
+        Ok(variables.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect())
+    }
+
+    /// Returns the companion's files, and the variables that connect the node to it.
+    fn render_companion(&self, name: &str, login: &String, secrets: &BTreeMap<String, String>) -> Result<RenderedNode> {
+        let described = &self.description.nodes[name];
+        let mut variables = self.companion_variables()?;
+        variables.extend(described.companion.clone());
+        let logins = [login].into_iter().chain(&described.replaced_login);
+        let files = [
+            ("companion.env", [GENERATED_NOTICE, &env_file::format(&variables)?].concat()),
+            ("ca.pem", self.text("certificates/ca.pem")),
+            ("secret", logins.filter_map(|login| Some(format!("{login} {}\n", secrets.get(login)?))).collect()),
+            (CompanionConfig::HOSTS_FILE_NAME, variables["OLLIN_REPLICA_HOSTS"].replace(',', "\n") + "\n"),
+        ];
+        let host = if self.description.runtime == Runtime::Systemd { "127.0.0.1" } else { "ollin-companion" };
+        let address =
+            |port: &str, default: u16| format!("{host}:{}", variables.get(port).cloned().unwrap_or(default.to_string()));
+        let secret = &secrets[login];
+        let database = address("OLLIN_DATABASE_PORT", CompanionConfig::DEFAULT_DATABASE_PORT);
+        let signer = address("OLLIN_SIGNER_PORT", CompanionConfig::DEFAULT_SIGNER_PORT);
+        let environment = [
+            ("VALIDATOR_HA_SIGNING_ENABLED", "true".to_owned()),
+            ("VALIDATOR_HA_NODE_ID", name.to_owned()),
+            (
+                "VALIDATOR_HA_DATABASE_URL",
+                format!("postgresql://{login}:{secret}@{database}/{}", variables["OLLIN_DATABASE_NAME"]),
+            ),
+        ];
+        Ok(RenderedNode {
+            login: login.clone(),
+            companion_files: files.map(|(name, text)| (format!("companion/{name}"), text.into_bytes())).into(),
+            environment: environment.map(|(name, value)| (name.to_owned(), value)).into(),
+            signer_url: variables
+                .contains_key("OLLIN_REPLICA_SIGNER_PORT")
+                .then(|| format!("http://{signer}/{}", signer_token(secret))),
+            ..RenderedNode::default()
+        })
+    }
+
+    /// Adds the files through which Compose or systemd starts the companion, and gives the node its variables.
+    fn add_service_files(&self, service: &str, node: &mut RenderedNode) -> Result<()> {
+        let variables = env_file::format(&node.environment)?;
+        if self.description.runtime == Runtime::Systemd {
+            node.signing_files.insert("node.env".to_owned(), [GENERATED_NOTICE, &variables].concat().into_bytes());
+            return Ok(());
+        }
+        let (_, companion) = COMPOSE_COMPANION.split_once("\nservices:\n").expect("the companion's Compose file has services");
+        let companion = companion.replace(&format!("${{OLLIN_IMAGE:-{DEFAULT_IMAGE}}}"), self.description.image());
+        // Compose prefers `environment` in the node's own file to any `env_file`.
+        let mut own = format!("  {}:\n    environment:\n", json!(service));
+        own.extend(node.environment.iter().map(|(name, value)| format!("      {name}: {}\n", json!(value.replace('$', "$$")))));
+        own.extend(
+            node.environment
+                .get("KEY_STORE_DIRECTORY")
+                .map(|path| format!("    volumes: [{}]\n", json!(format!("./{NODE_KEYS}:{path}:ro")))),
+        );
+        let file = |own: &str| format!("{GENERATED_NOTICE}\nservices:\n{own}{companion}").into_bytes();
+        node.companion_files.insert(OVERRIDE_FILE.to_owned(), file(""));
+        node.signing_files.insert(OVERRIDE_FILE.to_owned(), file(&own));
+        Ok(())
+    }
+}

@@ -1,0 +1,189 @@
+//! Derives the files of each replica's host from the folder.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::PermissionsExt;
+
+use alloy_primitives::Address;
+use anyhow::{Context, Result, anyhow, ensure};
+
+use super::description::DEFAULT_IMAGE;
+use super::env_file::{self, EnvVariables};
+use super::keys::FolderKeys;
+use super::node_files::{OVERRIDE_FILE, RenderedNode};
+use super::{ALL_HOSTS, CLUSTER_FILE, Files, SourceFolder, Standing, sha256};
+use crate::arguments::{ClusterUse, DEFAULT_CLUSTER_PORT, Host};
+use crate::folders::{COMPOSE_FILE, COMPOSE_SIGNING, EXECUTABLE_MODE, SYSTEMD_SIGNING};
+use crate::runtime::Runtime;
+use crate::settings::{COMPOSE_VARIABLES, CONTAINER_KEYSTORE, SHARED_PUBLIC_PORT};
+use crate::{address, validation};
+
+pub(super) const GENERATED_NOTICE: &str =
+    "# This file is generated from cluster.toml. Edit that file, and run `ollin cluster apply`.\n";
+/// The files that define the replica's service. A file of such a name in the operator's folder replaces the built-in one.
+pub(super) const SERVICE_FILES: [&str; 3] = ["docker-compose.yml", OVERRIDE_FILE, "signing.conf"];
+
+/// The files of all hosts, with the facts about the keys in them.
+#[derive(Clone, Default)]
+pub struct RenderedCluster {
+    /// The files of each replica that has not been removed.
+    pub replicas: BTreeMap<u64, Files>,
+    pub nodes: BTreeMap<String, RenderedNode>,
+    pub attesters: BTreeSet<Address>,
+    /// The publishers and funding accounts whose keys the replicas get.
+    pub senders: BTreeSet<Address>,
+    /// The hashes of the private keys and mnemonics that the replicas get, in lower case.
+    pub secret_hashes: BTreeSet<String>,
+    pub warnings: Vec<String>,
+}
+
+impl SourceFolder {
+    /// Derives and validates all hosts' files. Each publisher that no node has yet is given to one.
+    ///
+    /// # Errors
+    /// If a replica would refuse its keys or its logins.
+    pub async fn render(&mut self) -> Result<RenderedCluster> {
+        let keys = FolderKeys::read(self)?;
+        let mut rendered = RenderedCluster {
+            warnings: [self.unknown_settings(), keys.coinbase_warnings()].concat(),
+            ..RenderedCluster::default()
+        };
+        let mut transaction_fee_wei = u128::MAX;
+        for id in self.hosts_in_use() {
+            let mut files = self.host_files(id)?;
+            files.extend(keys.for_replicas.clone());
+            if self.description.usage == ClusterUse::Signing {
+                let refusal = || format!("replica {id} would refuse its files, so correct cluster.toml or {ALL_HOSTS}");
+                transaction_fee_wei =
+                    transaction_fee_wei.min(self.validate(&files, &mut rendered.warnings).await.with_context(refusal)?);
+            }
+            rendered.replicas.insert(id, files);
+        }
+        self.render_nodes(&keys, transaction_fee_wei, &mut rendered)?;
+        Ok(RenderedCluster { secret_hashes: keys.secret_hashes(), attesters: keys.attesters, senders: keys.senders, ..rendered })
+    }
+
+    /// Returns the settings of a host.
+    ///
+    /// # Errors
+    /// If the host is not listed.
+    pub fn host_variables(&self, id: u64) -> Result<EnvVariables> {
+        let mut variables = self.derived_variables(id)?;
+        variables.extend(self.description.settings.clone());
+        variables.extend(self.description.hosts[&id].settings.clone());
+        variables.retain(|name, value| {
+            env_file::has_effect(name, value) && !env_file::is_default(self.description.runtime, name, value)
+        });
+        Ok(variables)
+    }
+
+    /// Returns the settings that follow from other parts of the folder.
+    pub(super) fn derived_variables(&self, id: u64) -> Result<EnvVariables> {
+        let description = &self.description;
+        let host = description.hosts.get(&id).with_context(|| format!("cluster.toml lists no host {id}"))?;
+        let mut variables = EnvVariables::new();
+        let mut set = |name: &str, value: &dyn ToString| variables.insert(name.to_owned(), value.to_string());
+        set("OLLIN_REPLICA_ID", &id);
+        set("AZTEC_ADMIN_API_KEY_HASH", &sha256(self.text("admin.key").trim()));
+        let port = self.address(id)?.port;
+        if description.runtime == Runtime::Compose && port != DEFAULT_CLUSTER_PORT {
+            set("OLLIN_CLUSTER_PORT", &port);
+        }
+        if description.runtime == Runtime::Compose && description.image() != DEFAULT_IMAGE {
+            set("OLLIN_IMAGE", &description.image());
+        }
+        if description.usage == ClusterUse::Signing {
+            for (name, file) in [("SECRET_FILE", "secrets"), ("CERTIFICATE", "ports-cert.pem"), ("KEY", "ports-key.pem")] {
+                set(&format!("OLLIN_PORTS_{name}"), &format!("{}/{file}", description.runtime.cluster_directory()));
+            }
+        }
+        if host.shared {
+            set("AZTEC_PORT", &SHARED_PUBLIC_PORT);
+            set("AZTEC_ADMIN_PORT", &28880);
+            set("P2P_PORT", &20400);
+        }
+        Ok(variables)
+    }
+
+    /// Returns a host's files except for its keys.
+    pub(super) fn host_files(&self, id: u64) -> Result<Files> {
+        let mut files = self.built_in_files(id);
+        for folder in [format!("certificates/replica-{id}"), ALL_HOSTS.to_owned(), format!("only-host-{id}")] {
+            for (name, contents) in self.files_in(&folder) {
+                ensure!(name != "ca-key.pem", "{folder}/{name} must not reach a host: move it to the folder certificates");
+                files.insert(
+                    if SERVICE_FILES.contains(&name) { name.to_owned() } else { format!("cluster/{name}") },
+                    contents.clone(),
+                );
+            }
+        }
+        for (path, source) in
+            [("admin.key", "admin.key"), ("cluster/cluster.json", CLUSTER_FILE), ("cluster/ca.pem", "certificates/ca.pem")]
+        {
+            files.insert(path.to_owned(), self.files[source].clone());
+        }
+        files.insert(".env".to_owned(), [GENERATED_NOTICE, &env_file::format(&self.host_variables(id)?)?].concat().into_bytes());
+        Ok(files)
+    }
+
+    pub(super) fn built_in_files(&self, id: u64) -> Files {
+        let mut files = Files::new();
+        if self.description.runtime == Runtime::Compose {
+            let mut text = COMPOSE_FILE.to_owned();
+            if self.description.hosts[&id].shared {
+                // On the node's network, both services would answer to one name.
+                text = text
+                    .replace("container_name: aztec-sequencer", "container_name: ollin")
+                    .replace("name: aztec\n", "name: ollin\n");
+            }
+            files.insert("docker-compose.yml".to_owned(), text.into_bytes());
+        }
+        if self.description.usage == ClusterUse::Signing {
+            let (name, text) = match self.description.runtime {
+                Runtime::Compose => (OVERRIDE_FILE, COMPOSE_SIGNING),
+                Runtime::Systemd => ("signing.conf", SYSTEMD_SIGNING),
+            };
+            files.insert(name.to_owned(), text.into());
+        }
+        files
+    }
+
+    pub(super) fn hosts_in_use(&self) -> Vec<u64> {
+        self.description.hosts.iter().filter(|(_, host)| host.standing != Standing::Removed).map(|(id, _)| *id).collect()
+    }
+
+    pub(super) fn first_host(&self) -> Result<u64> {
+        self.hosts_in_use().first().copied().context("all hosts in cluster.toml are removed")
+    }
+
+    pub(super) fn address(&self, id: u64) -> Result<Host> {
+        let listed = self.cluster.replicas.iter().find(|replica| replica.id.get() == id);
+        let address = &listed.with_context(|| format!("{CLUSTER_FILE} lacks replica {id}"))?.address;
+        Host::parse(address).map_err(|rule| anyhow!("replica {id} has the address {address}, {rule}"))
+    }
+
+    /// Reads a host's settings and logins as its replica will. Returns its cap on the fee of one L1 transaction, in wei.
+    async fn validate(&self, files: &Files, warnings: &mut Vec<String>) -> Result<u128> {
+        let copy = tempfile::Builder::new()
+            .prefix(".ollin-check")
+            .permissions(PermissionsExt::from_mode(EXECUTABLE_MODE))
+            .tempdir_in(&self.root)?;
+        std::fs::create_dir(copy.path().join("cluster"))?;
+        for (path, contents) in files.iter().filter(|(path, _)| *path == ".env" || path.starts_with("cluster/")) {
+            std::fs::write(copy.path().join(path), contents)?;
+        }
+        let config = validation::load(copy.path(), (self.description.usage, self.description.runtime), &[]).await;
+        let config = config
+            .map_err(|error| anyhow!(format!("{error:#}").replace(&*copy.path().join("cluster").to_string_lossy(), ALL_HOSTS)))?;
+        warnings.extend(config.ports.as_ref().and_then(address::companion_warning));
+        Ok(config.spending.transaction_fee_wei)
+    }
+
+    fn unknown_settings(&self) -> Vec<String> {
+        let names = self.description.hosts.values().flat_map(|host| host.settings.keys()).chain(self.description.settings.keys());
+        let is_known = |name: &str| {
+            ollin_config::is_read_by_replica(name) || COMPOSE_VARIABLES.contains(&name) || name == CONTAINER_KEYSTORE
+        };
+        let unknown = names.filter(|name| !is_known(name));
+        unknown.map(|name| format!("cluster.toml sets {name}, which is not a setting: see docs/reference.md#settings")).collect()
+    }
+}
