@@ -1,0 +1,70 @@
+//! The command line of `ollin cluster apply`.
+
+use clap::Args;
+use ollin_console::path::PathArgument;
+
+use crate::plan::Consent;
+
+const DEFAULT_TIMEOUT_S: u32 = 180;
+
+/// The arguments of `ollin cluster apply`.
+#[derive(Clone, Debug, Args)]
+pub struct ApplyArgs {
+    /// The folder that `ollin cluster init` has written [default: the current folder]
+    #[arg(long, value_name = "DIRECTORY")]
+    pub(crate) out: Option<PathArgument>,
+    /// Print the steps, and change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Do not ask before the first step. This gives none of the permissions of the other flags
+    #[arg(long)]
+    pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) consent: Consent,
+    /// Take the files that were changed on the hosts into the folder, except for keys, and do nothing else
+    #[arg(long, conflicts_with = "overwrite")]
+    pub(crate) fetch: bool,
+    /// Like --fetch, but take the keys too
+    #[arg(long, conflicts_with = "overwrite")]
+    pub(crate) fetch_keys: bool,
+    /// Only write the folders host-N and those of the nodes again, without SSH
+    #[arg(long, conflicts_with_all = ["dry_run", "fetch", "fetch_keys"])]
+    pub(crate) files_only: bool,
+    /// Make a publisher key for each official node that has none
+    #[arg(long, conflicts_with_all = ["dry_run", "fetch", "fetch_keys"])]
+    pub(crate) make_publishers: bool,
+    /// The time in which a restarted replica must work as well as before. Its previous files and release are restored otherwise
+    #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_TIMEOUT_S)]
+    pub(crate) timeout: u32,
+    /// Print the result, or the error, as one JSON object
+    #[arg(long)]
+    pub json: bool,
+}
+
+impl ApplyArgs {
+    #[must_use]
+    pub fn with_question(self) -> Self {
+        Self { yes: false, ..self }
+    }
+
+    #[must_use]
+    pub fn as_dry_run(&self) -> Self {
+        Self { dry_run: true, ..self.clone() }
+    }
+
+    /// Returns the arguments of `ollin cluster apply --yes` in the current folder.
+    pub fn unattended() -> Self {
+        Self {
+            out: None,
+            dry_run: false,
+            yes: true,
+            consent: Consent::default(),
+            fetch: false,
+            fetch_keys: false,
+            files_only: false,
+            make_publishers: false,
+            timeout: DEFAULT_TIMEOUT_S,
+            json: false,
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! Leads one run from the folder to the report.
+
+use std::io::{IsTerminal, stdin};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use ollin_console::errln;
+use ollin_init::source::{DESCRIPTION_FILE, FileChanges, RenderedCluster, SourceFolder, Standing};
+
+use crate::arguments::ApplyArgs;
+use crate::execute::{StepExecutor, record_files};
+use crate::fetch::{FetchScope, fetch};
+use crate::fleet::{Fleet, POLL_INTERVAL};
+use crate::observed::{HostName, Observed};
+use crate::plan::{AcceptWord, ApplyPlan, ApplyRefusal, ApplyStep, Planner};
+use crate::release::LocalRelease;
+use crate::report::{ApplyReport, SecretFilter, numbered};
+use crate::wanted::Wanted;
+
+/// One run, from the moment at which it holds the hosts' locks.
+struct ApplyRun<'a> {
+    arguments: &'a ApplyArgs,
+    id: String,
+    folder: SourceFolder,
+    fleet: Fleet,
+    observed: Observed,
+    report: ApplyReport,
+}
+
+/// Runs `ollin cluster apply`. A step that fails is an error in the report.
+///
+/// # Errors
+/// [`ApplyRefusal`] if no host was changed, or another error if the folder cannot be written.
+pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
+    let root = arguments.out.as_deref().unwrap_or(Path::new("."));
+    let is_described = root.join(DESCRIPTION_FILE).exists();
+    let mut folder =
+        if is_described { SourceFolder::open(root) } else { SourceFolder::from_generated(root, root) }.map_err(invalid_folder)?;
+    let mut report = ApplyReport { dry_run: arguments.dry_run, ..ApplyReport::default() };
+    if arguments.make_publishers {
+        ensure!(
+            is_described,
+            ApplyRefusal::new("folder", "this folder is of an earlier release: apply it without this flag first")
+        );
+        // The keys are saved at once, because the operator may fund them whatever becomes of this run.
+        report.findings.warnings = folder.make_publishers().await.map_err(invalid_folder)?;
+        folder.save()?;
+    }
+    if arguments.files_only {
+        let rendered = folder.render().await.map_err(invalid_folder)?;
+        report.folder_changes = folder.unsaved();
+        folder.save()?;
+        folder.write_generated(&rendered)?;
+        report.findings.warnings.extend(rendered.warnings);
+        return Ok(report);
+    }
+    errln!("Reading the hosts.");
+    let mut fleet = Fleet::lock(&folder).await?;
+    let observed = fleet.observe().await;
+    observed.require_cluster(&folder.cluster().cluster_id)?;
+    let running = observed.nodes.iter().filter(|(_, node)| node.variables.is_some());
+    report.node_databases =
+        running.map(|(name, node)| (name.clone(), node.database_url().map(|url| url.path().to_owned()))).collect();
+    let mut run = ApplyRun { arguments, id: format!("{:016x}", rand::random::<u64>()), folder, fleet, observed, report };
+    run.update_members_and_logins()?;
+    let only_fetches = arguments.fetch || arguments.fetch_keys;
+    // The hosts of an earlier release's folder have been edited by hand.
+    if only_fetches || !is_described {
+        run.fetch().await?;
+    }
+    if !only_fetches {
+        run.apply().await?;
+    }
+    Ok(run.report)
+}
+
+fn invalid_folder(error: anyhow::Error) -> anyhow::Error {
+    if error.is::<ApplyRefusal>() { error } else { ApplyRefusal::new("folder", format!("{error:#}")).into() }
+}
+
+impl ApplyRun<'_> {
+    /// Changes the folder in memory for the members that have joined or left, and for the nodes that use their new login.
+    fn update_members_and_logins(&mut self) -> Result<()> {
+        let Some(cluster) = &self.observed.cluster else { return Ok(()) };
+        let description = self.folder.description().clone();
+        for (id, host) in &description.hosts {
+            let is_replacing = host.replaces.is_some_and(|old| cluster.members.contains_key(&old));
+            match (host.standing, cluster.members.contains_key(id)) {
+                (Standing::Member, false) => self.folder.set_standing(*id, Standing::Removed)?,
+                (Standing::Joining | Standing::Removed, true) if !is_replacing => {
+                    self.folder.set_standing(*id, Standing::Member)?
+                }
+                (Standing::Joining | Standing::Member | Standing::Removed, _) => {}
+            }
+        }
+        for (name, node) in &description.nodes {
+            let in_use = self.observed.nodes.get(name).and_then(|node| node.login_at(&self.folder.cluster().cluster_id));
+            if node.login.as_ref().is_some_and(|login| in_use.as_ref() == Some(login) || cluster.live_logins.contains(login)) {
+                // A keystore that the operator writes may still have the old secret's signer token.
+                let is_generated = description.keys.is_some() && !node.own_keystore;
+                match node.replaced_login.as_ref().filter(|old| !is_generated && !self.arguments.consent.remove.contains(old)) {
+                    Some(old) => self
+                        .report
+                        .findings
+                        .warnings
+                        .push(format!("once the keystore of {name} has the new token, apply with `--remove {old}`")),
+                    None => self.folder.retire_replaced_login(name)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn fetch(&mut self) -> Result<()> {
+        let scope = if self.arguments.fetch_keys { FetchScope::WithKeys } else { FetchScope::WithoutKeys };
+        let hosts = fetch(&mut self.folder, &self.fleet, &mut self.observed, scope).await.map_err(invalid_folder)?;
+        self.report.folder_changes = self.folder.unsaved();
+        self.report.findings.errors =
+            self.observed.unreachable.iter().map(|(name, reason)| format!("{name} was not read: {reason}")).collect();
+        if self.arguments.dry_run {
+            return Ok(());
+        }
+        self.folder.history.runs.insert(self.id.clone());
+        self.folder.save()?;
+        for name in hosts {
+            let record = &self.observed.host(&name).record;
+            let facts = record_files([record.clone(), record.clone()], &self.id)?;
+            self.fleet.host(&name)?.send(&["deliver"], &FileChanges::new(), &facts).await?;
+        }
+        Ok(())
+    }
+
+    async fn apply(&mut self) -> Result<()> {
+        let rendered = self.folder.render().await.map_err(invalid_folder)?;
+        let release = LocalRelease::find(&self.folder).await.map_err(invalid_folder)?;
+        if release.is_none() && self.folder.description().release.is_some() {
+            let image = self.folder.description().image();
+            self.report
+                .findings
+                .warnings
+                .push(format!("Docker on this machine has no image {image}, so the hosts must have or pull it"));
+        }
+        let mut wanted = Wanted::new(&self.folder, rendered.clone(), release.as_ref().map(|release| release.hash.clone()));
+        wanted.history.runs.insert(self.id.clone());
+        let mut plan = self.plan(&wanted)?;
+        self.report.folder_changes.extend(self.folder.unsaved());
+        if self.arguments.dry_run {
+            self.report.steps = plan.steps;
+        } else {
+            if !plan.steps.is_empty() {
+                self.ask(&plan).await?;
+                self.folder.history.runs.insert(self.id.clone());
+                self.folder.history.is_old_database_closed |=
+                    self.observed.cluster.is_some() && self.arguments.consent.accept.contains(&AcceptWord::OldNodesStopped);
+            }
+            self.folder.save()?;
+            self.folder.write_generated(&rendered)?;
+            plan = self.perform(plan, (&wanted, &rendered), release.as_ref()).await.unwrap_or_else(|error| {
+                let mut failed = ApplyPlan::default();
+                failed.findings.errors.push(format!("{error:#}"));
+                failed
+            });
+        }
+        let filter = SecretFilter::of(&rendered);
+        self.report.findings.errors = plan.findings.errors.iter().map(|error| filter.hide(error)).collect();
+        self.report.findings.remaining = plan.findings.remaining;
+        self.report.findings.warnings.extend(plan.findings.warnings);
+        Ok(())
+    }
+
+    fn plan(&self, wanted: &Wanted) -> Result<ApplyPlan, ApplyRefusal> {
+        Planner { wanted, observed: &self.observed, consent: &self.arguments.consent }.plan()
+    }
+
+    async fn ask(&self, plan: &ApplyPlan) -> Result<()> {
+        errln!("These steps are due:{}", numbered(&plan.steps));
+        if self.arguments.consent.start_stopped {
+            errln!("warning: if `cluster recover` has given these hosts up, starting them can get your stake slashed.");
+        }
+        if self.arguments.yes {
+            return Ok(());
+        }
+        ensure!(stdin().is_terminal(), ApplyRefusal::new("unconfirmed", "there is no terminal to ask at: add --yes"));
+        errln!("Go on? [y/N]");
+        let answer = tokio::task::spawn_blocking(|| stdin().lines().next().transpose()).await??.unwrap_or_default();
+        ensure!(
+            ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()),
+            ApplyRefusal::new("unconfirmed", "no host was changed")
+        );
+        Ok(())
+    }
+
+    /// Performs the approved steps, each at most once and only if the hosts' present state still calls for it.
+    async fn perform(
+        &mut self,
+        plan: ApplyPlan,
+        (wanted, rendered): (&Wanted, &RenderedCluster),
+        release: Option<&LocalRelease>,
+    ) -> Result<ApplyPlan> {
+        if plan.steps.is_empty() {
+            return Ok(plan);
+        }
+        let mut approved = plan.steps;
+        let total = approved.len();
+        let timeout = Duration::from_secs(self.arguments.timeout.into());
+        loop {
+            // The first observation is outdated only if the operator has been asked meanwhile.
+            let is_fresh = self.arguments.yes && approved.len() == total;
+            let mut plan = if is_fresh { self.plan(wanted)? } else { self.plan_again(wanted, &approved, timeout).await? };
+            let Some(step) = plan.steps.first().cloned() else { return Ok(plan) };
+            let Some(position) = approved.iter().position(|known| *known == step) else {
+                plan.findings.remaining = vec![format!("apply again, because another step has become due ({step})")];
+                return Ok(plan);
+            };
+            approved.remove(position);
+            errln!("[{}/{total}] {step}", total - approved.len());
+            let executor =
+                StepExecutor { fleet: &self.fleet, wanted, rendered, observed: &self.observed, release, run: &self.id, timeout };
+            let Err(error) = executor.execute(&step).await else {
+                self.report.steps.push(step);
+                continue;
+            };
+            // One host's full disk must neither keep a revoked secret alive at the others, nor keep them from starting.
+            match step.host().filter(|host| matches!(step, ApplyStep::Deliver { .. }) || !self.observed.host(host).is_running) {
+                Some(host) => self.fleet.give_up(host, format!("{error:#}")),
+                None => return Err(error.context(format!("the step \"{step}\" failed"))),
+            }
+        }
+    }
+
+    /// Observes the hosts and plans again. If an approved restart is held up, it waits for the others to hear the last one.
+    async fn plan_again(&mut self, wanted: &Wanted, approved: &[ApplyStep], timeout: Duration) -> Result<ApplyPlan> {
+        let started = Instant::now();
+        loop {
+            self.observed = self.fleet.observe().await;
+            let plan = self.plan(wanted)?;
+            let is_at_replica =
+                |step: &ApplyStep| matches!(step.host(), Some(HostName::Replica(id)) if self.observed.replicas.contains_key(&id));
+            let awaits_restart = approved.iter().any(|step| is_at_replica(step) && matches!(step, ApplyStep::Restart { .. }));
+            if !awaits_restart
+                || plan.steps.iter().any(is_at_replica)
+                || plan.findings.errors.is_empty()
+                || started.elapsed() > timeout
+            {
+                return Ok(plan);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}

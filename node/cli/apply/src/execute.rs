@@ -1,0 +1,223 @@
+//! Performs one step.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use alloy_primitives::Address;
+use anyhow::{Context, Result, anyhow, ensure};
+use ollin_console::errln;
+use ollin_init::source::{Files, RenderedCluster};
+use ollin_init::{ClusterUse, OLLIN_SCRIPT};
+use ollin_schema::{
+    AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResponse, NodeDrainAction, NodeDrainRequest, NodeDrainState,
+};
+
+use crate::admin_port::{AdminPort, COMMAND_TIMEOUT};
+use crate::fleet::{Fleet, POLL_INTERVAL, attesters_at};
+use crate::health::{ReplicaHealth, fault};
+use crate::observed::{HostName, Observed};
+use crate::plan::{ApplyStep, records_for};
+use crate::record::AppliedRecord;
+use crate::release::LocalRelease;
+use crate::report::SecretFilter;
+use crate::ssh::last_lines;
+use crate::wanted::{FileScope, Wanted, files_for};
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
+/// The time allowed for a drained node's slots to end. It covers four slots of mainnet.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The inputs of one step.
+pub(crate) struct StepExecutor<'a> {
+    pub(crate) fleet: &'a Fleet,
+    pub(crate) wanted: &'a Wanted,
+    /// The hosts' files with their real keys.
+    pub(crate) rendered: &'a RenderedCluster,
+    pub(crate) observed: &'a Observed,
+    pub(crate) release: Option<&'a LocalRelease>,
+    pub(crate) run: &'a str,
+    pub(crate) timeout: Duration,
+}
+
+impl StepExecutor<'_> {
+    pub(crate) async fn execute(&self, step: &ApplyStep) -> Result<()> {
+        match step {
+            ApplyStep::SendRelease { host } => self.release.context("there is no release")?.send_to(self.fleet.host(host)?).await,
+            ApplyStep::Deliver { host: host @ HostName::Replica(_), files, scope } => {
+                self.send(&["deliver"], (host, *scope), files).await
+            }
+            ApplyStep::Deliver { host: host @ HostName::Node(name), files, scope } => {
+                self.send(&["deliver", &self.wanted.description.nodes[name].service], (host, *scope), files).await
+            }
+            ApplyStep::Start { replica, files } | ApplyStep::Restart { replica, files, .. } => {
+                self.restart(*replica, files).await
+            }
+            ApplyStep::Confirm { replica } => self.confirm(*replica).await,
+            ApplyStep::Bind { attesters } => self.bind(attesters).await,
+            ApplyStep::StartCompanion { node } => self.start_companion(node).await,
+            ApplyStep::RestartCompanion { node } => self.restart_companion(node).await,
+            ApplyStep::EndDrain { node } => self.end_drain(node).await,
+        }
+    }
+
+    async fn send(&self, action: &[&str], (name, scope): (&HostName, FileScope), paths: &BTreeSet<String>) -> Result<()> {
+        let mut files = files_for(self.rendered, name, scope);
+        let changes = paths.iter().map(|path| (path.clone(), files.remove(path))).collect();
+        let mut facts = record_files(records_for(self.wanted, (name, scope), paths, self.observed.host(name)), self.run)?;
+        facts.insert("ollin".to_owned(), OLLIN_SCRIPT.into());
+        self.fleet.host(name)?.send(action, &changes, &facts).await.map(drop)
+    }
+
+    /// Returns a replica's health before its restart, which an interrupted run may have begun.
+    fn health_before(&self, id: u64) -> ReplicaHealth {
+        let replica = &self.observed.replicas[&id];
+        replica.pending.map(|pending| pending.health_before).or(replica.health).unwrap_or(ReplicaHealth::Failing)
+    }
+
+    async fn restart(&self, id: u64, paths: &BTreeSet<String>) -> Result<()> {
+        let health = serde_json::to_string(&self.health_before(id))?;
+        let mut action = vec!["restart", &health, "--node"];
+        if self.wanted.description.usage == ClusterUse::Sequencer {
+            action.extend(["--archiver", "--sequencer"]);
+        }
+        match self.send(&action, (&HostName::Replica(id), FileScope::All), paths).await {
+            Err(error) if self.health_before(id) > ReplicaHealth::Failing => Err(self.restore(id, error).await),
+            outcome => outcome,
+        }
+    }
+
+    async fn confirm(&self, id: u64) -> Result<()> {
+        let name = HostName::Replica(id);
+        let before = self.health_before(id);
+        let member = self.observed.cluster.as_ref().and_then(|cluster| cluster.members.get(&id));
+        // The others reach a moved replica only after `cluster move`.
+        let is_moving = member.is_some_and(|member| member.address != self.wanted.addresses[&id]);
+        let required = if is_moving { ReplicaHealth::Idle } else { before.max(ReplicaHealth::Idle) };
+        let port = self.fleet.admin_port(id, &self.observed.host(&name).files).await?;
+        let mut outcome = self
+            .wait(self.timeout, async || {
+                let status = port.status().await?;
+                ensure!(ReplicaHealth::of(&status) >= required, fault(&status));
+                Ok(())
+            })
+            .await;
+        if let Err(error) = outcome {
+            let error = self.with_log(&name, error).await;
+            if before > ReplicaHealth::Failing {
+                return Err(self.restore(id, error).await);
+            }
+            outcome = Err(error);
+        }
+        self.send(&["confirm"], (&name, FileScope::All), &BTreeSet::new()).await.and(outcome)
+    }
+
+    /// Undoes a failed restart, and returns `error` with the result.
+    async fn restore(&self, id: u64, error: anyhow::Error) -> anyhow::Error {
+        match async { self.fleet.host(&HostName::Replica(id))?.call(&["restore"]).await }.await {
+            Ok(report) if report.flags.contains("restored") => {
+                anyhow!("{error:#}. It runs with its previous files and release again")
+            }
+            Ok(_) => anyhow!("{error:#}. The replica was not stopped"),
+            Err(second) => anyhow!("{error:#}. Its previous files could not be restored either ({second:#}): apply again"),
+        }
+    }
+
+    async fn with_log(&self, name: &HostName, error: anyhow::Error) -> anyhow::Error {
+        match async { self.fleet.host(name)?.call(&["last_log"]).await }.await.ok().and_then(|report| report.fact("log")) {
+            Some(log) => anyhow!("{error:#} (its log ends with: {})", last_lines(log.as_bytes())),
+            None => error,
+        }
+    }
+
+    /// Binds the attesters, and waits until every working replica has loaded their keys.
+    async fn bind(&self, attesters: &BTreeSet<Address>) -> Result<()> {
+        let mut request = AddAttestersRequest { attesters: attesters.clone(), ..AddAttestersRequest::default() };
+        if self.wanted.description.usage == ClusterUse::Signing {
+            request.drop_in = Some(DropInRequest::default());
+            request.accept = vec!["unheard".to_owned()];
+        }
+        self.cluster_port()
+            .await?
+            .post::<DutiesResponse>("/duties", &DutiesRequest::AddAttesters(request), COMMAND_TIMEOUT)
+            .await?;
+        for (id, replica) in self.observed.replicas.iter().filter(|(_, replica)| replica.health >= Some(ReplicaHealth::Serving)) {
+            let port = self.fleet.admin_port(*id, &replica.host.files).await?;
+            self.wait(self.timeout, async || {
+                let loaded = attesters_at(&port).await?.into_iter().filter(|attester| attester.key == Some(true));
+                ensure!(
+                    attesters.is_subset(&loaded.map(|attester| attester.address).collect()),
+                    "replica {id} has not loaded the keys"
+                );
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    async fn start_companion(&self, node: &str) -> Result<()> {
+        let name = HostName::Node(node.to_owned());
+        // The replicas' ports are closed until the cluster is created.
+        let mode = if self.observed.cluster.is_some() { "wait" } else { "no-wait" };
+        let Err(error) = self.fleet.host(&name)?.call(&["start_companion", mode]).await else { return Ok(()) };
+        Err(self.with_log(&name, error).await)
+    }
+
+    async fn restart_companion(&self, node: &str) -> Result<()> {
+        // The operator's own drain must outlast this step.
+        let was_drained = self.observed.cluster.as_ref().is_some_and(|cluster| cluster.drained_nodes.contains(node));
+        if !was_drained {
+            self.fleet.host(&HostName::Node(node.to_owned()))?.call(&["mark_drained"]).await?;
+        }
+        let restart = async {
+            self.drain(node, NodeDrainAction::DrainUnseen).await?;
+            self.wait(DRAIN_TIMEOUT, async || {
+                ensure!(self.drain(node, NodeDrainAction::Show).await?.busy_for_s.is_none(), "{node} is still building a slot");
+                Ok(())
+            })
+            .await?;
+            self.start_companion(node).await
+        };
+        let outcome = restart.await;
+        if was_drained { outcome } else { outcome.and(self.end_drain(node).await) }
+    }
+
+    async fn end_drain(&self, node: &str) -> Result<()> {
+        self.drain(node, NodeDrainAction::Undo).await?;
+        self.fleet.host(&HostName::Node(node.to_owned()))?.call(&["unmark_drained"]).await.map(drop)
+    }
+
+    async fn drain(&self, node: &str, action: NodeDrainAction) -> Result<NodeDrainState> {
+        self.cluster_port()
+            .await?
+            .post("/nodes/drain", &NodeDrainRequest { node: node.to_owned(), action }, COMMAND_TIMEOUT)
+            .await
+    }
+
+    async fn cluster_port(&self) -> Result<AdminPort> {
+        let id = self.observed.cluster.as_ref().context("the cluster has no quorum")?.source_replica;
+        self.fleet.admin_port(id, &self.observed.replicas.get(&id).context("a host runs another replica")?.host.files).await
+    }
+
+    /// Repeats `check` until it passes, and meanwhile prints why it does not.
+    async fn wait(&self, limit: Duration, check: impl AsyncFn() -> Result<()>) -> Result<()> {
+        let started = Instant::now();
+        let mut next_report = PROGRESS_INTERVAL;
+        while let Err(error) = check().await {
+            ensure!(started.elapsed() < limit, "after {} s, {error:#}", limit.as_secs());
+            if started.elapsed() >= next_report {
+                errln!("      waiting: {}", SecretFilter::of(self.rendered).hide(&format!("{error:#}")));
+                next_report += PROGRESS_INTERVAL;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the files from which the host's script takes its record during and after a change.
+pub(crate) fn record_files(records: [AppliedRecord; 2], run: &str) -> Result<Files> {
+    let file =
+        |(name, record): (&str, _)| Ok((name.to_owned(), serde_json::to_vec(&AppliedRecord { run: run.to_owned(), ..record })?));
+    ["record-during", "record-after"].into_iter().zip(records).map(file).collect()
+}

@@ -1,0 +1,248 @@
+//! The connections to all hosts, through which their state is observed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail};
+use futures::future::{join, join_all};
+use ollin_init::Runtime;
+use ollin_init::source::{Description, Files, SourceFolder, env_file};
+use ollin_protocol::official::Family;
+use ollin_schema::view::{AttesterSummary, ClusterStatus};
+use ollin_schema::{DutiesRequest, DutiesResponse};
+
+use crate::admin_port::{AdminPort, QUERY_TIMEOUT, admin_address};
+use crate::health::{ReplicaHealth, fault};
+use crate::observed::{
+    HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica, PendingRestart, settings_in,
+};
+use crate::plan::ApplyRefusal;
+use crate::remote::{HostReport, RemoteHost};
+use crate::ssh::HostBusy;
+
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The time for which running replicas must lack a quorum before that counts. It outlasts an election.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(crate) struct Fleet {
+    root: PathBuf,
+    description: Description,
+    hosts: BTreeMap<HostName, RemoteHost>,
+    unreachable: BTreeMap<HostName, String>,
+}
+
+impl Fleet {
+    /// Logs in to the hosts and locks them. That happens in turn, because `ssh` may ask the operator about each.
+    pub(crate) async fn lock(folder: &SourceFolder) -> Result<Self, ApplyRefusal> {
+        let description = folder.description();
+        let replicas = description.hosts.iter().map(|(id, host)| (HostName::Replica(*id), &host.ssh));
+        let nodes = description.nodes.iter().filter_map(|(name, node)| Some((HostName::Node(name.clone()), node.ssh.as_ref()?)));
+        let mut hosts = BTreeMap::new();
+        let mut unreachable = BTreeMap::new();
+        for (name, destination) in replicas.chain(nodes) {
+            match RemoteHost::lock(description, &name, destination).await {
+                Ok(host) => drop(hosts.insert(name, host)),
+                Err(error) if error.is::<HostBusy>() => return Err(ApplyRefusal::new("locked", error.to_string())),
+                Err(error) => {
+                    drop(unreachable.insert(name, format!("{destination} gives no shell as root or with sudo ({error:#})")))
+                }
+            }
+        }
+        Ok(Self { root: folder.root().to_owned(), description: description.clone(), hosts, unreachable })
+    }
+
+    pub(crate) fn host(&self, name: &HostName) -> Result<&RemoteHost> {
+        self.hosts.get(name).with_context(|| format!("{name} cannot be reached"))
+    }
+
+    /// Leaves a host out of the rest of this run.
+    pub(crate) fn give_up(&mut self, name: HostName, reason: String) {
+        self.hosts.remove(&name);
+        self.unreachable.insert(name, reason);
+    }
+
+    /// Opens the admin port of a replica that runs with `files`.
+    pub(crate) async fn admin_port(&self, id: u64, files: &Files) -> Result<AdminPort> {
+        let address = admin_address(self.description.runtime, &settings_in(files));
+        AdminPort::open(&self.host(&HostName::Replica(id))?.ssh, address, &self.root).await
+    }
+
+    pub(crate) async fn observe(&mut self) -> Observed {
+        let started = Instant::now();
+        loop {
+            let observed = self.observe_once().await;
+            let running =
+                observed.replicas.values().filter(|replica| replica.host.is_running && !replica.is_sealed && replica.has_data);
+            if observed.cluster.is_some() || running.count() == 0 || started.elapsed() > QUORUM_TIMEOUT {
+                return observed;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn observe_once(&mut self) -> Observed {
+        let this = &*self;
+        let ids = this.description.hosts.keys().filter(|id| this.hosts.contains_key(&HostName::Replica(**id)));
+        let names = this.description.nodes.keys().filter(|name| this.hosts.contains_key(&HostName::Node((*name).clone())));
+        let (replicas, nodes) = join(
+            join_all(ids.map(|id| async move { (*id, this.observe_replica(*id).await) })),
+            join_all(names.map(|name| async move { (name.clone(), this.observe_node(name).await) })),
+        )
+        .await;
+        let mut observed = Observed::default();
+        let mut views = Vec::new();
+        for (id, result) in replicas {
+            match result {
+                Ok((replica, view)) => {
+                    observed.replicas.insert(id, replica);
+                    views.extend(view);
+                }
+                Err(error) => self.give_up(HostName::Replica(id), format!("{error:#}")),
+            }
+        }
+        for (name, result) in nodes {
+            match result {
+                Ok(node) => drop(observed.nodes.insert(name, node)),
+                Err(error) => self.give_up(HostName::Node(name), format!("{error:#}")),
+            }
+        }
+        let newest = views
+            .into_iter()
+            .max_by_key(|(status, _)| (status.term, status.leader == Some(status.replica.id), status.log.applied));
+        observed.cluster = newest.map(|(status, attesters)| cluster_of(&status, &attesters));
+        Observed { unreachable: self.unreachable.clone(), ..observed }
+    }
+
+    /// Returns a replica's state, and its view of the cluster if it is part of a quorum.
+    async fn observe_replica(&self, id: u64) -> Result<(ObservedReplica, Option<(ClusterStatus, Vec<AttesterSummary>)>)> {
+        let Description { runtime, hosts, settings, .. } = &self.description;
+        let default = if *runtime == Runtime::Compose { "data" } else { "/var/lib/ollin" };
+        let data = hosts[&id].settings.get("DATA_DIRECTORY").or(settings.get("DATA_DIRECTORY")).filter(|path| !path.is_empty());
+        let remote = self.host(&HostName::Replica(id))?;
+        let mut replica = replica_of(remote.call(&["observe", data.map_or(default, String::as_str)]).await?)?;
+        // The script has looked where the folder says. A host that names another place may have its data there.
+        let own = settings_in(&replica.host.files)
+            .remove("DATA_DIRECTORY")
+            .filter(|path| !env_file::is_default(*runtime, "DATA_DIRECTORY", path));
+        replica.has_data |= replica.host.has_replica() && own.as_ref() != data;
+        if !replica.host.is_running {
+            return Ok((replica, None));
+        }
+        let port = self.admin_port(id, &replica.host.files).await?;
+        let status = match port.status().await {
+            Ok(status) => status,
+            Err(error) => {
+                // A replica that answers on its own host may well be signing.
+                let address = admin_address(*runtime, &settings_in(&replica.host.files));
+                let probed = remote.call(&["probe", &address.ip().to_string(), &address.port().to_string()]).await?;
+                replica.health = (!probed.flags.contains("answers")).then_some(ReplicaHealth::Failing);
+                replica.fault = format!("{error:#}");
+                return Ok((replica, None));
+            }
+        };
+        replica.health = Some(ReplicaHealth::of(&status));
+        replica.fault = fault(&status);
+        replica.is_sealed = status.phase == "sealed" && status.halted.is_none();
+        replica.cluster_ids.extend(status.cluster_id.clone());
+        if replica.health < Some(ReplicaHealth::Voting) {
+            return Ok((replica, None));
+        }
+        let Ok(attesters) = attesters_at(&port).await else {
+            return Ok((ObservedReplica { health: None, fault: "it does not list its attesters".to_owned(), ..replica }, None));
+        };
+        replica.loaded_keys =
+            attesters.iter().filter(|attester| attester.key == Some(true)).map(|attester| attester.address).collect();
+        Ok((replica, Some((status, attesters))))
+    }
+
+    async fn observe_node(&self, name: &String) -> Result<ObservedNode> {
+        let report =
+            self.host(&HostName::Node(name.clone()))?.call(&["observe", &self.description.nodes[name].service, name]).await?;
+        Ok(ObservedNode {
+            variables: report.facts.get("node-variables").map(|text| env_file::parse(&String::from_utf8_lossy(text))),
+            has_outdated_settings: report.flags.contains("node-outdated"),
+            has_outdated_keys: report.flags.contains("keys-outdated"),
+            has_outdated_companion: report.flags.contains("companion-outdated"),
+            has_failed_companion: report.flags.contains("companion-failed"),
+            is_drained_by_apply: report.flags.contains("drained"),
+            raw_keys: report.fact("raw-keys").unwrap_or_default().lines().map(str::to_owned).collect(),
+            host: installation_of(report)?,
+        })
+    }
+}
+
+pub(crate) async fn attesters_at(port: &AdminPort) -> Result<Vec<AttesterSummary>> {
+    let request = DutiesRequest::List { attester: None, slot: None, limit: 1, rollup: None };
+    let DutiesResponse::List(list) = port.post("/duties", &request, QUERY_TIMEOUT).await? else { bail!("it lists no attesters") };
+    Ok(list.attesters)
+}
+
+fn installation_of(report: HostReport) -> Result<Installation> {
+    let record = report.facts.get("record").map(|record| serde_json::from_slice(record)).transpose();
+    Ok(Installation {
+        record: record
+            .context("its record of the last run is damaged: delete the file .ollin-*/record there")?
+            .unwrap_or_default(),
+        is_running: report.flags.contains("running"),
+        installed_release: report.fact("installed"),
+        running_release: report.fact("running"),
+        files: report.files,
+    })
+}
+
+fn replica_of(mut report: HostReport) -> Result<ObservedReplica> {
+    // The Debian package brings a file of settings that names no replica.
+    let is_packaged = |name: &String| name.ends_with("_DIRECTORY") || name == "OLLIN_LISTEN_ADDRESS";
+    if settings_in(&report.files).keys().all(is_packaged) {
+        report.files.remove(".env");
+    }
+    let cluster_file =
+        report.files.get("cluster/cluster.json").and_then(|file| serde_json::from_slice::<serde_json::Value>(file).ok());
+    let pending = report.fact("pending").map(|text| PendingRestart {
+        has_started: text.starts_with("started"),
+        health_before: text
+            .split_once(' ')
+            .and_then(|(_, health)| serde_json::from_str(health).ok())
+            .unwrap_or(ReplicaHealth::Fit),
+    });
+    Ok(ObservedReplica {
+        has_data: report.flags.contains("data"),
+        cluster_ids: cluster_file.iter().filter_map(|file| file["cluster_id"].as_str()).map(str::to_owned).collect(),
+        pending,
+        host: installation_of(report)?,
+        ..ObservedReplica::default()
+    })
+}
+
+fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> ObservedCluster {
+    let silent = BTreeSet::from_iter(status.silent_members().map(|member| member.raft_id));
+    let mut listed = Vec::from_iter(&status.members);
+    // A member that is being healed is listed twice, and the entry that votes must count.
+    listed.sort_by_key(|member| member.voter);
+    let members = listed.into_iter().map(|member| {
+        let address = member.address.clone().unwrap_or_default();
+        let is_heard = !silent.contains(&member.raft_id);
+        (member.id.get(), ObservedMember { address, is_voter: member.voter, is_witness: member.witness, is_heard })
+    });
+    let addresses =
+        |select: fn(&&AttesterSummary) -> bool| attesters.iter().filter(select).map(|attester| attester.address).collect();
+    let nodes = status.official_nodes.clone().unwrap_or_default();
+    let logins = |alive| nodes.liveness.iter().filter(|node| node.alive == alive).filter_map(|node| node.login.clone()).collect();
+    ObservedCluster {
+        source_replica: status.replica.id.get(),
+        members: members.collect(),
+        bound: addresses(|_| true),
+        released: addresses(|attester| attester.released.is_some()),
+        frozen: addresses(|attester| attester.frozen.is_some()),
+        publishers: status.publishers.iter().map(|publisher| publisher.address).collect(),
+        silent_logins: logins(false),
+        live_logins: logins(true),
+        drained_nodes: nodes.drained.iter().cloned().collect(),
+        has_version_4_nodes: nodes.family == Some(Family::V4),
+        can_raise_rules: status
+            .members
+            .iter()
+            .all(|member| member.rules.is_some_and(|(_, newest)| newest > status.rules.version)),
+    }
+}

@@ -1,0 +1,33 @@
+//! Implements `ollin cluster apply`, which brings the hosts in line with the folder of `ollin cluster init`.
+//!
+//! 1. `wanted` derives each host's files from the folder.
+//! 2. `fleet` connects to all hosts with the system's `ssh`, locks them, and observes their files and the replicas' status.
+//! 3. `plan` compares the two without any IO. It refuses, or returns the steps and what remains for the operator.
+//! 4. `execute` performs one step. The hosts are then observed again, so each step rests on their present state.
+//!
+//! All progress is kept on the hosts, so a run may be interrupted at any point, and the next one continues.
+
+// These macros panic if the reader has gone. `ollin_console` has the ones to use.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+mod admin_port;
+mod arguments;
+mod command;
+mod execute;
+mod fetch;
+mod fleet;
+mod health;
+mod observed;
+mod plan;
+mod record;
+mod release;
+mod remote;
+mod report;
+mod ssh;
+mod wanted;
+
+pub use admin_port::AdminTunnel;
+pub use arguments::ApplyArgs;
+pub use command::run;
+pub use plan::ApplyRefusal;
+pub use report::ApplyReport;

@@ -1,0 +1,179 @@
+//! The state of the hosts and of the cluster, as far as it decides the steps.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use alloy_primitives::Address;
+use ollin_init::source::env_file::{self, EnvVariables};
+use ollin_init::source::{Files, text_of};
+use serde::Serialize;
+
+use crate::health::ReplicaHealth;
+use crate::record::{AppliedRecord, is_keystore};
+
+/// A replica's or a node's place on a machine. One machine may have both.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum HostName {
+    Replica(u64),
+    Node(String),
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Observed {
+    pub(crate) replicas: BTreeMap<u64, ObservedReplica>,
+    pub(crate) nodes: BTreeMap<String, ObservedNode>,
+    /// The other hosts, each with the reason why it could not be observed.
+    pub(crate) unreachable: BTreeMap<HostName, String>,
+    /// The cluster as a running majority sees it, or `None` if there is none or the cluster is not created.
+    pub(crate) cluster: Option<ObservedCluster>,
+}
+
+/// The files and the service of a replica or a companion.
+#[derive(Clone, Default)]
+pub(crate) struct Installation {
+    /// The files, with a hash in place of each keystore.
+    pub(crate) files: Files,
+    pub(crate) record: AppliedRecord,
+    pub(crate) is_running: bool,
+    pub(crate) installed_release: Option<String>,
+    pub(crate) running_release: Option<String>,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct ObservedReplica {
+    pub(crate) host: Installation,
+    pub(crate) has_data: bool,
+    /// The health, or `None` if the replica is stopped or its status cannot be read from here.
+    pub(crate) health: Option<ReplicaHealth>,
+    /// The replica's own words for its first fault, or the reason why its status cannot be read.
+    pub(crate) fault: String,
+    /// True if the replica says that the cluster is not created.
+    pub(crate) is_sealed: bool,
+    pub(crate) cluster_ids: BTreeSet<String>,
+    /// The cluster's attesters whose keys the replica has loaded.
+    pub(crate) loaded_keys: BTreeSet<Address>,
+    pub(crate) pending: Option<PendingRestart>,
+}
+
+/// A restart whose success no run has confirmed.
+#[derive(Clone, Copy)]
+pub(crate) struct PendingRestart {
+    /// False if the files may have changed, but the process has not.
+    pub(crate) has_started: bool,
+    pub(crate) health_before: ReplicaHealth,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct ObservedNode {
+    pub(crate) host: Installation,
+    /// The signing variables of the node's process, or `None` if it does not run.
+    pub(crate) variables: Option<EnvVariables>,
+    pub(crate) has_outdated_settings: bool,
+    pub(crate) has_outdated_keys: bool,
+    pub(crate) has_outdated_companion: bool,
+    /// True if the companion has reached no replica after its last start by a run.
+    pub(crate) has_failed_companion: bool,
+    /// True if a run has drained the node, and has not ended that drain.
+    pub(crate) is_drained_by_apply: bool,
+    /// The hashes of the private keys and mnemonics in the node's own files.
+    pub(crate) raw_keys: BTreeSet<String>,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct ObservedCluster {
+    /// The replica that has given this view.
+    pub(crate) source_replica: u64,
+    pub(crate) members: BTreeMap<u64, ObservedMember>,
+    /// All attesters that have ever been bound.
+    pub(crate) bound: BTreeSet<Address>,
+    pub(crate) released: BTreeSet<Address>,
+    pub(crate) frozen: BTreeSet<Address>,
+    pub(crate) publishers: BTreeSet<Address>,
+    /// The logins that have been heard before, but not recently.
+    pub(crate) silent_logins: BTreeSet<String>,
+    pub(crate) live_logins: BTreeSet<String>,
+    pub(crate) drained_nodes: BTreeSet<String>,
+    /// True for nodes of 4.x, which crash when their companion restarts.
+    pub(crate) has_version_4_nodes: bool,
+    pub(crate) can_raise_rules: bool,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct ObservedMember {
+    pub(crate) address: String,
+    pub(crate) is_voter: bool,
+    pub(crate) is_witness: bool,
+    pub(crate) is_heard: bool,
+}
+
+impl Observed {
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = (HostName, &Installation)> {
+        let replicas = self.replicas.iter().map(|(id, replica)| (HostName::Replica(*id), &replica.host));
+        replicas.chain(self.nodes.iter().map(|(name, node)| (HostName::Node(name.clone()), &node.host)))
+    }
+
+    pub(crate) fn host(&self, name: &HostName) -> &Installation {
+        match name {
+            HostName::Replica(id) => &self.replicas[id].host,
+            HostName::Node(node) => &self.nodes[node].host,
+        }
+    }
+
+    pub(crate) fn host_mut(&mut self, name: &HostName) -> &mut Installation {
+        match name {
+            HostName::Replica(id) => &mut self.replicas.entry(*id).or_default().host,
+            HostName::Node(node) => &mut self.nodes.entry(node.clone()).or_default().host,
+        }
+    }
+
+    /// Checks whether every replica's host shows that the cluster has not been created.
+    pub(crate) fn is_new(&self) -> bool {
+        let has_all = self.unreachable.keys().all(|name| matches!(name, HostName::Node(_)));
+        has_all && self.cluster.is_none() && self.replicas.values().all(|replica| replica.is_sealed || !replica.has_data)
+    }
+}
+
+impl Installation {
+    /// Checks whether a replica's files have been delivered to this host.
+    pub(crate) fn has_replica(&self) -> bool {
+        self.files.contains_key(".env")
+    }
+
+    /// Returns the addresses that the host is known to have, which is none if somebody has changed its keystores.
+    pub(crate) fn known_accounts(&self) -> BTreeSet<Address> {
+        let is_intact =
+            self.record.files.keys().filter(|path| is_keystore(path)).all(|path| self.record.knows(&self.files, path));
+        if is_intact { self.record.accounts.clone() } else { BTreeSet::new() }
+    }
+
+    pub(crate) fn runs_old_release(&self) -> bool {
+        self.running_release.is_some() && self.running_release != self.installed_release
+    }
+}
+
+impl ObservedNode {
+    pub(crate) fn database_url(&self) -> Option<reqwest::Url> {
+        self.variables.as_ref()?.get("VALIDATOR_HA_DATABASE_URL")?.parse().ok()
+    }
+
+    /// Returns the login with which the running node uses the database of this cluster.
+    pub(crate) fn login_at(&self, cluster_id: &str) -> Option<String> {
+        let url = self.database_url()?;
+        (url.path() == format!("/ollin-{cluster_id:.8}")).then(|| url.username().to_owned())
+    }
+}
+
+/// Returns the settings among a replica's files.
+pub(crate) fn settings_in(files: &Files) -> EnvVariables {
+    env_file::parse(&text_of(files, ".env"))
+}
+
+impl fmt::Display for HostName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Replica(id) => write!(f, "replica {id}"),
+            Self::Node(name) => f.write_str(name),
+        }
+    }
+}

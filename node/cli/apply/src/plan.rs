@@ -1,0 +1,117 @@
+//! Decides the steps from the wanted and the observed state. This module does no IO.
+
+mod nodes;
+mod refusals;
+mod replicas;
+mod step;
+#[cfg(test)]
+mod tests;
+
+use clap::{Args, ValueEnum};
+pub use refusals::ApplyRefusal;
+use serde::Serialize;
+pub(crate) use step::{ApplyStep, records_for};
+
+use crate::observed::{HostName, Observed};
+use crate::wanted::Wanted;
+
+/// The operator's permissions for steps that can do harm.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct Consent {
+    /// Give your word for a step that cannot be undone. Repeatable
+    #[arg(long, value_name = "WORD")]
+    pub(crate) accept: Vec<AcceptWord>,
+    /// Allow the removal of these keys or logins, although they are in use
+    #[arg(long, value_name = "ADDRESS|LOGIN,...", value_delimiter = ',')]
+    pub(crate) remove: Vec<String>,
+    /// Replace files that were changed on the hosts
+    #[arg(long)]
+    pub(crate) overwrite: bool,
+    /// Start stopped replicas although no running majority lists them. Never use this on hosts that `cluster recover` has given
+    /// up, because they would sign beside the new cluster
+    #[arg(long)]
+    pub(crate) start_stopped: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum AcceptWord {
+    /// Nothing else signs with the new keys, so bind them
+    Unheard,
+    /// No official node signs without Ollin any more, so give the nodes Ollin's database
+    OldNodesStopped,
+}
+
+/// The steps of a run, and what they leave undone.
+#[derive(Debug, Default)]
+pub(crate) struct ApplyPlan {
+    pub(crate) steps: Vec<ApplyStep>,
+    pub(crate) findings: ApplyFindings,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct ApplyFindings {
+    /// The reasons why some host cannot be brought up to date.
+    pub(crate) errors: Vec<String>,
+    /// The work that only the operator may do.
+    pub(crate) remaining: Vec<String>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// The inputs of one decision.
+#[derive(Clone, Copy)]
+pub(crate) struct Planner<'a> {
+    pub(crate) wanted: &'a Wanted,
+    pub(crate) observed: &'a Observed,
+    pub(crate) consent: &'a Consent,
+}
+
+impl Planner<'_> {
+    /// Returns the steps, on the assumption that each one succeeds.
+    pub(crate) fn plan(self) -> Result<ApplyPlan, ApplyRefusal> {
+        self.check()?;
+        let mut expected = self.observed.clone();
+        let mut steps = Vec::new();
+        while let Some(step) = (Planner { observed: &expected, ..self }).next_step().filter(|step| !steps.contains(step)) {
+            step.predict(self.wanted, &mut expected);
+            steps.push(step);
+        }
+        Ok(ApplyPlan { steps, findings: Planner { observed: &expected, ..self }.findings() })
+    }
+
+    /// Returns the most urgent step. Files that need no restart come first, because one of them may revoke a secret.
+    fn next_step(self) -> Option<ApplyStep> {
+        self.deliver_to_replica()
+            .or_else(|| self.end_drain())
+            .or_else(|| self.start_replica())
+            .or_else(|| self.confirm_restart())
+            .or_else(|| self.restart_replica())
+            .or_else(|| self.bind_attesters())
+            .or_else(|| self.deliver_to_node())
+            .or_else(|| self.start_companion())
+    }
+
+    fn findings(self) -> ApplyFindings {
+        let mut findings = ApplyFindings { warnings: self.wanted.rendered.warnings.clone(), ..ApplyFindings::default() };
+        for (name, reason) in &self.observed.unreachable {
+            if matches!(name, HostName::Replica(id) if !self.is_in_use(*id)) {
+                findings
+                    .warnings
+                    .push(format!("{name} is removed, and may still hold keys: wipe it, and delete it from cluster.toml"));
+            } else {
+                findings.errors.push(format!("{name} is not up to date: {reason}"));
+            }
+        }
+        self.replica_findings(&mut findings);
+        self.node_findings(&mut findings);
+        findings
+    }
+
+    fn lacks_release(self, name: &HostName) -> bool {
+        self.wanted.release.is_some() && self.wanted.release != self.observed.host(name).installed_release
+    }
+
+    /// Returns `step`, or before it the step that sends the release to its host.
+    fn after_release(self, host: HostName, step: ApplyStep) -> ApplyStep {
+        if self.lacks_release(&host) { ApplyStep::SendRelease { host } } else { step }
+    }
+}

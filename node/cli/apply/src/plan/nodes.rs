@@ -1,0 +1,197 @@
+//! The rules for the steps at the official nodes. No step restarts a node.
+
+use std::collections::BTreeSet;
+
+use ollin_init::Runtime;
+use ollin_init::source::logins::{login_keys, secrets};
+use ollin_init::source::{OVERRIDE_FILE, RenderedNode, is_generated_override, text_of};
+
+use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
+use crate::observed::{HostName, ObservedNode};
+use crate::record::{differing, is_keystore};
+use crate::wanted::{FileScope, files_for};
+
+impl<'a> Planner<'a> {
+    /// Returns the nodes that can be reached, and whose files this command may write.
+    pub(super) fn nodes(self) -> impl Iterator<Item = (&'a String, &'a ObservedNode)> {
+        self.observed
+            .nodes
+            .iter()
+            .filter(move |(name, node)| self.wanted.rendered.nodes.contains_key(*name) && !has_foreign_override(node))
+    }
+
+    fn uses_cluster(self, node: &ObservedNode) -> bool {
+        node.login_at(&self.wanted.cluster_id).is_some()
+    }
+
+    /// Returns a condition that must hold before a node gets its settings and its keystore, and that does not hold yet.
+    fn unmet_condition(self, name: &String) -> Option<&'static str> {
+        let wanted = &self.wanted.rendered.nodes[name];
+        let node = &self.observed.nodes[name];
+        let Some(cluster) = &self.observed.cluster else { return Some("the cluster is created and has a quorum") };
+        let is_moved = has_signing_files(node) || self.uses_cluster(node);
+        let is_closed = self.wanted.history.is_old_database_closed || self.consent.accept.contains(&AcceptWord::OldNodesStopped);
+        let has_new_keys = !self.wanted.accounts(&HostName::Node(name.clone())).is_subset(&node.host.record.accounts);
+        let logins = self.wanted.rendered.replicas.values().next().map(secrets).unwrap_or_default();
+        let leaves_valid_login =
+            node.login_at(&self.wanted.cluster_id).is_some_and(|old| old != wanted.login && logins.contains_key(&old));
+        if !is_closed && !is_moved {
+            Some("no node can sign without Ollin. If that is so, apply with `--accept old-nodes-stopped`")
+        } else if leaves_valid_login && !self.all_replicas_have(|path| path == "cluster/secrets") {
+            Some("all replicas have its new secret")
+        } else if wanted.lacks_publisher {
+            Some("it has a publisher of its own. Apply with `--make-publishers`, or give it one in publishers.txt")
+        } else if !wanted.attesters.is_subset(&cluster.bound) {
+            Some("all its attesters are bound")
+        } else if is_moved && has_new_keys && !self.all_replicas_have(is_keystore) {
+            // A node that is only being moved signs nothing until it has its files, and has had these keys before.
+            Some("all replicas have its new keys")
+        } else {
+            None
+        }
+    }
+
+    /// Returns the paths at which a node's host differs from the folder.
+    pub(super) fn node_differences(self, name: &String, scope: FileScope) -> BTreeSet<String> {
+        let node = &self.observed.nodes[name];
+        let files = files_for(&self.wanted.rendered, &HostName::Node(name.clone()), scope);
+        let has_keystore = files.keys().any(|path| is_keystore(path));
+        let mut paths = differing(&files, &node.host.files);
+        paths.retain(|path| files.contains_key(path) || (has_keystore && is_keystore(path)));
+        // The companion's override alone would send the node back to its old database.
+        paths.retain(|path| path != OVERRIDE_FILE || scope == FileScope::All || !has_signing_files(node));
+        paths
+    }
+
+    pub(super) fn scope_of(self, name: &String) -> FileScope {
+        if self.unmet_condition(name).is_some() { FileScope::CompanionOnly } else { FileScope::All }
+    }
+
+    pub(super) fn deliver_to_node(self) -> Option<ApplyStep> {
+        self.nodes().find_map(|(name, _)| {
+            let scope = self.scope_of(name);
+            let files = self.node_differences(name, scope);
+            (!files.is_empty()).then(|| ApplyStep::Deliver { host: HostName::Node(name.clone()), files, scope })
+        })
+    }
+
+    pub(super) fn end_drain(self) -> Option<ApplyStep> {
+        self.observed.cluster.as_ref()?;
+        let (name, _) = self.observed.nodes.iter().find(|(_, node)| node.is_drained_by_apply)?;
+        Some(ApplyStep::EndDrain { node: name.clone() })
+    }
+
+    pub(super) fn start_companion(self) -> Option<ApplyStep> {
+        self.nodes().find_map(|(name, node)| {
+            let host = HostName::Node(name.clone());
+            if self.lacks_release(&host) {
+                Some(ApplyStep::SendRelease { host })
+            } else if !node.host.is_running
+                || node.has_failed_companion
+                || (is_companion_outdated(node) && !self.uses_cluster(node))
+            {
+                Some(ApplyStep::StartCompanion { node: name.clone() })
+            } else {
+                (is_companion_outdated(node) && self.can_spare(name)).then(|| ApplyStep::RestartCompanion { node: name.clone() })
+            }
+        })
+    }
+
+    /// Checks whether the node survives its companion's restart, and whether other nodes sign for all its attesters meanwhile.
+    fn can_spare(self, name: &String) -> bool {
+        let Some(cluster) = self.observed.cluster.as_ref().filter(|cluster| !cluster.has_version_4_nodes) else { return false };
+        let allowed = self.wanted.rendered.replicas.values().next().and_then(login_keys);
+        let attesters_of = |name: &String| {
+            let RenderedNode { login, attesters, .. } = &self.wanted.rendered.nodes[name];
+            let own = if attesters.is_empty() { &cluster.bound } else { &self.observed.nodes[name].host.record.accounts };
+            let may_use =
+                |key: &_| allowed.as_ref().is_none_or(|allowed| allowed.get(login).is_some_and(|keys| keys.contains(key)));
+            BTreeSet::from_iter(own.intersection(&cluster.bound).copied().filter(may_use))
+        };
+        let is_partner = |(other, node): &(&String, &ObservedNode)| {
+            let is_live = node.login_at(&self.wanted.cluster_id).is_some_and(|login| cluster.live_logins.contains(&login));
+            *other != name
+                && is_live
+                && node.host.is_running
+                && !node.has_failed_companion
+                && !node.has_outdated_keys
+                && !cluster.drained_nodes.contains(*other)
+        };
+        attesters_of(name).is_subset(&self.nodes().filter(is_partner).flat_map(|(other, _)| attesters_of(other)).collect())
+    }
+
+    pub(super) fn node_findings(self, findings: &mut ApplyFindings) {
+        for (name, _) in self.wanted.description.nodes.iter().filter(|(_, node)| node.ssh.is_none()) {
+            findings.warnings.push(format!("{name} has no `ssh` in cluster.toml, so copy its folder to its host yourself"));
+        }
+        for (name, _) in self.observed.nodes.iter().filter(|(_, node)| has_foreign_override(node)) {
+            findings
+                .errors
+                .push(format!("{name} has a {OVERRIDE_FILE} of your own: merge it into its docker-compose.yml, and delete it"));
+        }
+        for (name, node) in self.nodes() {
+            if self.observed.is_new() && !self.wanted.rendered.nodes[name].lacks_publisher {
+                continue;
+            }
+            findings.remaining.extend(self.operator_task(name, node));
+            if self.observed.cluster.is_some() && node.variables.is_some() && !self.uses_cluster(node) {
+                findings.warnings.push(format!("{name} still runs without Ollin's database URL"));
+            }
+            if self.observed.cluster.is_some() && !node.raw_keys.is_disjoint(&self.wanted.rendered.secret_hashes) {
+                findings
+                    .warnings
+                    .push(format!("{name} still has keys that the cluster holds too: remove them once it signs through Ollin"));
+            }
+        }
+    }
+
+    fn operator_task(self, name: &String, node: &ObservedNode) -> Option<String> {
+        let wanted = &self.wanted.rendered.nodes[name];
+        if self.observed.is_new() {
+            return Some(format!(
+                "{name} has no publisher of its own, and would lose every checkpoint: apply with `--make-publishers`"
+            ));
+        }
+        if let Some(obstacle) = self.unmet_condition(name).filter(|_| !self.node_differences(name, FileScope::All).is_empty()) {
+            return Some(format!("{name} gets its settings and its keystore only when {obstacle}"));
+        }
+        let described = &self.wanted.description.nodes[name];
+        let restart = |companion: &str| match self.wanted.description.runtime {
+            Runtime::Compose => format!(
+                "in {} on its host, run `docker compose up -d --force-recreate {companion}{}`",
+                described.folder, described.service
+            ),
+            Runtime::Systemd => "its variables are in /etc/ollin-node/node.env".to_owned(),
+        };
+        let Some(variables) = &node.variables else { return Some(format!("start {name}: {}", restart(""))) };
+        let mut reported =
+            wanted.environment.iter().filter(|(name, _)| name.starts_with("VALIDATOR_HA_") || variables.contains_key(*name));
+        if is_companion_outdated(node) {
+            Some(format!("drain {name}, and restart it together with its companion: {}", restart("ollin-companion ")))
+        } else if node.has_outdated_settings || reported.any(|(name, value)| variables.get(name) != Some(value)) {
+            let has_own_token = wanted.attesters.is_empty() && wanted.signer_url.is_some();
+            let token = if has_own_token {
+                format!(", with the signer's URL from {name}/node.env in its keystore")
+            } else {
+                String::new()
+            };
+            Some(format!("restart {name}{token}: {}", restart("")))
+        } else {
+            node.has_outdated_keys
+                .then(|| format!("reload the keystore of {name} with `nodeAdmin_reloadKeystore`, or restart it: {}", restart("")))
+        }
+    }
+}
+
+fn is_companion_outdated(node: &ObservedNode) -> bool {
+    node.has_outdated_companion || node.host.runs_old_release()
+}
+
+fn has_foreign_override(node: &ObservedNode) -> bool {
+    node.host.files.get(OVERRIDE_FILE).is_some_and(|file| !is_generated_override(file))
+}
+
+/// Checks whether the node's host already has the files that give the node Ollin's database.
+fn has_signing_files(node: &ObservedNode) -> bool {
+    [OVERRIDE_FILE, "node.env"].iter().any(|path| text_of(&node.host.files, path).contains("VALIDATOR_HA_DATABASE_URL"))
+}

@@ -1,0 +1,245 @@
+//! The conditions under which a run changes nothing at all.
+
+use std::collections::BTreeSet;
+
+use alloy_primitives::Address;
+use ollin_init::source::OVERRIDE_FILE;
+use ollin_init::source::logins::{login_keys, secrets};
+use ollin_text::comma_separated;
+
+use super::step::first_few;
+use super::{AcceptWord, Planner};
+use crate::observed::{HostName, Observed, ObservedReplica, settings_in};
+use crate::record::is_keystore;
+
+/// The settings that other hosts rely on. A replica with another value looks healthy, so all would be changed in turn.
+const FIXED_SETTINGS: [&str; 3] = ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT", "OLLIN_PORTS_LISTEN_ADDRESS"];
+/// The settings that select a replica's own files and its admin key.
+const IDENTITY_SETTINGS: [&str; 4] =
+    ["DATA_DIRECTORY", "OLLIN_CLUSTER_DIRECTORY", "OLLIN_PORTS_SECRET_FILE", "AZTEC_ADMIN_API_KEY_HASH"];
+
+/// The reason why `ollin cluster apply` changes nothing.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct ApplyRefusal {
+    pub code: &'static str,
+    pub message: String,
+}
+
+impl ApplyRefusal {
+    pub(crate) fn new(code: &'static str, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
+    }
+}
+
+/// Refuses with `message` if there are any `culprits`.
+fn require_none<T: std::fmt::Display + Ord>(
+    code: &'static str,
+    culprits: impl IntoIterator<Item = T>,
+    message: impl FnOnce(String) -> String,
+) -> Result<(), ApplyRefusal> {
+    let culprits = BTreeSet::from_iter(culprits);
+    if culprits.is_empty() { Ok(()) } else { Err(ApplyRefusal::new(code, message(first_few(&culprits)))) }
+}
+
+impl Observed {
+    /// Refuses hosts that have another cluster's files, or another replica's.
+    pub(crate) fn require_cluster(&self, cluster_id: &str) -> Result<(), ApplyRefusal> {
+        for (id, replica) in &self.replicas {
+            let ids = replica.cluster_ids.iter().filter(|other| *other != cluster_id).map(|other| format!("cluster {other}"));
+            let number = settings_in(&replica.host.files).remove("OLLIN_REPLICA_ID").filter(|other| *other != id.to_string());
+            require_none("other_cluster", ids.chain(number.map(|other| format!("replica {other}"))), |other| {
+                format!(
+                    "the host of replica {id} in cluster {cluster_id} has the files of {other}: correct its `ssh`, or after \
+                     `cluster recover` copy the new cluster.json into `certificates`"
+                )
+            })?;
+        }
+        let has_other = |text: String| !text.is_empty() && !text.contains(&format!("ollin-{cluster_id:.8}"));
+        let nodes = self
+            .nodes
+            .iter()
+            .filter(|(_, node)| has_other(ollin_init::source::text_of(&node.host.files, "companion/companion.env")));
+        require_none("other_cluster", nodes.map(|(name, _)| name), |names| {
+            format!("the companion of {names} belongs to another cluster: check `ssh` and `folder` in cluster.toml")
+        })
+    }
+}
+
+impl Planner<'_> {
+    pub(super) fn check(self) -> Result<(), ApplyRefusal> {
+        self.observed.require_cluster(&self.wanted.cluster_id)?;
+        let newer = self
+            .observed
+            .hosts()
+            .filter(|(_, host)| !host.record.run.is_empty() && !self.wanted.history.runs.contains(&host.record.run));
+        require_none("stale_folder", newer.map(|(name, _)| name), |names| {
+            format!("a newer copy of this folder has been applied to {names}: use that copy, or update this one with --fetch")
+        })?;
+        let members = self.observed.cluster.iter().flat_map(|cluster| &cluster.members);
+        let unlisted = members.filter(|(id, member)| !member.is_witness && !self.wanted.rendered.replicas.contains_key(id));
+        require_none("unlisted_member", unlisted.map(|(id, _)| id), |ids| {
+            format!("cluster.toml lacks the member {ids}: list it again, or run `ollin cluster remove` first")
+        })?;
+        require_none("edited_on_host", self.edited_files().into_iter().filter(|_| !self.consent.overwrite), |files| {
+            format!(
+                "somebody has changed {files}. Take that into the folder with --fetch, or with --fetch-keys for a replica's keys, or \
+                 discard it with --overwrite"
+            )
+        })?;
+        for (id, replica) in self.replicas() {
+            self.check_fixed_parts(id, replica)?;
+            self.check_new_keys(id, replica)?;
+        }
+        self.check_node_keystores()?;
+        let mut removed = BTreeSet::from_iter(self.replicas().flat_map(|(id, replica)| self.removed_in_use(id, replica)));
+        removed.extend(self.publishers_taken_from_nodes());
+        require_none("in_use", &removed, |_| {
+            let names = comma_separated(&removed).replace(' ', "");
+            format!("the folder takes away keys or logins that are in use. If you mean that, add --remove {names}")
+        })
+    }
+
+    /// Returns the files that a step would overwrite, and that no run has written.
+    fn edited_files(self) -> Vec<String> {
+        let replicas = self.replicas().map(|(id, _)| (HostName::Replica(id), self.differences(id)));
+        let nodes = self
+            .nodes()
+            .map(|(name, _)| (HostName::Node(name.clone()), self.node_differences(name, crate::wanted::FileScope::All)));
+        let mut edited = Vec::new();
+        for (name, paths) in replicas.chain(nodes) {
+            let host = self.observed.host(&name);
+            // A generated override that was copied by hand has no record.
+            let is_copied =
+                |path: &str| matches!(name, HostName::Node(_)) && path == OVERRIDE_FILE && !host.record.files.contains_key(path);
+            // Without a record, a missing file may be a key that somebody has deleted.
+            let was_set_up_by_hand = host.has_replica() && host.record.files.is_empty();
+            let unknown =
+                paths.iter().filter(|path| was_set_up_by_hand || !(host.record.knows(&host.files, path) || is_copied(path)));
+            edited.extend(unknown.map(|path| format!("{path} at {name}")));
+        }
+        edited
+    }
+
+    fn check_fixed_parts(self, id: u64, replica: &ObservedReplica) -> Result<(), ApplyRefusal> {
+        let is_moved = |(name, value): &(String, String)| match name.as_str() {
+            "OLLIN_PORTS_SECRET_FILE" => !value.ends_with("/cluster/secrets"),
+            "KEY_STORE_DIRECTORY" | "OLLIN_CONTAINER_KEYSTORE" => self.wanted.description.keys.is_some(),
+            name => name == "OLLIN_CLUSTER_DIRECTORY",
+        };
+        require_none(
+            "by_hand",
+            settings_in(&self.wanted.rendered.replicas[&id]).into_iter().filter(is_moved).map(|(name, _)| name),
+            |names| format!("with {names}, replica {id} would not read the delivered files: remove that setting"),
+        )?;
+        if !replica.host.has_replica() || self.observed.is_new() {
+            return Ok(());
+        }
+        let [mut old, new] = [&replica.host.files, &self.wanted.rendered.replicas[&id]].map(settings_in);
+        old.retain(|name, value| !ollin_init::source::env_file::is_default(self.wanted.description.runtime, name, value));
+        let changed = FIXED_SETTINGS.into_iter().filter(|name| old.contains_key(*name)).chain(IDENTITY_SETTINGS);
+        require_none("by_hand", changed.filter(|name| old.get(*name) != new.get(*name)), |names| {
+            format!("a change of {names} could cut replica {id} off: undo it, or make it on the host and then use --fetch")
+        })?;
+        require_none("by_hand", self.differences(id).take("cluster/cert.pem").filter(|_| replica.has_data), |_| {
+            format!("the members do not know the folder's certificate for replica {id}: follow docs/certificates.md")
+        })
+    }
+
+    fn check_new_keys(self, id: u64, replica: &ObservedReplica) -> Result<(), ApplyRefusal> {
+        let changes_keys = self.deliverable(id).iter().any(|path| is_keystore(path));
+        let admits =
+            |files| settings_in(files).get("OLLIN_AUTO_ADMIT").is_some_and(|value| !["false", "0"].contains(&value.as_str()));
+        let [admitted, will_admit] = [&replica.host.files, &self.wanted.rendered.replicas[&id]].map(admits);
+        let binds = if admitted { changes_keys } else { will_admit };
+        if binds && !self.consent.accept.contains(&AcceptWord::Unheard) {
+            require_none("unheard", self.unbound(), |keys| {
+                format!(
+                    "with OLLIN_AUTO_ADMIT, this would bind {keys}. If nothing else signs with these keys, add `--accept unheard`"
+                )
+            })?;
+        }
+        let new = &(&self.wanted.rendered.attesters - &replica.host.known_accounts()) - &replica.loaded_keys;
+        let retired = self.observed.cluster.iter().flat_map(|cluster| cluster.released.union(&cluster.frozen));
+        require_none("released", retired.filter(|key| changes_keys && new.contains(*key)), |keys| {
+            format!("replica {id} would get the released or frozen key of {keys}: take it out of the folder's keystore")
+        })
+    }
+
+    /// Returns the keys and logins in use that a replica would lose, and that the operator has not named.
+    fn removed_in_use(self, id: u64, replica: &ObservedReplica) -> Vec<String> {
+        if self.observed.is_new() {
+            return Vec::new();
+        }
+        let cluster = self.observed.cluster.as_ref();
+        let new = &self.wanted.rendered.replicas[&id];
+        let is_named = |name: &str| self.consent.remove.iter().any(|named| named.eq_ignore_ascii_case(name));
+        let mut keys = BTreeSet::<Address>::new();
+        if self.deliverable(id).iter().any(|path| is_keystore(path)) {
+            let held = replica
+                .host
+                .record
+                .accounts
+                .union(&replica.loaded_keys)
+                .chain(cluster.into_iter().flat_map(|cluster| &cluster.publishers));
+            keys = &held.copied().collect::<BTreeSet<_>>() - &self.wanted.accounts(&HostName::Replica(id));
+        }
+        let mut logins = Vec::new();
+        let new_secrets = secrets(new);
+        let [allowed_before, allowed_after] = [&replica.host.files, new].map(login_keys);
+        for (login, secret) in
+            secrets(&replica.host.files).into_iter().filter(|(login, _)| self.is_login_in_use(login) && !is_named(login))
+        {
+            if new_secrets.get(&login) != Some(&secret) || (allowed_before.is_none() && allowed_after.is_some()) {
+                logins.push(login);
+            } else if let Some((before, after)) = allowed_before.as_ref().zip(allowed_after.as_ref()) {
+                keys.extend(
+                    before
+                        .get(&login)
+                        .into_iter()
+                        .flatten()
+                        .filter(|key| after.get(&login).is_none_or(|kept| !kept.contains(*key))),
+                );
+            }
+        }
+        keys.retain(|key| cluster.is_none_or(|cluster| !cluster.released.contains(key)));
+        keys.iter().map(ToString::to_string).filter(|key| !is_named(key)).chain(logins).collect()
+    }
+
+    /// Refuses to send a node back from its generated keystore to its old one, which may be outdated or deleted.
+    fn check_node_keystores(self) -> Result<(), ApplyRefusal> {
+        let with_keystore = self.nodes().filter(|(_, node)| node.host.record.files.keys().any(|path| is_keystore(path)));
+        let names = with_keystore
+            .map(|(name, _)| name)
+            .filter(|name| !self.wanted.description.nodes[*name].settings.contains_key("KEY_STORE_DIRECTORY"));
+        require_none(
+            "in_use",
+            names.filter(|name| !self.wanted.rendered.nodes[*name].environment.contains_key("KEY_STORE_DIRECTORY")),
+            |names| {
+                format!(
+                    "{names} would lose the generated keystore. To keep it, write KEY_STORE_DIRECTORY = \"/etc/ollin-node/ollin-keys\" and \
+                 the fee ceilings from node.env under [nodes.NAME.settings]. An empty value selects the node's old keystore"
+                )
+            },
+        )
+    }
+
+    /// Returns the publishers that a node would lose, and that the operator has not named.
+    fn publishers_taken_from_nodes(self) -> Vec<String> {
+        let Some(cluster) = &self.observed.cluster else { return Vec::new() };
+        let generated = self.nodes().filter(|(name, _)| !self.wanted.rendered.nodes[*name].attesters.is_empty());
+        let lost = generated.flat_map(|(name, node)| {
+            &(&node.host.record.accounts - &cluster.bound) - &self.wanted.rendered.nodes[name].publishers
+        });
+        lost.map(|key| key.to_string())
+            .filter(|key| !self.consent.remove.iter().any(|named| named.eq_ignore_ascii_case(key)))
+            .collect()
+    }
+
+    /// A login counts as used unless the cluster has found it silent, or its node has switched to a newer one.
+    fn is_login_in_use(self, login: &String) -> bool {
+        let is_running = self.observed.nodes.values().any(|node| node.login_at(&self.wanted.cluster_id).as_ref() == Some(login));
+        let is_silent = self.observed.cluster.as_ref().is_some_and(|cluster| cluster.silent_logins.contains(login));
+        is_running || !(is_silent || self.wanted.history.retired_logins.contains(login))
+    }
+}

@@ -1,0 +1,214 @@
+//! The rules for the steps at the replicas.
+
+use std::collections::BTreeSet;
+
+use alloy_primitives::Address;
+use ollin_init::ClusterUse;
+use ollin_init::source::logins::login_files;
+use ollin_text::counted;
+
+use super::step::first_few;
+use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
+use crate::health::ReplicaHealth;
+use crate::observed::{HostName, ObservedCluster, ObservedReplica, settings_in};
+use crate::record::{differing, is_keystore};
+use crate::wanted::FileScope;
+
+impl<'a> Planner<'a> {
+    /// Returns the replicas that can be reached, and that have not been removed.
+    pub(super) fn replicas(self) -> impl Iterator<Item = (u64, &'a ObservedReplica)> {
+        self.observed.replicas.iter().filter(move |(id, _)| self.is_in_use(**id)).map(|(id, replica)| (*id, replica))
+    }
+
+    pub(super) fn is_in_use(self, id: u64) -> bool {
+        let may_be_member = self.observed.cluster.as_ref().is_none_or(|cluster| cluster.members.contains_key(&id));
+        self.wanted.rendered.replicas.contains_key(&id) && (may_be_member || self.wanted.is_joining(id))
+    }
+
+    /// Returns the paths at which a replica's host differs from the folder.
+    pub(super) fn differences(self, id: u64) -> BTreeSet<String> {
+        let mut paths = differing(&self.wanted.rendered.replicas[&id], &self.observed.replicas[&id].host.files);
+        paths.retain(|path| self.wanted.description.keys.is_some() || !is_keystore(path));
+        paths
+    }
+
+    /// Returns the differences that may be delivered now. Keys wait while nobody can say which of them are bound or released.
+    pub(super) fn deliverable(self, id: u64) -> BTreeSet<String> {
+        let has_no_new_key = self.wanted.rendered.attesters.is_subset(&self.observed.replicas[&id].host.known_accounts());
+        let may_get_keys = self.observed.cluster.is_some() || self.observed.is_new() || has_no_new_key;
+        self.differences(id).into_iter().filter(|path| may_get_keys || !is_keystore(path)).collect()
+    }
+
+    /// Splits the deliverable files into those that a running replica reads again, and those that need a restart.
+    fn live_and_restart_files(self, id: u64) -> (BTreeSet<String>, BTreeSet<String>) {
+        let logins = login_files(&self.wanted.rendered.replicas[&id]);
+        let reloads_keys = self.wanted.description.usage == ClusterUse::Signing;
+        let is_live = |path: &String| {
+            logins.contains(path)
+                || ["cluster/cluster.json", "admin.key"].contains(&path.as_str())
+                || (reloads_keys && is_keystore(path))
+        };
+        self.deliverable(id).into_iter().partition(is_live)
+    }
+
+    pub(super) fn deliver_to_replica(self) -> Option<ApplyStep> {
+        self.replicas().filter(|(_, replica)| replica.host.has_replica()).find_map(|(id, ObservedReplica { host, .. })| {
+            let (files, _) = self.live_and_restart_files(id);
+            let differences = self.differences(id);
+            let mut equal = self.wanted.rendered.replicas[&id].keys().filter(|path| !differences.contains(*path));
+            let lacks_record = equal.any(|path| !host.record.knows(&host.files, path));
+            (lacks_record || !files.is_empty()).then_some(ApplyStep::Deliver {
+                host: HostName::Replica(id),
+                files,
+                scope: FileScope::All,
+            })
+        })
+    }
+
+    /// Starts a stopped replica. All are started before any is awaited, because none works without a majority.
+    pub(super) fn start_replica(self) -> Option<ApplyStep> {
+        let (id, _) = self.replicas().find(|(id, replica)| !replica.host.is_running && self.may_start(*id))?;
+        Some(self.after_release(HostName::Replica(id), ApplyStep::Start { replica: id, files: self.deliverable(id) }))
+    }
+
+    /// After `cluster recover`, the lost replicas are still a quorum with keys. They must never start by accident.
+    fn may_start(self, id: u64) -> bool {
+        let is_listed = |cluster: &ObservedCluster| cluster.members.contains_key(&id) || !self.observed.replicas[&id].has_data;
+        self.observed.cluster.as_ref().is_some_and(is_listed) || self.observed.is_new() || self.consent.start_stopped
+    }
+
+    pub(super) fn confirm_restart(self) -> Option<ApplyStep> {
+        let is_started =
+            |replica: &ObservedReplica| replica.host.is_running && replica.pending.is_some_and(|pending| pending.has_started);
+        self.replicas().find(|(_, replica)| is_started(replica)).map(|(replica, _)| ApplyStep::Confirm { replica })
+    }
+
+    /// Restarts the outdated replica that the cluster needs least.
+    pub(super) fn restart_replica(self) -> Option<ApplyStep> {
+        let due = self.replicas().filter(|(id, _)| self.needs_restart(*id) && self.stop_obstacle(*id).is_none());
+        let (id, replica) = due.min_by_key(|(_, replica)| (replica.pending.is_none(), replica.health))?;
+        let [old, new] = [&replica.host.files, &self.wanted.rendered.replicas[&id]].map(settings_in);
+        let settings = old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name)).cloned().collect();
+        Some(self.after_release(HostName::Replica(id), ApplyStep::Restart { replica: id, files: self.deliverable(id), settings }))
+    }
+
+    fn needs_restart(self, id: u64) -> bool {
+        let ObservedReplica { host, pending, .. } = &self.observed.replicas[&id];
+        let has_other_release = self.lacks_release(&HostName::Replica(id)) || host.runs_old_release();
+        host.is_running && (has_other_release || pending.is_some() || !self.live_and_restart_files(id).1.is_empty())
+    }
+
+    /// Returns the reason why stopping this replica could interrupt the signing.
+    fn stop_obstacle(self, id: u64) -> Option<String> {
+        let replica = &self.observed.replicas[&id];
+        let Some(health) = replica.health else { return Some(format!("its status cannot be read: {}", replica.fault)) };
+        let Some(cluster) = &self.observed.cluster else {
+            return (health > ReplicaHealth::Idle).then(|| "the cluster's members cannot be read".to_owned());
+        };
+        // A replica that does not vote, or that nobody hears, signs nothing anyway.
+        cluster.members.get(&id).filter(|member| member.is_voter && (member.is_heard || health > ReplicaHealth::Idle))?;
+        let voters = cluster.members.iter().filter(|(_, member)| member.is_voter);
+        let others = voters.clone().filter(|(other, member)| **other != id && member.is_heard);
+        let full = others.clone().filter_map(|(other, _)| self.observed.replicas.get(other));
+        let voting = full.clone().filter(|other| other.health >= Some(ReplicaHealth::Voting)).count();
+        if (voting + others.filter(|(_, member)| member.is_witness).count()) * 2 <= voters.count() {
+            return Some("the others are not known to have a quorum without it".to_owned());
+        }
+        let able = Vec::from_iter(full.filter(|other| other.health >= Some(health.min(ReplicaHealth::Working))));
+        if able.is_empty() {
+            return Some("no other replica works as well".to_owned());
+        }
+        let mut keys = replica.loaded_keys.difference(&cluster.released);
+        keys.find(|key| able.iter().all(|other| !other.loaded_keys.contains(*key)))
+            .map(|key| format!("only it can sign for {key}"))
+    }
+
+    /// Returns the folder's attesters that the cluster does not know.
+    pub(super) fn unbound(self) -> BTreeSet<Address> {
+        self.observed.cluster.as_ref().map(|cluster| &self.wanted.rendered.attesters - &cluster.bound).unwrap_or_default()
+    }
+
+    /// Checks whether every replica has the folder's version of the files that `concerns` selects.
+    pub(super) fn all_replicas_have(self, concerns: impl Fn(&str) -> bool) -> bool {
+        let mut ids = self.wanted.rendered.replicas.keys().copied().filter(|id| self.is_in_use(*id));
+        ids.all(|id| self.observed.replicas.contains_key(&id) && !self.differences(id).iter().any(|path| concerns(path)))
+    }
+
+    pub(super) fn bind_attesters(self) -> Option<ApplyStep> {
+        let attesters = self.unbound();
+        let is_due =
+            !attesters.is_empty() && self.consent.accept.contains(&AcceptWord::Unheard) && self.all_replicas_have(is_keystore);
+        is_due.then_some(ApplyStep::Bind { attesters })
+    }
+
+    pub(super) fn replica_findings(self, findings: &mut ApplyFindings) {
+        for (id, replica) in &self.observed.replicas {
+            if self.is_in_use(*id) {
+                findings.errors.extend(self.replica_error(*id, replica));
+                findings.remaining.extend(self.membership_command(*id, replica));
+            } else if replica.host.is_running || replica.host.files.keys().any(|path| is_keystore(path)) {
+                findings
+                    .remaining
+                    .push(format!("replica {id} is removed, but still runs or holds keys: stop it, and delete its keys"));
+            }
+        }
+        let unbound = self.unbound();
+        if !unbound.is_empty() {
+            findings.remaining.push(format!(
+                "the cluster has not bound {} ({}): if nothing else signs with these keys, apply with `--accept unheard` while all \
+                 replicas can be reached",
+                counted(unbound.len(), "attester"),
+                first_few(&unbound)
+            ));
+        }
+        if self.observed.is_new() {
+            let command = if self.wanted.description.usage == ClusterUse::Signing { "migrate" } else { "create" };
+            findings.warnings.push(format!("the cluster is not created yet: `ollin cluster {command}` does that"));
+        }
+        if self.observed.cluster.as_ref().is_some_and(|cluster| cluster.can_raise_rules) {
+            findings
+                .warnings
+                .push("all replicas know newer rules: `ollin cluster upgrade --all` puts them in force for good".to_owned());
+        }
+    }
+
+    fn replica_error(self, id: u64, replica: &ObservedReplica) -> Option<String> {
+        if !replica.host.is_running
+            && self.observed.cluster.is_none()
+            && self.observed.replicas.values().all(|other| !other.has_data)
+        {
+            Some(format!("replica {id} is not started, because a first start needs all hosts"))
+        } else if !replica.host.is_running {
+            Some(format!(
+                "replica {id} is stopped, and no running majority lists it. Add --start-stopped, but only if `cluster recover` has \
+                 never given this host up, because it could otherwise sign beside the new cluster"
+            ))
+        } else if let Some(obstacle) = self.stop_obstacle(id).filter(|_| self.needs_restart(id)) {
+            Some(format!("replica {id} needs a restart, but {obstacle}: see `ollin status`"))
+        } else if self.deliverable(id) != self.differences(id) {
+            Some(format!("replica {id} gets new keys only while the cluster has a quorum: apply again then"))
+        } else {
+            (replica.health <= Some(ReplicaHealth::Failing))
+                .then(|| format!("replica {id} runs, but {}: see its log", replica.fault))
+        }
+    }
+
+    fn membership_command(self, id: u64, replica: &ObservedReplica) -> Option<String> {
+        const FILE: &str = "--cluster-file certificates/cluster.json";
+        let cluster = self.observed.cluster.as_ref()?;
+        let replaced = self.wanted.description.hosts[&id].replaces.filter(|old| cluster.members.contains_key(old));
+        let address = &self.wanted.addresses[&id];
+        let command = match (cluster.members.get(&id), replaced) {
+            (_, Some(old)) => format!("replace {old} {id} {FILE}"),
+            (None, None) => format!("add {id} {FILE} && ollin cluster promote {id}"),
+            (Some(_), None) if !replica.has_data || replica.fault.contains("cluster heal") => format!("heal {id}"),
+            (Some(member), None) if member.address != *address => format!("move {id} {address}"),
+            (Some(_), None) => return None,
+        };
+        let can_be_asked = |(other, asked): &(u64, &ObservedReplica)| {
+            *other != id && Some(*other) != replaced && asked.health >= Some(ReplicaHealth::Voting)
+        };
+        let via = self.replicas().find(can_be_asked).map_or(cluster.source_replica, |(other, _)| other);
+        Some(format!("change the members for replica {id}, and apply again: ollin cluster {command} --via {via}"))
+    }
+}

@@ -1,0 +1,181 @@
+//! The steps of a run, with their expected effects.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use alloy_primitives::Address;
+use ollin_text::{comma_separated, counted};
+use serde::Serialize;
+
+use crate::health::ReplicaHealth;
+use crate::observed::{HostName, Installation, Observed, PendingRestart};
+use crate::record::{AppliedRecord, differing, is_keystore};
+use crate::wanted::{FileScope, Wanted, files_for};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "action", rename_all = "snake_case")]
+pub(crate) enum ApplyStep {
+    SendRelease {
+        host: HostName,
+    },
+    /// The step writes or removes files without a restart. Without files, it only records those that the host has.
+    Deliver {
+        host: HostName,
+        files: BTreeSet<String>,
+        scope: FileScope,
+    },
+    Start {
+        replica: u64,
+        files: BTreeSet<String>,
+    },
+    Restart {
+        replica: u64,
+        files: BTreeSet<String>,
+        settings: BTreeSet<String>,
+    },
+    /// The step waits until a started replica works as well as before. If it had worked and does not now, its previous state is
+    /// restored.
+    Confirm {
+        replica: u64,
+    },
+    Bind {
+        attesters: BTreeSet<Address>,
+    },
+    /// The step starts or restarts a companion that no running node depends on.
+    StartCompanion {
+        node: String,
+    },
+    /// The step drains a node, restarts its companion, and ends the drain.
+    RestartCompanion {
+        node: String,
+    },
+    EndDrain {
+        node: String,
+    },
+}
+
+impl ApplyStep {
+    /// Changes `state` as this step is expected to.
+    pub(super) fn predict(&self, wanted: &Wanted, state: &mut Observed) {
+        match self {
+            Self::SendRelease { host } => state.host_mut(host).installed_release.clone_from(&wanted.release),
+            Self::Deliver { host, files, scope } => {
+                write_files(wanted, (host, *scope), files, state.host_mut(host));
+                if let HostName::Node(name) = host {
+                    let node = state.nodes.entry(name.clone()).or_default();
+                    node.has_outdated_keys |= files.iter().any(|path| is_keystore(path));
+                    node.has_outdated_companion |=
+                        files.contains("companion/companion.env") || files.contains("companion/ca.pem");
+                }
+            }
+            Self::Start { replica: id, files } | Self::Restart { replica: id, files, .. } => {
+                let is_new = state.is_new();
+                let replica = state.replicas.entry(*id).or_default();
+                write_files(wanted, (&HostName::Replica(*id), FileScope::All), files, &mut replica.host);
+                replica.is_sealed = is_new;
+                replica.host.is_running = true;
+                replica.host.running_release = None;
+                replica.pending = Some(PendingRestart { has_started: true, health_before: ReplicaHealth::Failing });
+            }
+            Self::Confirm { replica: id } => {
+                let all_keys = state.replicas.values().flat_map(|replica| replica.loaded_keys.clone()).collect();
+                let replica = state.replicas.entry(*id).or_default();
+                replica.pending = None;
+                replica.health = Some(ReplicaHealth::Idle);
+                if let Some(member) =
+                    state.cluster.as_mut().and_then(|cluster| cluster.members.get_mut(id)).filter(|_| replica.has_data)
+                {
+                    member.is_heard = true;
+                    replica.health = Some(ReplicaHealth::Fit);
+                    replica.loaded_keys = all_keys;
+                }
+            }
+            Self::Bind { attesters } => state.cluster.iter_mut().for_each(|cluster| cluster.bound.extend(attesters)),
+            Self::StartCompanion { node } | Self::RestartCompanion { node } => {
+                let node = state.nodes.entry(node.clone()).or_default();
+                node.host.is_running = true;
+                node.host.running_release = None;
+                node.has_outdated_companion = false;
+                node.has_failed_companion = false;
+            }
+            Self::EndDrain { node } => {
+                state.nodes.entry(node.clone()).or_default().is_drained_by_apply = false;
+                state.cluster.iter_mut().for_each(|cluster| cluster.drained_nodes.retain(|drained| drained != node));
+            }
+        }
+    }
+
+    /// Returns the host on which this step works.
+    pub(crate) fn host(&self) -> Option<HostName> {
+        match self {
+            Self::SendRelease { host } | Self::Deliver { host, .. } => Some(host.clone()),
+            Self::Start { replica, .. } | Self::Restart { replica, .. } | Self::Confirm { replica } => {
+                Some(HostName::Replica(*replica))
+            }
+            Self::StartCompanion { node } | Self::RestartCompanion { node } | Self::EndDrain { node } => {
+                Some(HostName::Node(node.clone()))
+            }
+            Self::Bind { .. } => None,
+        }
+    }
+}
+
+/// Returns a host's record while the files at `paths` are being replaced, and its record afterwards.
+pub(crate) fn records_for(
+    wanted: &Wanted,
+    (name, scope): (&HostName, FileScope),
+    paths: &BTreeSet<String>,
+    host: &Installation,
+) -> [AppliedRecord; 2] {
+    let files = files_for(&wanted.rendered, name, scope);
+    let left = &differing(&files, &host.files) - paths;
+    let mut during = host.record.clone();
+    let mut after = host.record.clone();
+    for path in files.keys().chain(paths).chain(host.record.files.keys()).filter(|path| !left.contains(*path)) {
+        during.allow(&host.files, path);
+        during.allow(&files, path);
+        after.expect(&files, path);
+    }
+    if scope == FileScope::All && !left.iter().any(|path| is_keystore(path)) {
+        after.accounts = wanted.accounts(name);
+    }
+    [during, after]
+}
+
+fn write_files(wanted: &Wanted, (name, scope): (&HostName, FileScope), paths: &BTreeSet<String>, host: &mut Installation) {
+    [_, host.record] = records_for(wanted, (name, scope), paths, host);
+    host.files.retain(|path, _| !paths.contains(path));
+    host.files.extend(files_for(&wanted.rendered, name, scope).into_iter().filter(|(path, _)| paths.contains(path)));
+}
+
+/// Lists a few names, and counts the others.
+pub(super) fn first_few<T: fmt::Display>(names: &BTreeSet<T>) -> String {
+    const SHOWN: usize = 5;
+    let more = if names.len() > SHOWN { format!(" and {} more", names.len() - SHOWN) } else { String::new() };
+    comma_separated(names.iter().take(SHOWN)) + &more
+}
+
+impl fmt::Display for ApplyStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::SendRelease { host } => write!(f, "{host}: send the release"),
+            Self::Deliver { host, files, .. } if files.is_empty() => write!(f, "{host}: record its present files"),
+            Self::Deliver { host, files, .. } => write!(f, "{host}: update {}", first_few(files)),
+            Self::Start { replica, .. } => write!(f, "replica {replica}: deliver its files and start it"),
+            Self::Restart { replica, files, .. } if files.is_empty() => {
+                write!(f, "replica {replica}: restart it with the installed release")
+            }
+            Self::Restart { replica, files, settings } => {
+                let changes = BTreeSet::from_iter(settings.iter().chain(files.iter().filter(|path| *path != ".env")));
+                write!(f, "replica {replica}: restart it to change {}", first_few(&changes))
+            }
+            Self::Confirm { replica } => write!(f, "replica {replica}: wait until it works"),
+            Self::Bind { attesters } => {
+                write!(f, "bind {} for good: {}", counted(attesters.len(), "attester"), comma_separated(attesters))
+            }
+            Self::StartCompanion { node } => write!(f, "{node}: start its companion"),
+            Self::RestartCompanion { node } => write!(f, "{node}: drain it, and restart its companion"),
+            Self::EndDrain { node } => write!(f, "{node}: end the drain of an interrupted run"),
+        }
+    }
+}

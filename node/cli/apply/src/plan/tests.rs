@@ -1,0 +1,183 @@
+//! Checks the rules of the plan on random histories, and on one example for each refusal.
+
+mod model;
+
+use alloy_primitives::Address;
+use model::{HostsModel, NODES, WRONG_SETTING};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use super::*;
+use crate::observed::ObservedMember;
+
+/// Lets the operator change the folder, or lets a host fail or recover.
+fn disturb(model: &mut HostsModel, random: &mut StdRng) {
+    let id = random.random_range(1..=3);
+    let node = NODES[random.random_range(0..2)];
+    match random.random_range(0..14) {
+        0 | 1 => model.folder.setting = format!("LEVEL={}", random.random::<u8>()),
+        2 => model.folder.setting = WRONG_SETTING.to_owned(),
+        3 => model.folder.release += 1,
+        4 => model.folder.keys += 1,
+        5 => model.folder.secrets += &format!("login-{} 3\n", model.folder.secrets.len()),
+        6 => model.replica(id).is_running = false,
+        7 => drop(model.hosts.unreachable.insert(HostName::Replica(id), "down".to_owned())),
+        8 => model.hosts.unreachable.clear(),
+        9 => model.hosts.nodes.get_mut(node).unwrap().variables = None,
+        10 => model.restart_nodes(),
+        11 => model.consent.accept = Vec::from_iter(random.random_bool(0.7).then_some(AcceptWord::Unheard)),
+        12 => model.consent.start_stopped = random.random_bool(0.3),
+        _ => {
+            model.hosts.nodes.get_mut(node).unwrap().is_drained_by_apply = true;
+            model.log().drained_nodes.insert(node.to_owned());
+        }
+    }
+}
+
+#[test]
+fn no_history_of_edits_faults_and_interruptions_breaks_a_rule_and_each_can_be_completed() {
+    let start = HostsModel::signing();
+    for seed in 0..120 {
+        let history = || {
+            let mut random = StdRng::seed_from_u64(seed);
+            let mut model = start.clone();
+            for _ in 0..40 {
+                if random.random_bool(0.5) {
+                    disturb(&mut model, &mut random);
+                } else if let Some(step) = model.plan().unwrap().steps.first() {
+                    if random.random_bool(0.2) { model.begin(step) } else { _ = model.perform(step) }
+                }
+            }
+            model.folder.setting.clear();
+            model.hosts.unreachable.clear();
+            model.consent = Consent { accept: vec![AcceptWord::Unheard], start_stopped: true, ..Consent::default() };
+            // Each replica may still have to fail once with the wrong setting, and the nodes' restart then allows further steps.
+            for _ in 0..5 {
+                model.run().unwrap();
+                model.restart_nodes();
+            }
+            let ApplyPlan { steps, findings } = model.plan().unwrap();
+            assert!(steps.is_empty() && findings.errors.is_empty() && findings.remaining.is_empty(), "{steps:?} {findings:?}");
+            assert!(model.working() == 3 && model.log().drained_nodes.is_empty());
+        };
+        assert!(std::panic::catch_unwind(history).is_ok(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_run_that_is_interrupted_after_every_step_does_exactly_what_was_announced() {
+    let mut upgraded = HostsModel::signing();
+    upgraded.folder.release += 1;
+    upgraded.folder.setting = "LEVEL=1".to_owned();
+    for (mut model, steps) in [(HostsModel::empty(), 15), (upgraded, 13)] {
+        assert_eq!(model.plan().unwrap().steps.len(), steps);
+        assert_eq!(model.plan().unwrap().steps, model.run().unwrap());
+        assert_eq!(model.run().unwrap(), []);
+    }
+}
+
+#[test]
+fn a_wrong_setting_stops_one_replica_which_is_then_restored() {
+    let mut model = HostsModel::signing();
+    model.folder.setting = WRONG_SETTING.to_owned();
+    assert!(matches!(model.run().unwrap()[..], [ApplyStep::Restart { .. }]));
+    assert_eq!(model.working(), 3);
+}
+
+#[test]
+fn a_stopped_cluster_starts_only_on_request_and_then_all_at_once() {
+    let mut model = HostsModel::signing();
+    (1..=3).for_each(|id| model.replica(id).is_running = false);
+    assert_eq!(model.run().unwrap(), []);
+    model.consent.start_stopped = true;
+    assert!(model.run().unwrap()[..3].iter().all(|step| matches!(step, ApplyStep::Start { .. })));
+}
+
+#[test]
+fn a_removed_member_is_reported_and_never_started_and_an_empty_one_needs_healing() {
+    let mut model = HostsModel::signing();
+    model.replica(3).is_running = false;
+    model.hosts.replicas.get_mut(&3).unwrap().has_data = false;
+    assert!(model.plan().unwrap().findings.remaining[0].contains("ollin cluster heal 3"));
+    model.log().members.remove(&3);
+    model.consent.start_stopped = true;
+    assert_eq!(model.run().unwrap(), []);
+    assert!(model.plan().unwrap().findings.remaining[0].contains("holds keys"));
+}
+
+#[test]
+fn a_revocation_comes_first_and_does_not_wait_for_a_host_that_is_down() {
+    let mut model = HostsModel::signing();
+    model.hosts.unreachable.insert(HostName::Replica(1), "down".to_owned());
+    model.folder.secrets = "a 1\n".to_owned();
+    model.consent.remove.push("b".to_owned());
+    let ApplyPlan { steps, findings } = model.plan().unwrap();
+    assert_eq!([0, 1].map(|index| steps[index].to_string()), [2, 3].map(|id| format!("replica {id}: update cluster/secrets")));
+    assert_eq!(findings.errors, ["replica 1 is not up to date: down"]);
+}
+
+#[test]
+fn without_an_import_the_nodes_get_their_settings_only_at_the_operators_word() {
+    let mut model = HostsModel::created();
+    assert_eq!(model.run().unwrap(), []);
+    model.consent.accept.push(AcceptWord::OldNodesStopped);
+    assert_eq!(model.run().unwrap().len(), 2);
+}
+
+#[test]
+fn a_node_of_version_4_and_an_override_of_the_operator_are_left_to_the_operator() {
+    let mut model = HostsModel::signing();
+    model.log().has_version_4_nodes = true;
+    model.hosts.nodes.get_mut("b").unwrap().host.files.insert("docker-compose.override.yml".to_owned(), "own".into());
+    model.consent.overwrite = true;
+    model.folder.release += 1;
+    assert!(model.run().unwrap().iter().all(|step| step.host() != Some(HostName::Node("b".to_owned()))));
+    assert!(model.plan().unwrap().findings.remaining[0].contains("together with its companion"));
+}
+
+#[test]
+fn each_dangerous_change_is_refused_with_its_code() {
+    let signing = HostsModel::signing();
+    let assert_refused = |code: &str, change: fn(&mut HostsModel)| {
+        let mut model = signing.clone();
+        change(&mut model);
+        assert_eq!(model.plan().unwrap_err().code, code);
+        model
+    };
+    assert_refused("other_cluster", |model| model.hosts.replicas.get_mut(&2).unwrap().cluster_ids = ["d".to_owned()].into());
+    assert_refused("other_cluster", |model| model.replica(2).files = model.replica(1).files.clone());
+    assert_refused("stale_folder", |model| model.replica(2).record.run = "later".to_owned());
+    assert_refused("unlisted_member", |model| model.log().members.extend([(4, ObservedMember::default())]));
+    assert_refused("by_hand", |model| model.folder.setting = "DATA_DIRECTORY=/other".to_owned());
+    assert_refused("in_use", |model| model.folder.secrets = "a 1\n".to_owned());
+    assert_refused("in_use", |model| model.folder.secrets = "a 1\nb other\n".to_owned());
+    assert_refused("in_use", |model| model.folder.setting = "OLLIN_PORTS_LOGIN_KEYS_FILE=/etc/ollin/cluster/keys".to_owned());
+    assert_refused("unheard", |model| {
+        model.folder.setting = "OLLIN_AUTO_ADMIT=true".to_owned();
+        model.run().unwrap();
+        model.folder.keys += 1;
+    });
+    assert_refused("released", |model| {
+        model.log().frozen.insert(Address::repeat_byte(3));
+        model.folder.keys += 1;
+    });
+    assert_refused("released", |model| {
+        model.log().released.insert(Address::repeat_byte(2));
+        model.replica(2).files.remove("keys/k.json");
+        model.consent.overwrite = true;
+    });
+    assert_refused("edited_on_host", |model| {
+        model.replica(2).files.remove("keys/k.json");
+        model.replica(2).record.files.clear();
+    });
+    assert_refused("by_hand", |model| model.folder.setting = "KEY_STORE_DIRECTORY=/other".to_owned());
+    assert_refused("in_use", |model| model.hosts.nodes.get_mut("a").unwrap().host.record.accounts.extend([Address::ZERO]));
+    let mut without_key = assert_refused("in_use", |model| model.folder.keys -= 1);
+    without_key.log().released.insert(Address::repeat_byte(2));
+    assert_eq!(without_key.run().unwrap().len(), 5);
+    assert_refused("edited_on_host", |model| drop(model.replica(2).files.remove("cluster/secrets")));
+    let mut edited =
+        assert_refused("edited_on_host", |model| drop(model.replica(2).files.insert("keys/new.json".to_owned(), Vec::new())));
+    edited.consent.overwrite = true;
+    assert_eq!(edited.run().unwrap().len(), 1);
+}

@@ -1,0 +1,75 @@
+//! The record on each host of what was last applied. It tells somebody's edit on the host from a change in the folder.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::Address;
+use ollin_init::Runtime;
+use ollin_init::source::{Files, NODE_KEYS, env_file, sha256, text_of};
+use serde::{Deserialize, Serialize};
+
+/// The record, which is stored as JSON. Later releases must be able to read it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AppliedRecord {
+    /// The id of the last run that has written to this host.
+    pub(crate) run: String,
+    /// The digests that each file may have, with `None` for its absence. There are several while it is being replaced.
+    pub(crate) files: BTreeMap<String, BTreeSet<Option<String>>>,
+    /// The addresses in the keystore that was delivered.
+    pub(crate) accounts: BTreeSet<Address>,
+}
+
+impl AppliedRecord {
+    /// Checks whether the file at `path` in `files` is one that a run has left there.
+    pub(crate) fn knows(&self, files: &Files, path: &str) -> bool {
+        self.files.get(path).map_or(!files.contains_key(path), |known| known.contains(&digest(files, path)))
+    }
+
+    /// Accepts the version in `files` besides the known ones.
+    pub(crate) fn allow(&mut self, files: &Files, path: &str) {
+        self.files.entry(path.to_owned()).or_default().insert(digest(files, path));
+    }
+
+    /// Accepts only the version in `files`.
+    pub(crate) fn expect(&mut self, files: &Files, path: &str) {
+        self.files.remove(path);
+        if files.contains_key(path) {
+            self.allow(files, path);
+        }
+    }
+}
+
+pub(crate) fn is_keystore(path: &str) -> bool {
+    path.starts_with("keys/") || path.starts_with(NODE_KEYS)
+}
+
+/// Replaces each keystore with its hash, as a host does before it reports its files.
+pub(crate) fn with_hashed_keys(files: &Files) -> Files {
+    files
+        .iter()
+        .map(|(path, file)| (path.clone(), if is_keystore(path) { sha256(file).into_bytes() } else { file.clone() }))
+        .collect()
+}
+
+/// Returns the paths of the files that differ, or that only one side has.
+pub(crate) fn differing(left: &Files, right: &Files) -> BTreeSet<String> {
+    left.keys()
+        .chain(right.keys())
+        .filter(|path| left.get(*path) != right.get(*path) && digest(left, path) != digest(right, path))
+        .cloned()
+        .collect()
+}
+
+/// Hashes a file. Of a file of variables only the values count, so that a comment causes no restart.
+fn digest(files: &Files, path: &str) -> Option<String> {
+    let contents = files.get(path)?;
+    if !path.ends_with(".env") {
+        return Some(sha256(contents));
+    }
+    let mut variables = env_file::parse(&text_of(files, path));
+    variables.retain(|name, value| {
+        ![Runtime::Compose, Runtime::Systemd].iter().any(|runtime| env_file::is_default(*runtime, name, value))
+    });
+    // A companion reads its hosts from the file `replica-hosts`, without a restart.
+    variables.remove("OLLIN_REPLICA_HOSTS");
+    Some(sha256(serde_json::json!(variables).to_string()))
+}

@@ -1,0 +1,90 @@
+//! The result of a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use ollin_init::source::RenderedCluster;
+use ollin_init::source::logins::secrets;
+use ollin_text::counted;
+use serde::Serialize;
+
+use crate::observed::settings_in;
+use crate::plan::{ApplyFindings, ApplyStep};
+
+/// The exit code of a run that leaves work to the operator, such as a node's restart.
+const EXIT_WORK_REMAINS: u8 = 5;
+
+#[derive(Debug, Default, Serialize)]
+pub struct ApplyReport {
+    pub(crate) dry_run: bool,
+    /// The steps that were performed, or in a dry run those that would be.
+    pub(crate) steps: Vec<ApplyStep>,
+    /// The files that this run changes in the operator's folder.
+    pub(crate) folder_changes: BTreeSet<String>,
+    /// The path in each running node's database URL, if it has one.
+    #[serde(skip)]
+    pub(crate) node_databases: BTreeMap<String, Option<String>>,
+    #[serde(flatten)]
+    pub(crate) findings: ApplyFindings,
+}
+
+impl ApplyReport {
+    pub fn exit_code(&self) -> u8 {
+        match (&self.findings.errors[..], &self.findings.remaining[..]) {
+            ([], []) => 0,
+            ([], _) => EXIT_WORK_REMAINS,
+            _ => 1,
+        }
+    }
+
+    /// Returns a running node whose database URL does not have this `path`.
+    pub fn node_without_database(&self, path: &str) -> Option<String> {
+        self.node_databases.iter().find(|(_, own)| own.as_deref() != Some(path)).map(|(name, _)| name.clone())
+    }
+
+    pub fn has_steps(&self) -> bool {
+        !self.steps.is_empty()
+    }
+}
+
+impl fmt::Display for ApplyReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let steps = counted(self.steps.len(), "step");
+        match (self.dry_run, self.has_steps()) {
+            (true, true) => write!(f, "A run would take {steps}:{}", numbered(&self.steps))?,
+            (true, false) => write!(f, "A run would change no host.")?,
+            (false, true) => write!(f, "Finished {steps}.")?,
+            (false, false) if self.findings.errors.is_empty() => write!(f, "No host was changed.")?,
+            (false, false) => write!(f, "No step was finished.")?,
+        }
+        let changed = if self.dry_run { "would change" } else { "changed" };
+        self.folder_changes.iter().try_for_each(|path| write!(f, "\n{changed} in this folder: {path}"))?;
+        let ApplyFindings { errors, remaining, warnings } = &self.findings;
+        for (label, lines) in [("warning", warnings), ("to do", remaining), ("error", errors)] {
+            lines.iter().try_for_each(|line| write!(f, "\n{label}: {line}"))?;
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn numbered(steps: &[ApplyStep]) -> String {
+    Vec::from_iter((1..).zip(steps).map(|(number, step)| format!("\n{number:>4}. {step}"))).concat()
+}
+
+/// The secrets that a host's message may quote, for example from a file that Compose refuses.
+pub(crate) struct SecretFilter(BTreeSet<String>);
+
+impl SecretFilter {
+    pub(crate) fn of(rendered: &RenderedCluster) -> Self {
+        let is_secret =
+            |name: &str| ["KEY", "KEYS", "PIN", "PASSWORD", "SECRET", "HEADERS"].iter().any(|end| name.ends_with(end));
+        let settings =
+            rendered.replicas.values().flat_map(settings_in).filter(|(name, value)| is_secret(name) && !value.starts_with('/'));
+        let values = settings.chain(rendered.replicas.values().flat_map(secrets)).map(|(_, value)| value);
+        Self(values.filter(|value| value.len() > 3).collect())
+    }
+
+    pub(crate) fn hide(&self, message: &str) -> String {
+        ollin_console::secret::hide_keys(&self.0.iter().fold(message.to_owned(), |text, secret| text.replace(secret, "<hidden>")))
+    }
+}

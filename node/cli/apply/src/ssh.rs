@@ -1,0 +1,155 @@
+//! One connection of the system's `ssh`, which all commands and tunnels to a host share. The operator's configuration, agent and
+//! jump hosts thus apply, and so does their check of host keys.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::process::{Child, Command};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// The time allowed for logging in, in which the operator may have to answer a question of `ssh`.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(120);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
+const MAX_OUTPUT_BYTES: u64 = 64 << 20;
+/// The number of a failed command's last lines that its error shows.
+const QUOTED_LINES: usize = 6;
+
+pub(crate) struct SshConnection {
+    client: SshClient,
+    /// The task that owns the master process. The connection ends with it.
+    _master: JoinSet<()>,
+    _socket_folder: TempDir,
+}
+
+/// The error of a session whose command has answered `busy`.
+#[derive(Debug, thiserror::Error)]
+#[error("another `ollin cluster apply` is working on {0}: wait until it has ended")]
+pub(crate) struct HostBusy(String);
+
+/// A port on this machine's loopback that leads to a port of a host, until it is dropped.
+pub(crate) struct SshTunnel {
+    pub(crate) address: SocketAddr,
+    _listener: JoinSet<()>,
+}
+
+#[derive(Clone)]
+struct SshClient {
+    destination: String,
+    socket: PathBuf,
+}
+
+impl SshConnection {
+    /// Logs in and runs `session`, which must print the line `ready` and then read its input to the end.
+    pub(crate) async fn open(destination: &str, session: &str) -> Result<Self> {
+        let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        // The path of a socket must be short, so TMPDIR is not used.
+        let folder = tempfile::Builder::new().prefix("ollin-ssh").permissions(private).tempdir_in("/tmp")?;
+        let client = SshClient { destination: destination.to_owned(), socket: folder.path().join("socket") };
+        let options = ["-oControlMaster=yes", "-oControlPersist=no", "-oConnectTimeout=8", "-oServerAliveInterval=10"];
+        let mut master =
+            client.command(&options).arg(session).spawn().context("`ssh` cannot be run: install OpenSSH's client")?;
+        timeout(LOGIN_TIMEOUT, wait_until_ready(&mut master, destination)).await.context("the login took too long")??;
+        let mut input = master.stdin.take().context("ssh has no input")?;
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move {
+            let keep_alive = async {
+                while input.write_all(b"\n").await.is_ok() {
+                    sleep(KEEP_ALIVE_INTERVAL).await;
+                }
+            };
+            // The master reports each refused tunnel, and would block if nobody read that.
+            drop(tokio::join!(keep_alive, read_all(master.stderr.take())));
+            drop(master);
+        });
+        Ok(Self { client, _master: tasks, _socket_folder: folder })
+    }
+
+    /// Runs a shell command, and returns its output. Secrets belong in `input`, because others can read a command line.
+    pub(crate) async fn run(&self, command: &str, mut input: impl AsyncRead + Unpin, limit: Duration) -> Result<Vec<u8>> {
+        let mut child = self.client.shared(&[]).arg(command).spawn()?;
+        let mut stdin = child.stdin.take().context("ssh has no input")?;
+        // If the command ends early, its own message says more than the broken pipe.
+        let send = async move { drop(tokio::io::copy(&mut input, &mut stdin).await) };
+        let finish = async { tokio::join!(send, read_all(child.stdout.take()), read_all(child.stderr.take()), child.wait()) };
+        let ((), output, errors, status) =
+            timeout(limit, finish).await.ok().with_context(|| format!("no result within {} s", limit.as_secs()))?;
+        ensure!(status?.success(), "{}", last_lines(&errors?));
+        output
+    }
+
+    /// Opens a tunnel to `remote`, as the host sees that address.
+    pub(crate) async fn forward(&self, remote: SocketAddr) -> Result<SshTunnel> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let address = listener.local_addr()?;
+        let client = self.client.clone();
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move {
+            let mut relays = JoinSet::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                relays.spawn(relay(stream, client.shared(&["-W", &remote.to_string()])));
+                while relays.try_join_next().is_some() {}
+            }
+        });
+        Ok(SshTunnel { address, _listener: tasks })
+    }
+}
+
+impl SshClient {
+    fn command(&self, options: &[&str]) -> Command {
+        let mut command = Command::new("ssh");
+        command.args(["-T", "-oRemoteCommand=none", "-oClearAllForwardings=yes", "-S"]).arg(&self.socket);
+        command.args(options).args(["--", &self.destination]);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        command
+    }
+
+    /// Returns a command that fails once the master has gone. A connection of its own would work without the host's lock.
+    fn shared(&self, options: &[&str]) -> Command {
+        self.command(&[&["-oControlMaster=no", "-oProxyCommand=false"], options].concat())
+    }
+}
+
+async fn wait_until_ready(master: &mut Child, destination: &str) -> Result<()> {
+    let mut lines = BufReader::new(master.stdout.as_mut().context("ssh has no output")?.take(MAX_OUTPUT_BYTES)).lines();
+    while let Some(line) = lines.next_line().await? {
+        ensure!(line != "busy", HostBusy(destination.to_owned()));
+        if line == "ready" {
+            return Ok(());
+        }
+    }
+    bail!("{}", last_lines(&read_all(master.stderr.take()).await?))
+}
+
+async fn relay(mut stream: TcpStream, mut command: Command) -> Result<()> {
+    let mut child = command.stderr(Stdio::null()).spawn()?;
+    let (mut input, mut output) = child.stdin.take().zip(child.stdout.take()).context("ssh has no pipes")?;
+    let (mut reader, mut writer) = stream.split();
+    tokio::select! {
+        sent = tokio::io::copy(&mut reader, &mut input) => sent?,
+        received = tokio::io::copy(&mut output, &mut writer) => received?,
+    };
+    Ok(())
+}
+
+async fn read_all(pipe: Option<impl AsyncRead + Unpin>) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let mut limited = pipe.context("ssh has no output")?.take(MAX_OUTPUT_BYTES);
+    limited.read_to_end(&mut bytes).await?;
+    ensure!(limited.limit() > 0, "the host sent more than {MAX_OUTPUT_BYTES} bytes");
+    Ok(bytes)
+}
+
+/// Joins the last lines of a host's output into one that cannot control the terminal.
+pub(crate) fn last_lines(output: &[u8]) -> String {
+    let text = String::from_utf8_lossy(output);
+    let lines = Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty()));
+    let joined = lines[lines.len().saturating_sub(QUOTED_LINES)..].join(" | ").replace(char::is_control, " ");
+    if joined.is_empty() { "the connection ended without a message".to_owned() } else { joined }
+}

@@ -1,0 +1,73 @@
+//! The state that the operator's folder describes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::Address;
+use ollin_init::source::{ApplyHistory, Description, Files, RenderedCluster, SourceFolder, Standing};
+
+use crate::observed::HostName;
+use crate::record::with_hashed_keys;
+
+#[derive(Clone)]
+pub(crate) struct Wanted {
+    pub(crate) cluster_id: String,
+    pub(crate) description: Description,
+    /// Each replica's address in `cluster.json`.
+    pub(crate) addresses: BTreeMap<u64, String>,
+    pub(crate) history: ApplyHistory,
+    /// The hosts' files, with a hash in place of each keystore.
+    pub(crate) rendered: RenderedCluster,
+    /// The hash of the release on the operator's machine, if it has one.
+    pub(crate) release: Option<String>,
+}
+
+impl Wanted {
+    pub(crate) fn new(folder: &SourceFolder, mut rendered: RenderedCluster, release: Option<String>) -> Self {
+        for files in rendered.replicas.values_mut().chain(rendered.nodes.values_mut().map(|node| &mut node.signing_files)) {
+            *files = with_hashed_keys(files);
+        }
+        Self {
+            cluster_id: folder.cluster().cluster_id.clone(),
+            description: folder.description().clone(),
+            addresses: folder.cluster().replicas.iter().map(|replica| (replica.id.get(), replica.address.clone())).collect(),
+            history: folder.history.clone(),
+            rendered,
+            release,
+        }
+    }
+
+    pub(crate) fn is_joining(&self, id: u64) -> bool {
+        self.description.hosts[&id].standing == Standing::Joining
+    }
+
+    /// Returns the addresses in a host's keystore.
+    pub(crate) fn accounts(&self, name: &HostName) -> BTreeSet<Address> {
+        match name {
+            HostName::Replica(_) => &self.rendered.attesters | &self.rendered.senders,
+            HostName::Node(node) => &self.rendered.nodes[node].attesters | &self.rendered.nodes[node].publishers,
+        }
+    }
+}
+
+/// The files that a node's host gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum FileScope {
+    /// The node's own settings and its keystore are left out.
+    CompanionOnly,
+    All,
+}
+
+pub(crate) fn files_for(rendered: &RenderedCluster, name: &HostName, scope: FileScope) -> Files {
+    match name {
+        HostName::Replica(id) => rendered.replicas[id].clone(),
+        HostName::Node(node) => {
+            let node = &rendered.nodes[node];
+            node.companion_files
+                .clone()
+                .into_iter()
+                .chain(node.signing_files.clone().into_iter().filter(|_| scope == FileScope::All))
+                .collect()
+        }
+    }
+}
