@@ -51,6 +51,9 @@ pub struct ClusterStatusArgs {
     /// URL of a replica's public port or admin port [default: port 8080 of 127.0.0.1, or the admin port if a key is given]
     #[arg(long, visible_alias = "admin-url", value_parser = parse_http_url)]
     pub(crate) url: Option<Url>,
+    /// The replica to ask through SSH, in a folder of `ollin cluster apply` [default: the first that is part of a quorum]
+    #[arg(long, value_name = "REPLICA", conflicts_with = "url")]
+    pub(crate) via: Option<u64>,
     /// File that holds the admin key [env: OLLIN_ADMIN_KEY_FILE]
     #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
     pub(crate) api_key_file: Option<PathArgument>,
@@ -77,6 +80,10 @@ pub struct ClusterStatusArgs {
 pub enum ClusterCommand {
     /// Write a ready folder for each host of a new cluster, and for each official node
     Init(ollin_init::InitArgs),
+    /// Bring the hosts in line with the folder of `cluster init`, over SSH and while the cluster keeps signing
+    Apply(ollin_apply::ApplyArgs),
+    /// Move official nodes from PostgreSQL: lock and import their table, and create the cluster
+    Migrate(duties::MigrateArgs),
     /// Add a host or an official node to the folder of `cluster init`, or change a host's address, and print the remaining steps
     Extend(ollin_init::ExtendArgs),
     /// Generate the certificates and the cluster.json for new replicas

@@ -14,6 +14,7 @@ mod attester_list;
 mod connection;
 mod dry_run;
 mod given_up;
+pub(crate) mod migrate;
 mod missed;
 mod official;
 mod offline;
@@ -146,10 +147,7 @@ fn write_interchange(out: &Path, file: &str, admin: &AdminAccess) -> Result<Exit
 
 async fn import(arguments: &ImportArgs) -> Result<ExitCode, CliError> {
     let ImportArgs { file, admin, .. } = arguments;
-    let keystore = arguments.keystore.as_deref().map(ollin_keystore::attester_addresses).transpose();
-    let keystore = keystore
-        .map_err(|fault| CliError::new("keystore", format!("--keystore cannot be used: {:#}", anyhow!(fault))))?
-        .unwrap_or_default();
+    let keystore = keystore_attesters(arguments)?;
     if arguments.dry_run {
         return dry_run::run(
             arguments,
@@ -160,13 +158,18 @@ async fn import(arguments: &ImportArgs) -> Result<ExitCode, CliError> {
     }
     let text = match file {
         Some(file) => read_interchange(file)?,
-        None => take_over_table(arguments, &keystore).await?,
+        None => take_over_table(arguments, &keystore, || Ok(())).await?.file,
     };
     if let Some(out) = &arguments.out {
         return write_interchange(out, &text, admin);
     }
     let (accept, drop_in) = import_options(arguments, None);
     request_and_print(admin, DutiesRequest::Import { file: text, accept, drop_in, dry_run: false }).await
+}
+
+fn keystore_attesters(arguments: &ImportArgs) -> Result<BTreeSet<Address>, CliError> {
+    let attesters = arguments.keystore.as_deref().map_or(Ok(BTreeSet::new()), ollin_keystore::attester_addresses);
+    attesters.map_err(|fault| CliError::new("keystore", format!("--keystore cannot be used: {:#}", anyhow!(fault))))
 }
 
 /// Reads the text of an interchange file. An empty file and the output of `pg_dump` are refused here, with advice.
@@ -187,11 +190,24 @@ fn import_options(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<S
     (arguments.accept.clone(), arguments.drop_in.then_some(drop_in))
 }
 
+/// The result of locking the official nodes' table.
+struct LockedTable {
+    /// The text of an interchange file with the table's duties.
+    file: String,
+    /// True if nobody could write to the table even before, as may be the case in a copy of the nodes' database.
+    was_locked: bool,
+    may_be_copy: bool,
+}
+
 /// Revokes all write privileges on the official nodes' PostgreSQL table `validator_duties`, so that those nodes can no longer
 /// sign. Returns the table's contents, with the attesters in `keystore`, as the text of an interchange file.
 ///
 /// The privileges stay revoked even if a later step fails. In that case the operator can run the command again.
-async fn take_over_table(arguments: &ImportArgs, keystore: &BTreeSet<Address>) -> Result<String, CliError> {
+async fn take_over_table(
+    arguments: &ImportArgs,
+    keystore: &BTreeSet<Address>,
+    before_lock: impl FnOnce() -> anyhow::Result<()>,
+) -> Result<LockedTable, CliError> {
     let (Some(url), Some(chain_id)) = (&arguments.from_postgres, arguments.l1_chain_id) else {
         return Err(anyhow!("expected an interchange file, or --from-postgres with --l1-chain-id").into());
     };
@@ -202,16 +218,18 @@ async fn take_over_table(arguments: &ImportArgs, keystore: &BTreeSet<Address>) -
     table.add_attesters(keystore);
     let rehearsed = validate_import(arguments, &table, chain_id, schema_version).await;
     rehearsed.map_err(|refusal| refusal.with_advice("Nothing was changed in the database"))?;
-    let TableTakeover { mut table, writers, doubts } = postgres::take_over(url, choose(table.rollup)).await?;
+    before_lock()?;
+    let TableTakeover { mut table, writers, doubts, may_be_copy } = postgres::take_over(url, choose(table.rollup)).await?;
     let (with_rows, without_rows) = (table.stop_lines.len(), table.add_attesters(keystore));
-    if writers.is_empty() {
+    let was_locked = writers.is_empty();
+    if was_locked {
         errln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not continue");
     }
     let writers = if writers.is_empty() { "nobody had any".to_owned() } else { writers.join(", ") };
     errln!(
         "ollin: write privileges on validator_duties are revoked ({writers}): the nodes that use this table can no longer sign"
     );
-    for doubt in doubts {
+    for doubt in &doubts {
         errln!("ollin: warning: {doubt}");
     }
     errln!(
@@ -238,7 +256,7 @@ async fn take_over_table(arguments: &ImportArgs, keystore: &BTreeSet<Address>) -
             file.stop_line()
         );
     }
-    Ok(file.to_json())
+    Ok(LockedTable { file: file.to_json(), was_locked, may_be_copy })
 }
 
 /// Checks that `table` can be imported. A refusal must be found now, because the real import permanently locks the official

@@ -25,6 +25,7 @@ use crate::status_text::{self, ColourMode, Verbosity};
 pub(crate) use search_progress::with_search_progress;
 use target::TargetPort;
 pub use target::read_admin_key;
+pub(crate) use target::{close_tunnel, uses_folder};
 
 const STATUS_ROUTE: &str = "/cluster/status";
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,7 +45,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// If the replica cannot be reached, or its response is not a status. With `--watch`, such errors are printed and polling
 /// continues.
 pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<ExitCode> {
-    let port = TargetPort::of_status(arguments)?;
+    let port = TargetPort::of_status(arguments).await?;
     if arguments.wait {
         let status = restart_wait::until_next_host_may_stop(&port, Duration::from_secs(arguments.timeout.into())).await?;
         out!("{}", format_status(&status, arguments)?);
@@ -78,18 +79,19 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
 
 /// Fetches the status from the admin port of a command.
 pub(crate) async fn fetch_status(admin: &AdminAccess) -> anyhow::Result<ClusterStatus> {
-    fetch(&TargetPort::of_command(admin)?).await
+    fetch(&TargetPort::of_command(admin).await?).await
 }
 
 pub(crate) async fn fetch_attesters(admin: &AdminAccess) -> anyhow::Result<AttesterList> {
-    let port = TargetPort::of_command(admin)?;
+    let port = TargetPort::of_command(admin).await?;
     let url = &ollin_http::join(&port.url, "/cluster/attesters");
     let request = port.authorize(client()?.get(url.clone())).await?.timeout(STATUS_TIMEOUT);
     let response = send_allowing_error_status(request, url).await?;
     let status = response.status();
     let text = response.text().await.with_context(|| format!("the answer of {url}"))?;
     if !status.is_success() {
-        bail!("{url} answered {status} ({}): check that this is a replica of a release after 0.5.0", quote(&text, url));
+        let remedy = if status.is_client_error() { "check that this is a replica of a release after 0.5.0" } else { "try again" };
+        bail!("{url} answered {status} ({}): {remedy}", quote(&text, url));
     }
     serde_json::from_str(&text).with_context(|| format!("the answer of {url} is not a list of attesters"))
 }
@@ -177,7 +179,7 @@ pub(crate) async fn post_admin_request<T: DeserializeOwned>(
     order: &impl Serialize,
     undone: &str,
 ) -> Result<T, CliError> {
-    let port = TargetPort::of_command(admin)?;
+    let port = TargetPort::of_command(admin).await?;
     let url = ollin_http::join(&port.url, path);
     let request = port.authorize(client()?.post(url.clone())).await?;
     let response = send_allowing_error_status(request.json(order).timeout(ADMIN_REQUEST_TIMEOUT), &url).await?;

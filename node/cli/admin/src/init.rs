@@ -1,8 +1,9 @@
-//! Runs `ollin cluster init` and `ollin cluster extend`, and prints their results.
+//! Runs `ollin cluster init`, `extend` and `apply`, and prints their results.
 
 use std::fmt::Display;
 use std::process::ExitCode;
 
+use ollin_apply::{ApplyArgs, ApplyRefusal};
 use ollin_console::outln;
 use ollin_init::{ExtendArgs, InitArgs};
 use serde::Serialize;
@@ -15,6 +16,18 @@ pub(crate) async fn run(arguments: &InitArgs) -> ExitCode {
 
 pub(crate) fn extend(arguments: &ExtendArgs) -> ExitCode {
     print(ollin_init::extend(arguments), arguments.json)
+}
+
+pub(crate) async fn apply(arguments: &ApplyArgs) -> ExitCode {
+    let printed = ollin_apply::run(arguments).await.map(|report| {
+        outln!("{}", if arguments.json { serde_json::json!(report).to_string() } else { report.to_string() });
+        ExitCode::from(report.exit_code())
+    });
+    exit(arguments.json, printed.map_err(apply_error))
+}
+
+pub(crate) fn apply_error(error: anyhow::Error) -> CliError {
+    error.downcast().map_or_else(CliError::from, |ApplyRefusal { code, message }| CliError::new(code, message))
 }
 
 fn print(result: anyhow::Result<impl Display + Serialize>, json: bool) -> ExitCode {

@@ -46,6 +46,12 @@ impl OperatorCommand {
     /// Only `ollin status` returns an error, if it cannot get a status from the replica. The other commands print their own
     /// errors.
     pub async fn run(&self) -> anyhow::Result<ExitCode> {
+        let outcome = self.dispatch().await;
+        http::close_tunnel().await;
+        outcome
+    }
+
+    async fn dispatch(&self) -> anyhow::Result<ExitCode> {
         Ok(match self {
             Self::Status(arguments) => http::status(arguments).await?,
             Self::Duties(command) => duties::duties(command).await,
@@ -55,6 +61,10 @@ impl OperatorCommand {
             Self::Node(NodeCommand::Check(arguments)) => node_check::check(arguments),
             Self::Archive(command) => archive::run(command),
             Self::Cluster(ClusterCommand::Init(arguments)) => init::run(arguments).await,
+            Self::Cluster(ClusterCommand::Apply(arguments)) => Box::pin(init::apply(arguments)).await,
+            Self::Cluster(ClusterCommand::Migrate(arguments)) => {
+                refusal::exit(arguments.admin.json, Box::pin(duties::migrate::run(arguments)).await)
+            }
             Self::Cluster(ClusterCommand::Extend(arguments)) => init::extend(arguments),
             Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),
             Self::Cluster(ClusterCommand::Create(arguments)) => http::create_cluster(arguments).await,

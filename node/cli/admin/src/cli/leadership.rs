@@ -8,10 +8,13 @@ use reqwest::Url;
 /// The arguments shared by all commands that use a replica's admin port.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct AdminAccess {
-    /// URL of a replica's admin port. Use the leader for `duties import`, the recovering replica for `proceed-without`, and any
-    /// full replica otherwise [default: port 8880 of 127.0.0.1] [env: OLLIN_ADMIN_URL]
+    /// URL of a replica's admin port. Use the recovering replica for `proceed-without`, and any full replica otherwise
+    /// [default: port 8880 of 127.0.0.1] [env: OLLIN_ADMIN_URL]
     #[arg(long, visible_alias = "url", value_parser = super::parse_http_url)]
     pub(crate) admin_url: Option<Url>,
+    /// The replica to ask through SSH, in a folder of `ollin cluster apply` [default: the first that is part of a quorum]
+    #[arg(long, value_name = "REPLICA", conflicts_with = "admin_url")]
+    pub(crate) via: Option<u64>,
     /// File that holds the admin key [env: OLLIN_ADMIN_KEY_FILE]
     #[arg(long, value_name = "FILE", value_parser = PathArgument::input())]
     pub(crate) api_key_file: Option<PathArgument>,

@@ -9,7 +9,7 @@ use crate::node_check::NodeCheckArgs;
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     /// Let the other official nodes build the slots, and wait until this node's slots have ended. The node still attests, and it
-    /// builds if no other node does. Run this against the leader
+    /// builds if no other node does
     Drain(NodeDrainArgs),
     /// Check that Ollin understands the SQL statements of a release of the official node, before that release runs
     Check(NodeCheckArgs),

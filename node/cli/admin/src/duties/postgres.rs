@@ -65,6 +65,8 @@ pub(super) struct TableTakeover {
     pub(super) writers: Vec<String>,
     /// The warnings for the operator, such as the signs that official nodes may write to another table.
     pub(super) doubts: Vec<String>,
+    /// True if one of the warnings is such a sign.
+    pub(super) may_be_copy: bool,
 }
 
 /// The rollup whose duties are imported.
@@ -112,12 +114,13 @@ async fn in_transaction(client: &mut Client, rollup: RollupChoice) -> Result<Tab
     verify_writes_fail(&mut transaction).await?;
     let table = read(&transaction, rollup, version.family).await?;
     let mut doubts = origin::doubts(&transaction).await?;
+    let may_be_copy = !doubts.is_empty();
     doubts.extend(version.advice());
     let rollups = transaction.query(ROLLUPS_QUERY, &[]).await.map_err(failed)?;
     let others = rollups.iter().filter_map(|row| row.get::<_, &str>(0).parse().ok()).filter(|other| *other != table.rollup);
     doubts.extend(others.map(|other| advice::other_rollup(other, version.family)));
     transaction.commit().await.map_err(failed)?;
-    Ok(TableTakeover { table, writers, doubts })
+    Ok(TableTakeover { table, writers, doubts, may_be_copy })
 }
 
 /// Checks that the database has the whole official table, and that the current role may revoke privileges on it. Returns the

@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, ensure};
+use ollin_apply::AdminTunnel;
+use ollin_init::source::SourceFolder;
 use reqwest::header::HeaderValue;
 use reqwest::{RequestBuilder, StatusCode, Url};
 
@@ -14,6 +16,9 @@ const URL_VARIABLE: &str = "OLLIN_ADMIN_URL";
 const KEY_FILE_VARIABLE: &str = "OLLIN_ADMIN_KEY_FILE";
 const DEFAULT_ADMIN_URL: &str = "http://127.0.0.1:8880";
 const DEFAULT_PUBLIC_URL: &str = "http://127.0.0.1:8080";
+
+/// The SSH connection that all requests of this process's command share, so that they reach the same replica.
+static TUNNEL: tokio::sync::Mutex<Option<AdminTunnel>> = tokio::sync::Mutex::const_new(None);
 
 /// A port of a replica, with the key for it.
 pub(crate) struct TargetPort {
@@ -29,7 +34,20 @@ enum KeyFile {
 }
 
 impl TargetPort {
-    pub(crate) fn of_command(admin: &AdminAccess) -> Result<Self> {
+    /// Reaches a replica of the current folder through SSH.
+    async fn through_ssh(via: Option<u64>, key_file: Option<&Path>) -> Result<Self> {
+        let mut tunnel = TUNNEL.lock().await;
+        let url = match &*tunnel {
+            Some(open) => open.url(),
+            None => tunnel.insert(AdminTunnel::open(Path::new("."), via).await?).url(),
+        };
+        Ok(Self { url, key: Some(KeyFile::ForThisPort(key_file.unwrap_or(Path::new("admin.key")).to_owned())) })
+    }
+
+    pub(crate) async fn of_command(admin: &AdminAccess) -> Result<Self> {
+        if admin.via.is_some() || uses_folder(admin.admin_url.as_ref()) {
+            return Self::through_ssh(admin.via, admin.api_key_file.as_deref()).await;
+        }
         let is_url_from_variable = admin.admin_url.is_none() && variable(URL_VARIABLE).is_some();
         let key_file = if is_url_from_variable { KeyFile::IfDemanded } else { KeyFile::ForThisPort };
         let key = admin.api_key_file.as_deref().map(|file| key_file(file.to_owned())).or_else(key_from_variable);
@@ -37,7 +55,14 @@ impl TargetPort {
     }
 
     /// Without `--url`, the status comes from the admin port if a key or OLLIN_ADMIN_URL is given, and else from the public port.
-    pub(crate) fn of_status(arguments: &ClusterStatusArgs) -> Result<Self> {
+    pub(crate) async fn of_status(arguments: &ClusterStatusArgs) -> Result<Self> {
+        if arguments.via.is_some() || uses_folder(arguments.url.as_ref()) {
+            ensure!(
+                !arguments.wait || arguments.via.is_some(),
+                "--wait waits for one replica: name the restarted one with --via"
+            );
+            return Self::through_ssh(arguments.via, arguments.api_key_file.as_deref()).await;
+        }
         let named = arguments.api_key_file.clone().map(PathBuf::from);
         if let Some(url) = arguments.url.clone() {
             return Ok(Self { url, key: named.map(KeyFile::ForThisPort).or_else(key_from_variable) });
@@ -68,6 +93,15 @@ impl TargetPort {
         let response = client()?.head(url.clone()).timeout(STATUS_TIMEOUT).send().await;
         Ok(response.map_err(|error| no_answer(error, &url))?.status() == StatusCode::UNAUTHORIZED)
     }
+}
+
+/// Checks whether a command reaches the cluster through SSH, because it runs in a folder of `ollin cluster apply` without a URL.
+pub(crate) fn uses_folder(url: Option<&Url>) -> bool {
+    url.is_none() && variable(URL_VARIABLE).is_none() && SourceFolder::has_been_applied(Path::new("."))
+}
+
+pub(crate) async fn close_tunnel() {
+    TUNNEL.lock().await.take();
 }
 
 /// Reads the admin key from the `named` file, or else from that of `OLLIN_ADMIN_KEY_FILE`. Returns `None` without either.
