@@ -67,8 +67,7 @@ impl ManualRunner<'_> {
         self.set("L1_CHAIN_ID", facts.chain_id);
         self.set("ETHEREUM_HOSTS", &facts.rpc_url);
         self.set("REGISTRY_CONTRACT_ADDRESS", facts.registry);
-        // Run only the code block that creates the files. The section's other blocks name the machines and use Docker, and
-        // `tests/manual official` tests them.
+        // Run only the code block that creates the files. The section's other blocks name the machines and use Docker.
         let [_, files, _] = section.blocks("sh")?;
         self.run_shell(&files.replace(":7000", &format!(":{replica_port}"))).await?;
         std::fs::copy(directory.join("admin-key"), directory.join("admin.key"))?;

@@ -168,7 +168,7 @@ warning_codes! {
     AuthorityCertificate = "authority_certificate":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// The secret file names no node, so no node can log in. Restore
-    /// [the lines of your nodes](official-nodes.md#secrets-and-tokens).
+    /// [the lines of your nodes](by-hand.md#secrets-and-tokens).
     SecretsRevoked = "secrets_revoked":
         Ready, CanSign, DoctorFails, HoldsRestart, Public, BothModes, ["OllinWarning", "OllinMostReplicasCannotSign"];
     /// Within ten minutes, two node ids were stated with one login, or one id with two logins in turns. The
@@ -305,7 +305,7 @@ warning_codes! {
     RulesForLogins = "rules_for_logins":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, [];
     /// A node's secret appears in its signer's URL, which the node logs. Replace the secret, and write its
-    /// [signer token](official-nodes.md#secrets-and-tokens) into the URL. This is advice.
+    /// [signer token](by-hand.md#secrets-and-tokens) into the URL. This is advice.
     /// It is also a warning once an L1 transaction was signed for that node.
     SecretInUrl = "secret_in_url":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
