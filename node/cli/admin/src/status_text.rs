@@ -78,7 +78,9 @@ fn nodes(section: &OfficialNodesSection) -> String {
     }
     let alive = section.liveness.iter().filter(|node| node.alive).count();
     let standby = if section.standby.is_empty() { String::new() } else { format!(", {} on standby", section.standby.len()) };
-    format!("{alive} of {} alive{standby}", section.liveness.len())
+    let unable = section.liveness.iter().filter(|node| node.alive && node.problem.is_some()).count();
+    let unable = if unable == 0 { String::new() } else { format!(", but {unable} cannot work") };
+    format!("{alive} of {} alive{unable}{standby}", section.liveness.len())
 }
 
 fn chain(ClusterStatus { l2_tips: tips, p2p, .. }: &ClusterStatus) -> String {

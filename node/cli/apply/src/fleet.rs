@@ -9,7 +9,7 @@ use futures::future::{join, join_all};
 use ollin_init::Runtime;
 use ollin_init::source::{Description, Files, SourceFolder, env_file};
 use ollin_protocol::official::Family;
-use ollin_schema::view::{AttesterSummary, ClusterStatus};
+use ollin_schema::view::{AttesterSummary, ClusterStatus, KnownNode};
 use ollin_schema::{DutiesRequest, DutiesResponse};
 
 use crate::admin_port::{AdminPort, QUERY_TIMEOUT, admin_address};
@@ -228,7 +228,8 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
     let addresses =
         |select: fn(&&AttesterSummary) -> bool| attesters.iter().filter(select).map(|attester| attester.address).collect();
     let nodes = status.official_nodes.clone().unwrap_or_default();
-    let logins = |alive| nodes.liveness.iter().filter(|node| node.alive == alive).filter_map(|node| node.login.clone()).collect();
+    let logins =
+        |select: fn(&&KnownNode) -> bool| nodes.liveness.iter().filter(select).filter_map(|node| node.login.clone()).collect();
     ObservedCluster {
         source_replica: status.replica.id.get(),
         members: members.collect(),
@@ -236,8 +237,8 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
         released: addresses(|attester| attester.released.is_some()),
         frozen: addresses(|attester| attester.frozen.is_some()),
         publishers: status.publishers.iter().map(|publisher| publisher.address).collect(),
-        silent_logins: logins(false),
-        live_logins: logins(true),
+        silent_logins: logins(|node| !node.alive),
+        live_logins: logins(|node| node.alive && node.problem.is_none()),
         drained_nodes: nodes.drained.iter().cloned().collect(),
         has_version_4_nodes: nodes.family == Some(Family::V4),
         can_raise_rules: status

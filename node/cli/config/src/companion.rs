@@ -71,6 +71,13 @@ pub(crate) static SETTINGS: SettingsTable = &[
     .flag("database-name")
     .when_unset("required"),
     setting(
+        "companion.node_url",
+        "OLLIN_NODE_URL",
+        Endpoints,
+        "The node's public port, at which the companion asks [whether the node can work](#the-nodes-state).",
+    )
+    .when_unset("none"),
+    setting(
         "ports.authority",
         "OLLIN_PORTS_AUTHORITY",
         InputFile,
@@ -185,6 +192,8 @@ fn read(reader: &mut SettingsReader<'_>) -> Option<CompanionConfig> {
     if replica_signer_port.is_some() && replica_signer_port == replica_database_port {
         reader.refuse(REPLICA_SIGNER_PORT, ExpectedValue::rule("another port than companion.replica_database_port"));
     }
+    let node_url = reader
+        .optional("companion.node_url", |text| parse::http_url(text).ok_or_else(|| ExpectedValue::rule("an http or https URL")));
     let database_name = reader.required("companion.database_name", database_name);
     let authority = reader.optional("ports.authority", |text| existing_file(text, "copy the cluster's ca.pem there"));
     let secret_file =
@@ -204,6 +213,7 @@ fn read(reader: &mut SettingsReader<'_>) -> Option<CompanionConfig> {
         database_port: database_port?,
         signer_port: signer_port?,
         status_port: status_port?,
+        node_url,
     })
 }
 

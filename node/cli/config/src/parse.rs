@@ -209,7 +209,7 @@ pub(crate) fn per_endpoint_list<T: FromStr>(text: &str) -> Result<Vec<Option<T>>
         .map_err(|_| ExpectedValue::rule("a comma-separated list of valid HTTP header names or values"))
 }
 
-fn http_url(text: &str) -> Option<Url> {
+pub(crate) fn http_url(text: &str) -> Option<Url> {
     Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https") && url.has_host())
 }
 

@@ -139,6 +139,14 @@ impl SignerSearch {
         state.record.checkpoints().find(|checkpoint| checkpoint.event == *event).map(|checkpoint| checkpoint.slot)
     }
 
+    /// Returns the number of the newest recent checkpoint in the chain whose slot has ended by the Unix time `time`.
+    pub fn last_checkpoint_by(&self, address: Address, time: u64) -> Option<u64> {
+        let rollup = self.find(address)?;
+        let state = rollup.state.borrow();
+        let ended = Vec::from_iter(state.record.checkpoints().filter(|one| rollup.l1.schedule().slot_end(one.slot) <= time));
+        state.in_chain.iter().find(|event| ended.iter().rev().any(|one| one.event == **event)).map(|event| event.checkpoint.get())
+    }
+
     /// Returns the checkpoints that a rollup's record has gained since its addition number `after`, in the order of their addition.
     pub(crate) fn added_after(&self, rollup: &RollupBasics, after: u64) -> Vec<RecordedCheckpoint> {
         let rollup = self.started(rollup);

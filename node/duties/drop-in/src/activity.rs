@@ -12,7 +12,7 @@ use ollin_consensus::{LoginName, NodeId};
 use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;
 
-use crate::liveness::{HeardNodes, NodeLiveness};
+use crate::liveness::{HeardNodes, NodeAbilities, NodeLiveness, UnservedAttesters};
 use crate::login_keys::LoginMismatch;
 use crate::node_events::NodeEvents;
 use crate::standby::StandbyReason;
@@ -36,6 +36,8 @@ pub struct PortActivity {
     /// The events that all replicas share. A companion records none.
     pub(crate) events: Arc<Mutex<NodeEvents>>,
     pub(crate) heard: Arc<Mutex<HeardNodes>>,
+    pub(crate) abilities: Arc<Mutex<NodeAbilities>>,
+    pub(crate) l1_checkpoints: Arc<Mutex<BTreeMap<Address, u64>>>,
 }
 
 /// A point-in-time copy of the [`PortActivity`] at the database and signer ports.
@@ -67,7 +69,7 @@ pub struct PortActivitySnapshot {
     /// The nodes that any replica has heard, and whose login still exists.
     pub liveness: Vec<NodeLiveness>,
     /// The unreleased drop-in attesters for which no live node may sign, or `None` until the nodes have been judged.
-    pub attesters_without_node: Option<Vec<Address>>,
+    pub attesters_without_node: Option<UnservedAttesters>,
     /// The replicas whose secrets file differs from this replica's.
     pub other_secrets: Vec<ReplicaId>,
     /// The ways in which the login keys file disagrees with the secrets or the attesters.
@@ -111,7 +113,7 @@ struct ActivityTable {
     exposed_logins: Vec<String>,
     has_exposed_publisher: bool,
     liveness: Vec<NodeLiveness>,
-    attesters_without_node: Option<Vec<Address>>,
+    attesters_without_node: Option<UnservedAttesters>,
     other_secrets: Vec<ReplicaId>,
     login_mismatches: Vec<LoginMismatch>,
     stated_ids: StatedIds,
@@ -224,7 +226,7 @@ impl PortActivity {
     }
 
     /// Replaces the states of the nodes, and logs each node that has fallen silent or has returned.
-    pub(crate) fn set_liveness(&self, nodes: Vec<NodeLiveness>, attesters_without_node: Option<Vec<Address>>) {
+    pub(crate) fn set_liveness(&self, nodes: Vec<NodeLiveness>, attesters_without_node: Option<UnservedAttesters>) {
         let mut table = self.table.lock();
         table.attesters_without_node = attesters_without_node;
         let before = std::mem::replace(&mut table.liveness, nodes.clone());
@@ -237,6 +239,22 @@ impl PortActivity {
                 tracing::warn!(node = %node.id, "an official node has fallen silent");
             }
         }
+    }
+
+    /// Sets the number of the newest checkpoint that each rollup's nodes have had time to read from L1.
+    pub fn set_l1_checkpoints(&self, by_rollup: BTreeMap<Address, u64>) {
+        *self.l1_checkpoints.lock() = by_rollup;
+    }
+
+    /// Checks whether the node with this login can work, while there are other live nodes and none of them can.
+    pub(crate) fn is_only_working_node(&self, login: &LoginName) -> bool {
+        let table = self.table.lock();
+        let live = table.liveness.iter().filter(|node| node.is_alive);
+        live.clone().count() > 1 && live.filter(|node| node.problem.is_none()).map(|node| node.login.as_ref()).eq([Some(login)])
+    }
+
+    pub(crate) fn problem_of(&self, login: &LoginName) -> Option<crate::NodeProblem> {
+        self.table.lock().liveness.iter().find(|node| node.login.as_ref() == Some(login))?.problem
     }
 
     pub(crate) fn are_ports_closed(&self) -> bool {

@@ -37,6 +37,7 @@ mod frame;
 mod fuzz;
 mod hosts_file;
 mod latency;
+mod node_watch;
 mod path_check;
 mod pool;
 mod ranking;
@@ -86,6 +87,7 @@ pub struct Companion {
     status: PortListener,
     shared: Arc<CompanionState>,
     hosts_file: HostsFile,
+    node_url: Option<reqwest::Url>,
     /// The tasks that serve the node's connections.
     connections: JoinSet<()>,
     /// The tasks that serve `/status` and `/metrics`. Shutdown does not wait for them.
@@ -130,6 +132,7 @@ impl Companion {
             signer: listen("OLLIN_SIGNER_PORT", config.replica_signer_port.and(Some(config.signer_port))).await?,
             status: listen("AZTEC_PORT", Some(config.status_port)).await?,
             shared: Arc::new(shared),
+            node_url: config.node_url.clone(),
             hosts_file,
             connections: JoinSet::new(),
             status_requests: JoinSet::new(),
@@ -146,6 +149,7 @@ impl Companion {
         }
         let shared = Arc::clone(&self.shared);
         let probing = self.hosts_file.clone().probe_and_follow(&shared.forwarder, shared.secrets());
+        let watching = node_watch::watch_forever(self.node_url.take(), &shared);
         let serve_and_drain = async {
             tokio::select! {
                 () = stop => {}
@@ -156,6 +160,7 @@ impl Companion {
         tokio::select! {
             () = serve_and_drain => {}
             never = probing => match never {},
+            never = watching => match never {},
             never = shared.access.refresh_forever(&shared.activity) => match never {},
         }
     }

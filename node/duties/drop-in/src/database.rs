@@ -22,11 +22,13 @@ mod wire;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use pgwire::messages::PgWireFrontendMessage as Frontend;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::activity::PortActivity;
 use crate::client_kind::ClientKind;
 use crate::listener::{AcceptedConnection, AccessControl};
+use crate::node_report::NodeReport;
 use crate::secrets::Login;
 use crate::signing_service::SigningService;
 pub use column::is_known_column;
@@ -137,6 +139,12 @@ async fn answer_statements(
             ClientKind::Companion => {}
         }
         let message = wire.receive().await?;
+        if let Frontend::Query(query) = &message
+            && let Some((report, login)) = NodeReport::from_statement(&query.query).zip(client.login.as_ref())
+        {
+            client.require_current_secret(access)?;
+            service.claims.record_report(login.holder_name(), report);
+        }
         let outcome = match session.step(message, service.claims.drop_in.require_family(), &mut wire.outbox).await {
             Ok(SessionAction::Read) => continue,
             Ok(SessionAction::End) => return Ok(()),

@@ -42,6 +42,7 @@ mod listener;
 mod liveness;
 mod login_keys;
 mod node_events;
+mod node_report;
 mod ports;
 mod secrets;
 mod signer;
@@ -63,8 +64,9 @@ pub use database::{
     CheckedStatement, ReleaseCheck, SchemaFileError, StatementMeaning, database_name, family_of_schema, is_known_column,
 };
 pub use drain::DRAIN_TIMEOUT;
-pub use liveness::NodeLiveness;
+pub use liveness::{NodeLiveness, UnservedAttesters};
 pub use login_keys::{AllowedKeys, KeyRefusal, LoginKeysError, LoginMismatch, report_absent_ports};
+pub use node_report::NodeProblem;
 pub use ollin_keystore::SpendingLimits;
 pub use ports::Ports;
 pub use secrets::signer_token;

@@ -1,20 +1,24 @@
-//! Records when each official node was last heard, so that a dead node is found before its next duty. No claim depends on this.
+//! Records when each official node was last heard, so that a dead node is found before its next duty. No claim is refused for this.
 //!
 //! A running node deletes its stuck duties periodically, and that statement names the period. All replicas share the record, because
 //! a node may use only one of them.
 
+mod abilities;
 mod file;
 mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use alloy_primitives::Address;
 use ollin_consensus::{LoginName, NodeId, RulesVersion};
 use ollin_link::{Audience, Service};
 use serde::{Deserialize, Serialize};
 
+use crate::NodeProblem;
 use crate::exchange::SharedRecord;
 use crate::standby::NodeIdentity;
+pub(crate) use abilities::NodeAbilities;
 pub(crate) use watch::watch_forever;
 
 /// The official node's default for `VALIDATOR_HA_MAX_STUCK_DUTIES_AGE_MS`, which is also the period.
@@ -54,6 +58,19 @@ pub struct NodeLiveness {
     pub heard_at: u64,
     pub period_s: u64,
     pub is_alive: bool,
+    /// The rollups that the node has named since its start. Without any, it counts for all.
+    pub rollups: BTreeSet<Address>,
+    pub peers: Option<u32>,
+    pub problem: Option<NodeProblem>,
+}
+
+/// The unreleased drop-in attesters for which no working node may sign.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnservedAttesters {
+    /// The attesters without a node on any served rollup.
+    pub on_all_rollups: BTreeSet<Address>,
+    /// The attesters without a node on each rollup, whether or not they have duties there.
+    pub by_rollup: BTreeMap<Address, BTreeSet<Address>>,
 }
 
 impl HeardNodes {
@@ -76,7 +93,16 @@ impl HeardNodes {
             }
             let period_s = node.period.map_or(DEFAULT_PERIOD_S, |period| period.seconds.clamp(1, MAX_PERIOD_S));
             let is_alive = now.saturating_sub(node.heard_at) <= SILENT_PERIODS * period_s;
-            NodeLiveness { id: node.id.clone(), login: node.login.clone(), heard_at: node.heard_at, period_s, is_alive }
+            NodeLiveness {
+                id: node.id.clone(),
+                login: node.login.clone(),
+                heard_at: node.heard_at,
+                period_s,
+                is_alive,
+                rollups: BTreeSet::new(),
+                peers: None,
+                problem: None,
+            }
         };
         self.0.values_mut().map(judge).collect()
     }

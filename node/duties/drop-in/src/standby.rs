@@ -54,6 +54,8 @@ pub enum StandbyReason {
     NotAttesting(Slot),
     #[error("slot {0}, which it built last, has ended without a signed bundle: check its peers and its log")]
     UnfinishedSlot(Slot),
+    #[error(transparent)]
+    CannotWork(crate::NodeProblem),
     /// This reason applies to one claim of block 0, so the status never shows it.
     #[error("it seems to have missed the checkpoint of slot {0}, and to build on an older one")]
     OutdatedParent(Slot),
@@ -132,6 +134,7 @@ impl StandbyReason {
             Self::Drained => "drained",
             Self::NotAttesting(_) => "not_attesting",
             Self::UnfinishedSlot(_) => "unfinished_slot",
+            Self::CannotWork(_) => "cannot_work",
             Self::OutdatedParent(_) => "outdated_parent",
         }
     }

@@ -106,7 +106,7 @@ impl AttesterFacts {
             ("votes ask to slash it", seats.filter_map(|seat| seat.attester).collect()),
             ("it has stopped validating", stake.stopped.into_iter().collect()),
             ("it has lost stake", stake.reduced.into_iter().collect()),
-            ("it has no live node", without_node.flat_map(|without| &without.attesters).copied().collect()),
+            ("it has no live node that can work", without_node.flat_map(|without| &without.attesters).copied().collect()),
             ("it missed its last attestation", with_counts(|counts| counts.missed_last_attestation)),
             ("it missed its last proposal", with_counts(|counts| counts.missed_last_proposal)),
         ]

@@ -281,10 +281,13 @@ impl StatusFeed {
         {
             status.warnings.extend(official::warnings(section, now_ms()));
         }
+        if let Some((activity, chain)) = self.sources.activity.as_ref().zip(self.sources.chain.as_ref()) {
+            activity.set_l1_checkpoints(nodes::l1_checkpoints(chain));
+        }
         if let Some(activity) = self.sources.activity.as_ref().map(PortActivity::snapshot) {
             status.warnings.extend(official::login_warnings(&activity));
             official::add_login_mismatches(&mut status, &activity);
-            nodes::add_to(&mut status, &activity);
+            nodes::add_to(&mut status, &activity, &self.stake.borrow());
         }
         status.warnings.extend(keys::warnings(&self.sources));
         self.keys.borrow().add_to(&mut status, Instant::now());

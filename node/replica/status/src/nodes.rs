@@ -1,14 +1,29 @@
 //! The part of the status that shows which official nodes are alive.
 
-use ollin_drop_in::{NodeLiveness, PortActivitySnapshot};
-use ollin_schema::view::{AttestersWithoutNode, ClusterStatus, KnownNode, StatusWarning, WarningCode};
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::Address;
+use ollin_drop_in::{NodeLiveness, PortActivitySnapshot, UnservedAttesters};
+use ollin_leader_policy::ChainHandles;
+use ollin_schema::view::{AttestersWithoutNode, ClusterStatus, KnownNode, NextDuties, StatusWarning, WarningCode};
 use ollin_text::{comma_separated, counted_as};
+
+use crate::stake::Stakes;
 
 /// The maximum number of silent nodes that the warning names.
 const MAX_NAMED: usize = 8;
+/// The time that a node gets to read a checkpoint, and its companion to report that.
+const READING_TIME_S: u64 = 20;
+
+/// Returns the number of the newest checkpoint that each rollup's nodes should have.
+pub(crate) fn l1_checkpoints(chain: &ChainHandles) -> BTreeMap<Address, u64> {
+    let time = ollin_clock::now().as_secs().saturating_sub(READING_TIME_S);
+    let rollups = chain.rollups.all().into_iter().map(|served| served.l1.rollup().address);
+    rollups.filter_map(|rollup| Some((rollup, chain.signers.last_checkpoint_by(rollup, time)?))).collect()
+}
 
 /// Adds the nodes, the attesters without a live node, and the warning of silent nodes that are not drained.
-pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot) {
+pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot, stakes: &Stakes) {
     let Some(section) = &mut status.official_nodes else { return };
     let known = |node: &NodeLiveness| KnownNode {
         node: Some(node.id.to_string()),
@@ -17,16 +32,18 @@ pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot
         drained: section.drained.contains(&node.id.to_string()),
         heard_at: Some(node.heard_at),
         period_s: node.period_s,
+        rollups: node.rollups.iter().copied().collect(),
+        peers: node.peers,
+        problem: node.problem.map(|problem| problem.to_string()),
     };
     section.liveness = activity.liveness.iter().map(known).collect();
-    section.without_node = activity.attesters_without_node.clone().map(|attesters| AttestersWithoutNode {
-        count: attesters.len(),
-        on_committee: attesters
-            .iter()
-            .filter(|one| status.next_duties.as_ref().is_some_and(|next| next.is_on_committee(one)))
-            .count(),
-        attesters,
-    });
+    section.without_node =
+        activity.attesters_without_node.as_ref().map(|unserved| without_node(unserved, status.next_duties.as_ref(), stakes));
+    let unable = section.liveness.iter().filter(|node| node.alive && !node.drained);
+    let unable =
+        unable.filter_map(|node| Some(format!("{} cannot work, because {}", name_with_login(node), node.problem.as_ref()?)));
+    let message = Vec::from_iter(unable.take(MAX_NAMED)).join("; ");
+    status.warnings.extend((!message.is_empty()).then_some(StatusWarning { code: WarningCode::NodeCannotWork, message }));
     let silent: Vec<_> = section.liveness.iter().filter(|node| !node.alive && !node.drained).collect();
     if !silent.is_empty() {
         let message = format!(
@@ -39,7 +56,46 @@ pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot
     }
 }
 
+/// Counts an attester that has no working node at all, or none on a rollup with its stake or with a seat on a committee.
+fn without_node(unserved: &UnservedAttesters, next: Option<&NextDuties>, stakes: &Stakes) -> AttestersWithoutNode {
+    let lacks_node =
+        |(attester, rollup): &(&_, &_)| unserved.by_rollup.get(*rollup).is_some_and(|attesters| attesters.contains(*attester));
+    let epochs = next
+        .iter()
+        .flat_map(|next| &next.rollups)
+        .flat_map(|duties| [&duties.current, &duties.next].map(|epoch| (epoch, &duties.rollup)));
+    let seats = Vec::from_iter(
+        epochs
+            .flat_map(|(epoch, rollup)| epoch.attesters.iter().flatten().map(move |attester| (attester, rollup)))
+            .filter(lacks_node),
+    );
+    let places = seats.iter().copied().chain(stakes.rollups.iter().filter(lacks_node));
+    let (mut attesters, rollups): (BTreeSet<Address>, BTreeSet<Address>) =
+        places.filter(|(attester, _)| !unserved.on_all_rollups.contains(*attester)).unzip();
+    attesters.extend(&unserved.on_all_rollups);
+    AttestersWithoutNode {
+        count: attesters.len(),
+        on_committee: BTreeSet::from_iter(seats.iter().map(|(attester, _)| attester)).len(),
+        rollups: rollups.into_iter().collect(),
+        attesters: attesters.into_iter().collect(),
+    }
+}
+
 fn name_with_login(KnownNode { node, login, .. }: &KnownNode) -> String {
     let login = login.as_ref().filter(|_| login != node).map(|login| format!(" (login {login})"));
     format!("{}{}", node.as_deref().unwrap_or_default(), login.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stake_that_has_stayed_on_an_old_rollup_needs_a_node_there() {
+        let [old, new, stayed, moved] = [1, 2, 3, 4].map(Address::repeat_byte);
+        let unserved = UnservedAttesters { by_rollup: [(old, [stayed, moved].into())].into(), ..UnservedAttesters::default() };
+        let stakes = Stakes { rollups: [(stayed, old), (moved, new)].into(), ..Stakes::default() };
+        let expected = AttestersWithoutNode { count: 1, on_committee: 0, rollups: vec![old], attesters: vec![stayed] };
+        assert_eq!(without_node(&unserved, None, &stakes), expected);
+    }
 }

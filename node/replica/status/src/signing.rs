@@ -11,7 +11,7 @@ pub(crate) fn ability(status: &ClusterStatus) -> SigningAbility {
 fn obstacle(status: &ClusterStatus) -> Option<String> {
     let leader = status.unable_members().find(|replica| Some(replica.id) == status.leader);
     let official = status.official_nodes.as_ref();
-    let without_node = official.and_then(|section| section.without_node.as_ref()).map_or(0, |without| without.count);
+    let without_node = official.and_then(|section| section.without_node.as_ref()).filter(|without| without.count > 0);
     // A replica that only signs goes on without L1, although it is then rated as unable to lead.
     let serves_nodes = status.replica.signs_only && official.is_some_and(|section| section.ports_open);
     if status.halted.is_some() {
@@ -29,7 +29,18 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
     } else if official.is_some_and(is_node_liveness_unknown) {
         Some("this replica cannot tell whether each attester has a live official node".to_owned())
     } else {
-        (without_node > 0).then(|| format!("{} no live node", counted_as(without_node, "attester has", "attesters have")))
+        let without = without_node?;
+        let problem = official?.liveness.iter().filter(|node| node.alive).find_map(|node| node.problem.as_ref());
+        let detail = without
+            .rollups
+            .first()
+            .map(|rollup| format!(" on rollup {rollup}"))
+            .or(problem.map(|problem| format!(" that can work ({problem})")));
+        Some(format!(
+            "{} no live node{}",
+            counted_as(without.count, "attester has", "attesters have"),
+            detail.unwrap_or_default()
+        ))
     }
 }
 

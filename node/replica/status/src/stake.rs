@@ -15,6 +15,8 @@ use tokio::sync::watch;
 pub(crate) struct Stakes {
     pub(crate) section: Option<StakeSection>,
     pub(crate) by_attester: BTreeMap<Address, RollupStake>,
+    /// The newest rollup on which each attester validates.
+    pub(crate) rollups: BTreeMap<Address, Address>,
 }
 
 /// The stakes at one L1 block.
@@ -45,12 +47,12 @@ pub(crate) async fn watch(chain: Option<ChainHandles>, log: SigningLog, stakes: 
         let attesters = crate::unreleased_attesters(&log);
         let mut pause_slots = epoch_slots;
         match read(&chain, &attesters).await {
-            Ok(reading) => {
+            Ok((reading, rollups)) => {
                 let new = history.judge(&reading);
                 // A replica without the log must not report a loss of 0, because an old loss would then seem to be new.
                 let section = (!attesters.is_empty()).then(|| new.clone());
                 let by_attester = reading.stakes.iter().map(|(attester, (stake, _))| (*attester, *stake)).collect();
-                log_changes(&stakes.send_replace(Stakes { section, by_attester }).section.unwrap_or_default(), &new);
+                log_changes(&stakes.send_replace(Stakes { section, by_attester, rollups }).section.unwrap_or_default(), &new);
                 retry_slots = 1;
             }
             Err(error) => {
@@ -83,10 +85,12 @@ pub(crate) fn advice(section: &StakeSection) -> impl Iterator<Item = StatusWarni
     })
 }
 
-/// Reads everything at one block, so that stake which moves to the next rollup meanwhile is seen on one of the two.
-async fn read(chain: &ChainHandles, attesters: &[Address]) -> Result<StakeReading, L1Error> {
+/// Reads everything at one block, so that stake which moves to the next rollup meanwhile is seen on one of the two. Also
+/// returns the rollup on which each attester validates.
+async fn read(chain: &ChainHandles, attesters: &[Address]) -> Result<(StakeReading, BTreeMap<Address, Address>), L1Error> {
     let block = chain.rollup.recent_head(crate::clock::best_time(chain)).await?.hash;
     let mut reading = StakeReading { canonical: chain.rollup.canonical_rollup_at(block).await?, stakes: BTreeMap::new() };
+    let mut rollups = BTreeMap::new();
     let mut remaining = attesters.to_vec();
     // Most attesters validate on the newest rollup, so the older ones are asked about few.
     for rollup in chain.rollups.all().iter().rev() {
@@ -96,12 +100,13 @@ async fn read(chain: &ChainHandles, attesters: &[Address]) -> Result<StakeReadin
         let stakes = rollup.l1.stakes(&remaining, block).await?;
         let initial = rollup.l1.initial_stake().await?;
         for (attester, stake) in remaining.iter().zip(stakes) {
+            rollups.extend(matches!(stake, RollupStake::Validating(_)).then(|| (*attester, rollup.l1.rollup().address)));
             let best = reading.stakes.entry(*attester).or_insert((stake, initial));
             *best = (stake, initial).max(*best);
         }
         remaining.retain(|attester| !matches!(reading.stakes.get(attester), Some((RollupStake::Validating(_), _))));
     }
-    Ok(reading)
+    Ok((reading, rollups))
 }
 
 fn log_changes(before: &StakeSection, now: &StakeSection) {

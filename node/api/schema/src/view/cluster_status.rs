@@ -143,7 +143,7 @@ impl ClusterStatus {
             official
                 .liveness
                 .iter_mut()
-                .for_each(|known| *known = KnownNode { node: None, login: None, heard_at: None, ..*known });
+                .for_each(|known| *known = KnownNode { node: None, login: None, heard_at: None, ..known.clone() });
         }
         for section in &mut summary.slashing {
             section.error = None;

@@ -63,11 +63,3 @@ pub struct SlotDuties {
     /// The reason for the first missed duty.
     pub reason: Option<MissReason>,
 }
-
-impl NextDuties {
-    /// Checks whether `attester` is known to be on a current or a next committee.
-    pub fn is_on_committee(&self, attester: &Address) -> bool {
-        let mut epochs = self.rollups.iter().flat_map(|rollup| [&rollup.current, &rollup.next]);
-        epochs.any(|epoch| epoch.attesters.as_ref().is_some_and(|attesters| attesters.contains(attester)))
-    }
-}

@@ -76,14 +76,26 @@ pub struct KnownNode {
     pub heard_at: Option<u64>,
     /// The interval of the statement that the node sends even without duties.
     pub period_s: u64,
+    /// The rollups on which the node runs. A node that has named none yet counts for all.
+    #[serde(default)]
+    pub rollups: Vec<Address>,
+    /// The number of the node's peers, if its companion reports them.
+    #[serde(default)]
+    pub peers: Option<u32>,
+    /// The reason why the node cannot work although it is alive, with the remedy.
+    #[serde(default)]
+    pub problem: Option<String>,
 }
 
-/// The unreleased drop-in attesters for which no live node may sign.
+/// The unreleased drop-in attesters that lack a working node, on a rollup with their stake or their duties.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttestersWithoutNode {
     pub count: usize,
     /// The number of those that are on a current or a next committee.
     pub on_committee: usize,
+    /// The rollups that lack a node for some of them, although that attester has a node on another rollup.
+    #[serde(default)]
+    pub rollups: Vec<Address>,
     /// Their addresses. *Admin only.*
     pub attesters: Vec<Address>,
 }
@@ -93,7 +105,7 @@ pub struct AttestersWithoutNode {
 pub struct StandbyNode {
     /// The node's name, from its `VALIDATOR_HA_NODE_ID` setting.
     pub node: String,
-    /// The machine-readable code of the reason: `drained`, `not_attesting` or `unfinished_slot`.
+    /// The machine-readable code of the reason: `drained`, `not_attesting`, `cannot_work` or `unfinished_slot`.
     pub reason: String,
     /// The human-readable reason, with the remedy.
     pub message: String,

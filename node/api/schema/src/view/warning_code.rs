@@ -202,6 +202,9 @@ warning_codes! {
     /// login](#an-official-node-is-silent).
     NodeSilent = "node_silent":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinNodeSilent"];
+    /// An official node runs, but [cannot work](companion.md#the-nodes-state). The message says what it lacks.
+    NodeCannotWork = "node_cannot_work":
+        Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinWarning"];
     /// In the last ten minutes, this replica refused an official node's request for a reason that needs your action, such as an
     /// attester that was never added to the cluster. The [full status](reference.md#status) has the text of the refusal.
     OfficialRefused = "official_refused":

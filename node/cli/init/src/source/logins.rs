@@ -53,7 +53,8 @@ impl SourceFolder {
             "the folder has a node or a login {name} already: give each official node a name of its own"
         );
         self.files.insert(SECRETS_FILE.to_owned(), format!("{}\n{secret_line}", secrets.trim_end()).into_bytes());
-        self.set_field(["nodes", name, "ssh"], ssh.map_or(Item::None, value))
+        self.set_field(["nodes", name, "ssh"], ssh.map_or(Item::None, value))?;
+        self.set_default_node_url(name)
     }
 
     /// Gives a node a new login with a new secret, and with the old login's keys and schema.

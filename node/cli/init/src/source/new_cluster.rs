@@ -21,6 +21,7 @@ pub(crate) async fn describe(root: &Path, arguments: &InitArgs, unmerged: Option
     }
     for (position, node) in arguments.node_names().into_iter().enumerate() {
         folder.set_field(["nodes", node, "own_keystore"], Item::None)?;
+        folder.set_default_node_url(node)?;
         if let Some(host) = arguments.node_hosts.get(position) {
             folder.set_field(["nodes", node, "ssh"], value(host.ssh_destination(&arguments.ssh_user)))?;
         }

@@ -9,6 +9,7 @@ use ollin_consensus::{DropIn, Duty, DutyKind, HolderToken, LoginName, NodeId, Ru
 
 use super::{ClaimService, InsertRequest, SelectedRollup};
 use crate::exchange::exchange;
+use crate::node_report::NodeReport;
 use crate::standby::{CONTESTED_DUTIES, ClaimDelay, DutyHistory, FirstBlockClaim, NodeIdentity, StandbyCheck, StandbyReason};
 
 /// The interval at which all nodes are judged for the status and the metrics. A claim is always judged when it arrives.
@@ -18,8 +19,29 @@ impl ClaimService {
     /// Records that a node with this login is starting.
     pub(crate) fn record_start(&self, login: Option<LoginName>) {
         if let Some(now) = (self.context.current_time)() {
+            login.iter().for_each(|login| self.activity.abilities.lock().record_start(login.clone(), now));
             self.activity.events.lock().record_start(login, now);
         }
+    }
+
+    /// Records that a node has named the rollup on which it runs.
+    pub(crate) fn record_rollup(&self, login: Option<LoginName>, rollup: alloy_primitives::Address) {
+        if let Some((login, now)) = login.zip((self.context.current_time)()) {
+            self.activity.abilities.lock().record_rollup(login, rollup, now);
+        }
+    }
+
+    pub(crate) fn record_report(&self, login: LoginName, report: NodeReport) {
+        if let Some(now) = (self.context.current_time)() {
+            self.activity.abilities.lock().record_report(login, report, now);
+        }
+    }
+
+    fn reported_problem(&self, node: &NodeIdentity) -> Option<StandbyReason> {
+        self.activity
+            .problem_of(node.login.as_ref()?)
+            .filter(|_| self.context.log.rules() >= RulesVersion::ROLLUPS)
+            .map(StandbyReason::CannotWork)
     }
 
     /// Records the checkpoint number of a granted `INSERT`, if its duty shows that the checkpoint has been proposed.
@@ -82,7 +104,13 @@ impl ClaimService {
             tracing::info!(node = %node.id, slot = %insert.duty.slot, "a node's claim waits for another node, because {reason}");
             Some(reason)
         };
-        let reason = check.reason(&node, insert.duty.attester, seen).or_else(outdated_parent)?;
+        let reason =
+            check.reason(&node, insert.duty.attester, seen).or_else(|| self.reported_problem(&node)).or_else(outdated_parent)?;
+        // If all nodes waited alike, the fastest would build, even one that is known to be unable.
+        if reason != StandbyReason::Drained && node.login.as_ref().is_some_and(|login| self.activity.is_only_working_node(login))
+        {
+            return None;
+        }
         metrics::counter!("ollin_official_standby_claims_total", "reason" => reason.code()).increment(1);
         let since_first_try = self.delayed_claims.time_since_first_seen((rollup.address, insert.token.clone()));
         Some(check.delay(insert.duty.slot, since_first_try))
@@ -114,7 +142,7 @@ impl ClaimService {
                 self.standby_check(&rollup)?.reason(node, insert.attester, sightings.attestations(node, insert.rollup))
             });
             let shown = judged.entry(node.id.to_string()).or_default();
-            *shown = reason.or(*shown);
+            *shown = reason.or_else(|| self.reported_problem(node)).or(*shown);
         }
         judged.extend(self.drop_in.drained_nodes().iter().map(|id| (id.to_string(), Some(StandbyReason::Drained))));
         judged

@@ -44,6 +44,8 @@ pub struct CompanionConfig {
     pub signer_port: u16,
     /// The port that serves `/status` and `/metrics` (`AZTEC_PORT`).
     pub status_port: u16,
+    /// The node's public port (`OLLIN_NODE_URL`).
+    pub node_url: Option<reqwest::Url>,
 }
 
 /// The host name or IP address of a replica, as it appears in the replica's certificate.

@@ -67,7 +67,12 @@ impl ReplicaClient {
 /// Returns the message of the largest query without a table that every release answers. It and its result have over 2 kB each.
 fn large_query() -> Bytes {
     let word = "x".repeat(63);
-    let text = format!("SELECT {}\0", vec![format!("'{word}' AS {word}"); 16].join(", "));
+    simple_query(&format!("SELECT {}", vec![format!("'{word}' AS {word}"); 16].join(", ")))
+}
+
+/// Returns the message of a query without parameters.
+pub(super) fn simple_query(statement: &str) -> Bytes {
+    let text = format!("{statement}\0");
     let length = u32::try_from(text.len() + size_of::<u32>()).expect("the query has a few kilobytes");
     [b"Q", &length.to_be_bytes()[..], text.as_bytes()].concat().into()
 }

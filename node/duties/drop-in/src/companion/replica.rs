@@ -170,7 +170,7 @@ impl ReplicaClient {
 
     /// Runs one request within [`RESPONSE_TIMEOUT`], and updates the replica's latest error and `is_name_accepted` from the
     /// result.
-    async fn exchange<C: ReplicaConnection>(
+    pub(super) async fn exchange<C: ReplicaConnection>(
         &self,
         login: &Login,
         request: Bytes,

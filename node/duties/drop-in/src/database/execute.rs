@@ -44,6 +44,7 @@ pub(super) async fn execute(
     Ok(match &*portal.statement {
         Statement::Insert { returned, .. } => {
             let mut asked = parameters.insert()?;
+            service.record_rollup(login.clone(), asked.rollup);
             asked.insert.login = login;
             let checkpoint_number = asked.numbers.get(&DutyColumn::CheckpointNumber).copied();
             let InsertResponse { outcome, kind } = service.insert(asked.rollup, &asked.insert, checkpoint_number, keys).await?;
@@ -64,6 +65,7 @@ pub(super) async fn execute(
             if is_free { StatementResult::Done("DELETE 1") } else { NOTHING_DELETED }
         }
         Statement::DeleteOtherRollups(_) => {
+            service.record_rollup(login, parameters.rollup()?);
             let selected = service.select_rollup(parameters.rollup()?).await.map_err(RequestError::from)?;
             selected.map(|_| NOTHING_DELETED).map_err(RequestError::from)?
         }

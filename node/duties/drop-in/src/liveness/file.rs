@@ -1,28 +1,28 @@
-//! Keeps the record of heard nodes in a file. Otherwise a restart of all replicas would end the warning of a dead node, and would
+//! Keeps a record about the nodes in a file. Otherwise a restart of all replicas would end the warning of a dead node, and would
 //! make every live node seem dead until its next periodic statement.
 
 use std::convert::Infallible;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
 use parking_lot::Mutex;
 
-use super::HeardNodes;
 use crate::exchange::SharedRecord;
 
-const FILE_NAME: &str = "official-nodes.json";
 const MAX_FILE_BYTES: usize = 4 << 20;
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Merges the file in `directory` into `nodes`, and then saves each change. A fault of the file is only logged, because the other
+/// Merges the file at `path` into `nodes`, and then saves each change. A fault of the file is only logged, because the other
 /// replicas have the same record.
-pub(super) async fn load_and_keep_saving(directory: &Path, nodes: &Mutex<HeardNodes>) -> Infallible {
-    let path = directory.join(FILE_NAME);
+pub(super) async fn load_and_keep_saving<R: SharedRecord + Clone + Send + 'static>(
+    path: PathBuf,
+    nodes: &Mutex<R>,
+) -> Infallible {
     let source = path.clone();
     let mut saved = on_blocking_thread(move || load(&source)).await.unwrap_or_else(|error| {
         tracing::warn!(path = %path.display(), %error, "the list of official nodes cannot be read, and will be written anew");
-        HeardNodes::default()
+        R::default()
     });
     nodes.lock().merge(saved.clone());
     loop {
@@ -42,15 +42,15 @@ async fn on_blocking_thread<T: Send + 'static>(work: impl FnOnce() -> io::Result
     tokio::task::spawn_blocking(work).await?
 }
 
-fn load(path: &Path) -> io::Result<HeardNodes> {
+fn load<R: SharedRecord>(path: &Path) -> io::Result<R> {
     if !path.try_exists()? {
-        return Ok(HeardNodes::default());
+        return Ok(R::default());
     }
     Ok(serde_json::from_slice(&ollin_text::read_bytes(path, MAX_FILE_BYTES)?)?)
 }
 
 /// Replaces the file. It is not synced, because that would compete with the signing log for the disk.
-fn save(path: &Path, nodes: &HeardNodes) -> io::Result<()> {
+fn save(path: &Path, nodes: &impl SharedRecord) -> io::Result<()> {
     let temporary = path.with_extension("new");
     fs::write(&temporary, serde_json::to_vec(nodes)?)?;
     fs::rename(temporary, path)
@@ -59,18 +59,19 @@ fn save(path: &Path, nodes: &HeardNodes) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::liveness::HeardNodes;
     use crate::liveness::tests::heard;
 
     #[test]
     fn the_file_of_heard_nodes_keeps_its_format() {
         let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join(FILE_NAME);
-        assert_eq!(load(&path).unwrap(), HeardNodes::default());
+        let path = directory.path().join("nodes");
+        assert_eq!(load::<HeardNodes>(&path).unwrap(), HeardNodes::default());
         save(&path, &heard("node", 7, Some(3))).unwrap();
         assert_eq!(
             fs::read_to_string(&path).unwrap(),
             r#"{"login":{"id":"node","login":"login","heard_at":7,"period":{"stated_at":7,"seconds":3}}}"#
         );
-        assert_eq!(load(&path).unwrap(), heard("node", 7, Some(3)));
+        assert_eq!(load::<HeardNodes>(&path).unwrap(), heard("node", 7, Some(3)));
     }
 }

@@ -6,12 +6,14 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use ollin_consensus::LoginName;
 
-use super::NodeLiveness;
 use super::file::load_and_keep_saving;
+use super::{NodeLiveness, UnservedAttesters};
 use crate::exchange::exchange;
 use crate::listener::AccessControl;
 use crate::signing_service::SigningService;
 
+/// The time by which a node may trail L1. It allows for a few missed L1 blocks and a slow endpoint.
+const MAX_L1_LAG: Duration = Duration::from_secs(90);
 const JUDGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shares and stores the record of heard nodes, and publishes what follows from it.
@@ -34,30 +36,47 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
         }
     };
     let nodes = &service.activity.heard;
+    let directory = &service.parts.data_directory;
     tokio::select! {
         never = judging => never,
+        never = exchange(&service.log, &service.activity.abilities) => never,
         never = exchange(&service.log, nodes) => never,
-        never = load_and_keep_saving(&service.parts.data_directory, nodes) => never,
+        never = load_and_keep_saving(directory.join("official-nodes.json"), nodes) => never,
+        never = load_and_keep_saving(directory.join("node-abilities.json"), &service.activity.abilities) => never,
     }
 }
 
 /// Returns the nodes and the attesters without a live node, or `None` if this replica lacks the time or the cluster's
 /// attesters. The alerts take the minimum over all replicas, so a count of zero from here would silence them.
-fn judge(service: &SigningService, access: &AccessControl) -> Option<(Vec<NodeLiveness>, Vec<Address>)> {
+fn judge(service: &SigningService, access: &AccessControl) -> Option<(Vec<NodeLiveness>, UnservedAttesters)> {
     service.claims.drop_in.ready().ok()?;
     let now = (service.claims.context.current_time)()?;
     let exists = |login: Option<&LoginName>| match (&access.secrets, login) {
         (Some(secrets), Some(login)) => secrets.login(&login.to_string()).is_some(),
         (secrets, _) => secrets.is_none(),
     };
-    let nodes = service.activity.heard.lock().judge(now.as_secs(), exists);
-    let mut without_node = service.claims.unreleased_attesters();
-    for node in nodes.iter().filter(|node| node.is_alive) {
-        let login = access.secrets.as_ref().zip(node.login.as_ref()).and_then(|(secrets, name)| secrets.login(&name.to_string()));
-        let keys = access.keys_of(login.as_ref());
-        without_node.retain(|attester| !keys.contains(attester));
-    }
-    Some((nodes, without_node))
+    let mut nodes = service.activity.heard.lock().judge(now.as_secs(), exists);
+    service.activity.abilities.lock().prune(now, |login| exists(Some(login)));
+    // Each claim takes this lock too, so the nodes are judged on a copy.
+    let abilities = service.activity.abilities.lock().clone();
+    abilities.describe(&mut nodes, now, MAX_L1_LAG, &service.activity.l1_checkpoints.lock().clone());
+    let attesters = service.claims.unreleased_attesters();
+    let unserved_on = |rollups: &[Address]| {
+        let is_there =
+            |node: &NodeLiveness| node.rollups.is_empty() || rollups.iter().any(|rollup| node.rollups.contains(rollup));
+        let mut unserved = attesters.clone();
+        for node in nodes.iter().filter(|node| node.is_alive && node.problem.is_none() && is_there(node)) {
+            let login =
+                access.secrets.as_ref().zip(node.login.as_ref()).and_then(|(secrets, name)| secrets.login(&name.to_string()));
+            let keys = access.keys_of(login.as_ref());
+            unserved.retain(|attester| !keys.contains(attester));
+        }
+        unserved.into_iter().collect()
+    };
+    let rollups = service.claims.rollup_addresses();
+    let by_rollup = rollups.iter().map(|rollup| (*rollup, unserved_on(&[*rollup]))).collect();
+    let unserved = UnservedAttesters { on_all_rollups: unserved_on(&rollups), by_rollup };
+    Some((nodes, unserved))
 }
 
 /// The last time during which this replica's ports were closed.

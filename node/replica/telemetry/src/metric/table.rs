@@ -156,12 +156,15 @@ pub static REPLICA: &[MetricSpec] = &[
          drained.",
     ),
     gauge("ollin_official_node_alive{node}", "At `/metrics/attesters`: 1 while the node is alive."),
-    gauge("ollin_attesters_without_node", "The unreleased drop-in attesters for which no live node may sign."),
+    gauge(
+        "ollin_attesters_without_node",
+        "The unreleased drop-in attesters that lack a working node on a rollup with their stake or duties.",
+    ),
     gauge("ollin_committee_attesters_without_node", "Those of them that are on the current or the next committee."),
     gauge("ollin_official_drained{node}", "1 while an official node is drained, for the first 64 node ids."),
     counter(
         "ollin_official_standby_claims_total{reason}",
-        "Inserts for block 0 or a vote from a node on standby, by reason: `drained`, `not_attesting`, `unfinished_slot` or \
+        "Inserts for block 0 or a vote from a node on standby, by reason: `drained`, `cannot_work`, `not_attesting`, `unfinished_slot` or \
          `outdated_parent`.",
     ),
     counter("ollin_official_signatures_total", "Signatures that the signer port returned."),

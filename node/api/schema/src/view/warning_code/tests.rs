@@ -63,7 +63,7 @@ fn the_warnings_keep_their_released_verdicts() {
     );
     assert_eq!(
         codes_where(|row| row.audience == AdminOnly),
-        "shared_login archiver archive_copy signer node_silent official_refused login_keys_file login_keys_mismatch"
+        "shared_login archiver archive_copy signer node_silent node_cannot_work official_refused login_keys_file login_keys_mismatch"
     );
 }
 
