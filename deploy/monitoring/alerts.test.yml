@@ -436,3 +436,13 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="OllinRestartsOften"})
         eval_time: 281m
         exp_samples: [{labels: '{instance="quick"}', value: 1}, {labels: '{instance="slow"}', value: 1}]
+
+  - name: a wrong coinbase that one replica has seen is reported
+    interval: 1m
+    input_series:
+      - {series: 'ollin_attesters_with_wrong_coinbase{instance="one"}', values: 0 0 2}
+      - {series: 'ollin_attesters_with_wrong_coinbase{instance="two"}', values: 0 0 0}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="OllinWrongCoinbase"})
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="OllinWrongCoinbase"}', value: 1}]

@@ -157,6 +157,13 @@ groups:
           summary: No live node may sign for {{ $value }} attesters of the current or the next committee.
           runbook: docs/trouble.md#an-official-node-is-silent
 
+      - alert: OllinWrongCoinbase
+        expr: max by (cluster) (ollin_attesters_with_wrong_coinbase) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} attesters have paid a reward to an unexpected address. `ollin attester list --attention` names them."
+          runbook: docs/rewards.md#the-clusters-check
+
       - alert: OllinLoginsDisagree
         expr: max by (cluster, code) (ollin_warning{code=~"login_keys_mismatch|secrets_differ"})
         for: 10m
@@ -222,7 +229,7 @@ groups:
           ollin_warning{
             code!~"frozen|missed_duties|no_leader|other_signer|publisher_balance|slashing_votes",
             code!~"login_keys_mismatch|node_silent|secrets_differ",
-            code!~"not_validating|rules_for_logins|signer_certificate|stake_fallen"
+            code!~"not_validating|rules_for_logins|signer_certificate|stake_fallen|wrong_coinbase"
           }
         for: 10m
         labels: {severity: warning}

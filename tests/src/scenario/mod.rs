@@ -39,6 +39,7 @@ mod monitoring;
 mod networks;
 mod new_keys;
 mod next_rollup;
+mod node_ability;
 mod official_history;
 mod official_keys;
 mod official_move;

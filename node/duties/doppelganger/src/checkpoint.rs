@@ -18,6 +18,8 @@ pub struct Checkpoint {
     pub slot: Slot,
     /// The account that sent the transaction. An unknown type of transaction may name none.
     pub payer: Option<Address>,
+    /// The address that gets the reward, if the calldata shows it.
+    pub(crate) coinbase: Option<Address>,
     pub(crate) payload_digest: B256,
     /// The committee's attestations in the packed form of the `propose` call, or `None` if they were not found in the
     /// transaction's calldata.
@@ -44,6 +46,7 @@ impl Checkpoint {
         let (transaction, payer) = l1.logged_transaction_with_sender(event.l1_block, event.transaction).await?;
         let members = usize::try_from(l1.constants().target_committee_size).unwrap_or(usize::MAX);
         let (rollup, logged) = (l1.contracts().rollup, event.clone());
+        let calldata = transaction.input.clone();
         let search = move || match recover_propose(&transaction, rollup, &logged) {
             // In Aztec 4.1.2 the slot can be read from the decoded header, which saves a request for the L1 block.
             Some(call) => (Some(call.slot), Some(call.attestations)),
@@ -59,7 +62,9 @@ impl Checkpoint {
             Some(slot) => slot,
             None => slot_of(l1, event).await?,
         };
-        Ok(Self { slot, payer, payload_digest: event.payload_digest, attestations })
+        let start = l1.schedule().slot_start(slot);
+        let coinbase = spawn_blocking(move || crate::coinbase::find(&calldata, slot, start)).await.unwrap_or_default();
+        Ok(Self { slot, payer, coinbase, payload_digest: event.payload_digest, attestations })
     }
 
     /// Looks for the attestations in a trace of the transaction, if they were not in its calldata. This works for 4.1.2 only.

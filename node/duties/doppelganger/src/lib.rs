@@ -23,6 +23,7 @@
 
 pub mod check;
 mod checkpoint;
+mod coinbase;
 mod completeness;
 #[cfg(test)]
 mod fuzz;

@@ -22,6 +22,8 @@ pub const RECENT_SLOTS: u64 = 128;
 pub struct SignerRecord {
     schedule: Schedule,
     checkpoints: BTreeMap<CheckpointKey, RecordedCheckpoint>,
+    /// The address that gets the reward for each slot's checkpoint.
+    pub(crate) coinbases: BTreeMap<Slot, Address>,
     /// The number of times that a checkpoint was added.
     additions: u64,
     /// The Unix times of the L1 blocks whose proposals are known to be all in the record.
@@ -54,7 +56,7 @@ pub enum CheckpointSigners {
 
 impl SignerRecord {
     pub const fn new(schedule: Schedule) -> Self {
-        Self { schedule, checkpoints: BTreeMap::new(), additions: 0, covered: 0..0, obstacle: None }
+        Self { schedule, checkpoints: BTreeMap::new(), coinbases: BTreeMap::new(), additions: 0, covered: 0..0, obstacle: None }
     }
 
     pub fn add(&mut self, event: CheckpointProposed, slot: Slot, signers: CheckpointSigners) {
@@ -90,6 +92,7 @@ impl SignerRecord {
     /// Removes the checkpoints of the slots that began before the Unix time `time`.
     pub(crate) fn forget_before(&mut self, time: u64) {
         self.checkpoints.retain(|_, checkpoint| self.schedule.slot_start(checkpoint.slot) >= time);
+        self.coinbases.retain(|slot, _| self.schedule.slot_start(*slot) >= time);
         self.covered.start = self.covered.start.max(time);
     }
 

@@ -131,6 +131,11 @@ impl SignerSearch {
         proposed.any(|checkpoint| state.in_chain.contains(&checkpoint.event)).then_some(true)
     }
 
+    /// Returns the address that each recent checkpoint of a rollup pays, without any request to L1.
+    pub fn coinbases(&self, address: Address) -> Vec<(Slot, Address)> {
+        self.find(address).map(|rollup| rollup.state.borrow().record.coinbases.clone().into_iter().collect()).unwrap_or_default()
+    }
+
     /// Returns the slot of the newest recent checkpoint that the record has found in the chain up to the L1 block `head`.
     pub fn last_checkpoint_slot(&self, address: Address, head: L1Block) -> Option<Slot> {
         let rollup = self.find(address)?;

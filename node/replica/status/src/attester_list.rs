@@ -56,6 +56,8 @@ impl AttesterFacts {
         let seats =
             seats.map(|(rollup, epoch)| CommitteeSeat { rollup, epoch: epoch.epoch, work_starts_at: epoch.work_starts_at });
         let proposals = epochs().flat_map(|(_, epoch)| epoch.proposals.iter().flatten()).filter(|duty| duty.attester == address);
+        let reward = self.status.wrong_coinbases.iter().find(|reward| reward.attester == address);
+        let reward = reward.map(|reward| format!("slot {} paid {} instead of {}", reward.slot, reward.paid, reward.expected));
         AttesterRow {
             address,
             state,
@@ -69,7 +71,7 @@ impl AttesterFacts {
             proposals: DutyTotals { done: counts.proposals_done, missed: counts.proposals_missed },
             next_committee: seats.min_by_key(|seat| seat.work_starts_at),
             next_proposal: proposals.min_by_key(|duty| duty.work_starts_at).copied(),
-            problems: Vec::from_iter(problem),
+            problems: problem.into_iter().chain(reward).collect(),
         }
     }
 

@@ -37,6 +37,7 @@ impl StatusGauges {
             set_health(&status, streak);
             set_lag(&status);
             set_slashing(&status);
+            gauge!("ollin_attesters_with_wrong_coinbase").set(status.wrong_coinbases.len() as f64);
             status.official_nodes.iter().for_each(set_nodes);
             if let Some(stake) = &status.stake {
                 gauge!("ollin_attesters_validating").set(stake.validating as f64);

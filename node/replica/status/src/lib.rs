@@ -26,6 +26,7 @@ mod nodes;
 mod official;
 mod p2p;
 mod readiness;
+mod rewards;
 mod rollup;
 mod signing;
 mod slashing;
@@ -148,6 +149,7 @@ pub struct StatusFeed {
     slashing: watch::Sender<slashing::SlashingReports>,
     forecasts: watch::Sender<next_duties::Forecasts>,
     stake: watch::Sender<stake::Stakes>,
+    wrong_coinbases: watch::Sender<Vec<ollin_schema::view::CheckpointReward>>,
     keys: watch::Sender<key_comparison::KeyComparison>,
 }
 
@@ -182,6 +184,7 @@ impl StatusFeed {
             slashing: watch::Sender::default(),
             forecasts: watch::Sender::default(),
             stake: watch::Sender::default(),
+            wrong_coinbases: watch::Sender::default(),
             keys: watch::Sender::default(),
         };
         feed.gather();
@@ -211,6 +214,7 @@ impl StatusFeed {
         let of_nodes = chain.clone().filter(|_| self.sources.has_signer_port);
         let official_balances = balances::watch_official(of_nodes, log.clone(), self.balances.clone());
         let stake = stake::watch(chain.clone(), log.clone(), self.stake.clone());
+        let rewards = rewards::watch(chain.clone(), log.clone(), self.wrong_coinbases.clone());
         let keys = key_exchange::run(log.clone(), chain.as_ref().map(|chain| chain.keystore.clone()), self.keys.clone());
         // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
@@ -221,6 +225,7 @@ impl StatusFeed {
             () = slashing => {}
             () = forecasts => {}
             () = stake => {}
+            () = rewards => {}
             () = keys => {}
             () = self.gather_until(shutdown) => {}
         }
@@ -294,6 +299,7 @@ impl StatusFeed {
         status.warnings.extend(certificates::warnings(&self.sources.certificates));
         status.warnings.extend(self.sources.chain.iter().flat_map(clock::warnings));
         status.advice.extend(self.sources.chain.iter().filter_map(|chain| certificates::signer_advice(&chain.keystore)));
+        status.advice.extend(rewards::advice(&status.wrong_coinbases));
         status.advice.extend(status.stake.iter().flat_map(stake::advice));
         if let Some(section) = &mut status.official_nodes {
             section.advice.append(&mut status.advice);
@@ -383,6 +389,7 @@ impl StatusFeed {
             search_progress: self.sources.chain.as_ref().map(|chain| chain.signers.progress()).unwrap_or_default(),
             votes: self.sources.votes.as_ref().map(Votes::status),
             slashing: self.slashing.borrow().values().map(|report| report.section.clone()).collect(),
+            wrong_coinbases: self.wrong_coinbases.borrow().clone(),
             stake: self.stake.borrow().section.clone(),
             next_duties: Some(next_duties),
             last_duties: self.sources.last_duties.borrow().clone().into(),

@@ -14,7 +14,7 @@ use super::next_duties::{NextDuties, SlotDuties};
 use super::official_nodes::{KnownNode, OfficialNodesSection};
 use super::rollup::{RollupSummary, SearchProgress};
 use super::slashing::SlashingSection;
-use super::stake::StakeSection;
+use super::stake::{CheckpointReward, StakeSection};
 use super::transactions::TransactionsSection;
 use super::votes::VotesSection;
 use super::warning_code::WarningCode;
@@ -92,6 +92,9 @@ pub struct ClusterStatus {
     /// The attesters' stake. Absent until it has been read. *Admin only.*
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stake: Option<StakeSection>,
+    /// The attesters' last checkpoints that have paid another address than the keystore names, for a day. *Admin only.*
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub wrong_coinbases: Vec<CheckpointReward>,
     /// The coming duties. *Only with the admin key or the metrics key.*
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_duties: Option<NextDuties>,
@@ -125,7 +128,7 @@ impl ClusterStatus {
     /// Returns the status for the public port, with replica addresses, endpoint URLs, error texts and the attesters that slashing
     /// votes name removed.
     pub fn summary(&self) -> Self {
-        let mut summary = Self { stake: None, next_duties: None, ..self.clone() };
+        let mut summary = Self { stake: None, wrong_coinbases: Vec::new(), next_duties: None, ..self.clone() };
         for member in &mut summary.members {
             member.address = None;
         }

@@ -45,7 +45,7 @@ pub use p2p::{AttestationTally, P2pSection};
 pub use quorum::{MEMBER_TIMEOUT_MS, QuorumLoss};
 pub use rollup::{RollupAdded, RollupSummary, SearchProgress};
 pub use slashing::{SlashingSection, SlashingStage, SlashingState, SlashingTarget};
-pub use stake::StakeSection;
+pub use stake::{CheckpointReward, StakeSection};
 pub use transactions::{LastBlock, LastExecuted, PoolSection, ProofsSection, StateSection, TransactionsSection};
 pub use votes::{SignalState, VotesSection};
 pub use warning_code::WarningCode;

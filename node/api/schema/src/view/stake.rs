@@ -18,3 +18,17 @@ pub struct StakeSection {
     /// The attesters that have stopped validating.
     pub stopped: Vec<Address>,
 }
+
+/// The reward of one of our checkpoints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckpointReward {
+    pub attester: Address,
+    pub rollup: Address,
+    pub slot: ollin_protocol::units::Slot,
+    /// The start of the slot, in Unix seconds.
+    pub at: u64,
+    /// The `coinbase` in the checkpoint.
+    pub paid: Address,
+    /// The `coinbase` in the replica's keystore.
+    pub expected: Address,
+}

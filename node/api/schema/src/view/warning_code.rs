@@ -319,6 +319,9 @@ warning_codes! {
     /// This is advice. An attester [has less stake than it began with](#stake-is-lost).
     StakeFallen = "stake_fallen":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinStakeFell"];
+    /// This is advice. A checkpoint has [paid its reward to an unexpected address](rewards.md#the-clusters-check).
+    WrongCoinbase = "wrong_coinbase":
+        Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWrongCoinbase"];
     /// This is advice. An attester [has been ejected or is exiting](#stake-is-lost).
     NotValidating = "not_validating":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinAttesterStopped"];

@@ -74,7 +74,7 @@ impl WatchedCluster {
     async fn show(&self, checkpoint: usize, slot: u64, results: OtherSigners) -> OtherSignerCheck {
         let RecordedCheckpoint { ref input, payload_digest, attestations_hash, .. } = self.recording.checkpoints[checkpoint];
         let attestations = find_attestations(input, 1, attestations_hash);
-        let shown = Checkpoint { slot: Slot::new(slot), payer: None, payload_digest, attestations };
+        let shown = Checkpoint { slot: Slot::new(slot), payer: None, coinbase: None, payload_digest, attestations };
         let mut check = OtherSignerCheck::new(self.log.clone(), self.recording.rollup, SCHEDULE, results);
         check.queue_all(shown.recover_signers(&proposal(1, 1)).await.unwrap()).await;
         check

@@ -282,6 +282,9 @@ impl RecordFollower {
             checkpoint.complete_from_trace(l1, event).await?;
         }
         let slot = checkpoint.slot;
+        self.rollup
+            .state
+            .send_modify(|state| state.record.coinbases.extend(checkpoint.coinbase.map(|coinbase| (slot, coinbase))));
         if let Some(attestations) = checkpoint.recover_signers(event).await {
             return Ok((slot, CheckpointSigners::Known(attestations)));
         }

@@ -269,6 +269,7 @@ impl ResolvedKeys {
             let entry = AttesterEntry {
                 address,
                 coinbase: coinbase.unwrap_or(address),
+                names_coinbase: coinbase.is_some(),
                 fee_recipient: recipient,
                 publishers: addresses.clone(),
             };

@@ -95,6 +95,7 @@ fn the_keystore_from_the_official_guide_loads_without_warnings() {
     let expected = AttesterEntry {
         address: ATTESTER_0,
         coinbase: ATTESTER_2,
+        names_coinbase: true,
         fee_recipient: ollin_protocol::field::Fr::from_u64(7),
         publishers: vec![ATTESTER_1],
     };

@@ -90,6 +90,10 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     counter("ollin_slashes_executed_total", "Slashes of the cluster's attesters that this replica has seen executed."),
     gauge("ollin_attesters_validating", "The unreleased attesters that validate on a served rollup. It is read once an epoch."),
+    gauge(
+        "ollin_attesters_with_wrong_coinbase",
+        "The attesters whose last checkpoint, within a day, paid an unexpected address.",
+    ),
     gauge("ollin_attesters_stopped", "The unreleased attesters that have [stopped validating](trouble.md#stake-is-lost)."),
     gauge("ollin_stake_lost_tokens", "The stake that the validating attesters have lost."),
     counter("ollin_attempts_total", "L1 transactions that this replica recorded for sending while it was the leader."),
