@@ -11,4 +11,5 @@ mod init;
 mod inputs;
 mod keys;
 mod relay;
+mod rewards;
 mod stake;

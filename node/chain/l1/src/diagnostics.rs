@@ -1,6 +1,8 @@
 //! Diagnostic requests to a single execution endpoint or beacon node. They need no rollup, never fail over to another endpoint,
 //! and do not work around errors.
 
+mod delegation;
+
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -21,6 +23,7 @@ use crate::pool::EndpointPool;
 use crate::reader::{ContractReader, name_call_error};
 use crate::rollup_basics::schedule;
 use crate::trace::trace_requests;
+pub use delegation::Delegation;
 
 /// The maximum size in bytes of a beacon node's response to a status request.
 const MAX_BEACON_RESPONSE_BYTES: usize = 16 << 10;

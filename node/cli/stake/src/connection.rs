@@ -1,11 +1,13 @@
 //! Connection to L1 and lookup of the rollup for the staking commands. The flags and environment variables have the same names as
 //! in `ollin start`.
 
+use std::path::Path;
 use std::time::Duration;
 
 use alloy::primitives::{Address, address};
 use ollin_console::address::AddressArgument;
 use ollin_console::path::PathArgument;
+use ollin_init::source::{DESCRIPTION_FILE, SourceFolder};
 use ollin_keys::KeysError;
 use ollin_keystore::AttesterEntry;
 use ollin_l1::diagnostics::ExecutionEndpoint;
@@ -17,9 +19,10 @@ use crate::error::StakeError;
 use crate::keystore_need::KeystoreNeed;
 
 /// The timeout of one L1 request. It can be long, because these commands are interactive and have no slot deadline.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The duration of an L1 slot in seconds. The staking commands use it only to set how often endpoints are probed.
 const L1_SLOT_S: u64 = 12;
+const REGISTRY: &str = "--registry-address (REGISTRY_CONTRACT_ADDRESS)";
 /// The known registry contract addresses by L1 chain id, for Aztec's mainnet, its testnet on Sepolia, and the development L1.
 ///
 /// Source of the first two: `network_config.json` of github.com/AztecProtocol/networks at 0d6c8c8, which the official node
@@ -31,7 +34,7 @@ const REGISTRIES: [(u64, Address); 3] = [
 ];
 
 // The text fields are parsed later, because an error from clap would print a URL together with its API key.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Network")]
 pub(crate) struct ConnectionArgs {
     /// L1 execution endpoints, separated by commas
@@ -69,21 +72,8 @@ impl StakeContext {
 
 impl ConnectionArgs {
     pub(crate) async fn connect(&self, need: KeystoreNeed) -> Result<StakeContext, StakeError> {
-        const URLS: &str = "--l1-rpc-urls (ETHEREUM_HOSTS)";
-        const REGISTRY: &str = "--registry-address (REGISTRY_CONTRACT_ADDRESS)";
-        if non_empty(&self.l1_rpc_urls).is_some_and(|text| text.starts_with('[') && text.ends_with(']')) {
-            return Err(invalid_setting(
-                URLS,
-                "this is a JSON list: write the items as first,second without brackets and quotes",
-            ));
-        }
-        let url = |text| Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        let rpc_urls: Option<Vec<Url>> = non_empty(&self.l1_rpc_urls).and_then(|text| text.split(',').map(url).collect());
-        let rpc_urls = rpc_urls.ok_or_else(|| invalid_setting(URLS, "expected L1 endpoints, each with http:// or https://"))?;
-        let registry = non_empty(&self.registry_address)
-            .map(|text| AddressArgument::non_zero(text).map(AddressArgument::get))
-            .transpose()
-            .map_err(|fault| invalid_setting(REGISTRY, fault))?;
+        let rpc_urls = self.urls()?;
+        self.named_registry()?;
         let rollup_version = non_empty(&self.rollup_version).filter(|text| *text != "canonical").map(str::parse).transpose();
         let rollup_version = rollup_version
             .map_err(|_| invalid_setting("--rollup-version (ROLLUP_VERSION)", "expected a number or `canonical`"))?;
@@ -92,15 +82,12 @@ impl ConnectionArgs {
         let ours = ours.transpose().map_err(KeysError::from)?.unwrap_or_default();
 
         let chain_id = self.chain_id(&rpc_urls).await?;
-        let known = REGISTRIES.iter().find(|(chain, _)| *chain == chain_id).map(|(_, registry)| *registry);
         let l1 = L1::connect(L1ClientConfig {
             rpc_urls,
             consensus_urls: Vec::new(),
             blob_file_store_urls: Vec::new(),
             trace_urls: Vec::new(),
-            registry: registry
-                .or(known)
-                .ok_or_else(|| invalid_setting(REGISTRY, format!("none is known for chain {chain_id}: name it")))?,
+            registry: self.registry(chain_id)?,
             rollup_version,
             expected_chain_id: Some(chain_id),
             ethereum_slot_duration: L1_SLOT_S,
@@ -110,8 +97,58 @@ impl ConnectionArgs {
         Ok(StakeContext { terms: l1.staking_terms().await?, l1, ours })
     }
 
+    /// Completes the arguments from the `cluster.toml` in `root`, if there is one.
+    pub(crate) fn with_defaults_of_folder(&self, root: &Path) -> Result<Self, StakeError> {
+        if !root.join(DESCRIPTION_FILE).exists() {
+            return Ok(self.clone());
+        }
+        let folder = SourceFolder::open(root).map_err(|error| StakeError::refused("folder", format!("{error:#}")))?;
+        let setting = |given: &Option<String>, name| given.clone().or_else(|| folder.description().settings.get(name).cloned());
+        let keys = folder.description().keys.as_ref().and_then(|keys| root.join(keys).try_into().ok());
+        Ok(Self {
+            l1_rpc_urls: setting(&self.l1_rpc_urls, "ETHEREUM_HOSTS"),
+            l1_chain_id: setting(&self.l1_chain_id, "L1_CHAIN_ID"),
+            registry_address: setting(&self.registry_address, "REGISTRY_CONTRACT_ADDRESS"),
+            rollup_version: self.rollup_version.clone(),
+            key_store_directory: self.key_store_directory.clone().or(keys),
+        })
+    }
+
+    pub(crate) fn keystore(&self) -> Result<&Path, StakeError> {
+        let path = self.key_store_directory.as_deref().filter(|path| !path.as_os_str().is_empty());
+        path.ok_or_else(|| invalid_setting("--key-store-directory (KEY_STORE_DIRECTORY)", "name the keystore's file or folder"))
+    }
+
+    /// Returns the endpoints, of which there is at least one.
+    pub(crate) fn urls(&self) -> Result<Vec<Url>, StakeError> {
+        const URLS: &str = "--l1-rpc-urls (ETHEREUM_HOSTS)";
+        if non_empty(&self.l1_rpc_urls).is_some_and(|text| text.starts_with('[') && text.ends_with(']')) {
+            return Err(invalid_setting(
+                URLS,
+                "this is a JSON list: write the items as first,second without brackets and quotes",
+            ));
+        }
+        let url = |text| Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let rpc_urls: Option<Vec<Url>> = non_empty(&self.l1_rpc_urls).and_then(|text| text.split(',').map(url).collect());
+        rpc_urls.ok_or_else(|| invalid_setting(URLS, "expected L1 endpoints, each with http:// or https://"))
+    }
+
+    fn named_registry(&self) -> Result<Option<Address>, StakeError> {
+        non_empty(&self.registry_address)
+            .map(|text| AddressArgument::non_zero(text).map(AddressArgument::get))
+            .transpose()
+            .map_err(|fault| invalid_setting(REGISTRY, fault))
+    }
+
+    pub(crate) fn registry(&self, chain_id: u64) -> Result<Address, StakeError> {
+        let known = REGISTRIES.iter().find(|(chain, _)| *chain == chain_id).map(|(_, registry)| *registry);
+        self.named_registry()?
+            .or(known)
+            .ok_or_else(|| invalid_setting(REGISTRY, format!("none is known for chain {chain_id}: name it")))
+    }
+
     /// Returns the chain id of the first endpoint that responds and, if `--l1-chain-id` is set, serves that chain.
-    async fn chain_id(&self, urls: &[Url]) -> Result<u64, StakeError> {
+    pub(crate) async fn chain_id(&self, urls: &[Url]) -> Result<u64, StakeError> {
         const CHAIN: &str = "--l1-chain-id (L1_CHAIN_ID)";
         let expected = non_empty(&self.l1_chain_id)
             .map(str::parse::<u64>)

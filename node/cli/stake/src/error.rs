@@ -36,6 +36,8 @@ pub enum StakeError {
         counted_as(.0, "transaction was", "transactions were")
     )]
     HalfDone(usize, #[source] Box<Self>),
+    #[error("{} cannot be read or written", path.display())]
+    File { path: std::path::PathBuf, source: std::io::Error },
     /// The command succeeded, but its result could not be printed.
     #[error("the result cannot be printed")]
     Output(#[source] std::io::Error),
@@ -54,7 +56,7 @@ impl StakeError {
             Self::Keys(error) => error.code(),
             Self::L1(error) => error.revert().map(|_| "reverted"),
             Self::Unknown(..) | Self::HalfDone(..) => Some("unknown"),
-            Self::Sign(_) | Self::Reverted(_) | Self::Output(_) => None,
+            Self::Sign(_) | Self::Reverted(_) | Self::File { .. } | Self::Output(_) => None,
         }
     }
 }

@@ -26,6 +26,7 @@ mod error;
 mod exit;
 mod keystore_need;
 mod performance;
+mod rewards;
 mod status;
 mod status_text;
 mod wallet;
@@ -42,12 +43,20 @@ pub use status::PUBLISHER_BALANCE_MIN_WEI;
 #[derive(Debug, clap::Args)]
 pub struct SequencerArgs {
     #[command(subcommand)]
-    command: StakeCommand,
+    command: SequencerCommand,
     /// Print the result, or the reason for a refusal, as one JSON object
     #[arg(long, global = true)]
     pub json: bool,
     #[command(flatten)]
     connection: connection::ConnectionArgs,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum SequencerCommand {
+    #[command(flatten)]
+    Stake(StakeCommand),
+    /// Check that each delegated attester in a keystore pays its rewards to its Split contract, and correct it
+    Rewards(rewards::RewardsArgs),
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -83,8 +92,15 @@ impl StakeCommand {
 /// # Errors
 /// [`StakeError`] if the command is refused, an L1 request fails, or a transaction is not confirmed.
 pub async fn run(arguments: &SequencerArgs) -> Result<ExitCode, StakeError> {
-    let rollup = arguments.connection.connect(arguments.command.keystore_need()).await?;
-    match &arguments.command {
+    let command = match &arguments.command {
+        SequencerCommand::Stake(command) => command,
+        SequencerCommand::Rewards(rewards) => {
+            let report = rewards::run(rewards, &arguments.connection).await?;
+            return print(&report, arguments.json).map(|()| report.exit_code().into()).map_err(StakeError::Output);
+        }
+    };
+    let rollup = arguments.connection.connect(command.keystore_need()).await?;
+    match command {
         StakeCommand::Status(status) => print(&status::read(&rollup, status).await?, arguments.json),
         StakeCommand::Register(register) => print(&entry::register(&rollup, register).await?, arguments.json),
         StakeCommand::Flush(wallet) => print(&entry::flush(&rollup, wallet).await?, arguments.json),
