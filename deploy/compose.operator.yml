@@ -1,4 +1,4 @@
-# One replica on this host, the others on hosts of their own: docs/first-cluster.md leads through it. The environment file is the one of
+# One replica on this host, the others on hosts of their own: docs/native/first-cluster.md leads through it. The environment file is the one of
 # Aztec's guide with some lines more (deploy/example.env); names, ports and folders are the guide's.
 #
 # For Compose v2 and docker-compose 1.29 alike.
@@ -23,7 +23,7 @@ services:
       - ${OLLIN_LISTEN_ADDRESS:-0.0.0.0}:${AZTEC_PORT:-8080}:${AZTEC_PORT:-8080}
       # The guide publishes the admin port to everybody. Here it is for this host.
       - 127.0.0.1:${AZTEC_ADMIN_PORT:-8880}:${AZTEC_ADMIN_PORT:-8880}
-      # For peers, once P2P_ENABLED is true (docs/peers.md). A router forwards its P2P_BROADCAST_PORT to this port.
+      # For peers, once P2P_ENABLED is true (docs/native/peers.md). A router forwards its P2P_BROADCAST_PORT to this port.
       - ${P2P_PORT:-40400}:${P2P_PORT:-40400}
       - ${P2P_PORT:-40400}:${P2P_PORT:-40400}/udp
       # Between the replicas; mutual TLS.

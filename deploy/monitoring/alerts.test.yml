@@ -179,7 +179,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: In several recent slots, no follower could have finished the leader's checkpoint.
-              runbook: docs/run-a-node.md#unprotected-slots
+              runbook: docs/trouble.md#unprotected-slots
 
   - name: one poor publisher is a warning, and the last one pages
     interval: 1m

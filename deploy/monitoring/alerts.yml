@@ -269,7 +269,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The clock of {{ $labels.instance }} minus the time of L1 is about {{ $value }} s.
-          runbook: docs/reliability.md#causes-that-all-replicas-share
+          runbook: docs/trouble.md#causes-that-all-replicas-share
 
       # The replicas store the same log, so equal disks fill up together.
       - alert: OllinDiskFills
@@ -278,7 +278,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of {{ $labels.instance }} has less than 1 GiB free, or will be full within two days.
-          runbook: docs/reliability.md#causes-that-all-replicas-share
+          runbook: docs/trouble.md#causes-that-all-replicas-share
 
       - alert: OllinDiskNearlyFull
         expr: ollin_disk_free_bytes < 256 * 2^20
@@ -286,7 +286,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk of {{ $labels.instance }} has less than 256 MiB free. A replica stops when it cannot write.
-          runbook: docs/reliability.md#causes-that-all-replicas-share
+          runbook: docs/trouble.md#causes-that-all-replicas-share
 
       # The log refuses new duties at 1,048,576, and deletes old ones only as their slots become final on L1.
       - alert: OllinLogFills
@@ -294,21 +294,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The signing log holds {{ $value }} duties. Check that L1 answers and finalizes blocks.
-          runbook: docs/reliability.md#causes-that-all-replicas-share
+          runbook: docs/trouble.md#causes-that-all-replicas-share
 
       - alert: OllinLogLinesDropped
         expr: increase(ollin_log_lines_dropped_total[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} drops log lines, because their reader does not take them."
-          runbook: docs/reliability.md#causes-that-all-replicas-share
+          runbook: docs/trouble.md#causes-that-all-replicas-share
 
       - alert: OllinSlotsUnprotected
         expr: sum by (cluster) (increase(ollin_slots_unprotected_total[6h])) > 2.5
         labels: {severity: warning}
         annotations:
           summary: In several recent slots, no follower could have finished the leader's checkpoint.
-          runbook: docs/run-a-node.md#unprotected-slots
+          runbook: docs/trouble.md#unprotected-slots
 
       - alert: OllinPublisherLow
         expr: min by (cluster, publisher) (ollin_publisher_balance_ether) < 0.1

@@ -12,7 +12,7 @@ scrape_configs:
       - targets: [one.example:8080, two.example:8080, three.example:8080]
         labels: {cluster: main}
 
-  # The duties of each attester, and the next duties. The replicas need OLLIN_METRICS_KEY_HASH. See docs/operate.md#the-metrics-key.
+  # The duties of each attester, and the next duties. The replicas need OLLIN_METRICS_KEY_HASH. See docs/reference.md#the-metrics-key.
   - job_name: ollin-attesters
     metrics_path: /metrics/attesters
     scrape_interval: 60s

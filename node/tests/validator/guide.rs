@@ -1,16 +1,16 @@
-//! Runs the commands in the table of `docs/validator.md`, row by row.
+//! Runs the commands in the table of `docs/native/validator.md`, row by row.
 
 use crate::cluster::{self, ADMIN, LoopbackCluster, PUBLIC};
 use crate::host::{FinishedCommand, RECIPIENT, address, on_l1, until, whole};
 use crate::relay;
 
-/// The commands from the table in `docs/validator.md`, with placeholders that the test fills in as earlier commands produce the
+/// The commands from the table in `docs/native/validator.md`, with placeholders that the test fills in as earlier commands produce the
 /// values.
 struct Rows(Vec<String>);
 
 impl Rows {
     fn read() -> Self {
-        let page = include_str!("../../../docs/validator.md");
+        let page = include_str!("../../../docs/native/validator.md");
         Self(page.lines().filter_map(|line| Some(line.split_once("| `ollin ")?.1.strip_suffix("` |")?.to_owned())).collect())
     }
 

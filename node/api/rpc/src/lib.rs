@@ -21,7 +21,7 @@
 //! Invariants:
 //!
 //! - Responses, status codes and headers match those of the official 4.1.2 server, except for the differences listed in
-//!   `docs/transactions.md`.
+//!   `docs/native/transactions.md`.
 //! - No view contains a secret or an unreleased signing root. Endpoints, replica addresses and error texts are served only on the
 //!   admin port (safety rule R25).
 //! - Body size, batch size, time to receive a request, response size, concurrent connections and CPU time are all limited.

@@ -8,7 +8,7 @@ use ollin_schema::view::{CatchUpSection, CatchUpStep, ClusterStatus, StatusWarni
 pub(crate) fn add_to(status: &mut ClusterStatus, archiver: Option<&ArchiverView>, copy: &CopyStatus) {
     let mut warn = |code: WarningCode, message: String| status.warnings.push(StatusWarning { code, message });
     if let Some(failure) = &copy.failure {
-        warn(WarningCode::ArchiveCopy, format!("{failure}. See docs/archive.md#a-copy-from-another-replica"));
+        warn(WarningCode::ArchiveCopy, format!("{failure}. See docs/native/archive.md#a-copy-from-another-replica"));
     }
     let (step, source, progress, message) = match (copy.running, archiver.and_then(|archiver| archiver.progress)) {
         (Some(running), _) => {

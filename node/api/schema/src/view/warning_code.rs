@@ -1,8 +1,7 @@
 //! The table of the status warnings. Each row has a code and the columns of [`WarningMeaning`].
 //!
 //! The comment of each code is also its row in a table of the manual, so the comment addresses
-//! the operator, and its links are relative to that table's page. The codes that only native mode has are listed in
-//! `docs/reference.md`, and all others in `docs/trouble.md`.
+//! the operator, and its links are relative to that table's page, `docs/trouble.md`.
 
 use std::fmt;
 
@@ -176,17 +175,17 @@ warning_codes! {
     SharedLogin = "shared_login":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinWarning"];
     /// This replica cannot read the chain from L1. Check the L1 endpoints, and the sources of blobs and of transaction traces. If
-    /// the cause is [an invalid checkpoint on L1](transactions.md#what-a-proposer-can-put-on-l1), you can only wait. For expired
-    /// blobs and a full disk, see [The archive](archive.md).
+    /// the cause is [an invalid checkpoint on L1](native/transactions.md#what-a-proposer-can-put-on-l1), you can only wait. For expired
+    /// blobs and a full disk, see [The archive](native/archive.md).
     Archiver = "archiver":
         Unready, CanSign, DoctorFails, AllowsRestart, AdminOnly, NativeOnly, ["OllinWarning"];
-    /// This replica is [reading a long chain, or copying another replica's archive](archive.md). The message gives the progress
+    /// This replica is [reading a long chain, or copying another replica's archive](native/archive.md). The message gives the progress
     /// and the time left. Wait.
     CatchingUp = "catching_up":
         Unready, CanSign, DoctorWarns, HoldsRestart, Public, NativeOnly, ["OllinWarning"];
-    /// This replica needs [a copy of an archive](archive.md#a-copy-from-another-replica), and cannot get it now. The
+    /// This replica needs [a copy of an archive](native/archive.md#a-copy-from-another-replica), and cannot get it now. The
     /// [full status](reference.md#status) gives the reason. Start or upgrade another full replica, free disk space, or
-    /// [restore a backup](archive.md#restore-a-backup).
+    /// [restore a backup](native/archive.md#restore-a-backup).
     ArchiveCopy = "archive_copy":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, NativeOnly, ["OllinWarning"];
     /// This replica cannot sign for an attester. The message says why, for example that the remote signer does not respond or
@@ -213,7 +212,7 @@ warning_codes! {
     /// shows this warning. Check NTP on the leader and on the nodes.
     AskedEarly = "asked_early":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
-    /// The self-test of the [proof verifier](transactions.md#proofs) fails, so this replica takes no new transaction from wallets
+    /// The self-test of the [proof verifier](native/transactions.md#proofs) fails, so this replica takes no new transaction from wallets
     /// or peers. The log gives the reason. Check `BB_BINARY_PATH` and the free disk space.
     Verifier = "verifier":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
@@ -226,18 +225,18 @@ warning_codes! {
     NotCanonical = "not_canonical":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// The committee has members that other nodes sign for, and this replica cannot attest to their checkpoints.
-    /// [Switch p2p on](peers.md#switch-it-on). This warning is not shown on the development chain.
+    /// [Switch p2p on](native/peers.md#switch-it-on). This warning is not shown on the development chain.
     P2pOff = "p2p_off":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
-    /// This replica has no p2p peer. Check [`BOOTSTRAP_NODES` or `P2P_TRUSTED_PEERS`](peers.md#find-peers), and run
+    /// This replica has no p2p peer. Check [`BOOTSTRAP_NODES` or `P2P_TRUSTED_PEERS`](native/peers.md#find-peers), and run
     /// `ollin doctor`.
     NoPeers = "no_peers":
         Ready, CanSign, DoctorHasOwnCheck, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
     /// Two replicas have the same peer key, so peers treat them as one peer. Give one of the replicas
-    /// [another key](peers.md#addresses), and restart it.
+    /// [another key](native/peers.md#addresses), and restart it.
     PeerKeyShared = "peer_key_shared":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
-    /// A peer in your settings [accepts only validators](peers.md#nodes-that-talk-only-to-validators) and has disconnected this
+    /// A peer in your settings [accepts only validators](native/peers.md#nodes-that-talk-only-to-validators) and has disconnected this
     /// replica, which does not reconnect for an hour. Check that one of your attesters is staked, or ask the peer's operator to
     /// add your replicas to its list of peers.
     PeerRefused = "peer_refused":
@@ -246,12 +245,12 @@ warning_codes! {
     /// key. Run [`ollin cluster upgrade --all`](operate.md#upgrade).
     RulesForP2p = "rules_for_p2p":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
-    /// The settings ask for [votes](votes.md), but the signing log's rules are older than version 4.
+    /// The settings ask for [votes](native/votes.md), but the signing log's rules are older than version 4.
     /// Run [`ollin cluster upgrade --all`](operate.md#upgrade).
     RulesForVotes = "rules_for_votes":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
     /// L1 has no contract at the address of the governance payload, so no signal is sent.
-    /// [Set the right address](votes.md#signal-for-a-payload), or the zero address.
+    /// [Set the right address](native/votes.md#signal-for-a-payload), or the zero address.
     GovernancePayload = "governance_payload":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
     /// A variable of this replica is ignored, because `nodeAdmin_setConfig` has set another value for the cluster. Unset the

@@ -13,7 +13,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "NETWORK",
         Chain,
         "The Aztec network: `local`, `mainnet`, `testnet` or another official name. With `--sequencer`, a network [changes some \
-         defaults](networks.md).",
+         defaults](native/networks.md).",
     )
     .flag("network")
     .default("local"),
@@ -21,7 +21,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "network_file",
         "NETWORK_CONFIG_LOCATION",
         InputFile,
-        "The URL or path of the [network's file](networks.md#the-networks-file). It is read only with `--sequencer`, and not on \
+        "The URL or path of the [network's file](native/networks.md#the-networks-file). It is read only with `--sequencer`, and not on \
          `local`.",
     )
     .url_or_path()
@@ -117,7 +117,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "OLLIN_METRICS_KEY_HASH",
         Portable,
         "The SHA-256 hash of the metrics key, as 64 lower-case hexadecimal digits. That key only reads \
-         [the coming duties and the metrics of each attester](operate.md#the-metrics-key) on the public port.",
+         [the coming duties and the metrics of each attester](reference.md#the-metrics-key) on the public port.",
     )
     .hidden()
     .when_unset("only the admin port serves that route"),
@@ -152,7 +152,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "l1.trace_urls",
         "ETHEREUM_DEBUG_HOSTS",
         Endpoints,
-        "Further L1 endpoints, used only for [transaction traces](transactions.md#what-a-proposer-can-put-on-l1).",
+        "Further L1 endpoints, used only for [transaction traces](native/transactions.md#what-a-proposer-can-put-on-l1).",
     )
     .urls(),
     text(
@@ -228,7 +228,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "OLLIN_ARCHIVE_COPY_KIB_PER_SECOND",
         Portable,
         "The maximum rate at which this replica sends or receives a [copy of the \
-         archive](archive.md#a-copy-from-another-replica).",
+         archive](native/archive.md#a-copy-from-another-replica).",
     )
     .number()
     .default("16384"),
@@ -236,11 +236,11 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "archive.min_free_mib",
         "OLLIN_ARCHIVE_MIN_FREE_MIB",
         Portable,
-        "The free disk space below which [the archive stops growing](archive.md#a-full-disk).",
+        "The free disk space below which [the archive stops growing](native/archive.md#a-full-disk).",
     )
     .number()
     .when_unset("512, or a tenth of a disk below 5 GiB"),
-    text("pool.disabled", "TRANSACTIONS_DISABLED", Portable, "Refuses all [transactions](transactions.md).")
+    text("pool.disabled", "TRANSACTIONS_DISABLED", Portable, "Refuses all [transactions](native/transactions.md).")
         .switch()
         .default("false"),
     text(
@@ -288,8 +288,8 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "proofs.real",
         "PROVER_REAL_PROOFS",
         Portable,
-        "Verifies the [proof](transactions.md#proofs) of every transaction, and tells wallets to make proofs; on a [public \
-         chain](networks.md#dangers-on-a-public-chain), the default is `true`.",
+        "Verifies the [proof](native/transactions.md#proofs) of every transaction, and tells wallets to make proofs; on a [public \
+         chain](native/networks.md#dangers-on-a-public-chain), the default is `true`.",
     )
     .switch()
     .default("false"),
@@ -326,7 +326,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "sequencer.min_txs_per_block",
         "SEQ_MIN_TX_PER_BLOCK",
         Portable,
-        "The number of transactions that the leader waits for before it builds a [block](transactions.md#blocks). Blocks after \
+        "The number of transactions that the leader waits for before it builds a [block](native/transactions.md#blocks). Blocks after \
          a slot's first always need at least one.",
     )
     .number()
@@ -336,7 +336,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "sequencer.max_txs_per_block",
         "SEQ_MAX_TX_PER_BLOCK",
         Portable,
-        "The maximum number of transactions in a block. With p2p it is [32](peers.md#the-size-of-blocks), unless this setting \
+        "The maximum number of transactions in a block. With p2p it is [32](native/peers.md#the-size-of-blocks), unless this setting \
          or `SEQ_MAX_TX_PER_CHECKPOINT` is set.",
     )
     .number()
@@ -372,7 +372,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "SEQ_BLOCK_DURATION_MS",
         Portable,
         "The length of a sub-slot, the part of a slot in which one block is built. In drop-in mode, it describes \
-         [the nodes' timetable](changes.md#which-node-builds).",
+         [the nodes' timetable](reference.md#which-node-builds).",
     )
     .number()
     .flag("sequencer.blockDurationMs")
@@ -408,7 +408,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "votes.governance_payload",
         "GOVERNANCE_PROPOSER_PAYLOAD_ADDRESS",
         Portable,
-        "The governance payload to [signal for](votes.md#signal-for-a-payload).",
+        "The governance payload to [signal for](native/votes.md#signal-for-a-payload).",
     )
     .when_unset("none"),
     text(
@@ -431,7 +431,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "votes.penalty",
         "SLASH_PROPOSE_INVALID_ATTESTATIONS_PENALTY",
         Portable,
-        "The [penalty](votes.md#slashing) for a checkpoint with bad attestations, in the smallest unit of the staking token. It \
+        "The [penalty](native/votes.md#slashing) for a checkpoint with bad attestations, in the smallest unit of the staking token. It \
          may have an exponent, as in `10e18`. With 0 the cluster abstains.",
     )
     .or_number()

@@ -24,7 +24,7 @@ fn released_settings() -> impl Iterator<Item = &'static SettingSpec> {
 fn the_manual_lists_the_settings_of_a_replica() {
     let (p2p, others): (Vec<_>, Vec<_>) = released_settings().partition(|setting| setting.key.starts_with("p2p."));
     ollin_manual::assert_current("docs/reference.md", "settings", &markdown_table(others));
-    ollin_manual::assert_current("docs/reference.md", "p2p settings", &markdown_table(p2p));
+    ollin_manual::assert_current("docs/native/settings.md", "p2p settings", &markdown_table(p2p));
 }
 
 #[test]

@@ -66,7 +66,7 @@ pub static REPLICA: &[MetricSpec] = &[
     counter("ollin_slots_missed_total", "Slots whose checkpoint was claimed for publication but did not reach L1."),
     counter(
         "ollin_slots_unprotected_total",
-        "[Unprotected slots](run-a-node.md#unprotected-slots), in which no follower executed a block or checkpoint in time.",
+        "[Unprotected slots](trouble.md#unprotected-slots), in which no follower executed a block or checkpoint in time.",
     ),
     summary(
         "ollin_ready_seconds",
@@ -125,7 +125,7 @@ pub static REPLICA: &[MetricSpec] = &[
     gauge("ollin_pool_pending", "The number of pending transactions."),
     gauge("ollin_pool_bytes", "The total size of the pending transactions."),
     gauge("ollin_pool_oldest_seconds", "The age of the oldest pending transaction."),
-    counter("ollin_proofs_total{result}", "[Proofs](transactions.md#proofs) that were `accepted`, `refused` or `unanswered`."),
+    counter("ollin_proofs_total{result}", "[Proofs](native/transactions.md#proofs) that were `accepted`, `refused` or `unanswered`."),
     counter("ollin_pool_sent_total{result}", "Transactions from wallets that were `accepted` or `refused`."),
     counter("ollin_pool_dropped_total", "Transactions that the pool dropped after it had accepted them."),
     counter(
@@ -185,7 +185,7 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     counter(
         "ollin_p2p_refusals_total{reason}",
-        "Refused [messages](peers.md#what-is-accepted), [connections and requests](peers.md#limits). The reason `other_network` \
+        "Refused [messages](native/peers.md#what-is-accepted), [connections and requests](native/peers.md#limits). The reason `other_network` \
          counts peers of another network. `internal` means that the replica is stopping or cannot write its outlet record.",
     ),
     counter("ollin_p2p_published_total{topic}", "Messages that this replica has published."),

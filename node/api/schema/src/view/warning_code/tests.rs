@@ -15,7 +15,7 @@ fn table_of(is_listed: impl Fn(&WarningCode) -> bool) -> String {
 #[test]
 fn the_manual_lists_every_warning_code() {
     ollin_manual::assert_current("docs/trouble.md", "warnings", &table_of(|code| code.meaning().modes == BothModes));
-    ollin_manual::assert_current("docs/reference.md", "native warnings", &table_of(|code| code.meaning().modes == NativeOnly));
+    ollin_manual::assert_current("docs/trouble.md", "native warnings", &table_of(|code| code.meaning().modes == NativeOnly));
 }
 
 #[test]
