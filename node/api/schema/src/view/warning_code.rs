@@ -94,7 +94,7 @@ warning_codes! {
     Behind = "behind":
         Ready, CanSign, DoctorWarns, HoldsRestart, Public, BothModes, ["OllinWarning"];
     /// A member's address in `cluster.json` differs from the address that the cluster uses. Run
-    /// [`ollin cluster move`](operate.md#change-an-address).
+    /// [`ollin cluster move`](operate.md#add-replace-or-move-a-host).
     AddressChanged = "address_changed":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// This replica is [waiting for other voters](#after-a-power-cut) after a restart. Start those voters.

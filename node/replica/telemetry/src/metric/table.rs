@@ -42,7 +42,7 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     gauge(
         "ollin_next_attestation_timestamp_seconds",
-        "At `/metrics/attesters`: the Unix time at which the work on the [next attestation](operate.md#the-next-duties) \
+        "At `/metrics/attesters`: the Unix time at which the work on the [next attestation](operate.md#monitor) \
          begins. It is absent if none is known.",
     ),
     gauge("ollin_next_proposal_timestamp_seconds", "The same for the next proposal."),
