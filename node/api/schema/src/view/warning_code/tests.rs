@@ -18,6 +18,30 @@ fn the_manual_lists_every_warning_code() {
     ollin_manual::assert_current("docs/trouble.md", "native warnings", &table_of(|code| code.meaning().modes == NativeOnly));
 }
 
+/// Returns the runbook's row for an alert. `rule` is the text after `- alert: `.
+fn alert_row(rule: &str) -> String {
+    let name = rule.lines().next().unwrap();
+    let annotation = |key: &str| rule.lines().find_map(|line| line.trim().strip_prefix(key)).unwrap().trim_matches('"');
+    let summary = annotation("summary: ").split(". ").next().unwrap().trim_end_matches('.');
+    let link = annotation("runbook: docs/").trim_start_matches("trouble.md");
+    format!("| `{name}` | [{}]({link}). |", with_placeholders(summary))
+}
+
+/// Replaces each template in a summary with its label's name in capitals, or with N for the alert's value.
+fn with_placeholders(summary: &str) -> String {
+    let Some((before, rest)) = summary.split_once("{{ ") else { return summary.to_owned() };
+    let (template, after) = rest.split_once(" }}").unwrap();
+    let placeholder = template.strip_prefix("$labels.").unwrap_or("N").to_uppercase();
+    format!("{before}{placeholder}{}", with_placeholders(after))
+}
+
+#[test]
+fn the_manual_lists_every_alert() {
+    let rows = Vec::from_iter(ALERT_RULES.split("- alert: ").skip(1).map(alert_row));
+    let table = format!("| Alert | Meaning, with a link to the remedy |\n|---|---|\n{}", rows.join("\n"));
+    ollin_manual::assert_current("docs/trouble.md", "alerts", &table);
+}
+
 #[test]
 fn every_code_is_written_and_read_as_its_name() {
     for (code, _) in WarningCode::DOCUMENTED {
