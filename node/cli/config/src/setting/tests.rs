@@ -20,11 +20,30 @@ fn released_settings() -> impl Iterator<Item = &'static SettingSpec> {
     SETTINGS.iter().filter(|setting| !setting.is_test_only)
 }
 
+/// Checks whether the manual lists a setting under native mode.
+fn is_native(setting: &SettingSpec) -> bool {
+    const PREFIXES: &str =
+        "archive. genesis. l1.blob_ l1.consensus_ l1.trace_ pool. proofs. publisher. sequencer. validator. votes.";
+    // In drop-in mode, these describe the official nodes.
+    const SHARED: [&str; 4] = [
+        "SEQ_BLOCK_DURATION_MS",
+        "SEQ_BUILD_CHECKPOINT_IF_EMPTY",
+        "SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT",
+        "SEQ_MIN_TX_PER_BLOCK",
+    ];
+    PREFIXES.split(' ').any(|prefix| setting.key.starts_with(prefix)) && !SHARED.contains(&setting.env)
+}
+
 #[test]
 fn the_manual_lists_the_settings_of_a_replica() {
     let (p2p, others): (Vec<_>, Vec<_>) = released_settings().partition(|setting| setting.key.starts_with("p2p."));
-    ollin_manual::assert_current("docs/reference.md", "settings", &markdown_table(others));
-    ollin_manual::assert_current("docs/native/settings.md", "p2p settings", &markdown_table(p2p));
+    let (native, common): (Vec<_>, Vec<_>) = others.into_iter().partition(|setting| is_native(setting));
+    ollin_manual::assert_current("docs/reference.md", "settings", &markdown_table(common));
+    for (name, settings) in [("settings", native), ("p2p settings", p2p)] {
+        // The links in a description are relative to `docs`.
+        let table = markdown_table(settings).replace("](", "](../");
+        ollin_manual::assert_current("docs/native/settings.md", name, &table);
+    }
 }
 
 #[test]
