@@ -606,7 +606,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "OLLIN_SIGNER_PORT",
         Portable,
         "The port that official nodes use as their remote signer. It needs a keystore. The replica looks up the two L1 \
-         contracts that count votes in every slot, because governance can replace them.",
+         contracts that count votes once an epoch, because governance can replace them.",
     )
     .number()
     .when_unset("off"),
