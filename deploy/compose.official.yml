@@ -1,4 +1,4 @@
-# On top of compose.yml, for ./deploy/demo --official: the replicas only sign, and two official nodes without attester keys build.
+# On top of compose.yml, for ./deploy/demo --official: in drop-in mode, two official nodes without attester keys build.
 # Each node reaches the replicas through a companion of its own.
 #
 # For Compose v2 and docker-compose 1.29 alike.

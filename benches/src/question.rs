@@ -23,7 +23,7 @@ pub(crate) enum Benchmark {
     Claims,
     /// The time from the leader's failure to the next grant.
     Failover,
-    /// The processor time of an idle replica that only signs, and its requests to L1 in a day.
+    /// The processor time of an idle drop-in replica, and its requests to L1 in a day.
     Idle,
     /// The time to build and sync blocks, compared with the official world state.
     State,

@@ -97,7 +97,7 @@ pub(crate) struct StartArgs {
     /// Accepted for compatibility with the official command line; --node already includes an archiver
     #[arg(long)]
     archiver: bool,
-    /// Build and publish checkpoints. Without this flag the replica only signs for official nodes, of any release
+    /// Build and publish checkpoints. Without this flag the replica runs in drop-in mode, for official nodes of any release
     #[arg(long)]
     sequencer: bool,
     /// TOML file with settings [env: OLLIN_CONFIG]

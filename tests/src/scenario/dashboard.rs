@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The cluster's label in the example configuration of Prometheus.
 const CLUSTER: &str = "main";
 /// The words with which a panel's description says that the panel is empty under official nodes.
-const EMPTY_PANEL_NOTE: &str = "Replicas that only sign have no";
+const EMPTY_PANEL_NOTE: &str = "Drop-in replicas have no";
 
 /// The kind of replicas that Prometheus scrapes.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use crate::{DiskRequirements, DoctorSettings, ListedPeer, P2pCheckSettings, Roll
 pub struct DoctorArgs {
     #[command(flatten)]
     output: crate::OutputArgs,
-    /// Same as for `start`: --node without --sequencer examines a replica that only signs
+    /// Same as for `start`: --node without --sequencer examines a drop-in replica
     #[arg(long)]
     node: bool,
     /// Examine a replica that builds blocks. This is the default if neither --node nor --sequencer is given

@@ -105,7 +105,7 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
         let status = replica::fetch_status(port::local(settings.public), settings.replica).await;
         let served = status.map(|status| status.rollups()).unwrap_or_default();
         lines.extend(rollup::examine_for_signing_only(rollup, &endpoints, &served).await);
-        lines.push(Diagnosis::StakeUntold.with_message("registration and funds are not examined on a replica that only signs"));
+        lines.push(Diagnosis::StakeUntold.with_message("registration and funds are not examined on a drop-in replica"));
     } else if let Some(rollup) = &settings.rollup {
         let endpoints = endpoint::examine(&rollup.l1, &mut lines).await;
         lines.extend(blob::check_beacons(&rollup.l1).await);

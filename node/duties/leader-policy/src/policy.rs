@@ -325,7 +325,7 @@ impl LeaderPolicy {
                 (None, Some(HandOverDecision::HandOver { to, .. })) => Some(format!("hands over to replica {to}")),
                 (None, Some(HandOverDecision::Stay(StayReason::Fit))) => Some("leads, and is fit".to_owned()),
                 (None, Some(HandOverDecision::Stay(StayReason::SignsDespiteL1))) => {
-                    Some("leads, because it only signs and has a working L1 endpoint".to_owned())
+                    Some("leads, because it is in drop-in mode and has a working L1 endpoint".to_owned())
                 }
                 (None, Some(HandOverDecision::Stay(StayReason::NobodyBetter))) => Some("leads, for nobody is fitter".to_owned()),
                 (None, Some(HandOverDecision::Stay(StayReason::TooSoon { .. }))) => {

@@ -140,7 +140,7 @@ warning_codes! {
     /// The network or the disk is too slow for the configured Raft [timers](reference.md#timers).
     Timers = "timers":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
-    /// The L1 node is still syncing, or has not responded since this replica started. A replica that only signs
+    /// The L1 node is still syncing, or has not responded since this replica started. A drop-in replica
     /// [goes on with another replica's time](reliability.md#time-without-l1) if it can, as the message says. Otherwise it only
     /// votes in Raft until L1 is ready.
     L1Missing = "l1_missing":
