@@ -175,12 +175,12 @@ warning_codes! {
     SharedLogin = "shared_login":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinWarning"];
     /// This replica cannot read the chain from L1. Check the L1 endpoints, and the sources of blobs and of transaction traces. If
-    /// the cause is [an invalid checkpoint on L1](native/transactions.md#what-a-proposer-can-put-on-l1), you can only wait. For expired
-    /// blobs and a full disk, see [The archive](native/archive.md).
+    /// the cause is [an invalid checkpoint on L1](native/transactions.md#what-a-proposer-can-put-on-l1), you can only wait. For
+    /// expired blobs and a full disk, see [The archive](native/archive.md).
     Archiver = "archiver":
         Unready, CanSign, DoctorFails, AllowsRestart, AdminOnly, NativeOnly, ["OllinWarning"];
-    /// This replica is [reading a long chain, or copying another replica's archive](native/archive.md). The message gives the progress
-    /// and the time left. Wait.
+    /// This replica is [reading a long chain, or copying another replica's archive](native/archive.md). The message gives the
+    /// progress and the time left. Wait.
     CatchingUp = "catching_up":
         Unready, CanSign, DoctorWarns, HoldsRestart, Public, NativeOnly, ["OllinWarning"];
     /// This replica needs [a copy of an archive](native/archive.md#a-copy-from-another-replica), and cannot get it now. The
@@ -212,8 +212,8 @@ warning_codes! {
     /// shows this warning. Check NTP on the leader and on the nodes.
     AskedEarly = "asked_early":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
-    /// The self-test of the [proof verifier](native/transactions.md#proofs) fails, so this replica takes no new transaction from wallets
-    /// or peers. The log gives the reason. Check `BB_BINARY_PATH` and the free disk space.
+    /// The self-test of the [proof verifier](native/transactions.md#proofs) fails, so this replica takes no new transaction from
+    /// wallets or peers. The log gives the reason. Check `BB_BINARY_PATH` and the free disk space.
     Verifier = "verifier":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
     /// The verifier has refused twenty proofs and accepted none since the start. Check that wallets make real proofs of 4.1.2.
@@ -236,9 +236,9 @@ warning_codes! {
     /// [another key](native/peers.md#addresses), and restart it.
     PeerKeyShared = "peer_key_shared":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
-    /// A peer in your settings [accepts only validators](native/peers.md#nodes-that-talk-only-to-validators) and has disconnected this
-    /// replica, which does not reconnect for an hour. Check that one of your attesters is staked, or ask the peer's operator to
-    /// add your replicas to its list of peers.
+    /// A peer in your settings [accepts only validators](native/peers.md#nodes-that-talk-only-to-validators) and has disconnected
+    /// this replica, which does not reconnect for an hour. Check that one of your attesters is staked, or ask the peer's operator
+    /// to add your replicas to its list of peers.
     PeerRefused = "peer_refused":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
     /// The signing log's rules are older than version 3, so an attester is not frozen when gossip reveals a second signer of its
@@ -301,7 +301,7 @@ warning_codes! {
     /// official nodes this is advice.
     PublisherBalance = "publisher_balance":
         Ready, CanSign, DoctorHasOwnCheck, AllowsRestart, Public, BothModes, ["OllinPublisherLow"];
-    /// This is advice, and does not count as a warning. The signing log's rules
+    /// This is advice. The signing log's rules
     /// are older than version 5, so a node can continue another node's slot by stating its id, and a replica that restarts while
     /// L1 is down does not sign. Run [`ollin cluster upgrade --all`](operate.md#upgrade).
     RulesForLogins = "rules_for_logins":
