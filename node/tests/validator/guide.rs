@@ -4,8 +4,8 @@ use crate::cluster::{self, ADMIN, LoopbackCluster, PUBLIC};
 use crate::host::{FinishedCommand, RECIPIENT, address, on_l1, until, whole};
 use crate::relay;
 
-/// The commands from the table in `docs/native/validator.md`, with placeholders that the test fills in as earlier commands produce the
-/// values.
+/// The commands from the table in `docs/native/validator.md`, with placeholders that the test fills in as earlier commands
+/// produce the values.
 struct Rows(Vec<String>);
 
 impl Rows {

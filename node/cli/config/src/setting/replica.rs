@@ -21,8 +21,8 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "network_file",
         "NETWORK_CONFIG_LOCATION",
         InputFile,
-        "The URL or path of the [network's file](native/networks.md#the-networks-file). It is read only with `--sequencer`, and not on \
-         `local`.",
+        "The URL or path of the [network's file](native/networks.md#the-networks-file). It is read only with `--sequencer`, and \
+         not on `local`.",
     )
     .url_or_path()
     .when_unset("Aztec's file"),
@@ -288,8 +288,8 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "proofs.real",
         "PROVER_REAL_PROOFS",
         Portable,
-        "Verifies the [proof](native/transactions.md#proofs) of every transaction, and tells wallets to make proofs; on a [public \
-         chain](native/networks.md#dangers-on-a-public-chain), the default is `true`.",
+        "Verifies the [proof](native/transactions.md#proofs) of every transaction, and tells wallets to make proofs; on a \
+         [public chain](native/networks.md#dangers-on-a-public-chain), the default is `true`.",
     )
     .switch()
     .default("false"),
@@ -326,8 +326,8 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "sequencer.min_txs_per_block",
         "SEQ_MIN_TX_PER_BLOCK",
         Portable,
-        "The number of transactions that the leader waits for before it builds a [block](native/transactions.md#blocks). Blocks after \
-         a slot's first always need at least one.",
+        "The number of transactions that the leader waits for before it builds a [block](native/transactions.md#blocks). Blocks \
+         after a slot's first always need at least one.",
     )
     .number()
     .flag("sequencer.minTxsPerBlock")
@@ -336,8 +336,8 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "sequencer.max_txs_per_block",
         "SEQ_MAX_TX_PER_BLOCK",
         Portable,
-        "The maximum number of transactions in a block. With p2p it is [32](native/peers.md#the-size-of-blocks), unless this setting \
-         or `SEQ_MAX_TX_PER_CHECKPOINT` is set.",
+        "The maximum number of transactions in a block. With p2p it is [32](native/peers.md#the-size-of-blocks), unless this \
+         setting or `SEQ_MAX_TX_PER_CHECKPOINT` is set.",
     )
     .number()
     .flag("sequencer.maxTxsPerBlock")
@@ -431,8 +431,8 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "votes.penalty",
         "SLASH_PROPOSE_INVALID_ATTESTATIONS_PENALTY",
         Portable,
-        "The [penalty](native/votes.md#slashing) for a checkpoint with bad attestations, in the smallest unit of the staking token. It \
-         may have an exponent, as in `10e18`. With 0 the cluster abstains.",
+        "The [penalty](native/votes.md#slashing) for a checkpoint with bad attestations, in the smallest unit of the staking \
+         token. It may have an exponent, as in `10e18`. With 0 the cluster abstains.",
     )
     .or_number()
     .default("10000000000000000000"),

@@ -125,7 +125,10 @@ pub static REPLICA: &[MetricSpec] = &[
     gauge("ollin_pool_pending", "The number of pending transactions."),
     gauge("ollin_pool_bytes", "The total size of the pending transactions."),
     gauge("ollin_pool_oldest_seconds", "The age of the oldest pending transaction."),
-    counter("ollin_proofs_total{result}", "[Proofs](native/transactions.md#proofs) that were `accepted`, `refused` or `unanswered`."),
+    counter(
+        "ollin_proofs_total{result}",
+        "[Proofs](native/transactions.md#proofs) that were `accepted`, `refused` or `unanswered`.",
+    ),
     counter("ollin_pool_sent_total{result}", "Transactions from wallets that were `accepted` or `refused`."),
     counter("ollin_pool_dropped_total", "Transactions that the pool dropped after it had accepted them."),
     counter(
@@ -185,8 +188,9 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     counter(
         "ollin_p2p_refusals_total{reason}",
-        "Refused [messages](native/peers.md#what-is-accepted), [connections and requests](native/peers.md#limits). The reason `other_network` \
-         counts peers of another network. `internal` means that the replica is stopping or cannot write its outlet record.",
+        "Refused [messages](native/peers.md#what-is-accepted), [connections and requests](native/peers.md#limits). The reason \
+         `other_network` counts peers of another network. `internal` means that the replica is stopping or cannot write its \
+         outlet record.",
     ),
     counter("ollin_p2p_published_total{topic}", "Messages that this replica has published."),
     counter("ollin_p2p_unsent_total", "The cluster's proposals and attestations that this replica could not send."),
