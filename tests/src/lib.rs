@@ -47,7 +47,6 @@ pub mod replica;
 pub mod report;
 pub mod rpc;
 pub mod scenario;
-pub mod suite;
 pub mod test_chain;
 pub mod traffic;
 pub mod wait;

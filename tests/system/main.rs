@@ -2,37 +2,31 @@
 //!
 //! This target only lists and starts them. Nextest selects, schedules, times out and reports them, as `.config/nextest.toml` says.
 
+mod catalogue;
 mod command;
 mod process;
 mod scenario;
-mod table;
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use catalogue::CatalogueEntry;
 use futures::future::LocalBoxFuture;
 use libtest_mimic::{Arguments, Completion, Trial};
 use ollin_tests::scenario::{RunLength, ScenarioOptions};
-use ollin_tests::suite::{Prerequisite, TestSuite, TestWeight};
 
 /// A system test that has not started yet.
 struct SystemTest {
-    name: String,
-    /// The test's prerequisites, which `cargo test` shows as the reason for ignoring it.
-    needs: Vec<Prerequisite>,
-    start: Box<dyn FnOnce() -> LocalBoxFuture<'static, Result<()>> + Send>,
+    entry: CatalogueEntry,
+    start: TestStart,
 }
 
-impl SystemTest {
-    fn new<F>(name: String, needs: &[Prerequisite], start: impl FnOnce() -> F + Send + 'static) -> Self
-    where
-        F: Future<Output = Result<()>> + 'static,
-    {
-        Self { name, needs: needs.to_vec(), start: Box::new(|| Box::pin(start())) }
-    }
+type TestStart = Box<dyn FnOnce() -> LocalBoxFuture<'static, Result<()>> + Send>;
 
+impl SystemTest {
     fn into_trial(self) -> Trial {
-        Trial::test(self.name, || {
+        Trial::test(self.entry.name, || {
             // The runtime has a single thread, because the kernel kills each child process when the thread that spawned it exits.
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on((self.start)()).map_err(|fault| format!("{fault:#}").into())
@@ -45,15 +39,24 @@ impl SystemTest {
             return self.into_trial().with_ignored_flag(true);
         }
         // libtest-mimic prints a reason only for a trial that starts and then reports itself as ignored.
-        let needs: String = self.needs.iter().map(|need| format!(", {need:?}")).collect();
-        Trial::ignorable_test(self.name, move || Ok(Completion::ignored_with(format!("needs the build of tests/run{needs}"))))
+        let CatalogueEntry { name, needs, .. } = self.entry;
+        Trial::ignorable_test(name, move || Ok(Completion::ignored_with(format!("needs the build of tests/run ({needs})"))))
     }
 }
 
-/// Returns the name `KIND::NAME::SUITE::WEIGHT::what_it_shows`, by which nextest selects and schedules a test. `path` is
-/// `KIND::NAME`.
-fn test_name(path: &str, suite: TestSuite, weight: TestWeight, shows: &str) -> String {
-    format!("{path}::{suite:?}::{weight:?}::{}", shows.replace(',', "").replace([' ', '-'], "_")).to_lowercase()
+/// Gives each line of the catalogue its code. Fails if a scenario or a drill has no line, because it would never run.
+fn all_tests(options: ScenarioOptions) -> Result<Vec<SystemTest>> {
+    let mut by_name = BTreeMap::from_iter(scenario::all(options).chain(command::single_drills(options)));
+    let mut tests = Vec::new();
+    for entry in catalogue::entries()? {
+        let command = entry.command.map(|line| command::start(line.replace("SEED", &options.seed.to_string())));
+        let start = command
+            .or_else(|| by_name.remove(entry.path))
+            .with_context(|| format!("{} has no command and no code", entry.path))?;
+        tests.push(SystemTest { entry, start });
+    }
+    ensure!(by_name.is_empty(), "add these tests to tests/system/catalogue.txt: {:?}", by_name.keys());
+    Ok(tests)
 }
 
 fn main() -> Result<ExitCode> {
@@ -65,7 +68,7 @@ fn main() -> Result<ExitCode> {
 
     let form = form_of_profile();
     let options = ScenarioOptions { form: form.unwrap_or(RunLength::Push), seed: seed()? };
-    let tests = scenario::tests(options).chain(command::tests(options));
+    let tests = all_tests(options)?.into_iter();
     let trials = tests.map(|test| if form.is_some() { test.into_trial() } else { test.into_ignored_trial(&arguments) });
     Ok(libtest_mimic::run(&arguments, trials.collect()).exit_code())
 }

@@ -3,14 +3,13 @@
 use anyhow::{Result, ensure};
 use ollin_tests::program::cache_directory;
 use ollin_tests::scenario::{SCENARIOS, Scenario, ScenarioOptions};
-use ollin_tests::suite::Prerequisite;
 
-use crate::{SystemTest, test_name};
+use crate::TestStart;
 
-pub(crate) fn tests(options: ScenarioOptions) -> impl Iterator<Item = SystemTest> {
+pub(crate) fn all(options: ScenarioOptions) -> impl Iterator<Item = (String, TestStart)> {
     SCENARIOS.iter().map(move |scenario| {
-        let name = test_name(&format!("scenario::{}", scenario.name), scenario.suite, scenario.weight, scenario.shows);
-        SystemTest::new(name, &[&[Prerequisite::DevelopmentL1], scenario.needs].concat(), move || run(scenario, options))
+        let start: TestStart = Box::new(move || Box::pin(run(scenario, options)));
+        (format!("scenario::{}", scenario.name), start)
     })
 }
 

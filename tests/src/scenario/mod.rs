@@ -90,7 +90,6 @@ use ollin_dev_l1::{FundedAccounts, Options, Prover, RollupProfile};
 
 use crate::judge::Verdict;
 use crate::report::ScenarioOutcome;
-use crate::suite::{Prerequisite, TestSuite, TestWeight};
 use crate::test_chain::TestChain;
 use crate::world::World;
 
@@ -128,11 +127,6 @@ pub struct ScenarioOptions {
 pub struct Scenario {
     /// The name that `tests/run --test` takes.
     pub name: &'static str,
-    /// The sentence that holds if the scenario passes, without a full stop.
-    pub shows: &'static str,
-    pub suite: TestSuite,
-    pub weight: TestWeight,
-    pub needs: &'static [Prerequisite],
     rollup: RollupProfile,
     body: Body,
 }
