@@ -68,7 +68,7 @@ impl UnpackedFixture {
             for anchor in fs::read_dir(self.path(&format!("anchor-{replica}"))).unwrap() {
                 let anchor = anchor.unwrap();
                 let bytes = fs::read(anchor.path()).unwrap();
-                let is_limits = anchor.path().extension().is_some_and(|extension| extension == "limits");
+                let is_limits = anchor.path().extension().is_some_and(|extension| extension != "anchor");
                 let adapted = if is_limits { with_current_boot_id(&bytes) } else { anchor_with_current_boot_id(&bytes) };
                 fs::write(self.anchors().join(anchor.file_name()), adapted).unwrap();
             }

@@ -59,7 +59,7 @@ struct StoredCluster {
     mined_bodies: &'static [usize],
 }
 
-const FIXTURES: [StoredCluster; 4] = [
+const FIXTURES: [StoredCluster; 5] = [
     StoredCluster {
         file: "rules-2.tar.gz",
         rules: RulesVersion::DROP_IN,
@@ -123,6 +123,22 @@ const FIXTURES: [StoredCluster; 4] = [
         judged: [Some([388, 400]); 3],
         has_limits: true,
         mined_bodies: &[12, 18, 18],
+    },
+    StoredCluster {
+        file: "release-0.5.0.tar.gz",
+        rules: RulesVersion::ROLLUPS,
+        floor: Slot::new(679),
+        watermark: Slot::new(622),
+        checkpoints: 6,
+        later_checkpoints: 0,
+        duties: 30,
+        last_claimed: Slot::new(686),
+        last_index: 82,
+        audit_records: 36,
+        audit_head: "9ca2ccca971cd67490e766185b8afe0530c806d02f9bedd3e71d9d7895effcfa",
+        judged: [Some([685, 685]), Some([680, 685]), Some([680, 685])],
+        has_limits: true,
+        mined_bodies: &[15, 18, 18],
     },
 ];
 

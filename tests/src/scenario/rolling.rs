@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 use ollin_schema::view::ProtectionName;
 
 use self::leader_change::LeaderChange;
-pub(super) use self::mixed::{run_fourth, run_previous};
+pub(super) use self::mixed::{run_fifth, run_fourth, run_previous};
 pub(super) use self::round_trip::run_round_trip;
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
@@ -43,8 +43,12 @@ pub(super) fn fourth_release() -> Result<PathBuf> {
     earlier_program("OLLIN_FOURTH_RELEASE", "dae77951")
 }
 
+fn fifth_release() -> Result<PathBuf> {
+    earlier_program("OLLIN_FIFTH_RELEASE", "25963c06")
+}
+
 pub(super) fn previous_release() -> Result<PathBuf> {
-    earlier_program("OLLIN_PREVIOUS_RELEASE", "25963c06")
+    earlier_program("OLLIN_PREVIOUS_RELEASE", "a4973f7b")
 }
 
 fn earlier_program(variable: &str, commit: &str) -> Result<PathBuf> {

@@ -5,7 +5,9 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use super::leader_change::LeaderChange;
-use super::{CHANGES, check_nothing_lost, create_cluster, fourth_release, previous_release, protected_slot, transfer};
+use super::{
+    CHANGES, check_nothing_lost, create_cluster, fifth_release, fourth_release, previous_release, protected_slot, transfer,
+};
 use crate::program::program;
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
@@ -20,6 +22,10 @@ pub(in crate::scenario) async fn run_fourth(world: &mut World) -> Result<Scenari
 
 pub(in crate::scenario) async fn run_previous(world: &mut World) -> Result<ScenarioOutcome> {
     run_mixed(world, "rolling-previous", &previous_release()?).await
+}
+
+pub(in crate::scenario) async fn run_fifth(world: &mut World) -> Result<ScenarioOutcome> {
+    run_mixed(world, "rolling-fifth", &fifth_release()?).await
 }
 
 /// Lets each release take over from the other, and then lead the other through a recovery and through changes of members. This is
