@@ -12,9 +12,14 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0, persist-credentials: false}
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: sudo apt-get update && sudo apt-get install --yes clang libclang-dev pkg-config
-      - run: mkdir "$RUNNER_TEMP/release" && deploy/package --yes --out "$RUNNER_TEMP/release"
+      - run: .ci/free-disk
+      # A package runs only where the C library is at least as new as that of its build.
+      - name: Build the packages on Debian 12
+        run: |
+          mkdir "$RUNNER_TEMP/release"
+          docker run --rm --volume "$PWD:/checkout:ro" --volume "$RUNNER_TEMP/release:/out" "rust:$RUSTUP_TOOLCHAIN-bookworm" sh -ec '
+            apt-get update && apt-get install --yes clang libclang-dev pkg-config nodejs npm
+            cp -R /checkout /source && cd /source && deploy/package --yes --out /out'
       - run: docker build --file deploy/Dockerfile --tag ollin:latest .
       - working-directory: ${{ runner.temp }}/release
         shell: bash
