@@ -1,4 +1,4 @@
-//! Tests `ollin cluster init` without an L1. `tests/manual` and `tests/package` start the folders that it writes.
+//! Tests `ollin cluster init` without an L1. `tests/scripts/cluster-by-hand` and `tests/scripts/debian-package` start the folders that it writes.
 
 mod extend;
 mod folder;

@@ -1,4 +1,4 @@
-//! Tests how `ollin cluster apply --files-only` derives the hosts' files from the folder. `tests/apply` delivers them.
+//! Tests how `ollin cluster apply --files-only` derives the hosts' files from the folder. `tests/scripts/apply-compose` delivers them.
 
 use serde_json::{Value, json};
 
