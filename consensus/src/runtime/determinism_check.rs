@@ -29,7 +29,7 @@ const EXEMPT: [(&str, &str); 6] = [
 ];
 
 /// The allowed source lines that look like violations but read openraft's clock, which already comes from the `runtime` module.
-const OF_OPENRAFT: [&str; 1] = ["acknowledged.elapsed() < self.lease"];
+const OF_OPENRAFT: [&str; 1] = ["|acknowledged| acknowledged.elapsed()"];
 
 /// Returns a message, with the line number, for each banned pattern in `text`.
 fn faults(text: &str) -> Vec<String> {
