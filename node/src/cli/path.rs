@@ -47,7 +47,9 @@ pub(super) mod tests {
         "pkcs11_token",
         "reason",
         "registry_address",
+        "remove",
         "rollup_version",
+        "ssh_user",
     ];
     /// The paths that their commands never create. An entry without a command applies to all commands.
     const INPUTS: &[&str] = &[

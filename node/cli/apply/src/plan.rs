@@ -21,8 +21,8 @@ pub(crate) struct Consent {
     /// Give your word for a step that cannot be undone. Repeatable
     #[arg(long, value_name = "WORD")]
     pub(crate) accept: Vec<AcceptWord>,
-    /// Allow the removal of these keys or logins, although they are in use
-    #[arg(long, value_name = "ADDRESS|LOGIN,...", value_delimiter = ',')]
+    /// Allow the removal of these logins, or of the keys with these addresses, although they are in use
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     pub(crate) remove: Vec<String>,
     /// Replace files that were changed on the hosts
     #[arg(long)]
