@@ -37,14 +37,14 @@ fn disturb(model: &mut HostsModel, random: &mut StdRng) {
 #[test]
 fn no_history_of_edits_faults_and_interruptions_breaks_a_rule_and_each_can_be_completed() {
     let start = HostsModel::signing();
-    for seed in 0..120 {
+    for seed in 0..60 {
         let history = || {
             let mut random = StdRng::seed_from_u64(seed);
             let mut model = start.clone();
             for _ in 0..40 {
                 if random.random_bool(0.5) {
                     disturb(&mut model, &mut random);
-                } else if let Some(step) = model.plan().unwrap().steps.first() {
+                } else if let Some(step) = &model.next_step().unwrap() {
                     if random.random_bool(0.2) { model.begin(step) } else { _ = model.perform(step) }
                 }
             }

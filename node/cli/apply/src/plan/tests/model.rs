@@ -159,10 +159,15 @@ impl HostsModel {
         Planner { wanted: &self.folder.wanted(), observed: &self.observe(), consent: &self.consent }.plan()
     }
 
+    pub(super) fn next_step(&self) -> Result<Option<ApplyStep>, ApplyRefusal> {
+        let planner = Planner { wanted: &self.folder.wanted(), observed: &self.observe(), consent: &self.consent };
+        planner.check().map(|()| planner.next_step())
+    }
+
     /// Performs steps until none is left or one fails. Each is planned anew, as after an interruption.
     pub(super) fn run(&mut self) -> Result<Vec<ApplyStep>, ApplyRefusal> {
         let mut done = Vec::new();
-        while let Some(step) = self.plan()?.steps.into_iter().next() {
+        while let Some(step) = self.next_step()? {
             assert!(done.len() < 60, "the run does not end: {done:?}");
             if !self.perform(&step) {
                 break;
