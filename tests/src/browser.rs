@@ -121,7 +121,7 @@ fn capabilities(chromium: &Path, profile: &Path) -> Value {
         "--disable-gpu",
         "--disable-dev-shm-usage",
         "--no-first-run",
-        "--window-size=1000,1100",
+        "--window-size=1000,1500",
         &format!("--user-data-dir={}", profile.display()),
     ];
     json!({ "capabilities": { "alwaysMatch": {
