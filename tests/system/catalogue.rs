@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail};
 
-/// One line of the catalogue.
+/// A system test, as its line in the catalogue describes it.
 pub(crate) struct CatalogueEntry {
     /// The start of the test's name, in the form `KIND::NAME`.
     pub(crate) path: &'static str,

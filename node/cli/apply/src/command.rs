@@ -18,7 +18,7 @@ use crate::release::LocalRelease;
 use crate::report::{ApplyReport, SecretFilter, numbered};
 use crate::wanted::Wanted;
 
-/// One run, from the moment at which it holds the hosts' locks.
+/// A run of `cluster apply`, from the moment at which it holds the hosts' locks.
 struct ApplyRun<'a> {
     arguments: &'a ApplyArgs,
     id: String,

@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum ReplicaHealth {
     /// The replica does not answer.
     Failing,
-    /// It answers, but is not part of a quorum.
+    /// The replica answers, but is not part of a quorum.
     Idle,
-    /// It is part of a quorum, but could not sign.
+    /// The replica is part of a quorum, but could not sign.
     Voting,
-    /// It signs, but has a fault that makes it depend on the others.
+    /// The replica signs, but has a fault that makes it depend on the others.
     Serving,
-    /// It could take the others' work, although it is degraded.
+    /// The replica could take the others' work, although it is degraded.
     Working,
     Fit,
 }

@@ -1,4 +1,4 @@
-//! One connection of the system's `ssh`, which all commands and tunnels to a host share. The operator's configuration, agent and
+//! A connection of the system's `ssh`, which all commands and tunnels to a host share. The operator's configuration, agent and
 //! jump hosts thus apply, and so does their check of host keys.
 
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! What a companion has learned from its node's public port, and the reasons why a node cannot work.
+//! The report that a companion reads from its node's public port, and the reasons why a node cannot work.
 //!
 //! A companion sends its report as a `SET` statement, which replicas of earlier releases accept and ignore.
 

@@ -13,7 +13,7 @@ use crate::merge::items;
 /// The folder's keystores without the keys that the replicas hold.
 pub(super) struct KeystoreTemplate(BTreeMap<String, (Value, Vec<TemplateEntry>)>);
 
-/// One entry of `validators`.
+/// An entry of a keystore's `validators`.
 struct TemplateEntry {
     fields: Value,
     attesters: Vec<Address>,

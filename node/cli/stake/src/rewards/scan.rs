@@ -46,7 +46,7 @@ struct ScanTarget {
     last_block: u64,
 }
 
-/// One endpoint's delegations before `next_block`.
+/// The delegations that one endpoint reported before `next_block`.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct ScanProgress {
     next_block: u64,
