@@ -363,6 +363,39 @@ tests:
         eval_time: 55m
         exp_samples: []
 
+  - name: the alerts for attesters without a node name the problems of their own cluster's nodes
+    interval: 1m
+    input_series:
+      - {series: 'ollin_attesters_without_node{cluster="a"}', values: 2x20}
+      - {series: 'ollin_committee_attesters_without_node{cluster="a"}', values: 1x20}
+      - {series: 'ollin_official_node_problem{cluster="a", instance="one", problem="no_peers"}', values: 1x20}
+      - {series: 'ollin_official_node_problem{cluster="a", instance="two", problem="no_peers"}', values: 1x20}
+      - {series: 'ollin_official_node_problem{cluster="a", problem="behind_l1"}', values: 1x20}
+      - {series: 'ollin_attesters_without_node', values: 3x20}
+      - {series: 'ollin_official_node_problem{problem="other_rollup"}', values: 1x20}
+    alert_rule_test:
+      - alertname: OllinDutyWithoutNode
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: critical}
+            exp_annotations:
+              summary: No working node may sign for 1 attesters of the current or the next committee.
+              description: &both_problems A node does not follow L1. A node has no peers. `ollin status` has the details.
+              runbook: docs/trouble.md#an-official-node-is-silent
+      - alertname: OllinAttesterWithoutNode
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: No working node may sign for 2 attesters.
+              description: *both_problems
+              runbook: docs/trouble.md#an-official-node-is-silent
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: No working node may sign for 3 attesters.
+              description: No node runs on a rollup where they have stake or duties. `ollin status` has the details.
+              runbook: docs/trouble.md#an-official-node-is-silent
+
   - name: companions are reported, but not for a restart of a replica or for the upgrade of a drained node
     interval: 1m
     input_series:

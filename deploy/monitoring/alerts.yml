@@ -146,7 +146,15 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: No live node may sign for {{ $value }} attesters.
+          summary: No working node may sign for {{ $value }} attesters.
+          description: &node_problems >-
+            {{ range printf "count by (problem) (ollin_official_node_problem{cluster=%q})" $labels.cluster | query | sortByLabel "problem" }}
+            {{- if eq .Labels.problem "behind_l1" }}A node does not follow L1.
+            {{ else if eq .Labels.problem "no_peers" }}A node has no peers.
+            {{ else if eq .Labels.problem "not_answering" }}A node's public port does not answer.
+            {{ else if eq .Labels.problem "other_rollup" }}No node runs on a rollup where they have stake or duties.
+            {{ else if eq .Labels.problem "silent" }}A node is silent.
+            {{ end }}{{ end }}`ollin status` has the details.
           runbook: docs/trouble.md#an-official-node-is-silent
 
       - alert: OllinDutyWithoutNode
@@ -154,7 +162,8 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: No live node may sign for {{ $value }} attesters of the current or the next committee.
+          summary: No working node may sign for {{ $value }} attesters of the current or the next committee.
+          description: *node_problems
           runbook: docs/trouble.md#an-official-node-is-silent
 
       - alert: OllinWrongCoinbase

@@ -19,8 +19,9 @@ use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
 /// The metrics with a series for each warning, follower, publisher, round or node. There may be none, and no alert relies on there being one.
-const WITHOUT_FIXED_SERIES: [&str; 6] = [
+const WITHOUT_FIXED_SERIES: [&str; 7] = [
     "ollin_warning",
+    "ollin_official_node_problem",
     "ollin_slashing_agreed",
     "ollin_official_drained",
     "ollin_companion_replica_serves",

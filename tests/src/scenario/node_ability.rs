@@ -38,12 +38,14 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
 
     proxy.set(L1ProxyMode::Down);
     check_cut(site, &cluster, "node-2 cannot work, because it does not follow L1", &mut outcome).await?;
+    check_metric(&cluster, "behind_l1").await?;
     proxy.set(L1ProxyMode::Honest);
     cluster.wait_for_end_of_warning(WARNING).await?;
 
     let peer = start_peer(site, &cluster, &faulty, "peer-1").await?;
     drop(peer);
     check_cut(site, &cluster, "node-2 cannot work, because it has no peers", &mut outcome).await?;
+    check_metric(&cluster, "no_peers").await?;
     let _peer = start_peer(site, &cluster, &faulty, "peer-2").await?;
     cluster.wait_for_end_of_warning(WARNING).await?;
     check_rewards(&cluster, &mut outcome).await?;
@@ -94,6 +96,13 @@ async fn check_cut(site: &TestChain, cluster: &TestCluster, expected: &str, outc
         .check(format!("the slots {first} to {} land", warned + 1), (first..=warned + 1).all(|slot| landed.contains_key(&slot)));
     let publisher = site.l1_info().publisher_keys[0].address;
     outcome.check("the healthy node builds", landed.range(warned..).all(|(_, checkpoint)| checkpoint.publisher == publisher));
+    Ok(())
+}
+
+/// Checks the metric from which the alerts take the name of the problem.
+async fn check_metric(cluster: &TestCluster, problem: &str) -> Result<()> {
+    let series = format!("ollin_official_node_problem{{problem=\"{problem}\"}} 1");
+    ensure!(cluster.replica(1).public().text("/metrics").await?.contains(&series), "the metrics lack {series}");
     Ok(())
 }
 

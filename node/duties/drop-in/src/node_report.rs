@@ -36,6 +36,17 @@ pub enum NodeProblem {
     NoPeers,
 }
 
+impl NodeProblem {
+    /// Returns the code that the status and the metrics show.
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::NotAnswering => "not_answering",
+            Self::LacksL1 => "behind_l1",
+            Self::NoPeers => "no_peers",
+        }
+    }
+}
+
 impl NodeReport {
     pub(crate) fn to_statement(self) -> String {
         format!("{STATEMENT_START}{}'", serde_json::json!(self))

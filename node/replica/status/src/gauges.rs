@@ -81,6 +81,11 @@ fn set_nodes(section: &OfficialNodesSection) {
     gauge!("ollin_official_nodes", "state" => "silent").set(silent as f64);
     gauge!("ollin_attesters_without_node").set(without_node.count as f64);
     gauge!("ollin_committee_attesters_without_node").set(without_node.on_committee as f64);
+    let reported = section.liveness.iter().filter(|node| node.alive).filter_map(|node| node.problem_code.as_deref());
+    let other_rollup = (!without_node.rollups.is_empty()).then_some("other_rollup");
+    for problem in reported.chain(other_rollup).chain((silent > 0).then_some("silent")) {
+        gauge!("ollin_official_node_problem", "problem" => problem.to_owned()).set(1.0);
+    }
 }
 
 fn set_lag(status: &ClusterStatus) {

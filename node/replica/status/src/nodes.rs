@@ -35,6 +35,7 @@ pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot
         rollups: node.rollups.iter().copied().collect(),
         peers: node.peers,
         problem: node.problem.map(|problem| problem.to_string()),
+        problem_code: node.problem.map(|problem| problem.code().to_owned()),
     };
     section.liveness = activity.liveness.iter().map(known).collect();
     section.without_node =

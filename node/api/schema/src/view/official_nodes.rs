@@ -85,6 +85,9 @@ pub struct KnownNode {
     /// The reason why the node cannot work although it is alive, with the remedy.
     #[serde(default)]
     pub problem: Option<String>,
+    /// The machine-readable code of that reason: `not_answering`, `behind_l1` or `no_peers`.
+    #[serde(default)]
+    pub problem_code: Option<String>,
 }
 
 /// The unreleased drop-in attesters that lack a working node, on a rollup with their stake or their duties.

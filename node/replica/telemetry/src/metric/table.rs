@@ -162,6 +162,10 @@ pub static REPLICA: &[MetricSpec] = &[
         "The official nodes that are `alive`, and those that are [`silent`](trouble.md#an-official-node-is-silent) and not \
          drained.",
     ),
+    gauge(
+        "ollin_official_node_problem{problem}",
+        "1 while some node has this problem: `silent`, `not_answering`, `behind_l1`, `no_peers` or `other_rollup`.",
+    ),
     gauge("ollin_official_node_alive{node}", "At `/metrics/attesters`: 1 while the node is alive."),
     gauge(
         "ollin_attesters_without_node",
