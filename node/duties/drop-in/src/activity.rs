@@ -246,10 +246,11 @@ impl PortActivity {
         *self.l1_checkpoints.lock() = by_rollup;
     }
 
-    /// Checks whether the node with this login can work, while there are other live nodes and none of them can.
-    pub(crate) fn is_only_working_node(&self, login: &LoginName) -> bool {
+    /// Checks whether the node with this login can work, while `rollup` has other live nodes and none of them can.
+    pub(crate) fn is_only_working_node(&self, login: &LoginName, rollup: Address) -> bool {
         let table = self.table.lock();
-        let live = table.liveness.iter().filter(|node| node.is_alive);
+        let live =
+            table.liveness.iter().filter(|node| node.is_alive && (node.rollups.is_empty() || node.rollups.contains(&rollup)));
         live.clone().count() > 1 && live.filter(|node| node.problem.is_none()).map(|node| node.login.as_ref()).eq([Some(login)])
     }
 

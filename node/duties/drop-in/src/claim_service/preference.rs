@@ -107,7 +107,8 @@ impl ClaimService {
         let reason =
             check.reason(&node, insert.duty.attester, seen).or_else(|| self.reported_problem(&node)).or_else(outdated_parent)?;
         // If all nodes waited alike, the fastest would build, even one that is known to be unable.
-        if reason != StandbyReason::Drained && node.login.as_ref().is_some_and(|login| self.activity.is_only_working_node(login))
+        if reason != StandbyReason::Drained
+            && node.login.as_ref().is_some_and(|login| self.activity.is_only_working_node(login, rollup.address))
         {
             return None;
         }
