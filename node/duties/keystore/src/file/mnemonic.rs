@@ -1,7 +1,9 @@
 //! Keystore accounts that are derived from a mnemonic, written as `{mnemonic, addressIndex, accountIndex, addressCount,
 //! accountCount}`.
 
-use alloy::signers::local::MnemonicBuilder;
+use std::cell::LazyCell;
+
+use alloy::signers::local::{MnemonicBuilder, MnemonicKey};
 use zeroize::Zeroizing;
 
 use super::diagnostics::LoadDiagnostics;
@@ -67,9 +69,12 @@ impl MnemonicAccount {
     pub(super) fn keys(&self, place: &FieldLocation, reading: &mut LoadDiagnostics) -> Vec<Key> {
         let mut keys = Vec::new();
         for account in self.account_index..self.account_index.saturating_add(self.account_count) {
+            // The phrase is slow to hash, so that is done at most once for all of an account's keys.
+            let parent = LazyCell::new(|| self.parent_key(account));
             for address in self.address_index..self.address_index.saturating_add(self.address_count) {
                 let path = format!("m/44'/60'/{account}'/0/{address}");
-                let Some(key) = reading.cache.get_or_open(&self.phrase, &path, || self.derive(&path)) else {
+                let derive = || Some(Key::from_secret(parent.as_ref()?.child(address).ok()?.signer().into_credential()));
+                let Some(key) = reading.cache.get_or_open(&self.phrase, &path, derive) else {
                     let found = format!("is <{} words>", self.phrase.split_whitespace().count());
                     reading.fault(place.key("mnemonic").fault(
                         found,
@@ -84,10 +89,10 @@ impl MnemonicAccount {
         keys
     }
 
-    fn derive(&self, path: &str) -> Option<Key> {
+    fn parent_key(&self, account: u32) -> Option<MnemonicKey> {
         // Discard the library's errors, because they may quote a word of the secret phrase.
-        let signer = MnemonicBuilder::english().phrase(self.phrase.as_str()).derivation_path(path).ok()?.build().ok()?;
-        Some(Key::from_secret(signer.into_credential()))
+        let builder = MnemonicBuilder::english().phrase(self.phrase.as_str());
+        builder.derivation_path(format!("m/44'/60'/{account}'/0")).ok()?.build_key().ok()
     }
 
     /// Returns the advice for a phrase from which no key can be derived.
