@@ -87,6 +87,12 @@ impl KeystoreTexts {
 /// Returns the entries that take the place of one entry of `validators`. Attesters with different coinbases each get their own.
 fn corrected(entry: &str, new: &BTreeMap<Address, Address>) -> Result<Vec<String>, StakeError> {
     let accounts = field(entry, "attester");
+    if !field(accounts, "mnemonic").is_empty() {
+        let wanted = Vec::from_iter(addresses(accounts)?.iter().map(|attester| new.get(attester).copied()));
+        if BTreeSet::from_iter(&wanted).len() > 1 {
+            return Ok(divided_by_index(entry, &wanted));
+        }
+    }
     let mut groups: Vec<(Option<Address>, Vec<&str>)> = Vec::new();
     for account in items(accounts) {
         let wanted = BTreeSet::from_iter(addresses(account)?.iter().map(|attester| new.get(attester).copied()));
@@ -105,6 +111,26 @@ fn corrected(entry: &str, new: &BTreeMap<Address, Address>) -> Result<Vec<String
         coinbase.map_or_else(|| own.clone(), |coinbase| with_coinbase(&own, coinbase))
     };
     Ok(groups.iter().map(to_entry).collect())
+}
+
+/// Divides an entry whose attesters come from a mnemonic. `wanted` has each key's new coinbase, in the order of derivation.
+fn divided_by_index(entry: &str, wanted: &[Option<Address>]) -> Vec<String> {
+    let accounts = field(entry, "attester");
+    let number = |name: &str| parse::<usize>(field(accounts, name));
+    let mut entries = Vec::new();
+    for (account, coinbases) in (number("accountIndex")..).zip(wanted.chunks(number("addressCount").max(1))) {
+        let mut index = number("addressIndex");
+        for range in coinbases.chunk_by(PartialEq::eq) {
+            let (phrase, count) = (field(accounts, "mnemonic"), range.len());
+            let keys = format!(
+                r#"{{"mnemonic": {phrase}, "accountIndex": {account}, "addressIndex": {index}, "addressCount": {count}}}"#
+            );
+            let own = replace_part(entry, accounts, &keys);
+            entries.push(range[0].map_or_else(|| own.clone(), |coinbase| with_coinbase(&own, coinbase)));
+            index += count;
+        }
+    }
+    entries
 }
 
 fn with_coinbase(entry: &str, coinbase: Address) -> String {
@@ -177,4 +203,24 @@ fn indentation(text: &str) -> &str {
 
 fn file_error(path: &Path) -> impl Fn(io::Error) -> StakeError {
     move |source| StakeError::File { path: path.to_owned(), source }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_keys_of_one_mnemonic_get_different_coinbases_and_stay_the_same_keys() {
+        let phrase = "test test test test test test test test test test test junk";
+        let keys = json!({ "mnemonic": phrase, "accountIndex": 1, "accountCount": 2, "addressIndex": 5, "addressCount": 3 });
+        let old = Address::repeat_byte(9);
+        let file = json!({ "schemaVersion": 1, "validators": [{ "attester": keys, "coinbase": old }] });
+        let attesters = addresses(&keys.to_string()).unwrap();
+        let new = [(1, 1), (2, 2), (3, 2)].map(|(position, byte)| (attesters[position], Address::repeat_byte(byte))).into();
+        let corrected = KeystoreTexts([(PathBuf::new(), file.to_string())].into()).with_coinbases(&new).unwrap();
+        let expected = attesters.iter().map(|attester| (*attester, new.get(attester).copied().unwrap_or(old)));
+        assert_eq!(corrected.coinbases().unwrap(), expected.collect());
+    }
 }

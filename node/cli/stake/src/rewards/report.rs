@@ -65,9 +65,7 @@ impl fmt::Display for RewardsReport {
                 CoinbaseVerdict::Wrong => "--write corrects it",
                 CoinbaseVerdict::SeveralSplits => "find out which of these deposits the rollup has accepted",
                 CoinbaseVerdict::Recent => "the delegation is not final yet, so try again in 15 minutes",
-                CoinbaseVerdict::NeedsOwnEntry => {
-                    "give the key an entry of its own, apart from its mnemonic's or folder's other keys"
-                }
+                CoinbaseVerdict::NeedsOwnEntry => "give the key an entry of its own, apart from its folder's other keys",
             };
             open += 1;
             writeln!(f, "{attester} pays {coinbase}, expected {}: {remedy}", comma_separated(expected))?;
