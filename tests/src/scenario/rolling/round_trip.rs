@@ -25,7 +25,7 @@ struct RoundTrip<'a> {
 
 pub(in crate::scenario) async fn run_round_trip(site: &TestChain) -> Result<ScenarioOutcome> {
     let (previous, current) = (previous_release()?, program("ollin")?);
-    let keys = [0, 1, 2].map(attester);
+    let keys = [0, 1, 2, 3].map(attester);
     let mut cluster = TestCluster::prepare(site, "cluster", &keys).await?;
     cluster.ids().into_iter().for_each(|id| cluster.replica_mut(id).set_program(previous.clone()));
     cluster.start().await?;
@@ -39,25 +39,25 @@ pub(in crate::scenario) async fn run_round_trip(site: &TestChain) -> Result<Scen
     let outcome = ScenarioOutcome::new("round-trip", &[]);
     let mut trip = RoundTrip { site, cluster, nodes: nodes.collect::<Result<_>>()?, floor, outcome };
 
-    let new_key = keys[2].address.to_string();
-    let add_key = ["attester", "add", &new_key, "--drop-in", "--accept", "unheard", "--json"];
+    let new_keys = [2, 3].map(|number| keys[number].address.to_string());
+    let [add_first_key, add_second_key] =
+        new_keys.each_ref().map(|key| ["attester", "add", key.as_str(), "--drop-in", "--accept", "unheard", "--json"]);
     trip.exchange(1, &current).await?;
     trip.cluster.make_leader(3).await?;
-    let said = trip.cluster.ollin(1, &add_key).await?;
-    trip.outcome
-        .check(format!("a command is not passed to an older leader: {}", said.json), said.json["error"]["code"] == "not_leader");
+    let said = trip.cluster.ollin(1, &add_first_key).await?;
+    trip.outcome.check(format!("a command is passed to a leader of the previous release: {}", said.json), said.code == Some(0));
     trip.cluster.make_leader(1).await?;
     for id in [2, 3] {
         trip.exchange(id, &current).await?;
     }
     // This floor makes each replica store a recent limit in this release's form.
-    trip.cluster.ollin(2, &add_key).await?.ensure_success()?;
+    trip.cluster.ollin(2, &add_second_key).await?.ensure_success()?;
     for id in [1, 2, 3] {
         trip.exchange(id, &previous).await?;
     }
     let status = trip.cluster.status(1).await;
     trip.outcome
-        .check("the previous release knows the new key", status["attesters"].as_array().is_some_and(|all| all.len() == 3));
+        .check("the previous release knows the new keys", status["attesters"].as_array().is_some_and(|all| all.len() == 4));
     trip.outcome.check("no slot was closed", status["closed"].is_null());
     Ok(trip.outcome)
 }
