@@ -31,7 +31,7 @@ x-companion: &companion
   networks: [ollin]
   working_dir: /etc/ollin/companion
   command: [companion]
-  environment:
+  environment: &companion-settings
     OLLIN_PORTS_LISTEN_ADDRESS: 0.0.0.0
     AZTEC_PORT: "18080"
     LOG_LEVEL: ${DEMO_LOG_LEVEL:-info}
@@ -87,10 +87,16 @@ services:
   replica-3: *replica
   companion-1:
     <<: *companion
+    environment:
+      <<: *companion-settings
+      OLLIN_NODE_URL: http://node-1:8080
     env_file: ${DEMO_OFFICIAL}/companion.env
     volumes: ["${DEMO_OFFICIAL}/companion-1:/etc/ollin/companion:ro"]
   companion-2:
     <<: *companion
+    environment:
+      <<: *companion-settings
+      OLLIN_NODE_URL: http://node-2:8080
     env_file: ${DEMO_OFFICIAL}/companion.env
     volumes: ["${DEMO_OFFICIAL}/companion-2:/etc/ollin/companion:ro"]
   node-1:
