@@ -84,13 +84,16 @@ impl HostReport {
         let decode = |text| BASE64_STANDARD.decode(text).context("the host's answer is damaged");
         let text = String::from_utf8_lossy(output);
         for line in text.lines() {
-            let [kind @ ("file" | "fact" | "flag"), value, name] = Vec::from_iter(line.splitn(3, ':'))[..] else { continue };
+            let [kind @ ("file" | "hash" | "fact" | "flag"), value, name] = Vec::from_iter(line.splitn(3, ':'))[..] else {
+                continue;
+            };
             let name = name.to_owned();
             // A fetched file is written under this name.
             let is_plain = name.split('/').all(|part| !["", ".", ".."].contains(&part)) && !name.contains(char::is_control);
             ensure!(is_plain, "the host has a file with the name {name:?}: rename it");
             match kind {
                 "file" => drop(report.files.insert(name, decode(value)?)),
+                "hash" => drop(report.files.insert(name, value.into())),
                 "fact" => drop(report.facts.insert(name, decode(value)?)),
                 _ => drop(report.flags.insert(name)),
             }
