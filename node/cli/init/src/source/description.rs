@@ -84,6 +84,17 @@ pub struct NodeDescription {
     pub companion: EnvVariables,
 }
 
+impl NodeDescription {
+    /// Returns the companion's own settings. A node URL that is still the default follows the name of the node's service.
+    pub(super) fn companion_settings(&self) -> EnvVariables {
+        let mut settings = self.companion.clone();
+        if let Some(url) = settings.get_mut("OLLIN_NODE_URL").filter(|url| **url == node_url(GUIDE_NAME)) {
+            *url = node_url(&self.service);
+        }
+        settings
+    }
+}
+
 impl Description {
     pub(super) fn parse(bytes: &[u8]) -> Result<Self> {
         let text = ollin_text::decode(bytes).map_err(|error| anyhow!("{DESCRIPTION_FILE}: {error}"))?;
@@ -139,7 +150,7 @@ impl SourceFolder {
     /// Lets a new node's companion ask the node's public port, which is expected where Aztec's guide has it.
     pub(super) fn set_default_node_url(&mut self, node: &str) -> Result<()> {
         let host = if self.description.runtime == Runtime::Compose { GUIDE_NAME } else { "127.0.0.1" };
-        let variables = [("OLLIN_NODE_URL".to_owned(), format!("http://{host}:8080"))].into();
+        let variables = [("OLLIN_NODE_URL".to_owned(), node_url(host))].into();
         self.edit(|document| write_variables(&mut document["nodes"][node]["companion"], &variables))
     }
 
@@ -167,6 +178,10 @@ pub(super) fn write_variables(item: &mut Item, variables: &EnvVariables) {
             table[name] = value(new);
         }
     }
+}
+
+fn node_url(host: &str) -> String {
+    format!("http://{host}:8080")
 }
 
 fn guide_name() -> String {

@@ -121,7 +121,7 @@ impl SourceFolder {
     fn render_companion(&self, name: &str, login: &String, secrets: &BTreeMap<String, String>) -> Result<RenderedNode> {
         let described = &self.description.nodes[name];
         let mut variables = self.companion_variables()?;
-        variables.extend(described.companion.clone());
+        variables.extend(described.companion_settings());
         let logins = [login].into_iter().chain(&described.replaced_login);
         let files = [
             ("companion.env", [GENERATED_NOTICE, &env_file::format(&variables)?].concat()),
