@@ -10,7 +10,7 @@ use ollin_text::comma_separated;
 use crate::fleet::Fleet;
 use crate::observed::{HostName, Installation, Observed};
 use crate::plan::ApplyRefusal;
-use crate::record::is_keystore;
+use crate::record::{differing, is_keystore, with_hashed_keys};
 
 /// The files that a fetch takes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,6 +43,7 @@ pub(crate) async fn fetch(
     };
     let disputed = BTreeSet::from_iter(paths.iter().filter(is_disputed));
     let mut changes = BTreeMap::new();
+    let mut conflicts = BTreeSet::new();
     for (id, host) in &mut hosts {
         let changed = paths.iter().filter(|path| is_stale || disputed.contains(path) || !host.record.knows(&host.files, path));
         let (keys, mut taken): (Vec<_>, Vec<_>) = changed.partition(|path| is_keystore(path));
@@ -54,10 +55,21 @@ pub(crate) async fn fetch(
             // A record without any accepted version makes each difference in these keys count as an edit on the host.
             host.record.files.extend(keys.into_iter().map(|path| (path.clone(), BTreeSet::new())));
         }
+        if !is_stale {
+            let own = with_hashed_keys(&folder.replica_files(*id)?);
+            conflicts.extend(changed_on_both_sides(&own, host).filter(|path| taken.contains(&path)));
+        }
         changes.insert(*id, FileChanges::from_iter(taken.iter().map(|path| ((*path).clone(), files.get(*path).cloned()))));
         taken.iter().for_each(|path| host.record.expect(&host.files, path));
     }
     require_agreement(&changes, &hosts)?;
+    if !conflicts.is_empty() {
+        let message = format!(
+            "a fetch would undo this folder's own changes of {}: repeat the hosts' changes here, and apply with `--overwrite`",
+            comma_separated(&conflicts)
+        );
+        return Err(ApplyRefusal::new("edited_on_host", message).into());
+    }
     folder.absorb(&changes)?;
     folder.history.runs.extend(runs);
     let mut names = Vec::from_iter(hosts.into_keys().map(HostName::Replica));
@@ -74,6 +86,14 @@ pub(crate) async fn fetch(
         }
     }
     Ok(names)
+}
+
+/// Returns the paths that the folder, whose files are `own`, and the host have changed in different ways since the last run.
+fn changed_on_both_sides(own: &Files, Installation { files, record, .. }: &Installation) -> impl Iterator<Item = String> {
+    let is_recorded = |path: &String| !record.run.is_empty() && !record.files.get(path).is_some_and(BTreeSet::is_empty);
+    // A fetch keeps the newer cluster.json.
+    let paths = differing(own, files).into_iter().filter(is_recorded).filter(|path| path != "cluster/cluster.json");
+    paths.filter(|path| !record.knows(own, path) && !record.knows(files, path))
 }
 
 /// Refuses to choose between two versions of a file that all hosts must share.
@@ -100,4 +120,23 @@ fn describe(path: &str, contents: Option<&Vec<u8>>) -> String {
     let details =
         if logins.is_empty() { format!("{} bytes", contents.len()) } else { format!("the logins {}", comma_separated(names)) };
     format!("SHA-256 {:.8} with {details}", sha256(contents))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_conflicts_only_if_the_folder_and_the_host_have_changed_it_differently() {
+        const PATH: &str = "cluster/secrets";
+        let version = |text: &str| Files::from_iter((!text.is_empty()).then(|| (PATH.to_owned(), text.into())));
+        let conflicts = |[applied, in_folder, on_host]: [&str; 3]| {
+            let mut host = Installation { files: version(on_host), ..Installation::default() };
+            host.record.run = "run".to_owned();
+            host.record.expect(&version(applied), PATH);
+            changed_on_both_sides(&version(in_folder), &host).count() == 1
+        };
+        assert_eq!([["a", "b", "c"], ["a", "", "c"], ["a", "b", ""], ["", "b", "c"]].map(conflicts), [true; 4]);
+        assert_eq!([["a", "a", "c"], ["a", "b", "a"], ["a", "b", "b"], ["", "", "c"]].map(conflicts), [false; 4]);
+    }
 }

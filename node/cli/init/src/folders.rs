@@ -211,10 +211,15 @@ pub(crate) fn copy_into(file: &Path, folder: &Path) -> Result<()> {
 
 /// Creates a file that does not exist yet, with the folders above it.
 pub(crate) fn write_file(path: &Path, mode: u32, contents: impl AsRef<[u8]>) -> Result<()> {
+    write_unsynced(path, mode, contents)?.sync_all().with_context(|| format!("{} cannot be written", path.display()))
+}
+
+/// Creates a file that need not survive a power cut.
+pub(crate) fn write_unsynced(path: &Path, mode: u32, contents: impl AsRef<[u8]>) -> Result<File> {
     let write = || {
         DirBuilder::new().recursive(true).mode(EXECUTABLE_MODE).create(path.parent().unwrap_or(path))?;
         let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
-        file.write_all(contents.as_ref()).and_then(|()| file.sync_all())
+        file.write_all(contents.as_ref()).map(|()| file)
     };
     write().with_context(|| format!("{} cannot be written", path.display()))
 }

@@ -53,6 +53,31 @@ async fn publishers_are_offered_and_made_once_for_a_keystore_without_any() {
 }
 
 #[tokio::test]
+async fn a_companion_asks_its_node_by_the_name_of_its_service() {
+    let shell = shell_with_keystore();
+    shell.run(&format!("{CLUSTER} {HOSTS} --use signing --keystore keystore.json")).await.assert_exit(0);
+    let description = shell.read("cluster.toml").replace("\n[nodes.node-1]", "\n[nodes.node-1]\nservice = \"node\"");
+    std::fs::write(shell.path("cluster.toml"), description).unwrap();
+    shell.run(APPLY).await.assert_exit(0);
+    assert!(shell.read("node-1/companion/companion.env").contains("http://node:8080"));
+    assert!(shell.read("node-2/companion/companion.env").contains("http://aztec-sequencer:8080"));
+}
+
+#[tokio::test]
+async fn a_fetch_keeps_the_publishers_that_only_the_folder_has() {
+    let shell = OperatorShell::new();
+    let validator = json!({ "attester": key(1), "publisher": [key(2), key(3)], "feeRecipient": RECIPIENT });
+    shell.write("keystore.json", json!({ "schemaVersion": 1, "validators": [validator] }));
+    shell.run(&format!("{CLUSTER} {HOSTS} --use signing --keystore keystore.json --without-publishers")).await.assert_exit(0);
+    let mut folder = ollin_init::source::SourceFolder::open(&shell.path(".")).unwrap();
+    let mut fetch = |text: String| folder.absorb(&[(1, [("keys/keystore.json".to_owned(), Some(text.into()))].into())].into());
+    let delivered = shell.read("host-1/keys/keystore.json");
+    assert!(fetch(delivered.replace(&key(1), &key(4))).unwrap_err().to_string().contains("publishers' keys"));
+    fetch(delivered).unwrap();
+    assert!(folder.unsaved().is_empty());
+}
+
+#[tokio::test]
 async fn a_mistake_in_the_folder_is_refused_before_any_file_changes() {
     let shell = shell_with_keystore();
     shell.run(&format!("{CLUSTER} {HOSTS} --use signing --keystore keystore.json")).await.assert_exit(0);

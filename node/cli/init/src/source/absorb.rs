@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use toml_edit::{Item, value};
 
 use super::description::{DEFAULT_IMAGE, write_variables};
@@ -67,12 +67,19 @@ impl SourceFolder {
     /// # Errors
     /// If the settings are invalid.
     pub fn known_paths(&self) -> Result<BTreeSet<String>> {
-        let keys = self.description.keys.iter().flat_map(|keys| self.files_in(keys)).filter(|(name, _)| name.ends_with(".json"));
-        let mut paths = BTreeSet::from_iter(keys.map(|(name, _)| format!("keys/{name}")));
+        let mut paths = BTreeSet::new();
         for id in self.hosts_in_use() {
-            paths.extend(self.host_files(id)?.into_keys());
+            paths.extend(self.replica_files(id)?.into_keys());
         }
         Ok(paths)
+    }
+
+    /// Returns the files that this folder gives to one replica's host, without validating them.
+    ///
+    /// # Errors
+    /// If the settings are invalid.
+    pub fn replica_files(&self, id: u64) -> Result<Files> {
+        Ok(self.host_files(id)?.into_iter().chain(self.keys_for_replicas()?).collect())
     }
 
     /// Changes the folder so that it gives these hosts these files.
@@ -89,8 +96,17 @@ impl SourceFolder {
             versions(".env").into_iter().filter_map(|(id, file)| Some((id, env_file::parse(&String::from_utf8_lossy(&file?)))));
         self.absorb_settings(settings.collect())?;
         let model = self.host_files(self.first_host()?)?;
+        let delivered_keys = self.keys_for_replicas()?;
         for path in BTreeSet::from_iter(hosts.values().flat_map(BTreeMap::keys)) {
             let versions = versions(path);
+            if let Some(delivered) = delivered_keys.get(path).filter(|delivered| self.keystore_at(path) != Some(delivered)) {
+                ensure!(
+                    versions.values().all(|version| version.as_ref() == Some(delivered)),
+                    "only this folder has the publishers' keys of {path}, and a fetch would remove them: repeat the hosts' \
+                     changes here, and apply with `--overwrite`"
+                );
+                continue;
+            }
             let is_common = BTreeSet::from_iter(versions.values()).len() == 1
                 && (must_be_equal(path, &model) || versions.len() == self.hosts_in_use().len());
             for (id, contents) in versions {
@@ -128,6 +144,11 @@ impl SourceFolder {
         }
         variables.retain(|variable, value| self.description.settings.get(variable) != Some(value));
         self.edit(|document| write_variables(&mut document["hosts"][&name]["settings"], &variables))
+    }
+
+    /// Returns this folder's keystore that the hosts know by `path`.
+    fn keystore_at(&self, path: &str) -> Option<&Vec<u8>> {
+        self.files.get(&format!("{}/{}", self.description.keys.as_ref()?, path.strip_prefix("keys/")?))
     }
 
     /// Takes a `cluster.json` that lists further replicas. Otherwise the folder's own is at least as new.

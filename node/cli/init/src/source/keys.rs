@@ -8,7 +8,7 @@ use ollin_keystore::{BareAddresses, Keystore};
 use serde_json::{Value, json};
 
 use super::{Files, PUBLISHERS_FILE, SourceFolder, sha256};
-use crate::folders::{FILE_MODE, random_secret, write_file};
+use crate::folders::{FILE_MODE, random_secret, write_unsynced};
 use crate::merge::items;
 use crate::{checks, publishers};
 
@@ -27,19 +27,12 @@ pub(super) struct FolderKeys {
 impl FolderKeys {
     pub(super) fn read(source: &SourceFolder) -> Result<Self> {
         let Some(folder) = &source.description.keys else { return Ok(Self::default()) };
-        let mut keys = Self::default();
+        // The loader below judges the files that are no keystores.
+        let documents = source.key_files().filter_map(|(name, file)| Some((name.to_owned(), parse_keystore(file)?))).collect();
+        let mut keys = Self { documents, for_replicas: source.keys_for_replicas()?, ..Self::default() };
         let copy = tempfile::Builder::new().prefix(".ollin-keys").tempdir_in(&source.root)?;
-        for (name, contents) in source.files_in(folder).filter(|(name, _)| name.to_ascii_lowercase().ends_with(".json")) {
-            let mut contents = contents.clone();
-            // The loader below judges the files that are no keystores.
-            if let Some(document) = parse_keystore(&contents) {
-                keys.documents.insert(name.to_owned(), document);
-                if source.description.without_publishers {
-                    contents = publishers::remove_from(contents)?;
-                }
-            }
-            write_file(&copy.path().join("keys").join(name), FILE_MODE, &contents)?;
-            keys.for_replicas.insert(format!("keys/{name}"), contents);
+        for (path, contents) in &keys.for_replicas {
+            write_unsynced(&copy.path().join(path), FILE_MODE, contents)?;
         }
         ensure!(!keys.for_replicas.is_empty(), "the folder {folder} has no keystore: put the files back. {ELSEWHERE_REMEDY}");
         let path = copy.path().join("keys");
@@ -95,6 +88,22 @@ impl FolderKeys {
 }
 
 impl SourceFolder {
+    fn key_files(&self) -> impl Iterator<Item = (&str, &Vec<u8>)> {
+        let files = self.description.keys.iter().flat_map(|folder| self.files_in(folder));
+        files.filter(|(name, _)| name.to_ascii_lowercase().ends_with(".json"))
+    }
+
+    /// Returns the keystores as the replicas get them.
+    pub(super) fn keys_for_replicas(&self) -> Result<Files> {
+        let mut files = Files::new();
+        for (name, file) in self.key_files() {
+            let loses_publishers = self.description.without_publishers && parse_keystore(file).is_some();
+            let file = if loses_publishers { publishers::remove_from(file.clone())? } else { file.clone() };
+            files.insert(format!("keys/{name}"), file);
+        }
+        Ok(files)
+    }
+
     /// Makes a publisher for each node that has none, and adds it to every entry of the keystores. Returns a request to fund each.
     ///
     /// # Errors
