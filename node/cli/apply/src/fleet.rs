@@ -239,6 +239,9 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
         publishers: status.publishers.iter().map(|publisher| publisher.address).collect(),
         silent_logins: logins(|node| !node.alive),
         live_logins: logins(|node| node.alive && node.problem.is_none()),
+        rollups_of_logins: (nodes.liveness.iter().filter(|node| !node.rollups.is_empty()))
+            .filter_map(|node| Some((node.login.clone()?, node.rollups.iter().copied().collect())))
+            .collect(),
         drained_nodes: nodes.drained.iter().cloned().collect(),
         has_version_4_nodes: nodes.family == Some(Family::V4),
         can_raise_rules: status

@@ -93,6 +93,8 @@ pub(crate) struct ObservedCluster {
     /// The logins that have been heard before, but not recently.
     pub(crate) silent_logins: BTreeSet<String>,
     pub(crate) live_logins: BTreeSet<String>,
+    /// The rollups of each login whose node has named any.
+    pub(crate) rollups_of_logins: BTreeMap<String, BTreeSet<Address>>,
     pub(crate) drained_nodes: BTreeSet<String>,
     /// True for nodes of 4.x, which crash when their companion restarts.
     pub(crate) has_version_4_nodes: bool,

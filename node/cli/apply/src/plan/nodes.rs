@@ -108,10 +108,13 @@ impl<'a> Planner<'a> {
                 |key: &_| allowed.as_ref().is_none_or(|allowed| allowed.get(login).is_some_and(|keys| keys.contains(key)));
             BTreeSet::from_iter(own.intersection(&cluster.bound).copied().filter(may_use))
         };
+        let rollups_of =
+            |name: &String| cluster.rollups_of_logins.get(&self.observed.nodes[name].login_at(&self.wanted.cluster_id)?);
         let is_partner = |(other, node): &(&String, &ObservedNode)| {
             let is_live = node.login_at(&self.wanted.cluster_id).is_some_and(|login| cluster.live_logins.contains(&login));
             *other != name
                 && is_live
+                && rollups_of(name).zip(rollups_of(other)).is_none_or(|(own, others)| own.is_subset(others))
                 && node.host.is_running
                 && !node.has_failed_companion
                 && !node.has_outdated_keys
