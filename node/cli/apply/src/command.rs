@@ -164,7 +164,8 @@ impl ApplyRun<'_> {
         }
         let filter = SecretFilter::of(&rendered);
         self.report.findings.errors = plan.findings.errors.iter().map(|error| filter.hide(error)).collect();
-        self.report.findings.remaining = plan.findings.remaining;
+        let planner = Planner { wanted: &wanted, observed: &self.observed, consent: &self.arguments.consent };
+        self.report.findings.remaining = [plan.findings.remaining, planner.own_keystore_tasks(&self.report.steps)].concat();
         self.report.findings.warnings.extend(plan.findings.warnings);
         Ok(())
     }

@@ -42,6 +42,11 @@ impl ApplyReport {
         self.node_databases.iter().find(|(_, own)| own.as_deref() != Some(path)).map(|(name, _)| name.clone())
     }
 
+    /// Adds work that only the operator can do.
+    pub fn add_task(&mut self, task: String) {
+        self.findings.remaining.push(task);
+    }
+
     pub fn has_steps(&self) -> bool {
         !self.steps.is_empty()
     }

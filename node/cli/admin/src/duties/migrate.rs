@@ -54,7 +54,12 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     // In a cluster that has been signing, the folder may have gained other changes, which need the operator's approval.
     let apply = if is_open { ApplyArgs::unattended().with_question() } else { ApplyArgs::unattended() };
     let delivery = if folder.is_some() { Some(ollin_apply::run(&apply).await) } else { None };
-    let delivery = delivery.transpose().map_err(|error| apply_error(error).after_change("Then run `ollin cluster apply`"))?;
+    let mut delivery = delivery.transpose().map_err(|error| apply_error(error).after_change("Then run `ollin cluster apply`"))?;
+    if let Some((report, folder)) = delivery.as_mut().zip(folder.as_ref()) {
+        for (name, _) in folder.description().nodes.iter().filter(|(_, node)| node.ssh.is_none()) {
+            report.add_task(format!("{name} signs nothing until you restart it with the files in its folder"));
+        }
+    }
     if admin.json {
         outln!("{}", json!({ "created": created, "apply": delivery }));
     } else {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ollin_init::Runtime;
 use ollin_init::source::logins::{login_keys, secrets};
 use ollin_init::source::{OVERRIDE_FILE, RenderedNode, is_generated_override, text_of};
+use ollin_text::counted;
 
 use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
 use crate::observed::{HostName, ObservedNode};
@@ -126,7 +127,10 @@ impl<'a> Planner<'a> {
     pub(super) fn node_findings(self, findings: &mut ApplyFindings) {
         for (name, _) in self.wanted.description.nodes.iter().filter(|(_, node)| node.ssh.is_none()) {
             findings.warnings.push(format!("{name} has no `ssh` in cluster.toml, so copy its folder to its host yourself"));
+            let lacks_publisher = self.wanted.rendered.nodes.get(name).is_some_and(|node| node.lacks_publisher);
+            findings.remaining.extend(lacks_publisher.then(|| publisher_task(name)));
         }
+        findings.remaining.extend(self.login_keys_task());
         for (name, _) in self.observed.nodes.iter().filter(|(_, node)| has_foreign_override(node)) {
             findings
                 .errors
@@ -148,12 +152,30 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// Names the attesters in use that the login keys give to no node.
+    fn login_keys_task(self) -> Option<String> {
+        let cluster = self.observed.cluster.as_ref()?;
+        let allowed = login_keys(self.wanted.rendered.replicas.values().next()?)?;
+        let in_use = cluster.bound.difference(&cluster.released).filter(|key| self.wanted.rendered.attesters.contains(*key));
+        let unused = Vec::from_iter(in_use.filter(|key| !allowed.values().any(|keys| keys.contains(*key))));
+        let (count, example) = (counted(unused.len(), "attester"), unused.first()?);
+        Some(format!("no node may sign for {count}, such as {example}: add each to the login keys, or release it"))
+    }
+
+    /// Returns a task for each node whose keystore the operator writes, if `steps` change the replicas' keystores.
+    pub(crate) fn own_keystore_tasks(self, steps: &[ApplyStep]) -> Vec<String> {
+        let delivers_keys = |step: &ApplyStep| matches!(step, ApplyStep::Deliver { files, .. } if files.iter().any(|path| path.starts_with("keys/")));
+        let is_due = self.observed.cluster.is_some() && steps.iter().any(delivers_keys);
+        let nodes = self.wanted.description.nodes.iter().filter(|(_, node)| is_due && node.own_keystore);
+        nodes
+            .map(|(name, _)| format!("{name} has `own_keystore`, so give it the changed attesters and coinbases yourself"))
+            .collect()
+    }
+
     fn operator_task(self, name: &String, node: &ObservedNode) -> Option<String> {
         let wanted = &self.wanted.rendered.nodes[name];
         if self.observed.is_new() {
-            return Some(format!(
-                "{name} has no publisher of its own, and would lose every checkpoint: apply with `--make-publishers`"
-            ));
+            return Some(publisher_task(name));
         }
         if let Some(obstacle) = self.unmet_condition(name).filter(|_| !self.node_differences(name, FileScope::All).is_empty()) {
             return Some(format!("{name} gets its settings and its keystore only when {obstacle}"));
@@ -184,6 +206,10 @@ impl<'a> Planner<'a> {
                 .then(|| format!("reload the keystore of {name} with `nodeAdmin_reloadKeystore`, or restart it: {}", restart("")))
         }
     }
+}
+
+fn publisher_task(node: &str) -> String {
+    format!("{node} has no publisher of its own, and would lose every checkpoint: apply with `--make-publishers`")
 }
 
 fn is_companion_outdated(node: &ObservedNode) -> bool {

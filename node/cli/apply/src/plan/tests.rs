@@ -136,6 +136,39 @@ fn a_node_of_version_4_and_an_override_of_the_operator_are_left_to_the_operator(
 }
 
 #[test]
+fn a_companion_is_restarted_only_if_another_node_runs_on_its_rollup() {
+    for (rollups, restarts) in [([1, 1], 2), ([1, 2], 0)] {
+        let mut model = HostsModel::signing();
+        let rollups = rollups.map(|byte| [Address::repeat_byte(byte)].into());
+        model.log().rollups_of_logins = NODES.map(str::to_owned).into_iter().zip(rollups).collect();
+        model.folder.release += 1;
+        assert_eq!(
+            model.run().unwrap().iter().filter(|step| matches!(step, ApplyStep::RestartCompanion { .. })).count(),
+            restarts
+        );
+    }
+}
+
+#[test]
+fn the_operator_is_told_of_keys_and_publishers_that_reach_no_node() {
+    let mut model = HostsModel::signing();
+    model.folder.keys += 1;
+    let mut wanted = model.folder.wanted();
+    wanted.description.nodes.get_mut("a").unwrap().own_keystore = true;
+    wanted.description.nodes.get_mut("b").unwrap().ssh = None;
+    wanted.rendered.nodes.get_mut("b").unwrap().lacks_publisher = true;
+    wanted.rendered.replicas.get_mut(&1).unwrap().extend([
+        (".env".to_owned(), "OLLIN_PORTS_LOGIN_KEYS_FILE=/etc/ollin/cluster/keys".into()),
+        ("cluster/keys".to_owned(), format!("a {}", Address::repeat_byte(1)).into()),
+    ]);
+    let planner = Planner { wanted: &wanted, observed: &model.observe(), consent: &model.consent };
+    let tasks = planner.findings().remaining.join("\n");
+    assert!(tasks.contains("b has no publisher") && tasks.contains("no node may sign for 1 attester, such as 0x0202"), "{tasks}");
+    assert!(matches!(&planner.own_keystore_tasks(&model.plan().unwrap().steps)[..], [task] if task.starts_with("a has")));
+    assert!(planner.own_keystore_tasks(&[]).is_empty());
+}
+
+#[test]
 fn each_dangerous_change_is_refused_with_its_code() {
     let signing = HostsModel::signing();
     let assert_refused = |code: &str, change: fn(&mut HostsModel)| {

@@ -39,7 +39,7 @@ pub(super) struct HostsModel {
 }
 
 impl ModelFolder {
-    fn wanted(&self) -> Wanted {
+    pub(super) fn wanted(&self) -> Wanted {
         let files =
             |files: &[(&str, &str)]| Files::from_iter(files.iter().map(|(path, text)| ((*path).to_owned(), (*text).into())));
         let keys = self.keys.to_string();
@@ -138,7 +138,7 @@ impl HostsModel {
         text_of(&self.hosts.replicas[&id].host.files, "keys/k.json").parse().unwrap_or_default()
     }
 
-    fn observe(&self) -> Observed {
+    pub(super) fn observe(&self) -> Observed {
         let mut observed = self.hosts.clone();
         observed.replicas.retain(|id, _| !self.hosts.unreachable.contains_key(&HostName::Replica(*id)));
         observed.cluster = self.log.clone().filter(|_| self.working() >= 2 && observed.replicas.keys().any(|id| self.works(*id)));
