@@ -15,12 +15,20 @@ use reqwest::{Client, RequestBuilder, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::election::retry_during_elections;
 use crate::health::ReplicaHealth;
 use crate::ssh::{SshConnection, SshTunnel};
 
 pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(8);
 /// The timeout for a command. It exceeds the replica's own.
 pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_secs(200);
+
+#[derive(Debug, thiserror::Error)]
+#[error("{message} ({code})")]
+struct ReplicaRefusal {
+    code: String,
+    message: String,
+}
 
 pub(crate) struct AdminPort {
     _tunnel: SshTunnel,
@@ -47,7 +55,9 @@ impl AdminPort {
     }
 
     pub(crate) async fn post<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize, timeout: Duration) -> Result<T> {
-        self.send(self.client.post(self.url.join(path)?).json(body).timeout(timeout)).await
+        let url = self.url.join(path)?;
+        let request = || self.send(self.client.post(url.clone()).json(body).timeout(timeout));
+        retry_during_elections(request, |error| error.downcast_ref::<ReplicaRefusal>().map_or("", |refusal| &refusal.code)).await
     }
 
     async fn send<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T> {
@@ -58,7 +68,7 @@ impl AdminPort {
             return response.json().await.context("the answer of its admin port is invalid");
         }
         match response.json::<CommandRefused>().await {
-            Ok(CommandRefused { code, message }) => bail!("{message} ({code})"),
+            Ok(CommandRefused { code, message }) => bail!(ReplicaRefusal { code, message }),
             Err(_) => bail!("its admin port answers {status}"),
         }
     }

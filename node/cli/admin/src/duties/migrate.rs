@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow};
-use ollin_apply::ApplyArgs;
+use ollin_apply::{ApplyArgs, retry_during_elections};
 use ollin_console::{errln, outln};
 use ollin_init::source::SourceFolder;
 use ollin_schema::{ClusterCreated, CreateRequest, DutiesRequest, DutiesResponse, RulesUpgraded};
@@ -49,7 +49,7 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
         }
         import_table(&import_arguments, folder.as_mut()).await?;
     }
-    let created = if is_open { None } else { Some(create(arguments).await) };
+    let created = if is_open { None } else { Some(retry_during_elections(|| create(arguments), |error| &error.code).await) };
     let created = created.transpose().map_err(|error| error.after_change("No node signs now: run this command again"))?;
     // In a cluster that has been signing, the folder may have gained other changes, which need the operator's approval.
     let apply = if is_open { ApplyArgs::unattended().with_question() } else { ApplyArgs::unattended() };
@@ -118,7 +118,8 @@ async fn import_table(arguments: &ImportArgs, mut folder: Option<&mut SourceFold
     arguments.l1_chain_id.context("give --l1-chain-id, which is 1 for mainnet")?;
     let keystore = keystore_attesters(arguments)?;
     errln!("Raising the rules.");
-    while !post_admin_request::<RulesUpgraded>(admin, "/cluster/upgrade", &Value::Null, "refused").await?.already {}
+    let raise_rules = || post_admin_request::<RulesUpgraded>(admin, "/cluster/upgrade", &Value::Null, "refused");
+    while !retry_during_elections(raise_rules, |error| &error.code).await?.already {}
     errln!("Checking and importing the table.");
     let is_resumed = folder.as_ref().is_some_and(|folder| folder.history.has_begun_migration);
     let note_beginning = || {
@@ -134,7 +135,8 @@ async fn import_table(arguments: &ImportArgs, mut folder: Option<&mut SourceFold
         folder.save()?;
     }
     let (accept, drop_in) = import_options(arguments, None);
-    let imported = send_request(admin, &DutiesRequest::Import { file, accept, drop_in, dry_run: false }).await;
+    let request = DutiesRequest::Import { file, accept, drop_in, dry_run: false };
+    let imported = retry_during_elections(|| send_request(admin, &request), |error| &error.code).await;
     imported.map(drop).map_err(|error| error.after_change("The table is locked, and no node signs: run this command again"))
 }
 
