@@ -1,4 +1,4 @@
-//! Measures the processor time of an idle replica that only signs, and its requests to L1, at the pace of a public network.
+//! Measures the processor time of an idle drop-in replica, and its requests to L1, at the pace of a public network.
 //!
 //! Another cluster publishes a checkpoint in every slot, so the replicas have a chain to follow. Their own keys are in no
 //! committee. Two nodes have started through their companions, which stay connected.

@@ -189,7 +189,7 @@ faults! {
     RefusesByUnconfirmedTime = "refuses-by-unconfirmed-time",
     /// a leader whose lease has lapsed keeps sending heartbeats, so that no follower starts an election
     InactiveLeaderStays = "inactive-leader-stays",
-    /// a leader that only signs hands over because a spare L1 endpoint is down
+    /// a drop-in leader hands over because a spare L1 endpoint is down
     SpareEndpointDeposes = "spare-endpoint-deposes",
     /// a leader that becomes unable for the first time waits for the backoff of earlier hand-overs
     FirstFailureWaits = "first-failure-waits",

@@ -1,4 +1,4 @@
-//! The parameters of a rollup that the log stores from rules version 5 on, so that a replica that only signs can start while
+//! The parameters of a rollup that the log stores from rules version 5 on, so that a drop-in replica can start while
 //! L1 is down.
 
 use std::num::NonZeroU64;
@@ -12,7 +12,7 @@ use super::ReplicatedState;
 use super::rollup_state::RollupKey;
 use crate::primitives::rules::RulesVersion;
 
-/// Everything that a replica that only signs reads from L1 at its start, except for the time.
+/// Everything that a drop-in replica reads from L1 at its start, except for the time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollupParameters {
     /// The start of slot 0, in Unix seconds.

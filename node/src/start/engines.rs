@@ -51,7 +51,7 @@ pub(super) struct BlockBuildingHandles {
 
 impl Engines<'_> {
     /// Starts following L1, and returns the handles to L1 and the keystore. A replica that builds blocks runs the archiver, while
-    /// a replica that only signs just follows L1's head.
+    /// a drop-in replica just follows L1's head.
     pub(super) fn follow_l1(
         &mut self,
         reached: &ConnectedRollup,

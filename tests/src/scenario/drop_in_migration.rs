@@ -1,4 +1,4 @@
-//! Tests how the attesters of official nodes join a cluster that only signs (drop-in mode), and how they leave it again.
+//! Tests how the attesters of official nodes join a drop-in cluster, and how they leave it again.
 //!
 //! The scenario begins on the development chain. L1 then switches to Sepolia's chain id, so that every rule for public networks
 //! applies. Finally a new rollup, of a release that Ollin does not know, is added to the registry. This project's test client

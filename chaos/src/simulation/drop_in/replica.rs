@@ -1,4 +1,4 @@
-//! A simulated replica that only signs.
+//! A simulated drop-in replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -54,7 +54,7 @@ pub(super) struct SigningReplica {
 }
 
 impl SigningReplicas {
-    /// Runs the current process as a replica that only signs, until it is killed.
+    /// Runs the current process as a drop-in replica, until it is killed.
     pub(in crate::simulation) async fn run(self, site: Arc<ProcessContext>, log: SigningLog, endpoints: SimulatedEndpoints) {
         let sources = HostTimeSources::new(&site, endpoints);
         let horizon = HorizonUpdater::with_stored_schedule(log.clone(), sources.clone());

@@ -1,5 +1,5 @@
 //! Provides the latest L1 block that this replica has seen. A replica that builds blocks gets it from its archiver, and a replica
-//! that only signs from the follower of L1's head.
+//! in drop-in mode from the follower of L1's head.
 
 use std::sync::Arc;
 

@@ -140,7 +140,7 @@ impl L1 {
         let known = *self.inner.last_head.lock();
         let head = match known {
             Some(head) => L1Block { number: head.number, hash: head.hash, timestamp: head.timestamp },
-            // A replica that only signs needs no fees, and its endpoint may refuse the request for them.
+            // A drop-in replica needs no fees, and its endpoint may refuse the request for them.
             None => self.follower().head().await?,
         };
         let schedule = self.schedule();

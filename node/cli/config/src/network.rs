@@ -91,7 +91,7 @@ pub(crate) fn add_defaults(layers: &mut MergedSettings, modules: Modules, file: 
     if modules.sequencer && public_chain(layers).is_some() {
         layers.replace_default("PROVER_REAL_PROOFS", "true", SettingOrigin::PublicChain);
     }
-    // A replica that only signs takes no profile, but must know how late the official nodes may sign a block.
+    // A drop-in replica takes no profile, but must know how late the official nodes may sign a block.
     if !modules.sequencer && public_chain(layers).is_some() {
         let (variable, seconds) = profile::L1_PUBLISHING_TIME;
         layers.replace_default(variable, seconds, SettingOrigin::PublicChain);

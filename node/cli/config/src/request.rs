@@ -17,7 +17,7 @@ pub struct Modules {
     pub node: bool,
     /// True if `--archiver` was given. It has no effect together with `--node`, which already includes an archiver.
     pub archiver: bool,
-    /// True if `--sequencer` was given. Without that flag, the replica only signs for official nodes.
+    /// True if `--sequencer` was given. Without that flag, the replica is in drop-in mode.
     pub sequencer: bool,
 }
 

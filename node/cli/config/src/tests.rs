@@ -452,7 +452,7 @@ fn a_beacon_api_key_is_sent_in_the_configured_header_or_else_in_the_query() {
     assert_eq!(sent, [(None, None), (Some("key=SECOND"), None), (None, Some("THIRD"))]);
 }
 
-/// Loads the configuration of a replica that only signs for official nodes, and so has no `--sequencer`, keystore or blob source.
+/// Loads the configuration of a drop-in replica, which has no `--sequencer`, keystore or blob source.
 /// `changes` lists environment variables to set on top of the default test environment.
 fn signing_only(changes: &[(&str, &str)]) -> Result<NodeConfig, ConfigError> {
     let request = StartRequest { modules: Modules { node: true, ..Modules::default() }, ..request() };

@@ -52,7 +52,7 @@ pub(crate) async fn examine(rollup: &RollupSettings, endpoints: &[ProbedEndpoint
     usable
 }
 
-/// Checks the rollups for a replica that only signs. Such a replica needs only a rollup's address, slot schedule and release
+/// Checks the rollups for a drop-in replica. Such a replica needs only a rollup's address, slot schedule and release
 /// family. `served` holds the rollups of the running replica. If it is empty, the settings select the rollup.
 pub(crate) async fn examine_for_signing_only(
     rollup: &RollupSettings,

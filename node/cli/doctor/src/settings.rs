@@ -24,7 +24,7 @@ pub struct DoctorSettings {
     pub disk: DiskRequirements,
     /// True if the replica is a witness (`OLLIN_WITNESS`).
     pub witness: bool,
-    /// True if the replica only signs for official nodes and builds no blocks. Blobs, publisher funds and L2 tips are then not
+    /// True if the replica is in drop-in mode and builds no blocks. Blobs, publisher funds and L2 tips are then not
     /// checked, because those nodes handle them.
     pub signs_only: bool,
     /// The settings of the database port and the signer port for official nodes. `None` if neither port is set.

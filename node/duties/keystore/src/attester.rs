@@ -14,6 +14,6 @@ pub struct AttesterEntry {
     /// The Aztec address that receives fees on L2.
     pub fee_recipient: Fr,
     /// The accounts that may pay for the attester's L1 transactions, in order of preference. The list can be empty only if the
-    /// keystore was loaded for a replica that only signs.
+    /// keystore was loaded for a drop-in replica.
     pub publishers: Vec<Address>,
 }

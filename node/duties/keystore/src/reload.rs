@@ -1,4 +1,4 @@
-//! Reloads the keystore of a replica that only signs, when the keystore's files change.
+//! Reloads the keystore of a drop-in replica, when the keystore's files change.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -25,9 +25,9 @@ pub struct ChainHandles {
     /// The records of who has recently attested on each rollup.
     pub signers: SignerSearch,
     /// The L1 client that can also decode checkpoints. It stays unset if the rollup is not release 4.1.2, the only release
-    /// that Ollin can decode. A replica that only signs and has started without L1 sets it once L1 answers.
+    /// that Ollin can decode. A drop-in replica that has started without L1 sets it once L1 answers.
     pub l1: Arc<SetOnce<L1>>,
-    /// The archiver, or `None` on a replica that only signs and builds no blocks.
+    /// The archiver, or `None` on a drop-in replica, which builds no blocks.
     pub archiver: Option<ArchiverHandle>,
     /// The keystore, which may be empty.
     pub keystore: Arc<Keystore>,

@@ -14,7 +14,7 @@ pub struct ClusterFitness {
     /// True if this replica is healthy enough to finish the work that it has started. Being drained or stopping does not count
     /// against this.
     pub(crate) works: bool,
-    /// True if this replica only signs, and has no problem but a minor one with L1.
+    /// True if this replica is in drop-in mode, and has no problem but a minor one with L1.
     pub(crate) signs_despite_l1: bool,
     /// The other members, each with its debounced class and the rating of its latest report.
     pub(crate) others: Vec<(MemberHealth, FitnessClass, Option<Assessment>)>,

@@ -58,7 +58,7 @@ pub struct ConnectedRollup {
     pub basics: RollupBasics,
     /// The client that reads the rollup's checkpoints. `None` if the rollup's release is not 4.1.2.
     pub l1: Option<L1>,
-    /// The genesis state and the addresses of the rollup's related contracts. `None` on a replica that only signs.
+    /// The genesis state and the addresses of the rollup's related contracts. `None` on a drop-in replica.
     pub to_build: Option<(Genesis, RelatedContracts)>,
     /// The addresses of the governance and slashing vote contracts. They are read only if the signer port is enabled.
     pub votes: VoteContracts,
@@ -85,7 +85,7 @@ impl RollupConnector {
     }
 
     /// Makes the first attempt to connect to L1, using the rollup that `log` is bound to, if any. If L1 is not usable yet, a
-    /// replica that only signs takes the rollup's parameters from the log.
+    /// drop-in replica takes the rollup's parameters from the log.
     ///
     /// Returns `None` if L1 is not configured, or if neither source has the parameters. The replica then only votes, like a
     /// witness, and restarts itself once L1 is usable.

@@ -1,4 +1,4 @@
-//! Keeps the rollup's parameters in the signing log, and starts a replica that only signs from them while L1 is down.
+//! Keeps the rollup's parameters in the signing log, and starts a drop-in replica from them while L1 is down.
 //!
 //! Such a replica does not restart when L1 returns. All replicas would do so at the same moment, and nothing would be signed.
 

@@ -12,7 +12,7 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
     let leader = status.unable_members().find(|replica| Some(replica.id) == status.leader);
     let official = status.official_nodes.as_ref();
     let without_node = official.and_then(|section| section.without_node.as_ref()).filter(|without| without.count > 0);
-    // A replica that only signs goes on without L1, although it is then rated as unable to lead.
+    // A drop-in replica goes on without L1, although it is then rated as unable to lead.
     let serves_nodes = status.replica.signs_only && official.is_some_and(|section| section.ports_open);
     if status.halted.is_some() {
         Some("this replica is halted, so ask another".to_owned())

@@ -53,10 +53,9 @@ pub(super) async fn take_over(stage: &mut AdoptionFixture<'_>) -> Result<TestClu
         })
         .await?;
     wait_for_missed_duty(&unaware, json!({"kind": "attestation", "reason": "frozen"})).await?;
-    stage.outcome.check(
-        "a replica that only signs freezes a key that signs elsewhere, and knows that a checkpoint wanted its attestation",
-        true,
-    );
+    stage
+        .outcome
+        .check("a drop-in replica freezes a key that signs elsewhere, and knows that a checkpoint wanted its attestation", true);
     own.replicas.iter_mut().try_for_each(|replica| replica.kill())?;
     Ok(own)
 }
@@ -99,7 +98,7 @@ async fn release_drop_in_attester(stage: &mut AdoptionFixture<'_>, file: &str) -
         .any(|protection| contains_object(&status["released"], &json!({"protection": protection})));
     stage.outcome.check("a sequencer that holds a drop-in attester's key begins none of its slots", !has_begun);
     let stores = ["consensus", "archiver", "pool"].map(|store| cluster.replica(1).directory().join("data").join(store).exists());
-    stage.outcome.check("a replica that only signs has a log, and neither archive nor pool", stores == [true, false, false]);
+    stage.outcome.check("a drop-in replica has a log, and neither archive nor pool", stores == [true, false, false]);
     Ok(last_slot)
 }
 

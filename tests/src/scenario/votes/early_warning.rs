@@ -19,7 +19,7 @@ use crate::scenario::metrics::series;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
-/// The address of a stub rollup, which the cluster that only signs serves as its second. It has the real rollup's slasher.
+/// The address of a stub rollup, which the drop-in cluster serves as its second. It has the real rollup's slasher.
 const SECOND_ROLLUP: Address = Address::repeat_byte(0x62);
 const QUORUM: u64 = 5;
 
@@ -61,7 +61,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
         "expires_at": site.clock.slot_start((round + 6) * ROUND_SLOTS), "payload": null,
     });
     let targets = &status["slashing"][0]["targets"];
-    outcome.check(format!("a replica that only signs shows {targets}"), targets[0] == expected || targets[1] == expected);
+    outcome.check(format!("a drop-in replica shows {targets}"), targets[0] == expected || targets[1] == expected);
 
     let is_agreed = |section: &Value| votes_of(section) == [QUORUM] && section["targets"][0]["stage"] == "agreed";
     for id in signing.ids() {

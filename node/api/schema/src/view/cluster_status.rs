@@ -76,7 +76,7 @@ pub struct ClusterStatus {
     /// The progress of a long sync, or of a copy of another replica's archive. Absent if neither is running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catch_up: Option<CatchUpSection>,
-    /// The transaction pool, the world state and the latest block. It is `null` on a replica that only signs or does not read L1.
+    /// The transaction pool, the world state and the latest block. It is `null` on a drop-in replica, and on one that does not read L1.
     #[serde(default)]
     pub transactions: Option<TransactionsSection>,
     /// The status of signing for official nodes. Absent if no database or signer port is configured and no attester is bound as

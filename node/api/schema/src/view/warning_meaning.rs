@@ -31,7 +31,7 @@ impl WarningMeaning {
 pub enum ReadinessEffect {
     Ready,
     Unready,
-    /// A replica that only signs stays ready while its ports are open. It signs without L1, and an outage of L1 would otherwise
+    /// A drop-in replica stays ready while its ports are open. It signs without L1, and an outage of L1 would otherwise
     /// take all replicas out of service at once.
     UnreadyIfL1IsNeeded,
 }

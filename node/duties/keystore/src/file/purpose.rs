@@ -5,7 +5,7 @@
 pub enum KeystorePurpose {
     /// The replica builds and publishes checkpoints, so it uses every key.
     Sequencing,
-    /// The replica only signs for official nodes. Those nodes may hold their publishers' keys, so a publisher that cannot be
+    /// The replica is in drop-in mode. Official nodes may hold their publishers' keys, so a publisher that cannot be
     /// opened here is skipped.
     Signing,
     /// The files are validated for any kind of replica. A publisher's key at a remote signer gives a warning.

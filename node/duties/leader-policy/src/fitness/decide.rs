@@ -111,7 +111,7 @@ pub enum HandOverDecision {
 pub enum StayReason {
     /// The leader is fit, so no voter can be better.
     Fit,
-    /// The leader only signs, and its minor problems with L1 do not keep it from doing so.
+    /// The leader is in drop-in mode, and its minor problems with L1 do not keep it from doing so.
     SignsDespiteL1,
     /// No other voter is known to be fitter, able to lead and caught up with the log.
     NobodyBetter,
