@@ -51,7 +51,7 @@ pub(crate) async fn fetch(
         if scope == FetchScope::WithKeys {
             files.extend(fleet.host(&HostName::Replica(*id))?.call(&["read_keys"]).await?.files);
             taken.extend(keys);
-        } else {
+        } else if is_stale {
             // A record without any accepted version makes each difference in these keys count as an edit on the host.
             host.record.files.extend(keys.into_iter().map(|path| (path.clone(), BTreeSet::new())));
         }
@@ -90,6 +90,7 @@ pub(crate) async fn fetch(
 
 /// Returns the paths that the folder, whose files are `own`, and the host have changed in different ways since the last run.
 fn changed_on_both_sides(own: &Files, Installation { files, record, .. }: &Installation) -> impl Iterator<Item = String> {
+    // Without an accepted version, it is unknown which side has changed the file.
     let is_recorded = |path: &String| !record.run.is_empty() && !record.files.get(path).is_some_and(BTreeSet::is_empty);
     // A fetch keeps the newer cluster.json.
     let paths = differing(own, files).into_iter().filter(is_recorded).filter(|path| path != "cluster/cluster.json");

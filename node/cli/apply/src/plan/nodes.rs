@@ -164,7 +164,8 @@ impl<'a> Planner<'a> {
 
     /// Returns a task for each node whose keystore the operator writes, if `steps` change the replicas' keystores.
     pub(crate) fn own_keystore_tasks(self, steps: &[ApplyStep]) -> Vec<String> {
-        let delivers_keys = |step: &ApplyStep| matches!(step, ApplyStep::Deliver { files, .. } if files.iter().any(|path| path.starts_with("keys/")));
+        let has_keys = |files: &BTreeSet<String>| files.iter().any(|path| path.starts_with("keys/"));
+        let delivers_keys = |step: &ApplyStep| matches!(step, ApplyStep::Deliver { files, .. } if has_keys(files));
         let is_due = self.observed.cluster.is_some() && steps.iter().any(delivers_keys);
         let nodes = self.wanted.description.nodes.iter().filter(|(_, node)| is_due && node.own_keystore);
         nodes

@@ -85,7 +85,7 @@ impl SourceFolder {
     /// Changes the folder so that it gives these hosts these files.
     ///
     /// # Errors
-    /// If a host's `cluster.json` or its settings are invalid.
+    /// If a host's `cluster.json` or its settings are invalid, or if the folder would lose publishers' keys.
     pub fn absorb(&mut self, hosts: &BTreeMap<u64, FileChanges>) -> Result<()> {
         let versions =
             |path: &str| BTreeMap::from_iter(hosts.iter().filter_map(|(id, changes)| Some((*id, changes.get(path)?.clone()))));
@@ -99,6 +99,7 @@ impl SourceFolder {
         let delivered_keys = self.keys_for_replicas()?;
         for path in BTreeSet::from_iter(hosts.values().flat_map(BTreeMap::keys)) {
             let versions = versions(path);
+            // The two differ only if `without_publishers` has removed keys.
             if let Some(delivered) = delivered_keys.get(path).filter(|delivered| self.keystore_at(path) != Some(delivered)) {
                 ensure!(
                     versions.values().all(|version| version.as_ref() == Some(delivered)),
