@@ -49,7 +49,7 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
         }
         import_table(&import_arguments, folder.as_mut()).await?;
     }
-    let created = if is_open { None } else { Some(retry_during_elections(|| create(arguments), |error| &error.code).await) };
+    let created = if is_open { None } else { Some(create(arguments).await) };
     let created = created.transpose().map_err(|error| error.after_change("No node signs now: run this command again"))?;
     // In a cluster that has been signing, the folder may have gained other changes, which need the operator's approval.
     let apply = if is_open { ApplyArgs::unattended().with_question() } else { ApplyArgs::unattended() };
@@ -57,7 +57,7 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     let mut delivery = delivery.transpose().map_err(|error| apply_error(error).after_change("Then run `ollin cluster apply`"))?;
     if let Some((report, folder)) = delivery.as_mut().zip(folder.as_ref()) {
         for (name, _) in folder.description().nodes.iter().filter(|(_, node)| node.ssh.is_none()) {
-            report.add_task(format!("{name} signs nothing until you restart it with the files in its folder"));
+            report.add_task(format!("{name} can sign only with the files in its folder: restart it with them, if you have not"));
         }
     }
     if admin.json {
@@ -135,8 +135,7 @@ async fn import_table(arguments: &ImportArgs, mut folder: Option<&mut SourceFold
         folder.save()?;
     }
     let (accept, drop_in) = import_options(arguments, None);
-    let request = DutiesRequest::Import { file, accept, drop_in, dry_run: false };
-    let imported = retry_during_elections(|| send_request(admin, &request), |error| &error.code).await;
+    let imported = send_request(admin, &DutiesRequest::Import { file, accept, drop_in, dry_run: false }).await;
     imported.map(drop).map_err(|error| error.after_change("The table is locked, and no node signs: run this command again"))
 }
 
