@@ -393,7 +393,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: No working node may sign for 3 attesters.
-              description: No node runs on a rollup where they have stake or duties. `ollin status` has the details.
+              description: No node runs on a rollup where these attesters have stake or duties. `ollin status` has the details.
               runbook: docs/trouble.md#an-official-node-is-silent
 
   - name: companions are reported, but not for a restart of a replica or for the upgrade of a drained node

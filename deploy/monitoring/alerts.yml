@@ -152,7 +152,7 @@ groups:
             {{- if eq .Labels.problem "behind_l1" }}A node does not follow L1.
             {{ else if eq .Labels.problem "no_peers" }}A node has no peers.
             {{ else if eq .Labels.problem "not_answering" }}A node's public port does not answer.
-            {{ else if eq .Labels.problem "other_rollup" }}No node runs on a rollup where they have stake or duties.
+            {{ else if eq .Labels.problem "other_rollup" }}No node runs on a rollup where these attesters have stake or duties.
             {{ else if eq .Labels.problem "silent" }}A node is silent.
             {{ end }}{{ end }}`ollin status` has the details.
           runbook: docs/trouble.md#an-official-node-is-silent
