@@ -38,7 +38,7 @@ pub enum ClusterMode {
     /// The replicas build, sign and publish.
     #[default]
     Native,
-    /// The replicas only sign, for official nodes. Their L1 endpoint is limited, pruned and unreliable.
+    /// Drop-in replicas sign for official nodes. Their L1 endpoint is limited, pruned and unreliable.
     DropIn,
 }
 

@@ -131,7 +131,7 @@ impl DrillName {
         }
     }
 
-    /// Checks whether the drill makes sense in `mode`. Replicas that only sign send no transaction to L1.
+    /// Checks whether the drill makes sense in `mode`. Drop-in replicas send no transaction to L1.
     pub const fn runs_in(self, mode: ClusterMode) -> bool {
         !matches!((mode, self), (ClusterMode::DropIn, Self::L1Drop | Self::L1Underprice))
     }

@@ -1,4 +1,4 @@
-//! Test support for drop-in mode, in which replicas only sign for official nodes through their database port and signer port.
+//! Test support for drop-in mode, in which replicas sign for official nodes through their database port and signer port.
 //!
 //! [`SignerClient`] imitates the signer of an official node of either family. It shares no SQL statements or EIP-712 typed data with
 //! the code under test.

@@ -8,7 +8,7 @@ pub enum SimulatedMode {
     /// The replicas build, sign and publish the slots of one rollup.
     #[default]
     Native,
-    /// The replicas only sign, for two official nodes of versions 5 and 6 on several rollups.
+    /// Drop-in replicas sign for two official nodes of versions 5 and 6 on several rollups.
     DropIn,
 }
 

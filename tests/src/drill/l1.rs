@@ -54,7 +54,7 @@ pub(super) async fn endpoint(stage: &mut DrillContext<'_>, harm: EndpointFault) 
     let now = stage.world.clock().slot_now();
     stage.world.wait_for_slot_end(now + slots).await?;
     set_all_proxies(stage, L1ProxyMode::Honest);
-    // Replicas that only sign need L1 for nothing but the time, so only an endpoint in the future may cost them a slot.
+    // Drop-in replicas need L1 for nothing but the time, so only an endpoint in the future may cost them a slot.
     if stage.nodes.is_none() || mode == L1ProxyMode::FutureTimestamps {
         stage.record_disruption(at, RECOVERY_SLOTS);
     }

@@ -138,7 +138,7 @@ type Running<'a> = LocalBoxFuture<'a, Result<ScenarioOutcome>>;
 enum Body {
     /// The function gets three native replicas.
     InWorld(Replicas, fn(&mut World, ScenarioOptions) -> Running<'_>),
-    /// The function gets only an L1, and starts its own clusters of replicas that only sign.
+    /// The function gets only an L1, and starts its own clusters of drop-in replicas.
     OnChain(fn(&TestChain, ScenarioOptions) -> Running<'_>),
     /// Like `OnChain`, but no duty is due, so the oracles have nothing to judge.
     WithoutDuties(fn(&TestChain) -> Running<'_>),

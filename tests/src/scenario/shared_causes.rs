@@ -1,5 +1,5 @@
 //! The scenarios in which one cause hits all three replicas at once. Either signing goes on, or a metric that an alert watches
-//! shows the cause. The replicas only sign.
+//! shows the cause. The replicas run in drop-in mode.
 
 mod clients;
 mod host;

@@ -22,7 +22,7 @@ replica, and gives a line for each warning. Helm can read the Secret only if it 
 {{- range $name, $entry := omit $given "OLLIN_REPLICA_ID" }}
   {{- $setting := get $declared $name }}
   {{- $value := trim $entry.value | trimAll "\"'" }}
-  {{- /* Replicas that only sign ignore the p2p settings, which may have been copied from an official node. */}}
+  {{- /* Drop-in replicas ignore the p2p settings, which may have been copied from an official node. */}}
   {{- $isIgnored := and $setting (eq $.Values.use "signing") (hasPrefix "p2p." $setting.key) }}
   {{- if and $setting $value (not $isIgnored) (not (hasKey $fixed $name)) (ne $value $setting.default) }}
     {{- /* A nature for which there is no template below is an error. */}}

@@ -1,7 +1,7 @@
 //! Converts wall-clock time and L1 time into slots. All crates use these functions, so that they agree on the current slot.
 //!
 //! The crate also has two background tasks that advance the signing log's limits as time passes. They run both on replicas that
-//! build blocks and on replicas that only sign. A new L1 block has these effects:
+//! build blocks and on drop-in replicas. A new L1 block has these effects:
 //!
 //! 1. [`HeadFeed`] delivers the new L1 head.
 //! 2. [`HorizonUpdater`] compares every endpoint's head with the wall clock, through a `VerifiedClock`. If they agree, it updates

@@ -1,4 +1,4 @@
-//! Replicas that only sign, with one attester's key in the keystore and all other keys in SoftHSM. The module refuses the PIN,
+//! Drop-in replicas with one attester's key in the keystore and all other keys in SoftHSM. The module refuses the PIN,
 //! lacks a key, hangs and loses its token.
 
 use std::fs::{self, File};
