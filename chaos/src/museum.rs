@@ -106,8 +106,12 @@ impl Museum {
         let workers = if self.quick { processors } else { 1 };
         // First run each test once without any fault, to check that it passes.
         let all: BTreeMap<String, &Catcher> =
-            exhibits.iter().flat_map(|exhibit| self.catchers(exhibit)).map(|catcher| (catcher.name(), catcher)).collect();
-        let green = stream::iter(all).map(|(name, catcher)| async move { (name, run(catcher, None, artifacts).await) });
+            exhibits.iter().flat_map(|exhibit| self.catchers(exhibit)).map(|catcher| (catcher.command(), catcher)).collect();
+        let total = all.len();
+        let green = stream::iter(all.into_iter().zip(1..=total)).map(|((command, catcher), number)| async move {
+            eprintln!("chaos: without a fault, {number} of {total}: {command}");
+            (command, run(catcher, None, artifacts).await)
+        });
         let green: BTreeMap<_, _> = green.buffer_unordered(workers).collect().await;
 
         let copy = &Mutex::new(PatchedWorkspace::new(&artifacts.binary(Suite::Guard)?.executable.with_file_name("museum"))?);
@@ -116,7 +120,7 @@ impl Museum {
             let mut tried = ExhibitResult { exhibit, outcomes: Vec::new() };
             for catcher in catchers(exhibit) {
                 let started = Instant::now();
-                let outcome = match green.get(&catcher.name()) {
+                let outcome = match green.get(&catcher.command()) {
                     Some(Ok(sober)) if sober.passed => match run_planted(catcher, exhibit, artifacts, copy).await {
                         Ok(trial) => TrialOutcome::of(trial, catcher.expected_failure()),
                         Err(error) => TrialOutcome::NotRun(format!("{error:#}")),

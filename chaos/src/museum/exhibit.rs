@@ -104,10 +104,18 @@ impl Catcher {
     /// Returns the name of the test or simulation as it is printed in tables.
     pub(crate) fn name(&self) -> String {
         match self {
+            Self::Test(..) => self.command(),
+            _ => format!("{}: {}", self.command(), self.expected_failure()),
+        }
+    }
+
+    /// Describes what is run. Catchers that expect different failures can have the same command.
+    pub(crate) fn command(&self) -> String {
+        match self {
             Self::Test(suite, test, _) => format!("{} {test}", suite.target().1),
-            Self::Seeds(Seeds { end }, says) => format!("simulate --seeds 0..{end}: {says}"),
-            Self::DropInSeeds(seeds, says) => format!("simulate --mode drop-in --seeds {seeds:?}: {says}"),
-            Self::LastingSeeds(seeds, says) => format!("simulate --mode drop-in --lasting --seeds {seeds:?}: {says}"),
+            Self::Seeds(Seeds { end }, _) => format!("simulate --seeds 0..{end}"),
+            Self::DropInSeeds(seeds, _) => format!("simulate --mode drop-in --seeds {seeds:?}"),
+            Self::LastingSeeds(seeds, _) => format!("simulate --mode drop-in --lasting --seeds {seeds:?}"),
         }
     }
 
