@@ -105,7 +105,9 @@ impl Catcher {
     pub(crate) fn name(&self) -> String {
         match self {
             Self::Test(..) => self.command(),
-            _ => format!("{}: {}", self.command(), self.expected_failure()),
+            Self::Seeds(..) | Self::DropInSeeds(..) | Self::LastingSeeds(..) => {
+                format!("{}: {}", self.command(), self.expected_failure())
+            }
         }
     }
 
