@@ -126,7 +126,10 @@ impl ApplyRun<'_> {
         for name in hosts {
             let record = &self.observed.host(&name).record;
             let facts = record_files([record.clone(), record.clone()], &self.id)?;
-            self.fleet.host(&name)?.send(&["deliver"], &FileChanges::new(), &facts).await?;
+            self.fleet
+                .host(&name)?
+                .send(crate::remote::HostAction::Deliver { node_service: None }, &FileChanges::new(), &facts)
+                .await?;
         }
         Ok(())
     }

@@ -19,6 +19,7 @@ use crate::observed::{HostName, Observed};
 use crate::plan::{ApplyStep, records_for};
 use crate::record::AppliedRecord;
 use crate::release::LocalRelease;
+use crate::remote::{HostAction, HostFact, HostFlag};
 use crate::report::SecretFilter;
 use crate::ssh::last_lines;
 use crate::wanted::{FileScope, Wanted, files_for};
@@ -44,10 +45,11 @@ impl StepExecutor<'_> {
         match step {
             ApplyStep::SendRelease { host } => self.release.context("there is no release")?.send_to(self.fleet.host(host)?).await,
             ApplyStep::Deliver { host: host @ HostName::Replica(_), files, scope } => {
-                self.send(&["deliver"], (host, *scope), files).await
+                self.send(HostAction::Deliver { node_service: None }, (host, *scope), files).await
             }
             ApplyStep::Deliver { host: host @ HostName::Node(name), files, scope } => {
-                self.send(&["deliver", &self.wanted.description.nodes[name].service], (host, *scope), files).await
+                let node_service = Some(self.wanted.description.nodes[name].service.as_str());
+                self.send(HostAction::Deliver { node_service }, (host, *scope), files).await
             }
             ApplyStep::Start { replica, files } | ApplyStep::Restart { replica, files, .. } => {
                 self.restart(*replica, files).await
@@ -60,7 +62,7 @@ impl StepExecutor<'_> {
         }
     }
 
-    async fn send(&self, action: &[&str], (name, scope): (&HostName, FileScope), paths: &BTreeSet<String>) -> Result<()> {
+    async fn send(&self, action: HostAction<'_>, (name, scope): (&HostName, FileScope), paths: &BTreeSet<String>) -> Result<()> {
         let mut files = files_for(self.rendered, name, scope);
         let changes = paths.iter().map(|path| (path.clone(), files.remove(path))).collect();
         let mut facts = record_files(records_for(self.wanted, (name, scope), paths, self.observed.host(name)), self.run)?;
@@ -75,12 +77,8 @@ impl StepExecutor<'_> {
     }
 
     async fn restart(&self, id: u64, paths: &BTreeSet<String>) -> Result<()> {
-        let health = serde_json::to_string(&self.health_before(id))?;
-        let mut action = vec!["restart", &health, "--node"];
-        if self.wanted.description.usage == ClusterUse::Sequencer {
-            action.extend(["--archiver", "--sequencer"]);
-        }
-        match self.send(&action, (&HostName::Replica(id), FileScope::All), paths).await {
+        let action = HostAction::Restart { health_before: self.health_before(id), usage: self.wanted.description.usage };
+        match self.send(action, (&HostName::Replica(id), FileScope::All), paths).await {
             Err(error) if self.health_before(id) > ReplicaHealth::Failing => Err(self.restore(id, error).await),
             outcome => outcome,
         }
@@ -108,13 +106,13 @@ impl StepExecutor<'_> {
             }
             outcome = Err(error);
         }
-        self.send(&["confirm"], (&name, FileScope::All), &BTreeSet::new()).await.and(outcome)
+        self.send(HostAction::Confirm, (&name, FileScope::All), &BTreeSet::new()).await.and(outcome)
     }
 
     /// Undoes a failed restart, and returns `error` with the result.
     async fn restore(&self, id: u64, error: anyhow::Error) -> anyhow::Error {
-        match async { self.fleet.host(&HostName::Replica(id))?.call(&["restore"]).await }.await {
-            Ok(report) if report.flags.contains("restored") => {
+        match async { self.fleet.host(&HostName::Replica(id))?.call(HostAction::Restore).await }.await {
+            Ok(report) if report.has(HostFlag::Restored) => {
                 anyhow!("{error:#}. It runs with its previous files and release again")
             }
             Ok(_) => anyhow!("{error:#}. The replica was not stopped"),
@@ -123,7 +121,8 @@ impl StepExecutor<'_> {
     }
 
     async fn with_log(&self, name: &HostName, error: anyhow::Error) -> anyhow::Error {
-        match async { self.fleet.host(name)?.call(&["last_log"]).await }.await.ok().and_then(|report| report.fact("log")) {
+        let report = async { self.fleet.host(name)?.call(HostAction::LastLog).await }.await.unwrap_or_default();
+        match report.fact(HostFact::Log).filter(|log| !log.is_empty()) {
             Some(log) => anyhow!("{error:#} (its log ends with: {})", last_lines(log.as_bytes())),
             None => error,
         }
@@ -158,8 +157,8 @@ impl StepExecutor<'_> {
     async fn start_companion(&self, node: &str) -> Result<()> {
         let name = HostName::Node(node.to_owned());
         // The replicas' ports are closed until the cluster is created.
-        let mode = if self.observed.cluster.is_some() { "wait" } else { "no-wait" };
-        let Err(error) = self.fleet.host(&name)?.call(&["start_companion", mode]).await else { return Ok(()) };
+        let action = HostAction::StartCompanion { awaits_replica: self.observed.cluster.is_some() };
+        let Err(error) = self.fleet.host(&name)?.call(action).await else { return Ok(()) };
         Err(self.with_log(&name, error).await)
     }
 
@@ -167,7 +166,7 @@ impl StepExecutor<'_> {
         // The operator's own drain must outlast this step.
         let was_drained = self.observed.cluster.as_ref().is_some_and(|cluster| cluster.drained_nodes.contains(node));
         if !was_drained {
-            self.fleet.host(&HostName::Node(node.to_owned()))?.call(&["mark_drained"]).await?;
+            self.fleet.host(&HostName::Node(node.to_owned()))?.call(HostAction::MarkDrained).await?;
         }
         let restart = async {
             self.drain(node, NodeDrainAction::DrainUnseen).await?;
@@ -184,7 +183,7 @@ impl StepExecutor<'_> {
 
     async fn end_drain(&self, node: &str) -> Result<()> {
         self.drain(node, NodeDrainAction::Undo).await?;
-        self.fleet.host(&HostName::Node(node.to_owned()))?.call(&["unmark_drained"]).await.map(drop)
+        self.fleet.host(&HostName::Node(node.to_owned()))?.call(HostAction::UnmarkDrained).await.map(drop)
     }
 
     async fn drain(&self, node: &str, action: NodeDrainAction) -> Result<NodeDrainState> {

@@ -49,7 +49,7 @@ pub(crate) async fn fetch(
         let (keys, mut taken): (Vec<_>, Vec<_>) = changed.partition(|path| is_keystore(path));
         let mut files = host.files.clone();
         if scope == FetchScope::WithKeys {
-            files.extend(fleet.host(&HostName::Replica(*id))?.call(&["read_keys"]).await?.files);
+            files.extend(fleet.read_keystores(&HostName::Replica(*id)).await?);
             taken.extend(keys);
         } else if is_stale {
             // A record without any accepted version makes each difference in these keys count as an edit on the host.

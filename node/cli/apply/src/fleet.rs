@@ -18,7 +18,8 @@ use crate::observed::{
     HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica, PendingRestart, settings_in,
 };
 use crate::plan::ApplyRefusal;
-use crate::remote::{HostReport, RemoteHost};
+use crate::release::printed_version;
+use crate::remote::{HostAction, HostFact, HostFlag, HostReport, RemoteHost};
 use crate::ssh::HostBusy;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -54,6 +55,11 @@ impl Fleet {
 
     pub(crate) fn host(&self, name: &HostName) -> Result<&RemoteHost> {
         self.hosts.get(name).with_context(|| format!("{name} cannot be reached"))
+    }
+
+    /// Returns the contents of a replica's `keys` or a node's `ollin-keys`, including the subfolder `encrypted`.
+    pub(crate) async fn read_keystores(&self, name: &HostName) -> Result<Files> {
+        Ok(self.host(name)?.call(HostAction::ReadKeys).await?.files)
     }
 
     /// Leaves a host out of the rest of this run.
@@ -120,7 +126,8 @@ impl Fleet {
         let default = if *runtime == Runtime::Compose { "data" } else { "/var/lib/ollin" };
         let data = hosts[&id].settings.get("DATA_DIRECTORY").or(settings.get("DATA_DIRECTORY")).filter(|path| !path.is_empty());
         let remote = self.host(&HostName::Replica(id))?;
-        let mut replica = replica_of(remote.call(&["observe", data.map_or(default, String::as_str)]).await?)?;
+        let data_directory = data.map_or(default, String::as_str);
+        let mut replica = replica_of(remote.call(HostAction::ObserveReplica { data_directory }).await?)?;
         // The script has looked where the folder says. A host that names another place may have its data there.
         let own = settings_in(&replica.host.files)
             .remove("DATA_DIRECTORY")
@@ -135,8 +142,8 @@ impl Fleet {
             Err(error) => {
                 // A replica that answers on its own host may well be signing.
                 let address = admin_address(*runtime, &settings_in(&replica.host.files));
-                let probed = remote.call(&["probe", &address.ip().to_string(), &address.port().to_string()]).await?;
-                replica.health = (!probed.flags.contains("answers")).then_some(ReplicaHealth::Failing);
+                let probed = remote.call(HostAction::Probe(address)).await?;
+                replica.health = (!probed.has(HostFlag::Answers)).then_some(ReplicaHealth::Failing);
                 replica.fault = format!("{error:#}");
                 return Ok((replica, None));
             }
@@ -157,16 +164,16 @@ impl Fleet {
     }
 
     async fn observe_node(&self, name: &String) -> Result<ObservedNode> {
-        let report =
-            self.host(&HostName::Node(name.clone()))?.call(&["observe", &self.description.nodes[name].service, name]).await?;
+        let service = &self.description.nodes[name].service;
+        let report = self.host(&HostName::Node(name.clone()))?.call(HostAction::ObserveNode { service, name }).await?;
         Ok(ObservedNode {
-            variables: report.facts.get("node-variables").map(|text| env_file::parse(&String::from_utf8_lossy(text))),
-            has_outdated_settings: report.flags.contains("node-outdated"),
-            has_outdated_keys: report.flags.contains("keys-outdated"),
-            has_outdated_companion: report.flags.contains("companion-outdated"),
-            has_failed_companion: report.flags.contains("companion-failed"),
-            is_drained_by_apply: report.flags.contains("drained"),
-            raw_keys: report.fact("raw-keys").unwrap_or_default().lines().map(str::to_owned).collect(),
+            variables: report.fact(HostFact::NodeVariables).map(env_file::parse),
+            has_outdated_settings: report.has(HostFlag::NodeOutdated),
+            has_outdated_keys: report.has(HostFlag::KeysOutdated),
+            has_outdated_companion: report.has(HostFlag::CompanionOutdated),
+            has_failed_companion: report.has(HostFlag::CompanionFailed),
+            is_drained_by_apply: report.has(HostFlag::Drained),
+            raw_keys: report.fact(HostFact::RawKeys).unwrap_or_default().lines().map(str::to_owned).collect(),
             host: installation_of(report)?,
         })
     }
@@ -179,14 +186,17 @@ pub(crate) async fn attesters_at(port: &AdminPort) -> Result<Vec<AttesterSummary
 }
 
 fn installation_of(report: HostReport) -> Result<Installation> {
-    let record = report.facts.get("record").map(|record| serde_json::from_slice(record)).transpose();
+    let record = report.fact(HostFact::Record).map(serde_json::from_str).transpose();
+    let known = |fact| report.fact(fact).filter(|text| !text.is_empty()).map(str::to_owned);
     Ok(Installation {
         record: record
             .context("its record of the last run is damaged: delete the file .ollin-*/record there")?
             .unwrap_or_default(),
-        is_running: report.flags.contains("running"),
-        installed_release: report.fact("installed"),
-        running_release: report.fact("running"),
+        is_running: report.has(HostFlag::Running),
+        installed_release: known(HostFact::InstalledRelease),
+        installed_version: report.fact(HostFact::InstalledVersion).and_then(printed_version),
+        running_release: known(HostFact::RunningRelease),
+        running_version: report.fact(HostFact::RunningVersion).and_then(printed_version),
         files: report.files,
     })
 }
@@ -199,7 +209,7 @@ fn replica_of(mut report: HostReport) -> Result<ObservedReplica> {
     }
     let cluster_file =
         report.files.get("cluster/cluster.json").and_then(|file| serde_json::from_slice::<serde_json::Value>(file).ok());
-    let pending = report.fact("pending").map(|text| PendingRestart {
+    let pending = report.fact(HostFact::Pending).map(|text| PendingRestart {
         has_started: text.starts_with("started"),
         health_before: text
             .split_once(' ')
@@ -207,7 +217,7 @@ fn replica_of(mut report: HostReport) -> Result<ObservedReplica> {
             .unwrap_or(ReplicaHealth::Fit),
     });
     Ok(ObservedReplica {
-        has_data: report.flags.contains("data"),
+        has_data: report.has(HostFlag::Data),
         cluster_ids: cluster_file.iter().filter_map(|file| file["cluster_id"].as_str()).map(str::to_owned).collect(),
         pending,
         host: installation_of(report)?,

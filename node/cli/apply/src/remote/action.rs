@@ -1,0 +1,56 @@
+//! The actions of the script `apply-host`.
+
+use std::net::SocketAddr;
+
+use ollin_init::ClusterUse;
+use serde_json::json;
+
+use crate::health::ReplicaHealth;
+
+/// One call of the script. The script's function of the same name describes it.
+#[derive(Clone, Copy)]
+pub(crate) enum HostAction<'a> {
+    Lock,
+    ObserveReplica { data_directory: &'a str },
+    ObserveNode { service: &'a str, name: &'a str },
+    ReadKeys,
+    Probe(SocketAddr),
+    LastLog,
+    Load,
+    Deliver { node_service: Option<&'a str> },
+    Restart { health_before: ReplicaHealth, usage: ClusterUse },
+    Confirm,
+    Restore,
+    StartCompanion { awaits_replica: bool },
+    MarkDrained,
+    UnmarkDrained,
+}
+
+impl HostAction<'_> {
+    /// Returns the action's name and its arguments.
+    pub(super) fn words(self) -> Vec<String> {
+        let words: &[&str] = match self {
+            Self::Lock => &["lock"],
+            Self::ObserveReplica { data_directory } => &["observe", data_directory],
+            Self::ObserveNode { service, name } => &["observe", service, name],
+            Self::ReadKeys => &["read_keys"],
+            Self::Probe(address) => &["probe", &address.ip().to_string(), &address.port().to_string()],
+            Self::LastLog => &["last_log"],
+            Self::Load => &["load"],
+            Self::Deliver { node_service: None } => &["deliver"],
+            Self::Deliver { node_service: Some(service) } => &["deliver", service],
+            Self::Restart { health_before, usage: ClusterUse::Signing } => {
+                &["restart", &json!(health_before).to_string(), "--node"]
+            }
+            Self::Restart { health_before, usage: ClusterUse::Sequencer } => {
+                &["restart", &json!(health_before).to_string(), "--node", "--archiver", "--sequencer"]
+            }
+            Self::Confirm => &["confirm"],
+            Self::Restore => &["restore"],
+            Self::StartCompanion { awaits_replica } => &["start_companion", if awaits_replica { "wait" } else { "no-wait" }],
+            Self::MarkDrained => &["mark_drained"],
+            Self::UnmarkDrained => &["unmark_drained"],
+        };
+        words.iter().map(ToString::to_string).collect()
+    }
+}
