@@ -17,6 +17,7 @@ pub(crate) use report::{HostFact, HostFlag, HostReport};
 use tokio::io::AsyncRead;
 
 use crate::observed::HostName;
+use crate::record::is_keystore;
 use crate::ssh::SshConnection;
 
 const SCRIPT: &str = include_str!("../../../../deploy/init/apply-host");
@@ -79,9 +80,22 @@ fn command_line(call: &str, action: HostAction<'_>) -> Result<String> {
     Ok(format!("{call} {}", shlex::try_join(action.words().iter().map(String::as_str))?))
 }
 
+/// Ranks a file above those that it may refer to. Settings name the keystores, which name the encrypted key files.
+fn reference_depth(path: &str) -> i8 {
+    match (is_keystore(path), path.contains("/encrypted/")) {
+        (true, true) => 0,
+        (true, false) => 1,
+        (false, _) => 2,
+    }
+}
+
+/// Encodes the files in the order in which the host changes them, so that none ever refers to a missing one.
 fn encode(files: &FileChanges, facts: &Files) -> String {
     let line = |kind: &str, name: &str, value: &[u8]| format!("{kind}:{}:{name}\n", BASE64_STANDARD.encode(value));
-    let files =
-        files.iter().map(|(name, file)| file.as_ref().map_or_else(|| line("remove", name, b""), |file| line("file", name, file)));
+    let mut files = Vec::from_iter(files);
+    files.sort_by_key(|(path, file)| if file.is_some() { (0, reference_depth(path)) } else { (1, -reference_depth(path)) });
+    let files = files
+        .into_iter()
+        .map(|(name, file)| file.as_ref().map_or_else(|| line("remove", name, b""), |file| line("file", name, file)));
     files.chain(facts.iter().map(|(name, fact)| line("fact", name, fact))).chain(["end\n".to_owned()]).collect()
 }

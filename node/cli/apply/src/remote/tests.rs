@@ -1,5 +1,8 @@
+//! Checks the script's input and output, and runs its delivery on a node's folder.
 
+use std::fs;
 use std::path::{Component, Path};
+use std::process::Command;
 
 use ollin_fuzz::Fuzz;
 
@@ -14,4 +17,72 @@ fn no_answer_of_a_host_names_a_file_outside_the_folder() {
             assert!(Path::new(name).components().all(|part| matches!(part, Component::Normal(_))));
         }
     });
+}
+
+#[test]
+fn a_file_is_written_before_those_that_refer_to_it_and_removed_after_them() {
+    let written = ["ollin-keys/encrypted/b.json", "ollin-keys/b.json", "node.env"];
+    let removed = ["ollin-keys/z.json", "ollin-keys/encrypted/a.json"];
+    let mut files = FileChanges::from(written.map(|path| (path.to_owned(), Some(Vec::new()))));
+    files.extend(removed.map(|path| (path.to_owned(), None)));
+    let input = encode(&files, &Files::new());
+    assert!(input.lines().filter_map(|line| line.split(':').nth(2)).eq(written.into_iter().chain(removed)), "{input}");
+}
+
+/// Runs the script for a node in `folder`, and returns its report if it succeeds. It is killed when it has used up `renames`.
+fn run_script(folder: &Path, action: HostAction<'_>, input: &str, renames: usize) -> Option<HostReport> {
+    let prelude = format!(
+        r#"sync() {{ :; }}; counter=$PWD/renames; : > "$counter"
+        mv() {{ echo >> "$counter"; [ "$(wc -l < "$counter")" -le {renames} ] || kill -KILL $$ $BASHPID; command mv "$@"; }}
+        "#
+    );
+    fs::write(folder.join("input"), input).unwrap();
+    let mut bash = Command::new("bash");
+    // Only root may write to /run.
+    bash.args(["-c", &(prelude + &SCRIPT.replace("lock=/run/", "lock=$folder/")), "apply-host", "node", "compose", ".", "image"]);
+    bash.args(action.words()).current_dir(folder).stdin(fs::File::open(folder.join("input")).unwrap());
+    let output = bash.output().unwrap();
+    assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
+    output.status.success().then(|| HostReport::parse(&output.stdout).unwrap())
+}
+
+/// Returns the entries of all files that a node would load from `keys`.
+fn loaded_entries(keys: &Path) -> Vec<String> {
+    let paths = fs::read_dir(keys).unwrap().map(|entry| entry.unwrap().path());
+    let mut entries = Vec::new();
+    for path in paths.filter(|path| path.extension().is_some_and(|extension| extension == "json")) {
+        let keystore: serde_json::Value = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
+        entries.extend(keystore["validators"].as_array().unwrap().iter().map(|entry| entry.as_str().unwrap().to_owned()));
+    }
+    entries.sort();
+    entries
+}
+
+#[test]
+fn a_node_finds_either_all_old_keystores_or_only_the_new_one_wherever_a_delivery_is_killed() {
+    let keystore = |entry: &str| serde_json::json!({ "validators": [entry] }).to_string().into_bytes();
+    let new = Files::from(["keystore.json", "encrypted/a.p12"].map(|name| (format!("ollin-keys/{name}"), keystore("new"))));
+    let records = Files::from(["record-during", "record-after"].map(|name| (name.to_owned(), Vec::new())));
+    let deliver = HostAction::Deliver { node_service: Some("node") };
+    for old in [&["a.json"][..], &["-a $(b).json", "c.json"], &["a.json", "keystore.json"]] {
+        let mut changes = FileChanges::from_iter(old.iter().map(|name| (format!("ollin-keys/{name}"), None)));
+        changes.extend(new.clone().into_iter().map(|(path, file)| (path, Some(file))));
+        let input = encode(&changes, &records);
+        let is_finished_with = |renames: &usize| {
+            let folder = tempfile::tempdir().unwrap();
+            let keys = folder.path().join("ollin-keys");
+            fs::create_dir(&keys).unwrap();
+            old.iter().for_each(|name| fs::write(keys.join(name), keystore(name)).unwrap());
+
+            let is_finished = run_script(folder.path(), deliver, &input, *renames).is_some();
+            let entries = loaded_entries(&keys);
+            assert!(entries == old || entries == ["new"], "{entries:?} after {renames} renames");
+
+            run_script(folder.path(), deliver, &input, 100).unwrap();
+            assert_eq!(run_script(folder.path(), HostAction::ReadKeys, "", 0).unwrap().files, new);
+            assert_eq!(fs::read_dir(&keys).unwrap().count(), 2, "nothing else is left");
+            is_finished
+        };
+        assert!((2..20).find(is_finished_with).unwrap() > 5);
+    }
 }

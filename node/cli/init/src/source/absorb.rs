@@ -169,7 +169,7 @@ impl SourceFolder {
         let place = match (path, &self.description.keys) {
             (".env" | "admin.key" | "cluster/cluster.json" | "cluster/ca.pem", _) => return,
             (_, None) if path.starts_with("keys/") => return,
-            (_, Some(keys)) if path.starts_with("keys/") => format!("{keys}/{name}"),
+            (_, Some(keys)) if path.starts_with("keys/") => path.replacen("keys", keys, 1),
             _ if CERTIFICATE_FILES.contains(&name) => format!("certificates/replica-{id}/{name}"),
             _ => {
                 self.files.remove(&format!("only-host-{id}/{name}"));
