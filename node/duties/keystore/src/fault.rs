@@ -39,6 +39,12 @@ pub struct KeystoreFault {
     pub remedy: String,
 }
 
+impl From<KeystoreFault> for KeystoreError {
+    fn from(fault: KeystoreFault) -> Self {
+        Self::Invalid { faults: vec![fault] }
+    }
+}
+
 impl fmt::Display for KeystoreFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { file, field, found, expected, remedy } = self;

@@ -33,6 +33,11 @@ impl Key {
         SigningKey::from_slice(bytes).ok().map(Self::from_secret)
     }
 
+    /// Returns the private key as a keystore file has it.
+    pub(crate) fn to_hex(&self) -> String {
+        alloy_primitives::hex::encode_prefixed(self.secret.to_bytes())
+    }
+
     pub(crate) fn from_secret(secret: SigningKey) -> Self {
         let point = secret.verifying_key().to_encoded_point(false);
         // Skip the first byte, which only marks the point as uncompressed.

@@ -31,6 +31,7 @@
 mod attester;
 mod certificate_validity;
 mod device;
+pub mod document;
 mod failed_signatures;
 mod fault;
 mod file;
@@ -53,10 +54,10 @@ mod typed_data;
 
 pub use attester::AttesterEntry;
 pub use certificate_validity::CertificateValidity;
+pub use document::attester_addresses;
 pub use fault::{KeystoreError, KeystoreFault};
 pub use file::{
     BareAddresses, BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore, account_addresses,
-    attester_addresses,
 };
 pub use hardware::{HardwareModule, ModuleClient, ModuleError, ModuleSettings};
 pub use keystore::{Keystore, SignError, SignedDuty};

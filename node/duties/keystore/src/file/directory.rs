@@ -77,7 +77,7 @@ impl UnreadableFile {
 impl FileKind {
     /// Checks whether `text` has the name of a field that files of this kind have. The text need not be valid JSON, so that a
     /// damaged file is still recognised and reported.
-    fn is_suggested_by(self, text: &str) -> bool {
+    pub(super) fn is_suggested_by(self, text: &str) -> bool {
         let has = |name: &str| text.as_bytes().windows(name.len()).any(|window| window.eq_ignore_ascii_case(name.as_bytes()));
         match self {
             Self::Keystore => has(r#""schemaVersion""#) || has(r#""validators""#),
@@ -101,7 +101,7 @@ pub(super) fn json_entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-fn is_hidden(path: &Path) -> bool {
+pub(super) fn is_hidden(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
 }
 

@@ -32,7 +32,7 @@ const FIELDS_2: [&str; 9] = [
 ];
 
 /// A parsed keystore file whose keys have not been decrypted or derived yet.
-pub(super) struct KeystoreDocument {
+pub(super) struct ParsedFile {
     pub(super) place: FieldLocation,
     pub(super) version: u64,
     pub(super) validators: Vec<ValidatorEntry>,
@@ -79,7 +79,7 @@ pub(super) fn read(
     json: &Json,
     signer: Option<&Rc<SignerSettings>>,
     reading: &mut LoadDiagnostics,
-) -> Option<KeystoreDocument> {
+) -> Option<ParsedFile> {
     if !matches!(json, Json::Object(_)) {
         reading.fault(place.fault(format!("is {}", json.kind()), "a keystore object", "see the guide's keystore.json"));
         return None;
@@ -106,14 +106,7 @@ pub(super) fn read(
         None => Vec::new(),
     };
     let defaults = if version == 2 { read_defaults(place, json, signer, reading) } else { Defaults::default() };
-    Some(KeystoreDocument {
-        place: place.clone(),
-        version,
-        validators,
-        has_prover: json.member("prover").is_some(),
-        defaults,
-        funders,
-    })
+    Some(ParsedFile { place: place.clone(), version, validators, has_prover: json.member("prover").is_some(), defaults, funders })
 }
 
 /// Records a fault for every member of the JSON object whose name is not in `names`.

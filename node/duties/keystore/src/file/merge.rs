@@ -13,7 +13,7 @@ use ollin_protocol::field::Fr;
 use super::account::{LocatedAccount, LocatedSigner};
 use super::bls::BlsSource;
 use super::diagnostics::LoadDiagnostics;
-use super::document::{self, FeeRecipientField, KeystoreDocument, MOVE_TO_BACKUP, ValidatorEntry};
+use super::document::{self, FeeRecipientField, MOVE_TO_BACKUP, ParsedFile, ValidatorEntry};
 use super::purpose::KeystorePurpose;
 use super::remote_signer::SignerSettings;
 use super::warning::KeystoreWarningCode;
@@ -61,11 +61,7 @@ pub(super) fn default_signer(files: &[(FieldLocation, Json)], reading: &mut Load
 }
 
 /// Merges the parsed files and resolves every account to a key or a remote signer.
-pub(super) fn resolve(
-    mut documents: Vec<KeystoreDocument>,
-    purpose: KeystorePurpose,
-    reading: &mut LoadDiagnostics,
-) -> ResolvedKeys {
+pub(super) fn resolve(mut documents: Vec<ParsedFile>, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) -> ResolvedKeys {
     check_versions(&documents, reading);
     report_empty_publisher_lists(purpose, reading);
     let mut provers = documents.iter().filter(|document| document.has_prover);
@@ -105,7 +101,7 @@ fn report_empty_publisher_lists(purpose: KeystorePurpose, reading: &mut LoadDiag
     }
 }
 
-fn check_versions(documents: &[KeystoreDocument], reading: &mut LoadDiagnostics) {
+fn check_versions(documents: &[ParsedFile], reading: &mut LoadDiagnostics) {
     let Some(first) = documents.first() else { return };
     for document in documents.iter().filter(|document| document.version != first.version) {
         let found = format!("is {}, and {} in {}", document.version, first.version, first.place.path().display());
@@ -116,7 +112,7 @@ fn check_versions(documents: &[KeystoreDocument], reading: &mut LoadDiagnostics)
 /// Merges the files' defaults and returns them with all validators. Default publishers are concatenated. The default coinbase and
 /// fee recipient must be equal in all files that set them.
 fn merge_defaults(
-    documents: Vec<KeystoreDocument>,
+    documents: Vec<ParsedFile>,
     purpose: KeystorePurpose,
     reading: &mut LoadDiagnostics,
 ) -> (MergedDefaults, Vec<ValidatorEntry>) {

@@ -9,6 +9,7 @@ mod directory;
 mod document;
 #[cfg(test)]
 mod fuzz;
+pub(crate) mod inspect;
 mod key_cache;
 mod merge;
 mod mnemonic;
@@ -29,17 +30,17 @@ use alloy_primitives::Address;
 use zeroize::Zeroizing;
 
 use crate::attester::AttesterEntry;
-use crate::fault::{FieldLocation, KeystoreError};
+use crate::fault::{FieldLocation, KeystoreError, KeystoreFault};
 use crate::hardware::ModuleClient;
 use crate::json::Json;
 use crate::key_set::KeySet;
 use crate::reload::KeystoreReloader;
 use crate::signer::Signer;
-pub use addresses::{account_addresses, attester_addresses};
+pub use addresses::account_addresses;
 pub use bls::BlsSource;
 pub(crate) use diagnostics::{LoadDiagnostics, LoadMode};
 use directory::{DirectoryListing, FileKind, UnreadableFile};
-use document::KeystoreDocument;
+use document::ParsedFile;
 pub(crate) use key_cache::KeyCache;
 use non_keystore::NonKeystoreFile;
 pub use purpose::{BareAddresses, KeystorePurpose};
@@ -146,7 +147,7 @@ pub(crate) fn open(
     Ok(UnboundKeystore { keys: resolved.keys, module: None, reloader: None, bls: resolved.bls, warnings, notes, is_incomplete })
 }
 
-fn read_documents(path: &Path, reading: &mut LoadDiagnostics) -> Result<Vec<KeystoreDocument>, KeystoreError> {
+fn read_documents(path: &Path, reading: &mut LoadDiagnostics) -> Result<Vec<ParsedFile>, KeystoreError> {
     let parsed = parse(&keystore_files(path, reading)?, reading)?;
     let signer = merge::default_signer(&parsed, reading);
     Ok(parsed.iter().filter_map(|(place, json)| document::read(place, json, signer.as_ref(), reading)).collect())
@@ -171,27 +172,39 @@ fn keystore_files(path: &Path, reading: &mut LoadDiagnostics) -> Result<Vec<Path
     if files.is_empty() { Err(KeystoreError::Empty { path: path.to_owned() }) } else { Ok(files) }
 }
 
-/// Parses the files as JSON and returns those that are keystores. Encrypted key files and staker outputs are skipped with a
-/// warning. If no file is a keystore, they are reported as errors instead.
+/// Parses the files as JSON and returns those that are keystores.
 fn parse(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldLocation, Json)>, KeystoreError> {
-    let (mut parsed, mut strangers) = (Vec::new(), Vec::new());
+    let mut parsed = Vec::new();
     for file in files {
         let place = FieldLocation::file(file);
-        let (text, metadata) = match read(file, reading.mode) {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                reading.fault(place.fault("is not UTF-8", "a keystore file", error.to_string()));
-                continue;
-            }
-            read => read.map_err(|source| KeystoreError::Unreadable { path: file.clone(), source })?,
+        let json = match read(file, reading.mode) {
+            Ok((text, metadata)) => parse_json(&place, Ok(&text)).inspect(|json| {
+                if NonKeystoreFile::detect(json).is_none() {
+                    reading.warn_about_mode(file, &metadata);
+                }
+            }),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => parse_json(&place, Err(error)),
+            Err(source) => return Err(KeystoreError::Unreadable { path: file.clone(), source }),
         };
-        // The parser's message is safe to show, because it gives a position and a syntax rule but never a value.
-        let json = Json::parse(&text).map_err(|error| place.fault("is not JSON", "a keystore file", error.to_string()));
-        let Some(json) = reading.ok_or_record(json) else { continue };
-        if let Some(stranger) = NonKeystoreFile::detect(&json) {
-            strangers.push((place, stranger));
-        } else {
-            reading.warn_about_mode(file, &metadata);
-            parsed.push((place, json));
+        parsed.extend(reading.ok_or_record(json).map(|json| (place, json)));
+    }
+    Ok(select_keystores(parsed, reading))
+}
+
+/// Parses the result of decoding a keystore file.
+fn parse_json(place: &FieldLocation, decoded: io::Result<&str>) -> Result<Json, KeystoreFault> {
+    let text = decoded.map_err(|error| place.fault("is not UTF-8", "a keystore file", error.to_string()))?;
+    // The parser's message is safe to show, because it gives a position and a syntax rule but never a value.
+    Json::parse(text).map_err(|error| place.fault("is not JSON", "a keystore file", error.to_string()))
+}
+
+/// Skips encrypted key files and staker outputs with a warning. If no file is a keystore, they are reported as errors instead.
+fn select_keystores(files: Vec<(FieldLocation, Json)>, reading: &mut LoadDiagnostics) -> Vec<(FieldLocation, Json)> {
+    let (mut parsed, mut strangers) = (Vec::new(), Vec::new());
+    for (place, json) in files {
+        match NonKeystoreFile::detect(&json) {
+            Some(stranger) => strangers.push((place, stranger)),
+            None => parsed.push((place, json)),
         }
     }
     for (place, NonKeystoreFile { what, remedy }) in strangers {
@@ -202,7 +215,7 @@ fn parse(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldL
                 .warn(KeystoreWarningCode::Unused, format!("{} is not read as a keystore: it is {what}", place.path().display()));
         }
     }
-    Ok(parsed)
+    parsed
 }
 
 /// Returns a file's text and metadata. The text is zeroed when dropped.

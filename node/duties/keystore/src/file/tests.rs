@@ -529,7 +529,7 @@ fn the_addresses_of_a_nodes_keystore_are_listed_although_ollin_could_not_sign_wi
         "publisher": {"path": "/on/the/node.json"},
         "remoteSigner": {"remoteSignerUrl": "http://127.0.0.1:1", "certPath": "client.p12"},
     }]));
-    let listed = |document: &Value| attester_addresses(Folder::new(&[("keystore.json", document)]).0.path());
+    let listed = |document: &Value| crate::attester_addresses(Folder::new(&[("keystore.json", document)]).0.path());
     assert_eq!(listed(&document).unwrap(), [ATTESTER_0, ATTESTER_1, ATTESTER_2].into());
     for validators in [json!([]), json!([validator(json!([KEY_0, {"path": "/absent.json", "password": "x"}]))])] {
         assert!(listed(&keystore(validators)).is_err());

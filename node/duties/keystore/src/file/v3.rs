@@ -84,6 +84,11 @@ pub(super) fn crypto(json: &Json) -> Option<&Json> {
 }
 
 impl KeyFile {
+    /// Returns the address that the file states, or else that of the key which `password` opens.
+    pub(super) fn address(&self, password: &str) -> Option<Address> {
+        self.address.or_else(|| Some(self.open(password)?.address()))
+    }
+
     /// Validates a key file's format and key derivation parameters. The error describes what was expected.
     pub(super) fn parse(json: &Json) -> Result<Self, &'static str> {
         let crypto = crypto(json).ok_or(FORMAT)?;

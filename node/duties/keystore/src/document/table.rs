@@ -1,0 +1,215 @@
+//! The meaning of a folder of keystores: each attester's coinbase, fee recipient, publishers and signer, and the other accounts.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use alloy_primitives::{Address, B256};
+use ollin_console::secret;
+
+use super::{Account, Accounts, KeystoreFolder, Prover, REFERENCED_FOLDER, SignerField};
+use crate::fault::{FieldLocation, KeystoreError};
+use crate::file::inspect;
+
+#[derive(Clone, Default)]
+pub struct KeystoreTable {
+    /// The validators of all files, in their order.
+    pub entries: Vec<TableEntry>,
+    pub files: BTreeMap<PathBuf, FileAccounts>,
+}
+
+/// An entry of `validators`, with the defaults applied.
+#[derive(Clone)]
+pub struct TableEntry {
+    pub file: PathBuf,
+    /// The entry's position in its file.
+    pub index: usize,
+    pub attesters: Vec<TableAccount>,
+    coinbase: Option<Address>,
+    pub fee_recipient: Option<B256>,
+    pub publishers: Vec<TableAccount>,
+    /// The funding accounts inside this entry, which official nodes ignore.
+    pub funders: Vec<TableAccount>,
+}
+
+/// The accounts at the top level of a file.
+#[derive(Clone)]
+pub struct FileAccounts {
+    pub default_publishers: Vec<TableAccount>,
+    pub funders: Vec<TableAccount>,
+    pub slashers: Vec<TableAccount>,
+    pub provers: Vec<TableAccount>,
+}
+
+/// A single key.
+#[derive(Clone)]
+pub struct TableAccount {
+    pub address: Address,
+    /// The key in a form that may stand in any list of any file. It is no mnemonic or directory, and names its remote signer.
+    pub account: Account,
+}
+
+/// The state of one pass over a folder's accounts.
+pub(super) struct AccountReader<'a> {
+    folder: &'a KeystoreFolder,
+    /// The results so far, by the account's JSON. Every entry may name the same mnemonic, which is slow to derive.
+    known: BTreeMap<String, Vec<TableAccount>>,
+}
+
+impl KeystoreFolder {
+    /// Returns the table. It lacks the accounts whose files are in [`Self::missing_files`].
+    ///
+    /// # Errors
+    /// If a mnemonic or a key file is invalid, or if an attester's key file is missing.
+    pub fn table(&self) -> Result<KeystoreTable, KeystoreError> {
+        let mut reader = AccountReader::new(self);
+        let mut table = KeystoreTable::default();
+        let defaults = self.defaults();
+        for (path, document) in &self.documents {
+            let mut read =
+                |name, field| reader.senders(&FieldLocation::file(path).key(name), field, defaults.remote_signer.as_ref());
+            let accounts = FileAccounts {
+                default_publishers: read("publisher", document.defaults.publisher.as_ref())?,
+                funders: read("fundingAccount", document.defaults.funding_account.as_ref())?,
+                slashers: read("slasher", document.slasher.as_ref())?,
+                provers: read("prover", document.prover.as_ref().map(Prover::accounts))?,
+            };
+            table.files.insert(path.clone(), accounts);
+        }
+        let mut default_publishers = Vec::new();
+        table.files.values().for_each(|file| add_new(&mut default_publishers, &file.default_publishers));
+        for (path, document) in &self.documents {
+            for (index, validator) in document.validators.iter().enumerate() {
+                let place = FieldLocation::file(path).key("validators").index(index);
+                let own = &validator.fields;
+                let signer = own.remote_signer.as_ref().or(defaults.remote_signer.as_ref());
+                let publishers = reader.senders(&place.key("publisher"), own.publisher.as_ref(), signer)?;
+                table.entries.push(TableEntry {
+                    file: path.clone(),
+                    index,
+                    attesters: reader.all(&place.key("attester"), validator.attester.items(), signer)?,
+                    coinbase: own.coinbase.as_ref().or(defaults.coinbase.as_ref()).and_then(|text| text.parse().ok()),
+                    fee_recipient: own
+                        .fee_recipient
+                        .as_ref()
+                        .or(defaults.fee_recipient.as_ref())
+                        .and_then(|text| text.parse().ok()),
+                    publishers: if own.publisher.is_some() { publishers } else { default_publishers.clone() },
+                    funders: reader.senders(&place.key("fundingAccount"), own.funding_account.as_ref(), signer)?,
+                });
+            }
+        }
+        Ok(table)
+    }
+}
+
+impl KeystoreTable {
+    /// Returns each attester with its entry.
+    pub fn attesters(&self) -> impl Iterator<Item = (&TableAccount, &TableEntry)> {
+        self.entries.iter().flat_map(|entry| entry.attesters.iter().map(move |attester| (attester, entry)))
+    }
+
+    /// Returns each entry's publishers, so an account may be repeated.
+    pub fn publishers(&self) -> impl Iterator<Item = &TableAccount> {
+        self.entries.iter().flat_map(|entry| &entry.publishers)
+    }
+
+    /// Returns the funding accounts of all files and entries.
+    pub fn funders(&self) -> impl Iterator<Item = &TableAccount> {
+        self.files.values().flat_map(|file| &file.funders).chain(self.entries.iter().flat_map(|entry| &entry.funders))
+    }
+
+    /// Returns the account from which an official node tops up its publishers. Its loader drops that field if it merges files.
+    pub fn funder_of_official_node(&self) -> Option<&TableAccount> {
+        self.files.values().next().filter(|_| self.files.len() == 1)?.funders.first()
+    }
+}
+
+impl TableEntry {
+    /// Returns the address that gets the rewards of one of this entry's attesters.
+    pub fn coinbase_of(&self, attester: &TableAccount) -> Address {
+        self.coinbase.unwrap_or(attester.address)
+    }
+}
+
+impl TableAccount {
+    /// Returns the account with this private key, or `None` if the bytes are no valid key.
+    pub fn of_private_key(bytes: &[u8; 32]) -> Option<Self> {
+        crate::key::Key::from_bytes(bytes).as_ref().map(Self::of_key)
+    }
+
+    fn of_key(key: &crate::key::Key) -> Self {
+        Self { address: key.address(), account: Account::PrivateKey(key.to_hex()) }
+    }
+}
+
+impl<'a> AccountReader<'a> {
+    pub(super) const fn new(folder: &'a KeystoreFolder) -> Self {
+        Self { folder, known: BTreeMap::new() }
+    }
+
+    /// Returns every key of `accounts`, in their order. `signer` is the default remote signer.
+    pub(super) fn all(
+        &mut self,
+        place: &FieldLocation,
+        accounts: &[Account],
+        signer: Option<&SignerField>,
+    ) -> Result<Vec<TableAccount>, KeystoreError> {
+        let mut keys = Vec::new();
+        for account in accounts.iter().flat_map(|account| self.folder.referenced.split_directory(&account.with_signer(signer))) {
+            let json = serde_json::json!(account).to_string();
+            if !self.known.contains_key(&json) {
+                self.known.insert(json.clone(), self.open(place, &account)?);
+            }
+            keys.extend_from_slice(&self.known[&json]);
+        }
+        Ok(keys)
+    }
+
+    /// Returns the keys of an optional field, except for those whose files only a node has.
+    fn senders(
+        &mut self,
+        place: &FieldLocation,
+        field: Option<&Accounts>,
+        signer: Option<&SignerField>,
+    ) -> Result<Vec<TableAccount>, KeystoreError> {
+        let referenced = &self.folder.referenced;
+        let accounts = field.into_iter().flat_map(Accounts::items).flat_map(|account| referenced.split_directory(account));
+        let is_missing =
+            |account: &Account| matches!(account, Account::Encrypted { path, .. } if !referenced.contents.contains_key(path));
+        self.all(place, &Vec::from_iter(accounts.filter(|account| !is_missing(account))), signer)
+    }
+
+    fn open(&self, place: &FieldLocation, account: &Account) -> Result<Vec<TableAccount>, KeystoreError> {
+        let address = match account {
+            Account::Address(address) | Account::Remote { address, .. } => *address,
+            Account::Encrypted { path, password } => self.address_in_file(&place.key("path"), path, password.as_deref())?,
+            Account::PrivateKey(_) | Account::Mnemonic(_) => {
+                let keys = inspect::derive_keys(place, &serde_json::json!(account).to_string())?;
+                return Ok(keys.iter().map(TableAccount::of_key).collect());
+            }
+            Account::WithBls { eth, .. } => {
+                let keys = self.open(&place.key("eth"), eth)?.into_iter();
+                return Ok(keys.map(|key| TableAccount { account: account.with_eth(key.account), ..key }).collect());
+            }
+        };
+        Ok(vec![TableAccount { address, account: account.clone() }])
+    }
+
+    fn address_in_file(&self, place: &FieldLocation, path: &str, password: Option<&str>) -> Result<Address, KeystoreError> {
+        let found = format!("is {}", secret::hide(path));
+        let Some(contents) = self.folder.referenced.contents.get(path) else {
+            let remedy = format!("copy it into {}", place.path().with_file_name(REFERENCED_FOLDER).display());
+            return Err(place.fault(found + ", which cannot be read as a key file", "a JSON V3 key file", remedy).into());
+        };
+        Ok(inspect::key_file_address(contents, password.unwrap_or_default()).map_err(|rule| place.fault(found, rule, ""))?)
+    }
+}
+
+/// Appends those of `further` whose addresses `accounts` lacks.
+pub(super) fn add_new(accounts: &mut Vec<TableAccount>, further: &[TableAccount]) {
+    for new in further {
+        if accounts.iter().all(|known| known.address != new.address) {
+            accounts.push(new.clone());
+        }
+    }
+}
