@@ -2,6 +2,7 @@
 
 mod extend;
 mod folder;
+mod keys;
 mod merge;
 mod settings;
 

@@ -14,8 +14,8 @@ pub(crate) async fn run(arguments: &InitArgs) -> ExitCode {
     print(ollin_init::run(arguments).await, arguments.json)
 }
 
-pub(crate) fn extend(arguments: &ExtendArgs) -> ExitCode {
-    print(ollin_init::extend(arguments), arguments.json)
+pub(crate) async fn extend(arguments: &ExtendArgs) -> ExitCode {
+    print(ollin_init::extend(arguments).await, arguments.json)
 }
 
 pub(crate) async fn apply(arguments: &ApplyArgs) -> ExitCode {

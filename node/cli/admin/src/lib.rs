@@ -65,7 +65,7 @@ impl OperatorCommand {
             Self::Cluster(ClusterCommand::Migrate(arguments)) => {
                 refusal::exit(arguments.admin.json, Box::pin(duties::migrate::run(arguments)).await)
             }
-            Self::Cluster(ClusterCommand::Extend(arguments)) => init::extend(arguments),
+            Self::Cluster(ClusterCommand::Extend(arguments)) => init::extend(arguments).await,
             Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),
             Self::Cluster(ClusterCommand::Create(arguments)) => http::create_cluster(arguments).await,
             Self::Cluster(ClusterCommand::Transfer(arguments)) => leadership::transfer(arguments).await,

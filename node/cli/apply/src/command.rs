@@ -36,7 +36,7 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
     let root = arguments.out.as_deref().unwrap_or(Path::new("."));
     let is_described = root.join(DESCRIPTION_FILE).exists();
     let mut folder =
-        if is_described { SourceFolder::open(root) } else { SourceFolder::from_generated(root, root) }.map_err(invalid_folder)?;
+        if is_described { SourceFolder::open(root) } else { SourceFolder::from_generated(root) }.map_err(invalid_folder)?;
     let mut report = ApplyReport { dry_run: arguments.dry_run, ..ApplyReport::default() };
     if arguments.make_publishers {
         ensure!(
@@ -44,15 +44,16 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
             ApplyRefusal::new("folder", "this folder is of an earlier release: apply it without this flag first")
         );
         // The keys are saved at once, because the operator may fund them whatever becomes of this run.
-        report.findings.warnings = folder.make_publishers().await.map_err(invalid_folder)?;
+        folder.make_publishers().await.map_err(invalid_folder)?;
         folder.save()?;
     }
     if arguments.files_only {
         let rendered = folder.render().await.map_err(invalid_folder)?;
         report.folder_changes = folder.unsaved();
+        report.findings.warnings = [rendered.warnings.clone(), rendered.publisher_warnings(), folder.funding_requests()].concat();
+        folder.clear_funding_requests();
         folder.save()?;
-        folder.write_generated(&rendered)?;
-        report.findings.warnings.extend(rendered.warnings);
+        report.findings.warnings.extend(folder.write_generated(&rendered)?);
         return Ok(report);
     }
     errln!("Reading the hosts.");
@@ -135,6 +136,9 @@ impl ApplyRun<'_> {
     }
 
     async fn apply(&mut self) -> Result<()> {
+        self.observed.replicas.iter().for_each(|(id, replica)| self.folder.note_replica_files(*id, &replica.host.files));
+        self.observed.nodes.iter().for_each(|(name, node)| self.folder.note_node_files(name, &node.host.files));
+        self.report.findings.warnings.extend(self.folder.funding_requests());
         let rendered = self.folder.render().await.map_err(invalid_folder)?;
         let release = LocalRelease::find(&self.folder).await.map_err(invalid_folder)?;
         if release.is_none() && self.folder.description().release.is_some() {
@@ -158,7 +162,7 @@ impl ApplyRun<'_> {
                     self.observed.cluster.is_some() && self.arguments.consent.accept.contains(&AcceptWord::OldNodesStopped);
             }
             self.folder.save()?;
-            self.folder.write_generated(&rendered)?;
+            self.report.findings.warnings.extend(self.folder.write_generated(&rendered)?);
             plan = self.perform(plan, (&wanted, &rendered), release.as_ref()).await.unwrap_or_else(|error| {
                 let mut failed = ApplyPlan::default();
                 failed.findings.errors.push(format!("{error:#}"));
@@ -170,6 +174,10 @@ impl ApplyRun<'_> {
         let planner = Planner { wanted: &wanted, observed: &self.observed, consent: &self.arguments.consent };
         self.report.findings.remaining = [plan.findings.remaining, planner.own_keystore_tasks(&self.report.steps)].concat();
         self.report.findings.warnings.extend(plan.findings.warnings);
+        if !self.arguments.dry_run {
+            self.folder.clear_funding_requests();
+            self.folder.save()?;
+        }
         Ok(())
     }
 

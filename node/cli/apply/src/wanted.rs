@@ -23,6 +23,7 @@ pub(crate) struct Wanted {
 
 impl Wanted {
     pub(crate) fn new(folder: &SourceFolder, mut rendered: RenderedCluster, release: Option<String>) -> Self {
+        rendered.folder_files.clear();
         for files in rendered.replicas.values_mut().chain(rendered.nodes.values_mut().map(|node| &mut node.signing_files)) {
             *files = with_hashed_keys(files);
         }

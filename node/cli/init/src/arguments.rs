@@ -1,6 +1,7 @@
 //! The command line of `ollin cluster init`.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::net::Ipv6Addr;
 
 use anyhow::{Result, ensure};
@@ -30,8 +31,8 @@ pub struct InitArgs {
     /// The hosts' DNS names or IP addresses, at least three. Add :PORT if the replicas cannot use port 7000
     #[arg(long, value_name = "HOST,...", required = true, value_delimiter = ',', value_parser = Host::parse)]
     pub(crate) hosts: Vec<Host>,
-    /// A keystore file, or a folder of them. Files that list the same attesters are merged. With --use signing, leave it out to
-    /// keep the keys on the official nodes
+    /// A keystore file, a folder of them, or a folder with a copy of each node's folder of keys, named after the node or its host.
+    /// Files that list the same attesters are merged. With --use signing, leave it out to keep the keys on the official nodes
     #[arg(long, value_name = "PATH", required_if_eq("usage", "sequencer"), value_parser = PathArgument::input())]
     pub(crate) keystore: Option<PathArgument>,
     /// Leave the publishers and funding accounts out of the replicas' copies of the keystore, so that the cluster signs no L1
@@ -220,6 +221,12 @@ impl Host {
         let port = port.ok_or("expected HOST or HOST:PORT, with a port from 1 to 65535")?;
         let name = parse_host_name(name.trim_matches(['[', ']']))?;
         Ok(Self { name: name.parse::<Ipv6Addr>().map_or(name, |address| format!("[{address}]")), port })
+    }
+}
+
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.name, self.port)
     }
 }
 

@@ -1,11 +1,11 @@
-//! A value that `--set` gives to all hosts, or that `--set-on` gives to one.
+//! A setting's value for all hosts or for one, from a flag or from `cluster.toml`.
 
 use anyhow::{Result, bail, ensure};
-use ollin_config::{LIST_REMEDY, SettingNature, is_bracketed_list};
+use ollin_config::SettingNature;
 
 use crate::arguments::Host;
 use crate::runtime::Runtime;
-use crate::settings::{AUTO_ADMIT, COMPOSE_VARIABLES, CONTAINER_KEYSTORE};
+use crate::settings::{self, AUTO_ADMIT, CONTAINER_KEYSTORE};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Assignment {
@@ -13,6 +13,14 @@ pub(crate) struct Assignment {
     pub(crate) host: Option<String>,
     pub(crate) variable: String,
     pub(crate) value: String,
+    pub(crate) origin: SettingOrigin,
+}
+
+/// The place in which the operator has written a setting, and can correct it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SettingOrigin {
+    Flags,
+    Description,
 }
 
 impl Assignment {
@@ -20,7 +28,7 @@ impl Assignment {
         let is_variable =
             |name: &str| !name.is_empty() && name.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));
         let (variable, value) = text.split_once('=').filter(|(name, _)| is_variable(name)).ok_or("expected VARIABLE=VALUE")?;
-        Ok(Self { host: None, variable: variable.to_owned(), value: value.to_owned() })
+        Ok(Self { host: None, variable: variable.to_owned(), value: value.to_owned(), origin: SettingOrigin::Flags })
     }
 
     pub(crate) fn parse_for_one(text: &str) -> Result<Self, &'static str> {
@@ -36,13 +44,19 @@ impl Assignment {
         self.host.as_ref().is_some_and(|text| text.parse() == Ok(id) || Host::parse(text).is_ok_and(|own| own.name == host.name))
     }
 
-    pub(crate) const fn flag(&self) -> &'static str {
-        if self.host.is_some() { "--set-on" } else { "--set" }
+    /// Returns the flag or the table that has this value.
+    pub(crate) fn place(&self) -> String {
+        match (self.origin, &self.host) {
+            (SettingOrigin::Flags, None) => "--set".to_owned(),
+            (SettingOrigin::Flags, Some(_)) => "--set-on".to_owned(),
+            (SettingOrigin::Description, None) => "[settings] in cluster.toml".to_owned(),
+            (SettingOrigin::Description, Some(id)) => format!("[hosts.{id}.settings] in cluster.toml"),
+        }
     }
 
     /// Returns the words that tell the operator how to give each host its own value, which `placeholder` stands for.
     pub(crate) fn remedy(&self, placeholder: &str) -> String {
-        format!("give a host its own with --set-on HOST:{}={placeholder}", self.variable)
+        self.origin.remedy_for_one_host(&self.variable, placeholder)
     }
 
     /// Returns the declared nature of the value. Of the variables that only Compose knows, one names a folder.
@@ -51,18 +65,29 @@ impl Assignment {
         SettingNature::of(variable, &self.value).unwrap_or(SettingNature::Portable)
     }
 
-    /// Checks that the variable can be set, and that the value is not a list in brackets.
+    /// Checks that a flag may name the variable.
     pub(crate) fn check(&self, runtime: Runtime) -> Result<()> {
-        let (flag, name) = (self.flag(), self.variable.as_str());
+        let (flag, name) = (self.place(), self.variable.as_str());
         if name == AUTO_ADMIT {
             bail!("{flag} names {name}: give --only-signer instead, if nothing else signs with the official nodes' keys");
         }
-        let is_known = ollin_config::is_read_by_replica(name) || COMPOSE_VARIABLES.contains(&name) || name == CONTAINER_KEYSTORE;
-        let is_for_compose_only = runtime == Runtime::Systemd && COMPOSE_VARIABLES.contains(&name);
-        ensure!(is_known && !is_for_compose_only, "{flag} names {name}, which is not a setting: see docs/reference.md#settings");
-        // The replica's reader judges a list without quotes and spaces. Any other list cannot be written into `.env`.
-        let is_unwritable_list = is_bracketed_list(&self.value) && self.value.contains(['"', '\'', ' ', '\n']);
-        ensure!(!is_unwritable_list, "{flag} gives {name} a JSON list: {LIST_REMEDY}");
+        ensure!(settings::is_known(name, runtime), "{flag} names {name}, which is not a setting: see docs/reference.md#settings");
         Ok(())
+    }
+}
+
+impl SettingOrigin {
+    pub(crate) fn remedy_for_one_host(self, variable: &str, placeholder: &str) -> String {
+        match self {
+            Self::Flags => format!("give a host its own with --set-on HOST:{variable}={placeholder}"),
+            Self::Description => format!("give a host its own {variable} under [hosts.N.settings]"),
+        }
+    }
+
+    pub(crate) const fn general_remedy(self) -> &'static str {
+        match self {
+            Self::Flags => "correct them with a flag or --set",
+            Self::Description => "correct cluster.toml or all-hosts",
+        }
     }
 }

@@ -1,23 +1,20 @@
 //! Implements `ollin cluster extend`, which adds a host or an official node to the folder that `ollin cluster init` has written.
 //!
-//! It learns everything from that folder's files, so it also works on the folder of an earlier release. It contacts no replica.
+//! It edits the description, and contacts no replica. The folder of an earlier release is described in memory for that.
 
-pub(crate) mod cluster_folder;
-mod description;
-mod host;
-mod node;
+mod steps;
 
 use std::fmt;
 use std::path::PathBuf;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::Args;
 use ollin_console::path::PathArgument;
 use serde::Serialize;
 
 use crate::arguments::{Host, parse_node_name};
+use crate::source::members::NewHost;
 use crate::source::{DESCRIPTION_FILE, SourceFolder};
-use cluster_folder::ClusterFolder;
 
 /// The arguments of `ollin cluster extend`.
 #[derive(Clone, Debug, Args)]
@@ -49,54 +46,76 @@ pub struct ExtendArgs {
 }
 
 /// The result of `ollin cluster extend`.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct ExtendReport {
     /// The folder of the host or the node.
     directory: PathBuf,
     warnings: Vec<String>,
     /// The steps that remain for the operator, in their order.
     steps: Vec<String>,
+    #[serde(skip)]
+    new_host: Option<NewHost>,
 }
 
 /// Writes the new and the changed files. A command that is refused changes nothing.
 ///
 /// # Errors
 /// If the folder is not that of a cluster, or if the host or the node exists already.
-pub fn extend(arguments: &ExtendArgs) -> Result<ExtendReport> {
-    let folder = ClusterFolder::open(&arguments.out)?;
-    let source = arguments.out.join(DESCRIPTION_FILE).exists().then(|| SourceFolder::open(&arguments.out)).transpose()?;
-    let apply = vec!["Run `ollin cluster apply`, which delivers the files and prints what remains.".to_owned()];
-    if let Some(name) = arguments.node.as_ref().filter(|_| arguments.new_secret) {
-        let Some(mut source) = source else { bail!("this folder is of an earlier release: run `ollin cluster apply` first") };
-        source.replace_login(name)?;
-        source.save()?;
-        return Ok(ExtendReport { directory: folder.path("all-hosts"), warnings: Vec::new(), steps: apply });
+pub async fn extend(arguments: &ExtendArgs) -> Result<ExtendReport> {
+    let root = &arguments.out;
+    let is_described = root.join(DESCRIPTION_FILE).exists();
+    let is_kept_by_hand = !SourceFolder::has_been_applied(root);
+    let mut folder =
+        if is_described { SourceFolder::open(root) } else { SourceFolder::from_generated_without_compose_files(root) }?;
+    ensure!(is_described || !arguments.new_secret, "this folder is of an earlier release: run `ollin cluster apply` first");
+    let before = folder.render().await?;
+    let mut report = edit(&mut folder, arguments)?;
+    if is_kept_by_hand {
+        folder.remove_replaced_hosts()?;
     }
-    let mut report = match (&arguments.node, &arguments.host, arguments.moves) {
-        (Some(name), ..) => node::add(&folder, name)?,
-        (None, Some(host), Some(replica)) => host::change_address(&folder, replica, host)?,
-        (None, Some(host), None) => host::add(&folder, host, arguments.replaces)?,
-        (None, None, _) => bail!("give --host or --node"),
-    };
-    let is_described = source.is_some();
-    if let Some((mut trial, name)) = source.zip(arguments.node.as_ref()) {
-        trial.add_node(name, None, "")?;
+    if !is_described && let Some(node) = &arguments.node {
+        folder.set_field(["nodes", node, "own_keystore"], toml_edit::value(true))?;
     }
-    folder.commit()?;
-    if is_described {
-        description::update(arguments)?;
-    }
-    if SourceFolder::has_been_applied(&arguments.out) {
-        report.steps = apply;
-        report.warnings = report
-            .warnings
-            .iter()
-            .map(|warning| {
-                warning.replace(&format!("{}/.env", report.directory.file_name().unwrap_or_default().display()), DESCRIPTION_FILE)
-            })
-            .collect();
+    let after = folder.render().await?;
+    if is_described { folder.save() } else { folder.save_certificates() }?;
+    report.warnings.extend(after.warnings.iter().filter(|warning| !before.warnings.contains(warning)).cloned());
+    report.warnings.extend(after.publisher_warnings());
+    report.warnings.extend(folder.write_extension(&before, &after, if is_kept_by_hand { report.new_host } else { None })?);
+    if !is_kept_by_hand || arguments.new_secret {
+        report.steps = vec!["Run `ollin cluster apply`, which delivers the files and prints what remains.".to_owned()];
     }
     Ok(report)
+}
+
+/// Edits the description in memory. The report has the steps for work by hand.
+fn edit(folder: &mut SourceFolder, arguments: &ExtendArgs) -> Result<ExtendReport> {
+    let mut report = ExtendReport::default();
+    let directory = match (&arguments.node, &arguments.host, arguments.moves) {
+        (Some(name), ..) if arguments.new_secret => {
+            folder.replace_login(name)?;
+            "all-hosts".to_owned()
+        }
+        (Some(name), ..) => {
+            folder.add_node(name, arguments.node_host.as_ref().map(|host| folder.ssh_destination(host)).as_deref())?;
+            report.steps = steps::for_new_node(folder, name);
+            name.clone()
+        }
+        (None, Some(host), Some(id)) => {
+            let old = folder.address(id)?;
+            folder.move_host(id, host)?;
+            report.warnings = steps::old_address_warnings(folder, id)?;
+            report.steps = steps::for_moved_host(folder, id, &old)?;
+            format!("host-{id}")
+        }
+        (None, Some(host), None) => {
+            let new = folder.add_host(host, arguments.replaces, &mut report.warnings)?;
+            report.steps = steps::for_new_host(folder, new.id, arguments.replaces)?;
+            report.new_host = Some(new);
+            format!("host-{}", new.id)
+        }
+        (None, None, _) => bail!("give --host or --node"),
+    };
+    Ok(ExtendReport { directory: arguments.out.join(directory), ..report })
 }
 
 impl fmt::Display for ExtendReport {

@@ -2,37 +2,25 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, ensure};
 use ollin_config::SettingNature;
 use ollin_console::secret;
 use url::Url;
 
 use crate::assignment::Assignment;
 use crate::runtime::Runtime;
+use crate::settings::Objection;
 
 /// The maximum size of a file that is copied. It is the limit of the largest such file, which is the network's.
 const MAX_COPIED_BYTES: u64 = 1 << 20;
 
-/// A file of the operator's machine that is copied into a host's folder `cluster`.
-pub(crate) struct CopiedFile {
-    pub(crate) variable: String,
-    pub(crate) source: PathBuf,
-}
-
-impl CopiedFile {
-    /// Returns the file that `assignment` names, if it is on this machine and the hosts may have a copy. A path in the
-    /// replica's own folder `cluster` is meant for the hosts, even if this machine has such a folder too.
-    pub(crate) fn of(assignment: &Assignment, runtime: Runtime) -> Option<Self> {
-        let (nature, source) = (assignment.nature(), path_of(assignment));
-        let may_copy = (nature == SettingNature::InputFile && !source.starts_with(runtime.cluster_directory()))
-            || (nature == SettingNature::IdentityFile && assignment.host.is_some());
-        let is_small_file = source.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_COPIED_BYTES);
-        (may_copy && is_small_file).then(|| Self { variable: assignment.variable.clone(), source })
-    }
-
-    pub(crate) fn name(&self) -> String {
-        name_of_copy(&self.variable)
-    }
+/// Returns the file that `assignment` names, if it is on this machine and the hosts may have a copy. A path in the replica's own
+/// folder `cluster` is meant for the hosts, even if this machine has such a folder too.
+pub(crate) fn to_copy(assignment: &Assignment, runtime: Runtime) -> Option<PathBuf> {
+    let (nature, source) = (assignment.nature(), path_of(assignment));
+    let may_copy = (nature == SettingNature::InputFile && !source.starts_with(runtime.cluster_directory()))
+        || (nature == SettingNature::IdentityFile && assignment.host.is_some());
+    let is_small_file = source.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_COPIED_BYTES);
+    (may_copy && is_small_file).then_some(source)
 }
 
 /// Returns the name of a copied file. It is made from the variable, so it differs from every other name in the folder.
@@ -40,19 +28,19 @@ pub(crate) fn name_of_copy(variable: &str) -> String {
     variable.to_ascii_lowercase().replace('_', "-")
 }
 
-/// Checks the path of a file that belongs to one host and is not copied. Returns a warning if there is one.
-pub(crate) fn check_identity(assignment: &Assignment, runtime: Runtime) -> Result<Option<String>> {
+/// Checks the path of a file that belongs to one host and is not copied.
+pub(crate) fn check_identity(assignment: &Assignment, runtime: Runtime) -> Option<Objection> {
     let (path, subject) = (path_of(assignment), subject(assignment));
+    let remedy = format!("leave it out, so that each replica makes one, or {}", assignment.remedy("FILE"));
     if path.exists() && !path.starts_with(runtime.data_directory()) && assignment.host.is_none() {
-        let remedy = format!("leave it out, so that each replica makes one, or {}", assignment.remedy("FILE"));
-        ensure!(runtime.can_read(&path), "{subject}, a file that only one host may have: {remedy}");
-        return Ok(Some(format!("{subject}, which was not copied, because only one host may have that file: {remedy}")));
+        return Some(if runtime.can_read(&path) {
+            Objection::Advice(format!("{subject}, which was not copied, because only one host may have that file: {remedy}"))
+        } else {
+            Objection::Fault(format!("{subject}, a file that only one host may have: {remedy}"))
+        });
     }
     let is_created_by_replica = runtime.can_write(&path) && assignment.host.is_none();
-    Ok((!is_created_by_replica).then(|| {
-        let remedy = assignment.remedy("FILE");
-        format!("{subject}, which is not a file on this machine, so nothing was copied: leave it out, or {remedy}")
-    }))
+    (!is_created_by_replica).then(|| Objection::Advice(format!("{subject}, but nothing was copied to that path: {remedy}")))
 }
 
 /// Returns the warning about a path that a replica reads, and that is not copied.

@@ -1,99 +1,93 @@
-//! Implements `ollin cluster init`, which writes a ready folder for each host of a new cluster, and for each official node.
+//! The folder that describes a cluster, and the commands `ollin cluster init` and `ollin cluster extend`.
 //!
-//! 1. `merge` combines keystores that list the same attesters. `checks` loads the keystore, and asks the L1 endpoints for their
-//!    chain id.
-//! 2. `settings` derives each host's variables, by the nature that each setting declares. `folders` writes all files into a
-//!    temporary folder.
-//! 3. `validation` reads those files as the replicas and the companions will.
-//! 4. [`source`] describes those folders in `cluster.toml`, from which `ollin cluster apply` later derives them again.
-//! 5. The finished folders are moved into place, so a command that is refused leaves no files.
+//! ```text
+//! flags of init or extend -> description and keys -> render, with all checks -> files
+//! ```
 //!
-//! `ollin cluster extend` later adds a host or an official node to those folders.
+//! The two commands only make or edit the description, which is a [`source::SourceFolder`]. Its method `render` derives every other
+//! file and runs every check, for them and for `ollin cluster apply`. A command that is refused changes no file.
 
 mod address;
 mod arguments;
 mod assignment;
-mod checks;
+mod chain;
 mod extend;
+mod fee_ceilings;
 mod file;
-mod folders;
-mod merge;
-mod monitoring;
 pub mod port_names;
-mod publishers;
 mod report;
 mod runtime;
 mod settings;
 pub mod source;
-mod validation;
+mod templates;
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 pub use arguments::{ClusterUse, InitArgs};
 pub use extend::{ExtendArgs, ExtendReport, extend};
-pub use folders::OLLIN_SCRIPT;
-use merge::MergedKeystores;
 pub use report::InitReport;
 pub use runtime::Runtime;
+use source::SourceFolder;
+use source::monitoring::{ALERTS_FILE, CONFIG_FILE};
+use source::old_keys::OldKeys;
+pub use templates::OLLIN_SCRIPT;
 
-/// Writes the folders that `arguments` describe.
+/// Writes the folder that `arguments` describe.
 ///
 /// # Errors
 /// If an argument, the keystore or a setting is invalid, or if a file that would be written exists already.
 pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
     arguments.check()?;
-    let arguments = &checks::with_registry(arguments).await?;
-    let merged = arguments.keystore.as_deref().map(|source| MergedKeystores::write(source, &arguments.out));
-    let Some(merged) = merged.transpose()?.flatten() else { return write_cluster(arguments, None).await };
-    let mut arguments = arguments.clone();
-    arguments.keystore = Some(merged.path().to_owned().try_into()?);
-    write_cluster(&arguments, Some(&merged)).await.map_err(|error| anyhow!(merged.name_source(&format!("{error:#}"))))
-}
-
-async fn write_cluster(arguments: &InitArgs, merged: Option<&MergedKeystores>) -> Result<InitReport> {
+    let arguments = &chain::with_registry(arguments).await?;
     let mut warnings = Vec::new();
-    let senders = checks::keystore(arguments, &mut warnings)?;
-    warnings.extend(checks::compose(arguments));
-    warnings.extend(checks::local_host(arguments));
-    warnings.extend(monitoring::warnings(arguments));
-    let chain_id = checks::chain_id(arguments, &mut warnings).await?;
+    let old_keys = arguments.keystore.as_deref().map(|path| OldKeys::read(path, arguments, &mut warnings)).transpose()?;
+    let chain_id = chain::chain_id(arguments, &mut warnings).await?;
 
     let out: &Path = &arguments.out;
-    let unwritable = || format!("the folder {} cannot be written", out.display());
-    fs::create_dir_all(out).with_context(unwritable)?;
-    let staging = tempfile::Builder::new().prefix(".ollin-init").tempdir_in(out).with_context(unwritable)?;
-    let cluster = folders::write(staging.path(), arguments, chain_id)?;
-    validation::keystore(staging.path(), arguments)?;
-    validation::companions(staging.path(), arguments)?;
-    validation::hosts(staging.path(), arguments, &cluster.settings, &mut warnings).await?;
-    let unmerged = merged.map(MergedKeystores::source).or(arguments.keystore.as_deref());
-    warnings.extend(source::new_cluster::describe(staging.path(), arguments, unmerged).await?);
-    if let Some(merged) = merged {
-        warnings = warnings.iter().map(|warning| merged.name_source(warning)).chain([merged.warning()]).collect();
+    let staging = source::disk::temporary_folder(out)?;
+    let mut folder = SourceFolder::describe(staging.path(), arguments, chain_id, &mut warnings)?;
+    if let Some(old_keys) = old_keys {
+        warnings.extend(folder.take_keys(old_keys, out)?);
     }
-    let mut seen = BTreeSet::new();
-    warnings.retain(|warning| seen.insert(warning.clone()));
-    move_entries(staging.path(), out)?;
-    Ok(InitReport::new(arguments, cluster.id, senders, warnings))
+    if arguments.make_publishers {
+        folder.make_publishers().await?;
+    }
+    let rendered = folder.render().await?;
+    warnings.extend([rendered.warnings.clone(), rendered.publisher_warnings(), folder.funding_requests()].concat());
+    folder.clear_funding_requests();
+    folder.save()?;
+    folder.write_generated(&rendered)?;
+    warnings.extend(move_entries(staging.path(), out)?);
+    let signs_for_nodes = arguments.usage == ClusterUse::Signing;
+    let senders = if signs_for_nodes { Vec::from_iter(rendered.senders) } else { Vec::new() };
+    Ok(InitReport::new(arguments, folder.cluster().cluster_id.clone(), senders, without_repetitions(warnings)))
 }
 
-/// Moves everything in `from` into `to`. Nothing is moved if any of the names exists there.
-fn move_entries(from: &Path, to: &Path) -> Result<()> {
-    let mut names = fs::read_dir(from)?.map(|entry| Ok(entry?.file_name())).collect::<Result<Vec<_>>>()?;
-    names.sort();
-    for path in names.iter().map(|name| to.join(name)) {
+/// Moves everything in `from` into `to`, and returns a warning for each of the operator's own files for Prometheus, which stay.
+/// Nothing is moved if any other of the names exists there.
+fn move_entries(from: &Path, to: &Path) -> Result<Vec<String>> {
+    let (taken, free): (Vec<_>, Vec<_>) =
+        source::disk::entry_names(from)?.into_iter().partition(|name| to.join(name).symlink_metadata().is_ok());
+    // A record without a cluster beside it is what `rm -r *` leaves of an earlier attempt.
+    let (records, taken): (Vec<_>, Vec<_>) = taken.into_iter().partition(|name| name.starts_with('.'));
+    for name in &taken {
         ensure!(
-            path.symlink_metadata().is_err(),
+            [CONFIG_FILE, ALERTS_FILE].contains(&name.as_str()),
             "{} exists already, and may belong to a running cluster: name another folder with --out",
-            path.display()
+            to.join(name).display()
         );
     }
-    for name in names {
-        fs::rename(from.join(&name), to.join(&name))
-            .with_context(|| format!("{} cannot be written", to.join(&name).display()))?;
+    for name in free.iter().chain(&records) {
+        fs::rename(from.join(name), to.join(name)).with_context(|| format!("{} cannot be written", to.join(name).display()))?;
     }
-    Ok(())
+    Ok(taken.iter().map(|name| format!("{name} exists already, and is kept: check that it fits the new hosts")).collect())
+}
+
+fn without_repetitions(mut messages: Vec<String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    messages.retain(|message| seen.insert(message.clone()));
+    messages
 }

@@ -22,6 +22,14 @@ impl Runtime {
         }
     }
 
+    /// Returns the path at which a running replica finds its host's folder `keys`.
+    pub(crate) const fn keys_directory(self) -> &'static str {
+        match self {
+            Self::Compose => "/var/lib/keystore",
+            Self::Systemd => "/etc/ollin/keys",
+        }
+    }
+
     pub(crate) const fn data_directory(self) -> &'static str {
         match self {
             Self::Compose => "/var/lib/data",

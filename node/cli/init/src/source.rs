@@ -3,16 +3,25 @@
 //! [`SourceFolder`] holds them in memory, so that a dry run can change them without writing anything.
 
 mod absorb;
+mod checks;
 mod description;
-mod disk;
+pub(crate) mod disk;
+mod earlier_release;
 pub mod env_file;
 mod generated;
+mod hand_edits;
 mod keys;
+mod layout;
 pub mod logins;
-pub(crate) mod new_cluster;
+pub(crate) mod members;
+pub(crate) mod monitoring;
+mod new_cluster;
 mod node_files;
 mod node_keystore;
+pub(crate) mod old_keys;
+mod publishers;
 mod render;
+mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -20,11 +29,13 @@ use std::path::{Path, PathBuf};
 pub use absorb::{FileChanges, must_be_equal};
 use anyhow::{Context, Result, ensure};
 pub use description::{DESCRIPTION_FILE, Description, HostDescription, NodeDescription, Standing};
-pub use node_files::{NODE_KEYS, OVERRIDE_FILE, RenderedNode, is_generated_override};
+pub use node_files::{NODE_KEYS, OVERRIDE_FILE, RenderedNode, is_generated_override, node_variables};
 use ollin_consensus::ClusterFile;
 pub use render::RenderedCluster;
 use serde::{Deserialize, Serialize};
 use toml_edit::DocumentMut;
+
+use crate::assignment::SettingOrigin;
 
 /// The folder of the files that every host gets.
 const ALL_HOSTS: &str = "all-hosts";
@@ -33,6 +44,10 @@ const HISTORY_FILE: &str = ".applied.json";
 /// The file that says which node pays with each publisher.
 const PUBLISHERS_FILE: &str = "publishers.txt";
 const SECRETS_FILE: &str = "all-hosts/secrets";
+/// The file with a hash of the keystores whose passwords were last found to be right.
+const CHECKED_KEYS_FILE: &str = ".checked-keys";
+/// The file of the publishers that a command has made, until a finished one has asked the operator to fund them.
+const UNFUNDED_FILE: &str = ".unfunded";
 
 /// The contents of files, by their relative paths.
 pub type Files = BTreeMap<String, Vec<u8>>;
@@ -45,6 +60,11 @@ pub struct SourceFolder {
     /// The files as they are on the disk.
     saved: Files,
     pub history: ApplyHistory,
+    origin: SettingOrigin,
+    /// The operator's own path of each file that `ollin cluster init` copies into the folder.
+    copied_from: BTreeMap<String, PathBuf>,
+    /// The files of settings that the hosts were seen to have, by their paths among the generated files.
+    applied_settings: BTreeMap<String, String>,
 }
 
 /// The facts that `ollin cluster apply` keeps in the folder.
@@ -74,10 +94,15 @@ impl SourceFolder {
         let text = disk::read(&root.join(DESCRIPTION_FILE))?;
         let mut folder = Self::with_description(root, text)?;
         let own = folder.description.hosts.keys().map(|id| format!("only-host-{id}"));
-        for name in own.chain([ALL_HOSTS.to_owned()]).chain(folder.description.keys.clone()) {
+        for name in own.chain([ALL_HOSTS.to_owned()]) {
             folder.files.extend(disk::read_folder(root, &name)?);
         }
-        for name in [PUBLISHERS_FILE, HISTORY_FILE].into_iter().filter(|name| root.join(name).exists()) {
+        if let Some(keys) = &folder.description.keys {
+            folder.files.extend(disk::read_keys(root, keys)?);
+        }
+        for name in
+            [PUBLISHERS_FILE, HISTORY_FILE, CHECKED_KEYS_FILE, UNFUNDED_FILE].into_iter().filter(|name| root.join(name).exists())
+        {
             folder.files.insert(name.to_owned(), disk::read(&root.join(name))?);
         }
         if let Some(history) = folder.files.get(HISTORY_FILE) {
@@ -105,7 +130,17 @@ impl SourceFolder {
         }
         let mut files = saved.clone();
         files.insert(DESCRIPTION_FILE.to_owned(), text);
-        Ok(Self { root: root.to_owned(), description, cluster, files, saved, history: ApplyHistory::default() })
+        Ok(Self {
+            root: root.to_owned(),
+            description,
+            cluster,
+            files,
+            saved,
+            history: ApplyHistory::default(),
+            origin: SettingOrigin::Description,
+            copied_from: BTreeMap::new(),
+            applied_settings: BTreeMap::new(),
+        })
     }
 
     pub fn root(&self) -> &Path {
@@ -142,7 +177,7 @@ impl SourceFolder {
         // These two files say that the others are complete, so they come last.
         names.sort_by_key(|name| (name == HISTORY_FILE, name == DESCRIPTION_FILE));
         for name in names {
-            if name != HISTORY_FILE {
+            if !name.starts_with('.') {
                 disk::keep_copy(&self.root, &name)?;
             }
             disk::replace(&self.root.join(&name), self.files.get(&name))?;
@@ -180,4 +215,8 @@ pub fn text_of(files: &Files, name: &str) -> String {
 /// Returns a SHA-256 hash as `sha256sum` prints it.
 pub fn sha256(bytes: impl AsRef<[u8]>) -> String {
     hex::encode(<sha2::Sha256 as sha2::Digest>::digest(bytes))
+}
+
+fn random_secret() -> String {
+    hex::encode(rand::random::<[u8; 32]>())
 }

@@ -56,9 +56,7 @@ pub use attester::AttesterEntry;
 pub use certificate_validity::CertificateValidity;
 pub use document::attester_addresses;
 pub use fault::{KeystoreError, KeystoreFault};
-pub use file::{
-    BareAddresses, BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore, account_addresses,
-};
+pub use file::{BareAddresses, BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore};
 pub use hardware::{HardwareModule, ModuleClient, ModuleError, ModuleSettings};
 pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};

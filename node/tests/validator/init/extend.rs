@@ -11,6 +11,12 @@ async fn initialized() -> OperatorShell {
     shell
 }
 
+/// Makes the folder one of release 0.5.0.
+fn remove_description(shell: &OperatorShell) {
+    ["cluster.toml", ".generated.json"].iter().for_each(|file| std::fs::remove_file(shell.path(file)).unwrap());
+    ["keys", "all-hosts"].iter().for_each(|folder| std::fs::remove_dir_all(shell.path(folder)).unwrap());
+}
+
 fn certificate_has(shell: &OperatorShell, host: &str, name: &str) -> bool {
     let certificate = PemFile::read(&shell.path(host).join("cluster/ports-cert.pem")).unwrap().first_certificate().unwrap();
     String::from_utf8_lossy(&certificate).contains(name)
@@ -67,20 +73,18 @@ async fn a_moved_host_keeps_its_key_and_its_names_and_a_later_node_uses_its_new_
 
     shell.run("cluster extend --node node-3").await.assert_exit(0);
     assert_eq!(shell.read("host-3/cluster/secrets"), secrets + &shell.read("node-3/companion/secret"));
-    let expected = shell.read("node-1/companion/companion.env").replace("one.example,", "").replace("::3]", "::3],new.example");
-    assert_eq!(shell.read("node-3/companion/companion.env"), expected);
+    assert!(shell.read("node-3/companion/companion.env").contains("HOSTS=new.example,10.0.0.2,[fd00::3]\n"));
     assert!(shell.read("node-3/node.env").contains("VALIDATOR_HA_NODE_ID=node-3\n"));
 }
 
 #[tokio::test]
 async fn a_refused_extension_names_its_cause_and_changes_nothing() {
     let shell = initialized().await;
-    shell.write("node-2/companion/replica-hosts", "one.example:7000");
     let before = shell.read("certificates/cluster.json");
     for (flags, cause) in [
         ("--host one.example", "has the address"),
-        ("--host four.example --replaces 7", "no folder host-7"),
-        ("--host four.example", "entry 1"),
+        ("--host four.example --replaces 7", "no host-7"),
+        ("--host four.example:5432", "would use port 5432"),
         ("--node node-1", "exists already"),
         ("--node node-3 --out host-1", "--out"),
     ] {
@@ -96,13 +100,14 @@ async fn a_move_names_the_settings_and_the_lists_that_may_have_an_old_address() 
     let printed = shell.run("cluster extend --host 10.0.1.2 --moves 2").await.assert_exit(0);
     printed
         .assert_contains("OLLIN_LISTEN_ADDRESS is 10.0.0.2")
-        .assert_contains("node-1 lists earlier.example")
-        .assert_omits("node-2 lists");
+        .assert_contains("node-1/companion/replica-hosts has edits")
+        .assert_omits("node-2/companion/replica-hosts has edits");
 }
 
 #[tokio::test]
 async fn a_folder_of_an_earlier_release_without_its_nodes_is_extended_and_the_companions_are_not_forgotten() {
     let shell = initialized().await;
+    remove_description(&shell);
     ["node-1", "node-2"].iter().for_each(|node| std::fs::remove_dir_all(shell.path(node)).unwrap());
     ["metrics.key", "prometheus.yml", "alerts.yml"].iter().for_each(|file| std::fs::remove_file(shell.path(file)).unwrap());
     shell.write("host-1/docker-compose.yml", "services: {}\n");
@@ -119,4 +124,42 @@ async fn a_new_cluster_keeps_the_operators_own_files_for_prometheus() {
     printed.assert_contains("metrics.key exists already");
     assert_eq!(own_files.map(|file| shell.read(file)), ["own"; 3]);
     assert!(!shell.read("host-1/.env").contains("OLLIN_METRICS_KEY_HASH"));
+}
+
+#[tokio::test]
+async fn edits_by_hand_survive_and_reach_a_new_host() {
+    let remove_record: fn(&OperatorShell) = |shell| std::fs::remove_file(shell.path(".generated.json")).unwrap();
+    for (release, prepare) in [("0.6.0", remove_record), ("0.5.0", remove_description), ("this", |_| {})] {
+        let shell = initialized().await;
+        prepare(&shell);
+        for host in ["host-1", "host-2", "host-3"] {
+            shell.write(&format!("{host}/.env"), shell.read(&format!("{host}/.env")) + "LOG_LEVEL=warn\n");
+            shell.write(&format!("{host}/cluster/secrets"), shell.read("node-1/companion/secret"));
+            std::fs::rename(shell.path(host).join("keys/keystore.json"), shell.path(host).join("keys/renamed.json")).unwrap();
+        }
+        for flags in ["--host four.example", "--node node-3", "--host new.example:7002 --moves 1"] {
+            shell.run(&format!("cluster extend {flags}")).await.assert_exit(0);
+        }
+        let secrets = shell.read("node-1/companion/secret") + &shell.read("node-3/companion/secret");
+        for host in ["host-1", "host-4"] {
+            assert!(shell.read(&format!("{host}/.env")).contains("LOG_LEVEL=warn"), "{release}");
+            assert_eq!(shell.read(&format!("{host}/cluster/secrets")), secrets, "{release}");
+            assert_eq!(
+                ["keys/renamed.json", "keys/keystore.json"].map(|file| shell.path(host).join(file).exists()),
+                [true, false]
+            );
+        }
+        assert!(shell.read("host-1/.env").contains("OLLIN_CLUSTER_PORT=7002"), "{release}");
+    }
+}
+
+#[tokio::test]
+async fn a_new_host_follows_the_description_if_the_generated_folders_are_outdated_or_missing() {
+    let shell = initialized().await;
+    shell.write("all-hosts/secrets", shell.read("node-1/companion/secret"));
+    shell.run("cluster extend --host four.example").await.assert_exit(0);
+    assert_eq!(shell.read("host-4/cluster/secrets"), shell.read("all-hosts/secrets"));
+    (1..=4).for_each(|id| std::fs::remove_dir_all(shell.path(&format!("host-{id}"))).unwrap());
+    shell.run("cluster extend --host five.example").await.assert_exit(0);
+    assert_eq!(shell.read("host-5/keys/keystore.json"), shell.read("keystore.json"));
 }

@@ -5,14 +5,14 @@ use serde_json::{Value, json};
 use super::{CLUSTER, HOSTS, shell_with_keystore};
 use crate::host::{OperatorShell, RECIPIENT};
 
-const APPLY: &str = "cluster apply --files-only";
+pub(super) const APPLY: &str = "cluster apply --files-only";
 const COINBASE: &str = "0x00000000000000000000000000000000000000c0";
 
-fn key(number: u8) -> String {
+pub(super) fn key(number: u8) -> String {
     format!("{number:#066x}")
 }
 
-fn keystore_of(shell: &OperatorShell, node: &str) -> Value {
+pub(super) fn keystore_of(shell: &OperatorShell, node: &str) -> Value {
     serde_json::from_str(&shell.read(&format!("{node}/ollin-keys/keystore.json"))).unwrap()
 }
 
@@ -88,6 +88,9 @@ async fn a_mistake_in_the_folder_is_refused_before_any_file_changes() {
         ("cluster.toml", "root@one.example", "-oProxyCommand=x", "no name of a host"),
         ("cluster.toml", "\n[settings]", "\n[settings]\nLOG_JSON = 7", "LOG_JSON"),
         ("cluster.toml", "\n[settings]", "\n[settings]\nLOG_LEVEL = \"a\\nB=1\"", "line break"),
+        ("cluster.toml", "OLLIN_NODE_URL", "LOG_JSON = \"ture\"\nOLLIN_NODE_URL", "LOG_JSON"),
+        ("cluster.toml", "OLLIN_NODE_URL", "OLLIN_SIGNER_PORT = 15432\nOLLIN_NODE_URL", "[nodes.node-1.companion]"),
+        ("cluster.toml", "http://aztec-sequencer:8080", "aztec-sequencer", "OLLIN_NODE_URL"),
         ("cluster.toml", "[hosts.3]", "[hosts.three]", "correct line"),
         ("cluster.toml", "keys = \"keys\"", "keys = \"gone\"", "has no keystore"),
         ("all-hosts/secrets", "node-2 ", "node-1 ", "all-hosts/secrets"),
@@ -111,4 +114,22 @@ async fn cluster_init_takes_the_registry_of_a_public_network_from_its_file() {
     shell.write("networks.json", json!({ "mainnet": { "registryAddress": COINBASE, "l1ChainId": 1 } }));
     shell.run(line).await.assert_exit(0);
     assert!(shell.read("host-3/.env").to_lowercase().contains(&format!("registry_contract_address={COINBASE}")));
+}
+
+#[tokio::test]
+async fn the_files_for_prometheus_follow_the_hosts_until_the_operator_edits_them() {
+    let shell = OperatorShell::new();
+    shell.run(&format!("{CLUSTER} {HOSTS} --use signing")).await.assert_exit(0);
+    // Release 0.6.0 kept no record of its files.
+    ["alerts.yml", ".generated.json"].iter().for_each(|file| std::fs::remove_file(shell.path(file)).unwrap());
+    shell.run("cluster extend --host four.example").await.assert_exit(0);
+    shell.write("cluster.toml", shell.read("cluster.toml").replace("\n[settings]", "\n[settings]\nAZTEC_PORT = 8081"));
+    shell.run(APPLY).await.assert_exit(0);
+    assert!(shell.read("prometheus.yml").contains("four.example:8081") && shell.path("alerts.yml").exists());
+
+    let edited = shell.read("prometheus.yml").replace("15s", "30s");
+    shell.write("prometheus.yml", &edited);
+    shell.run("cluster extend --host five.example").await.assert_exit(0).assert_contains("prometheus.yml.new");
+    shell.run(APPLY).await.assert_exit(0).assert_omits("prometheus.yml");
+    assert!(shell.read("prometheus.yml") == edited && shell.read("prometheus.yml.new").contains("five.example"));
 }

@@ -50,7 +50,11 @@ async fn cluster_init_lists_each_attester_of_the_nodes_keystores_once_with_all_p
         assert_eq!(replica.run_json("keys list").await["attesters"].as_array().unwrap().len(), 2);
         assert_eq!(shell.read_json("nodes/node-2.json"), keystores[1]);
         assert!(
-            std::fs::read_dir(shell.path(".")).unwrap().all(|file| !file.unwrap().file_name().to_string_lossy().starts_with('.'))
+            std::fs::read_dir(shell.path(".")).unwrap().all(|file| !file
+                .unwrap()
+                .file_name()
+                .to_string_lossy()
+                .starts_with(".ollin"))
         );
         assert_eq!(shell.run_json(&format!("{line} --without-publishers --out without")).await["publishers"], json!([]));
     }

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::folder::APPLY;
 use super::{CLUSTER, HOSTS, SEQUENCER, shell_with_keystore};
 use crate::host::{OperatorShell, RECIPIENT};
 
@@ -135,4 +136,50 @@ async fn opening_the_public_port_of_a_new_cluster_keeps_the_admin_port_on_loopba
     let shell = shell_with_keystore();
     shell.run(&sequencer("--set OLLIN_LISTEN_ADDRESS=0.0.0.0 --systemd")).await.assert_exit(0);
     assert_eq!(value_on(&shell, 1, "OLLIN_ADMIN_LISTEN_ADDRESS").as_deref(), Some("127.0.0.1"));
+}
+
+/// Writes a setting into `cluster.toml`, for one host or for all.
+fn describe(shell: &OperatorShell, host: Option<u8>, variable: &str, value: &str) {
+    let mut description: toml::Table = shell.read("cluster.toml").parse().unwrap();
+    let parent = match host {
+        Some(id) => description["hosts"][id.to_string()].as_table_mut().unwrap(),
+        None => &mut description,
+    };
+    parent.entry("settings").or_insert(toml::Table::new().into()).as_table_mut().unwrap().insert(variable.into(), value.into());
+    shell.write("cluster.toml", description);
+}
+
+#[tokio::test]
+async fn a_bad_setting_has_the_same_result_as_a_flag_and_in_the_description() {
+    for (host, variable, value, exit, words) in [
+        (Some(1), "ROLLUP_VERSION", "5", 3, "all replicas must agree"),
+        (Some(1), "OLLIN_WITNESS", "true", 3, "only full replicas"),
+        (Some(2), "P2P_LISTEN_ADDR", "10.0.0.2", 3, "a container cannot listen"),
+        (None, "OLLIN_LISTEN_ADDRESS", "10.0.0.2", 3, "cannot fit all hosts"),
+        (None, "P2P_IP", "203.0.113.7", 3, "belongs to one host"),
+        (None, "P2P_PORT", "7001", 3, "would use port 7001"),
+        (None, "BOOTSTRAP_NODES", r#"["enr:a"]"#, 3, "a JSON list"),
+        (None, "OLLIN_TIMER_PROFILE", "long", 3, "multi-region"),
+        (Some(3), "ETHEREUM_HOSTS", "http://localhost:1", 0, "ETHEREUM_HOSTS names localhost"),
+        (None, "BB_BINARY_PATH", "/opt/bb", 0, "which was not copied"),
+        (None, "OLLIN_OUTLET_RECORD", "/record", 0, "can write only"),
+    ] {
+        let shell = shell_with_keystore();
+        let flag = host.map_or("--set ".to_owned(), |id| format!("--set-on {id}:"));
+        shell.run(&sequencer(&format!("--out flags {flag}{variable}={value}"))).await.assert_exit(exit).assert_contains(words);
+        shell.run(&sequencer("--out .")).await.assert_exit(0).assert_omits(words);
+        describe(&shell, host, variable, value);
+        shell.run(APPLY).await.assert_exit(exit).assert_contains(words).assert_omits("--set");
+    }
+}
+
+#[tokio::test]
+async fn a_bad_value_that_a_host_has_already_gets_only_a_warning() {
+    let shell = OperatorShell::new();
+    shell.run(&format!("{CLUSTER} {HOSTS} --use signing")).await.assert_exit(0);
+    shell.write("host-1/.env", shell.read("host-1/.env") + "ROLLUP_VERSION=5\n");
+    describe(&shell, Some(1), "ROLLUP_VERSION", "5");
+    shell.run(APPLY).await.assert_exit(0).assert_contains("all replicas must agree");
+    describe(&shell, Some(1), "ROLLUP_VERSION", "6");
+    shell.refused(APPLY, "folder").await.assert_contains("all replicas must agree");
 }

@@ -1,21 +1,16 @@
 //! Takes hosts' files into the folder, which is the reverse of deriving them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use toml_edit::{Item, value};
+use toml_edit::value;
 
 use super::description::{DEFAULT_IMAGE, write_variables};
 use super::env_file::{self, EnvVariables};
-use super::{ALL_HOSTS, CLUSTER_FILE, Files, SourceFolder, Standing, disk, logins, text_of};
-use crate::arguments::ClusterUse;
-use crate::checks::keystores_with_references;
-use crate::extend::cluster_folder::ClusterFolder;
+use super::{ALL_HOSTS, CLUSTER_FILE, Files, SourceFolder, logins, text_of};
 use crate::runtime::Runtime;
 
-const TEMPLATE: &str = include_str!("../../../../../deploy/init/cluster.toml");
-const CERTIFICATE_FILES: [&str; 4] = ["cert.pem", "key.pem", "ports-cert.pem", "ports-key.pem"];
+pub(super) const CERTIFICATE_FILES: [&str; 4] = ["cert.pem", "key.pem", "ports-cert.pem", "ports-key.pem"];
 
 /// The new contents of some of a host's files. `None` stands for a removed file.
 pub type FileChanges = BTreeMap<String, Option<Vec<u8>>>;
@@ -26,42 +21,6 @@ pub fn must_be_equal(path: &str, host: &Files) -> bool {
 }
 
 impl SourceFolder {
-    /// Describes the cluster whose generated folders are in `root`. The keys get a folder whose name is still free in `out`.
-    ///
-    /// # Errors
-    /// If `root` is not a folder of `ollin cluster init`.
-    pub fn from_generated(root: &Path, out: &Path) -> Result<Self> {
-        let generated = ClusterFolder::open(root)?;
-        let mut text = TEMPLATE.to_owned();
-        let mut hosts = BTreeMap::new();
-        for id in &generated.host_ids {
-            text += &format!("\n[hosts.{id}]\nssh = \"root@{}\"\n", generated.host(*id)?.name.trim_matches(['[', ']']));
-            hosts.insert(*id, read_generated(&root.join(format!("host-{id}")))?);
-        }
-        text.extend(
-            generated
-                .nodes
-                .iter()
-                .map(|node| format!("\n[nodes.{}]\nown_keystore = true\n", toml_edit::Key::new(node.to_string_lossy()))),
-        );
-        let keys = generated.path(format!("host-{}/keys", generated.host_ids[0]));
-        let has_keys = keys.is_dir() && keys.read_dir()?.next().is_some() && keystores_with_references(&keys)?.is_empty();
-        let is_free = |name: &&str| has_keys && !out.join(name).exists() && !root.join(name).exists();
-        let mut folder = Self::with_description(root, text.into_bytes())?;
-        folder.edit(|document| {
-            document["keys"] = ["keys", "cluster-keys"].into_iter().find(is_free).map_or(Item::None, value);
-            if generated.usage() == ClusterUse::Sequencer {
-                document["use"] = value("sequencer");
-            }
-            if generated.runtime() == Runtime::Systemd {
-                document["runtime"] = value("systemd");
-                document["release"] = Item::None;
-            }
-        })?;
-        folder.absorb(&hosts)?;
-        Ok(folder)
-    }
-
     /// Returns the path of every file that this folder gives to some replica's host.
     ///
     /// # Errors
@@ -79,7 +38,7 @@ impl SourceFolder {
     /// # Errors
     /// If the settings are invalid.
     pub fn replica_files(&self, id: u64) -> Result<Files> {
-        Ok(self.host_files(id)?.into_iter().chain(self.keys_for_replicas()?).collect())
+        Ok(self.host_files(id)?.into_iter().chain(self.keys_for_replicas()).collect())
     }
 
     /// Changes the folder so that it gives these hosts these files.
@@ -96,7 +55,7 @@ impl SourceFolder {
             versions(".env").into_iter().filter_map(|(id, file)| Some((id, env_file::parse(&String::from_utf8_lossy(&file?)))));
         self.absorb_settings(settings.collect())?;
         let model = self.host_files(self.first_host()?)?;
-        let delivered_keys = self.keys_for_replicas()?;
+        let delivered_keys = self.keys_for_replicas();
         for path in BTreeSet::from_iter(hosts.values().flat_map(BTreeMap::keys)) {
             let versions = versions(path);
             // The two differ only if `without_publishers` has removed keys.
@@ -125,26 +84,6 @@ impl SourceFolder {
         let mut own = differences(&env_file::parse(&text_of(files, "companion/companion.env")), &self.companion_variables()?);
         own.remove("OLLIN_REPLICA_HOSTS");
         self.edit(|document| write_variables(&mut document["nodes"][node]["companion"], &own))
-    }
-
-    /// Lists the host whose folder `ollin cluster extend` has just written.
-    pub(crate) fn add_host(&mut self, id: u64, ssh: &str, replaces: Option<u64>) -> Result<()> {
-        let name = id.to_string();
-        self.set_field(["hosts", &name, "ssh"], value(ssh))?;
-        self.set_standing(id, Standing::Joining)?;
-        self.set_field(["hosts", &name, "replaces"], replaces.map(i64::try_from).transpose()?.map_or(Item::None, value))?;
-        // The new folder is a copy of a generated one, which may be outdated. It only adds what the hosts do not have in common.
-        let mut variables = env_file::parse(&ollin_text::read(&self.root.join(format!("host-{id}/.env")))?);
-        variables.retain(|variable, _| self.description.hosts.values().any(|host| host.settings.contains_key(variable)));
-        let mut files = read_generated(&self.root.join(format!("host-{id}")))?;
-        let is_own =
-            |file: &str| self.description.hosts.keys().any(|other| self.files.contains_key(&format!("only-host-{other}/{file}")));
-        files.retain(|path, _| is_own(path.trim_start_matches("cluster/")));
-        for (path, contents) in files {
-            self.absorb_file(id, &path, contents, &format!("only-host-{id}"));
-        }
-        variables.retain(|variable, value| self.description.settings.get(variable) != Some(value));
-        self.edit(|document| write_variables(&mut document["hosts"][&name]["settings"], &variables))
     }
 
     /// Returns this folder's keystore that the hosts know by `path`.
@@ -211,15 +150,4 @@ impl SourceFolder {
 fn differences(wanted: &EnvVariables, inherited: &EnvVariables) -> EnvVariables {
     let names = wanted.keys().chain(inherited.keys()).filter(|name| wanted.get(*name) != inherited.get(*name));
     names.map(|name| (name.clone(), wanted.get(name).cloned().unwrap_or_default())).collect()
-}
-
-/// Reads a generated folder. Its certificates are left out, because a renewal changes only those in `certificates`.
-fn read_generated(host: &Path) -> Result<FileChanges> {
-    let mut files = disk::read_folder(host, "cluster")?;
-    files.retain(|path, _| !CERTIFICATE_FILES.contains(&path.trim_start_matches("cluster/")));
-    files.extend(disk::read_folder(host, "keys")?);
-    for name in super::render::SERVICE_FILES.into_iter().chain([".env"]).filter(|name| host.join(name).exists()) {
-        files.insert(name.to_owned(), disk::read(&host.join(name))?);
-    }
-    Ok(files.into_iter().map(|(path, contents)| (path, Some(contents))).collect())
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, anyhow, ensure};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
-use toml_edit::{Item, Table, value};
+use toml_edit::{DocumentMut, Item, Table, value};
 
 use super::SourceFolder;
 use super::env_file::EnvVariables;
@@ -14,6 +14,7 @@ use crate::runtime::Runtime;
 
 pub const DESCRIPTION_FILE: &str = "cluster.toml";
 pub(super) const DEFAULT_IMAGE: &str = "ollin:latest";
+const TEMPLATE: &str = include_str!("../../../../../deploy/init/cluster.toml");
 /// The name that Aztec's guide gives to a node's folder and to its Compose service.
 const GUIDE_NAME: &str = "aztec-sequencer";
 
@@ -162,6 +163,21 @@ impl SourceFolder {
             document[section].or_insert(Item::Table(parent))[name].or_insert(toml_edit::table())[field] = new;
         })
     }
+}
+
+/// Returns a `cluster.toml` that has no settings and no nodes yet. `hosts` has each replica's destination for `ssh`.
+pub(super) fn first_description(usage: ClusterUse, runtime: Runtime, hosts: impl IntoIterator<Item = (u64, String)>) -> Vec<u8> {
+    let mut document: DocumentMut = TEMPLATE.parse().expect("the template is TOML");
+    if usage == ClusterUse::Sequencer {
+        document["use"] = value("sequencer");
+    }
+    if runtime == Runtime::Systemd {
+        document["runtime"] = value("systemd");
+        document["release"] = Item::None;
+    }
+    let mut text = document.to_string();
+    text.extend(hosts.into_iter().map(|(id, ssh)| format!("\n[hosts.{id}]\nssh = {}\n", value(ssh))));
+    text.into_bytes()
 }
 
 /// Makes the table `item` hold exactly `variables`. Lines that stay keep their comments.

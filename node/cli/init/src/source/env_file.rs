@@ -60,6 +60,13 @@ pub(super) fn format(variables: &EnvVariables) -> Result<String> {
     Ok(text)
 }
 
+/// Makes the changes from `old` to `new` in a file's text. Its other lines stay as they are.
+pub(super) fn with_changes(text: &str, old: &EnvVariables, new: &EnvVariables) -> Result<String> {
+    let is_changed = |name: &String| old.get(name) != new.get(name);
+    let kept = text.lines().filter(|line| !parse(line).keys().any(is_changed)).flat_map(|line| [line, "\n"]);
+    Ok(String::from_iter(kept) + &format(&new.clone().into_iter().filter(|(name, _)| is_changed(name)).collect())?)
+}
+
 fn is_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }

@@ -6,8 +6,7 @@ use alloy_primitives::Address;
 use anyhow::{Context, Result, ensure};
 use toml_edit::{Item, value};
 
-use super::{ALL_HOSTS, Files, SECRETS_FILE, SourceFolder, env_file, text_of};
-use crate::folders::random_secret;
+use super::{ALL_HOSTS, Files, SECRETS_FILE, SourceFolder, env_file, random_secret, text_of};
 
 const LOGIN_KEYS_VARIABLE: &str = "OLLIN_PORTS_LOGIN_KEYS_FILE";
 
@@ -45,16 +44,21 @@ fn entries(text: &str) -> impl Iterator<Item = (String, Vec<&str>)> {
 }
 
 impl SourceFolder {
-    /// Lists a further node, whose login has the line `secret_line`.
-    pub(crate) fn add_node(&mut self, name: &str, ssh: Option<&str>, secret_line: &str) -> Result<()> {
-        let secrets = self.text(SECRETS_FILE);
-        ensure!(
-            !self.description.nodes.contains_key(name) && entries(&secrets).all(|(login, _)| login != name),
-            "the folder has a node or a login {name} already: give each official node a name of its own"
-        );
-        self.files.insert(SECRETS_FILE.to_owned(), format!("{}\n{secret_line}", secrets.trim_end()).into_bytes());
-        self.set_field(["nodes", name, "ssh"], ssh.map_or(Item::None, value))?;
-        self.set_default_node_url(name)
+    pub(super) fn has_login(&self, name: &str) -> bool {
+        entries(&self.text(SECRETS_FILE)).any(|(login, _)| login == name)
+    }
+
+    /// Adds a login with a new secret, also to each host that has a file of secrets of its own.
+    pub(super) fn add_login(&mut self, name: &str) {
+        let line = format!("{name} {}\n", random_secret());
+        self.files.entry(SECRETS_FILE.to_owned()).or_default();
+        let is_own = |path: &str| path.starts_with("only-host-") && path.ends_with("/secrets");
+        for (_, file) in self.files.iter_mut().filter(|(path, _)| *path == SECRETS_FILE || is_own(path)) {
+            if !file.is_empty() && !file.ends_with(b"\n") {
+                file.push(b'\n');
+            }
+            file.extend(line.bytes());
+        }
     }
 
     /// Gives a node a new login with a new secret, and with the old login's keys and schema.

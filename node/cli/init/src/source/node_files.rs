@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use ollin_drop_in::{CompanionConfig, database_name, signer_token};
 use serde_json::json;
 
 use super::description::DEFAULT_IMAGE;
 use super::env_file::{self, EnvVariables};
-use super::keys::FolderKeys;
-use super::node_keystore::{KeystoreRecipient, KeystoreTemplate};
+use super::keys::{FolderKeys, missing_file_message};
+use super::node_keystore::{KeystoreRecipient, distribute_funders, distribute_publishers};
 use super::render::GENERATED_NOTICE;
-use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
-use crate::folders::COMPOSE_COMPANION;
-use crate::publishers::fee_ceilings_gwei;
+use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins, text_of};
+use crate::fee_ceilings::fee_ceilings_gwei;
 use crate::runtime::Runtime;
+use crate::templates::COMPOSE_COMPANION;
 
 pub const OVERRIDE_FILE: &str = "docker-compose.override.yml";
 /// The folder of a node's generated keystore.
@@ -42,6 +42,20 @@ pub fn is_generated_override(contents: &[u8]) -> bool {
     contents == COMPOSE_COMPANION.as_bytes() || contents.starts_with(GENERATED_NOTICE.as_bytes())
 }
 
+/// Returns the variables that the generated files on a node's host give to the node.
+pub fn node_variables(files: &Files) -> EnvVariables {
+    let mut variables = env_file::parse(&text_of(files, "node.env"));
+    let text = text_of(files, OVERRIDE_FILE);
+    // Only the node's own service has its name in quotes, and its variables follow the line `environment`.
+    let block = text.lines().skip_while(|line| !line.starts_with("  \"")).skip(2).map_while(|line| line.strip_prefix("      "));
+    let assignment = |line: &str| {
+        let (name, value) = line.split_once(": ")?;
+        Some((name.to_owned(), serde_json::from_str::<String>(value).ok()?.replace("$$", "$")))
+    };
+    variables.extend(block.filter_map(assignment));
+    variables
+}
+
 impl SourceFolder {
     pub(super) fn render_nodes(
         &mut self,
@@ -64,9 +78,11 @@ impl SourceFolder {
                 continue;
             }
             let mut node = self.render_companion(name, login, &secrets)?;
-            if let Some(signer_url) = node.signer_url.clone().filter(|_| !keys.documents.is_empty() && !described.own_keystore) {
+            rendered.warnings.extend(self.validate_companion(name, &node.companion_files)?);
+            let gets_keystore = !keys.attesters.is_empty() && !described.own_keystore;
+            if gets_keystore && let Some(signer_url) = node.signer_url.clone() {
                 let allowed = login_keys.as_ref().map(|allowed| allowed.get(login).cloned().unwrap_or_default());
-                recipients.push(KeystoreRecipient { name, allowed, signer_url });
+                recipients.push(KeystoreRecipient { keys, name, ssh: described.ssh.as_deref(), allowed, signer_url });
                 node.environment.insert("KEY_STORE_DIRECTORY".to_owned(), format!("/etc/ollin-node/{NODE_KEYS}"));
             }
             if !keys.senders.is_empty() {
@@ -78,27 +94,32 @@ impl SourceFolder {
             self.add_service_files(&described.service, &mut node)?;
             rendered.nodes.insert(name.clone(), node);
         }
-        if recipients.is_empty() { Ok(()) } else { self.add_keystores(&KeystoreTemplate::new(keys)?, &recipients, rendered) }
+        if recipients.is_empty() { Ok(()) } else { self.add_keystores(keys, &recipients, rendered) }
     }
 
     fn add_keystores(
         &mut self,
-        template: &KeystoreTemplate,
+        keys: &FolderKeys,
         recipients: &[KeystoreRecipient<'_>],
         rendered: &mut RenderedCluster,
     ) -> Result<()> {
-        let known = self.publisher_owners()?;
+        if let Some(message) = self.description.keys.as_ref().and_then(|name| missing_file_message(&keys.keystores, name)) {
+            bail!(message);
+        }
+        let known = self.account_owners()?;
         let mut owners = known.clone();
         // A node without a generated keystore may be using any of the publishers.
         if recipients.len() == self.description.nodes.len() {
-            template.distribute(recipients, &mut owners);
+            distribute_publishers(keys, recipients, &mut owners);
+            distribute_funders(keys, recipients, &mut owners);
         }
         for (address, node) in owners.iter().filter(|(address, _)| !known.contains_key(*address)) {
-            self.assign_publisher(node, *address);
+            self.assign_account(node, *address);
         }
-        recipients.iter().try_for_each(|recipient| {
-            template.write(recipient, &owners, rendered.nodes.entry(recipient.name.to_owned()).or_default())
-        })
+        for recipient in recipients {
+            recipient.write(&owners, rendered.nodes.entry(recipient.name.to_owned()).or_default());
+        }
+        Ok(())
     }
 
     /// Returns the settings that all companions have.

@@ -1,176 +1,177 @@
 //! Derives an official node's keystore. Addresses stand for the keys that the replicas hold, and every other field stays.
+//!
+//! A node gets one file, because its loader drops the funding account when it merges several.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::path::Path;
 
 use alloy_primitives::Address;
-use anyhow::Result;
-use serde_json::{Value, json};
+use ollin_keystore::document::{
+    Account, Accounts, FileAccounts, KeystoreDocument, SignerField, TableAccount, TableEntry, Validator, ValidatorFields,
+};
 
-use super::keys::{FolderKeys, addresses_of};
+use super::keys::{FolderKeys, file_name};
 use super::node_files::{NODE_KEYS, RenderedNode};
-use crate::merge::items;
+use super::publishers::AccountOwners;
 
-/// The folder's keystores without the keys that the replicas hold.
-pub(super) struct KeystoreTemplate(BTreeMap<String, (Value, Vec<TemplateEntry>)>);
-
-/// An entry of a keystore's `validators`.
-struct TemplateEntry {
-    fields: Value,
-    attesters: Vec<Address>,
-    publishers: Vec<NodeAccount>,
-}
-
-#[derive(Clone)]
-struct NodeAccount {
-    /// The account's address, or the first one of a mnemonic.
-    address: Address,
-    /// The account as the node's keystore lists it.
-    listed: Value,
-}
+const KEYSTORE_FILE: &str = "keystore.json";
 
 /// A node that gets a keystore.
 pub(super) struct KeystoreRecipient<'a> {
+    pub(super) keys: &'a FolderKeys,
     pub(super) name: &'a str,
+    pub(super) ssh: Option<&'a str>,
     /// The addresses that the node's login may use, or `None` for all.
     pub(super) allowed: Option<BTreeSet<Address>>,
     pub(super) signer_url: String,
 }
 
-impl KeystoreRecipient<'_> {
+impl<'a> KeystoreRecipient<'a> {
+    /// Adds the keystore and the files that it refers to. An entry without a publisher of this node gets the node's first one.
+    pub(super) fn write(&self, owners: &AccountOwners, node: &mut RenderedNode) {
+        let FolderKeys { keystores, table, senders, .. } = self.keys;
+        let is_own = |key: &&TableAccount| self.owns(key, owners) && self.can_pay_with(key);
+        let spare = table.publishers().find(is_own);
+        node.lacks_publisher = spare.is_none();
+        // The replicas let a funding account pay only publishers whose keys they hold.
+        let holds_publishers = table.publishers().filter(is_own).all(|key| senders.contains(&key.address));
+        let funder_among = |funders: Vec<&TableAccount>| {
+            let usable = funders.into_iter().filter(|key| self.can_pay_with(key));
+            let funder = usable.min_by_key(|key| !self.owns(key, owners))?;
+            Some(Accounts::One(if holds_publishers { self.listed(funder) } else { funder.account.clone() }))
+        };
+        let mut document = self.top_level(owners);
+        document.defaults.funding_account = funder_among(self.top_level_accounts(owners, |file| &file.funders));
+        for entry in table.entries.iter().filter(|entry| self.signs_for(entry)) {
+            let attesters = Vec::from_iter(entry.attesters.iter().map(|key| key.address).filter(|key| self.may_use(key)));
+            let mut publishers = Vec::from_iter(entry.publishers.iter().filter(is_own));
+            if publishers.is_empty() {
+                publishers.extend(spare);
+            }
+            node.attesters.extend(&attesters);
+            node.publishers.extend(publishers.iter().map(|key| key.address));
+            let funders = entry.funders.iter().filter(|key| owners.get(&key.address).is_none_or(|owner| owner == self.name));
+            let fields = ValidatorFields {
+                publisher: Accounts::of(publishers.into_iter().map(|key| self.listed(key))),
+                funding_account: funder_among(funders.collect()),
+                remote_signer: None,
+                ..keystores.documents[&entry.file].validators[entry.index].fields.clone()
+            };
+            document
+                .validators
+                .push(Validator { attester: Accounts::List(attesters.into_iter().map(Account::Address).collect()), fields });
+        }
+        let mut own = keystores.clone();
+        own.documents = [(KEYSTORE_FILE.into(), document)].into();
+        let mut files = own.relocate(node.environment.get("KEY_STORE_DIRECTORY").map_or(NODE_KEYS, String::as_str));
+        files.extend(own.files().map(|(path, contents)| (file_name(path), contents)));
+        node.signing_files.extend(files.into_iter().map(|(name, contents)| (format!("{NODE_KEYS}/{name}"), contents)));
+    }
+
+    /// Returns the keystore without its validators and its funding account. The companion becomes the default signer, so the
+    /// slashers and the prover name their own.
+    fn top_level(&self, owners: &AccountOwners) -> KeystoreDocument {
+        let keystores = &self.keys.keystores;
+        let field = |keys: Vec<&TableAccount>| {
+            // An attester's key must not stay on a node, also as a slasher's or a prover's.
+            let is_attester = |key: &TableAccount| self.keys.attesters.contains(&key.address);
+            Accounts::of(
+                keys.into_iter().map(|key| if is_attester(key) { Account::Address(key.address) } else { key.account.clone() }),
+            )
+        };
+        let prover = keystores.documents.values().find_map(|document| document.prover.clone()).and_then(|mut prover| {
+            *prover.accounts_mut() = field(self.top_level_accounts(owners, |file| &file.provers))?;
+            Some(prover)
+        });
+        KeystoreDocument {
+            schema_version: keystores.documents.values().map(|document| document.schema_version).max().unwrap_or_default(),
+            validators: Vec::new(),
+            defaults: ValidatorFields { remote_signer: Some(SignerField::Url(self.signer_url.clone())), ..keystores.defaults() },
+            slasher: field(self.top_level_accounts(owners, |file| &file.slashers)),
+            prover,
+        }
+    }
+
+    /// Returns the accounts of one top-level field that the node owns, or that nobody owns and that it may see.
+    fn top_level_accounts(
+        &self,
+        owners: &AccountOwners,
+        field: fn(&FileAccounts) -> &Vec<TableAccount>,
+    ) -> Vec<&'a TableAccount> {
+        let mut seen = BTreeSet::new();
+        let all = self.keys.table.files.iter().flat_map(|(path, file)| field(file).iter().map(move |key| (path, key)));
+        all.filter(|(path, key)| owners.get(&key.address).map_or_else(|| self.may_see(path), |owner| owner == self.name))
+            .map(|(_, key)| key)
+            .filter(|key| seen.insert(key.address))
+            .collect()
+    }
+
+    /// Returns a sender as the node's keystore lists it.
+    fn listed(&self, key: &TableAccount) -> Account {
+        if self.keys.senders.contains(&key.address) { Account::Address(key.address) } else { key.account.clone() }
+    }
+
+    fn owns(&self, key: &TableAccount, owners: &AccountOwners) -> bool {
+        owners.get(&key.address).is_some_and(|owner| owner == self.name)
+    }
+
     fn may_use(&self, address: &Address) -> bool {
         self.allowed.as_ref().is_none_or(|allowed| allowed.contains(address))
     }
 
-    /// Checks whether the node can pay with `account`. Login keys restrict only the keys that the replicas hold.
-    fn can_pay_with(&self, account: &Value) -> bool {
-        account.as_str().and_then(|text| text.parse().ok()).is_none_or(|address| self.may_use(&address))
+    fn signs_for(&self, entry: &TableEntry) -> bool {
+        entry.attesters.iter().any(|attester| self.may_use(&attester.address))
+    }
+
+    /// Checks that a file is not another customer's, whose secrets it may hold.
+    fn may_see(&self, file: &Path) -> bool {
+        let mut entries = self.keys.table.entries.iter().filter(|entry| entry.file == file).peekable();
+        entries.peek().is_none() || entries.any(|entry| self.signs_for(entry))
+    }
+
+    /// Checks whether the node can pay with a key. Login keys restrict only the keys that the replicas hold.
+    fn can_pay_with(&self, key: &TableAccount) -> bool {
+        self.keys.can_pay(key) && (!self.keys.senders.contains(&key.address) || self.may_use(&key.address))
+    }
+
+    fn has_name_of(&self, file: &Path) -> bool {
+        let host = self.ssh.and_then(|ssh| ssh.rsplit('@').next());
+        file.file_stem().is_some_and(|stem| stem == self.name || host.is_some_and(|host| stem == host))
     }
 }
 
-impl KeystoreTemplate {
-    pub(super) fn new(keys: &FolderKeys) -> Result<Self> {
-        let default_signer = keys.documents.values().find_map(|document| document.get("remoteSigner"));
-        let defaults = node_accounts(&json!(keys.default_publishers()), default_signer, keys)?;
-        let strip = |fields: &Value| -> Result<Value> {
-            let funders = node_accounts(&fields["fundingAccount"], fields.get("remoteSigner").or(default_signer), keys)?;
-            let kept = fields.as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), value));
-            let kept = kept.filter(|(name, _)| !["validators", "attester", "publisher", "remoteSigner"].contains(name));
-            let mut kept = json!(BTreeMap::from_iter(kept));
-            kept["fundingAccount"] = funders.into_iter().map(|account| account.listed).collect();
-            Ok(kept)
-        };
-        let mut files = BTreeMap::new();
-        for (name, document) in &keys.documents {
-            let mut entries = Vec::new();
-            for entry in items(&document["validators"]) {
-                let own = node_accounts(&entry["publisher"], entry.get("remoteSigner").or(default_signer), keys)?;
-                let publishers = if entry["publisher"].is_null() { defaults.clone() } else { own };
-                entries.push(TemplateEntry { fields: strip(&entry)?, attesters: addresses_of(&entry["attester"])?, publishers });
+/// Gives each publisher without an owner to the node that has the fewest in that entry, and then the fewest accounts at all.
+pub(super) fn distribute_publishers(keys: &FolderKeys, recipients: &[KeystoreRecipient<'_>], owners: &mut AccountOwners) {
+    for entry in &keys.table.entries {
+        for new in &entry.publishers {
+            if owners.contains_key(&new.address) {
+                continue;
             }
-            files.insert(name.clone(), (strip(document)?, entries));
-        }
-        Ok(Self(files))
-    }
-
-    /// Gives each publisher without an owner to the node that has the fewest in that entry, and then the fewest at all.
-    pub(super) fn distribute(&self, recipients: &[KeystoreRecipient<'_>], owners: &mut BTreeMap<Address, String>) {
-        for entry in self.entries() {
-            for new in &entry.publishers {
-                if owners.contains_key(&new.address) {
-                    continue;
-                }
-                let users =
-                    recipients.iter().filter(|recipient| entry.attesters.iter().any(|attester| recipient.may_use(attester)));
-                let neediest = users.filter(|recipient| recipient.can_pay_with(&new.listed)).min_by_key(|recipient| {
-                    let in_entry = entry.publishers.iter().filter_map(|account| owners.get(&account.address));
-                    (
-                        in_entry.filter(|owner| *owner == recipient.name).count(),
-                        owners.values().filter(|owner| *owner == recipient.name).count(),
-                    )
-                });
-                owners.extend(neediest.map(|recipient| (new.address, recipient.name.to_owned())));
-            }
-        }
-    }
-
-    /// Adds the keystore files of `recipient` to `node`. An entry without a publisher of this node gets the node's first one.
-    pub(super) fn write(
-        &self,
-        recipient: &KeystoreRecipient<'_>,
-        owners: &BTreeMap<Address, String>,
-        node: &mut RenderedNode,
-    ) -> Result<()> {
-        let is_own = |account: &&NodeAccount| {
-            owners.get(&account.address).is_some_and(|owner| owner == recipient.name) && recipient.can_pay_with(&account.listed)
-        };
-        let spare = self.entries().flat_map(|entry| &entry.publishers).find(is_own);
-        node.lacks_publisher = spare.is_none();
-        for (name, (fields, entries)) in &self.0 {
-            let mut validators = Vec::new();
-            for entry in entries {
-                let attesters = Vec::from_iter(entry.attesters.iter().filter(|attester| recipient.may_use(attester)));
-                if attesters.is_empty() {
-                    continue;
-                }
-                let mut publishers = Vec::from_iter(entry.publishers.iter().filter(is_own));
-                publishers.extend(spare.filter(|_| publishers.is_empty()));
-                let mut validator = with_one_funder(&entry.fields, recipient);
-                validator["attester"] = attesters.iter().map(ToString::to_string).collect();
-                match publishers[..] {
-                    [] => {}
-                    // A mnemonic cannot stand in a list.
-                    [only] => validator["publisher"] = only.listed.clone(),
-                    _ => validator["publisher"] = publishers.iter().map(|account| account.listed.clone()).collect(),
-                }
-                node.attesters.extend(attesters);
-                node.publishers.extend(publishers.iter().map(|account| account.address));
-                validators.push(validator);
-            }
-            let mut document = with_one_funder(fields, recipient);
-            // The file of another customer may hold that customer's secrets. Only its defaults apply to other files.
-            if let Some(fields) = document.as_object_mut().filter(|_| validators.is_empty() && !entries.is_empty()) {
-                fields.retain(|name, _| ["schemaVersion", "coinbase", "feeRecipient"].contains(&name.as_str()));
-            }
-            document["remoteSigner"] = json!(recipient.signer_url);
-            document["validators"] = json!(validators);
-            node.signing_files.insert(format!("{NODE_KEYS}/{name}"), serde_json::to_vec_pretty(&document)?);
-        }
-        Ok(())
-    }
-
-    fn entries(&self) -> impl Iterator<Item = &TemplateEntry> {
-        self.0.values().flat_map(|(_, entries)| entries)
-    }
-}
-
-/// Returns `fields` with the first funding account that the node may use. An official node takes only one.
-fn with_one_funder(fields: &Value, recipient: &KeystoreRecipient<'_>) -> Value {
-    let mut fields = fields.as_object().cloned().unwrap_or_default();
-    let funders = items(&fields.remove("fundingAccount").unwrap_or_default());
-    fields.extend(
-        funders.into_iter().find(|funder| recipient.can_pay_with(funder)).map(|funder| ("fundingAccount".to_owned(), funder)),
-    );
-    Value::Object(fields)
-}
-
-/// Converts the accounts that send L1 transactions. An attester is left out, because it must not pay (safety rule R35).
-fn node_accounts(field: &Value, signer: Option<&Value>, keys: &FolderKeys) -> Result<Vec<NodeAccount>> {
-    let mut accounts = Vec::new();
-    for item in items(field) {
-        let addresses = addresses_of(&item)?;
-        if addresses.iter().any(|address| keys.senders.contains(address) || keys.attesters.contains(address)) {
-            let held = addresses.into_iter().filter(|address| keys.senders.contains(address));
-            accounts.extend(held.map(|address| NodeAccount { address, listed: json!(address.to_string()) }));
-        } else if let Some(&address) = addresses.first() {
-            let is_bare_address = item.as_str().is_some_and(|text| text.parse::<Address>().is_ok());
-            // The companion becomes the default signer, so this account must name its own.
-            let with_signer = signer.filter(|_| is_bare_address).map(|signer| {
-                let mut account = if signer.is_object() { signer.clone() } else { json!({ "remoteSignerUrl": signer }) };
-                account["address"] = item.clone();
-                account
+            let users = recipients.iter().filter(|recipient| recipient.signs_for(entry) && recipient.can_pay_with(new));
+            let neediest = users.min_by_key(|recipient| {
+                let in_entry = entry.publishers.iter().filter(|key| recipient.owns(key, owners) && keys.can_pay(key)).count();
+                let has_any = keys.table.publishers().any(|key| recipient.owns(key, owners) && keys.can_pay(key));
+                (in_entry, has_any, owners.values().filter(|owner| *owner == recipient.name).count())
             });
-            accounts.push(NodeAccount { address, listed: with_signer.unwrap_or(item) });
+            owners.extend(neediest.map(|recipient| (new.address, recipient.name.to_owned())));
         }
     }
-    Ok(accounts)
+}
+
+/// Divides the funding accounts without an owner, if there are several, among the nodes that have none. A node first gets the one
+/// in a file that is named after it. A single such account stays with all those nodes.
+pub(super) fn distribute_funders(keys: &FolderKeys, recipients: &[KeystoreRecipient<'_>], owners: &mut AccountOwners) {
+    let funders =
+        Vec::from_iter(keys.table.files.iter().flat_map(|(path, file)| file.funders.iter().map(move |key| (path, key))));
+    if BTreeSet::from_iter(funders.iter().map(|(_, key)| key.address).filter(|address| !owners.contains_key(address))).len() < 2 {
+        return;
+    }
+    let mut pairs = Vec::from_iter(recipients.iter().flat_map(|recipient| funders.iter().map(move |funder| (recipient, funder))));
+    pairs.sort_by_key(|(recipient, (path, _))| !recipient.has_name_of(path));
+    for (recipient, (path, key)) in pairs {
+        let has_one = funders.iter().any(|(_, other)| recipient.owns(other, owners));
+        if !has_one && recipient.may_see(path) && recipient.can_pay_with(key) {
+            owners.entry(key.address).or_insert_with(|| recipient.name.to_owned());
+        }
+    }
 }

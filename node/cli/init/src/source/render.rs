@@ -1,21 +1,18 @@
-//! Derives the files of each replica's host from the folder.
+//! The one generator, which derives and checks every file that is not part of the description, and the files of a replica's host.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::PermissionsExt;
 
 use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow, ensure};
 
 use super::description::DEFAULT_IMAGE;
 use super::env_file::{self, EnvVariables};
-use super::keys::FolderKeys;
 use super::node_files::{OVERRIDE_FILE, RenderedNode};
 use super::{ALL_HOSTS, CLUSTER_FILE, Files, SourceFolder, Standing, sha256};
 use crate::arguments::{ClusterUse, DEFAULT_CLUSTER_PORT, Host};
-use crate::folders::{COMPOSE_FILE, COMPOSE_SIGNING, EXECUTABLE_MODE, SYSTEMD_SIGNING};
 use crate::runtime::Runtime;
-use crate::settings::{COMPOSE_VARIABLES, CONTAINER_KEYSTORE, SHARED_PUBLIC_PORT};
-use crate::{address, validation};
+use crate::settings::SHARED_PUBLIC_PORT;
+use crate::templates::{COMPOSE_FILE, COMPOSE_SIGNING, SYSTEMD_SIGNING};
 
 pub(super) const GENERATED_NOTICE: &str =
     "# This file is generated from cluster.toml. Edit that file, and run `ollin cluster apply`.\n";
@@ -28,6 +25,8 @@ pub struct RenderedCluster {
     /// The files of each replica that has not been removed.
     pub replicas: BTreeMap<u64, Files>,
     pub nodes: BTreeMap<String, RenderedNode>,
+    /// The generated files of the operator's folder: those for Prometheus, and a folder for each host and node.
+    pub folder_files: Files,
     pub attesters: BTreeSet<Address>,
     /// The publishers and funding accounts whose keys the replicas get.
     pub senders: BTreeSet<Address>,
@@ -37,29 +36,26 @@ pub struct RenderedCluster {
 }
 
 impl SourceFolder {
-    /// Derives and validates all hosts' files. Each publisher that no node has yet is given to one.
+    /// Derives and checks all files. Each publisher that no node has yet is given to one.
     ///
     /// # Errors
-    /// If a replica would refuse its keys or its logins.
+    /// If a setting cannot work, or if a replica or a companion would refuse its files.
     pub async fn render(&mut self) -> Result<RenderedCluster> {
-        let keys = FolderKeys::read(self)?;
-        let mut rendered = RenderedCluster {
-            warnings: [self.unknown_settings(), keys.coinbase_warnings()].concat(),
-            ..RenderedCluster::default()
-        };
-        let mut transaction_fee_wei = u128::MAX;
+        let mut rendered = RenderedCluster { warnings: self.check_description()?, ..RenderedCluster::default() };
+        let keys = self.read_keys(&mut rendered.warnings)?;
         for id in self.hosts_in_use() {
-            let mut files = self.host_files(id)?;
-            files.extend(keys.for_replicas.clone());
-            if self.description.usage == ClusterUse::Signing {
-                let refusal = || format!("replica {id} would refuse its files, so correct cluster.toml or {ALL_HOSTS}");
-                transaction_fee_wei =
-                    transaction_fee_wei.min(self.validate(&files, &mut rendered.warnings).await.with_context(refusal)?);
-            }
-            rendered.replicas.insert(id, files);
+            rendered.replicas.insert(id, self.host_files(id)?.into_iter().chain(keys.for_replicas.clone()).collect());
         }
+        let transaction_fee_wei = self.validate_replicas(&mut rendered).await?;
         self.render_nodes(&keys, transaction_fee_wei, &mut rendered)?;
-        Ok(RenderedCluster { secret_hashes: keys.secret_hashes(), attesters: keys.attesters, senders: keys.senders, ..rendered })
+        Ok(RenderedCluster {
+            folder_files: self.folder_files(&rendered)?,
+            warnings: crate::without_repetitions(rendered.warnings),
+            secret_hashes: keys.secret_hashes,
+            attesters: keys.attesters,
+            senders: keys.senders,
+            ..rendered
+        })
     }
 
     /// Returns the settings of a host.
@@ -107,7 +103,7 @@ impl SourceFolder {
     /// Returns a host's files except for its keys.
     pub(super) fn host_files(&self, id: u64) -> Result<Files> {
         let mut files = self.built_in_files(id);
-        for folder in [format!("certificates/replica-{id}"), ALL_HOSTS.to_owned(), format!("only-host-{id}")] {
+        for folder in source_folders(id) {
             for (name, contents) in self.files_in(&folder) {
                 ensure!(name != "ca-key.pem", "{folder}/{name} must not reach a host: move it to the folder certificates");
                 files.insert(
@@ -155,35 +151,19 @@ impl SourceFolder {
         self.hosts_in_use().first().copied().context("all hosts in cluster.toml are removed")
     }
 
-    pub(super) fn address(&self, id: u64) -> Result<Host> {
+    pub(crate) fn address(&self, id: u64) -> Result<Host> {
         let listed = self.cluster.replicas.iter().find(|replica| replica.id.get() == id);
         let address = &listed.with_context(|| format!("{CLUSTER_FILE} lacks replica {id}"))?.address;
         Host::parse(address).map_err(|rule| anyhow!("replica {id} has the address {address}, {rule}"))
     }
 
-    /// Reads a host's settings and logins as its replica will. Returns its cap on the fee of one L1 transaction, in wei.
-    async fn validate(&self, files: &Files, warnings: &mut Vec<String>) -> Result<u128> {
-        let copy = tempfile::Builder::new()
-            .prefix(".ollin-check")
-            .permissions(PermissionsExt::from_mode(EXECUTABLE_MODE))
-            .tempdir_in(&self.root)?;
-        std::fs::create_dir(copy.path().join("cluster"))?;
-        for (path, contents) in files.iter().filter(|(path, _)| *path == ".env" || path.starts_with("cluster/")) {
-            std::fs::write(copy.path().join(path), contents)?;
-        }
-        let config = validation::load(copy.path(), (self.description.usage, self.description.runtime), &[]).await;
-        let config = config
-            .map_err(|error| anyhow!(format!("{error:#}").replace(&*copy.path().join("cluster").to_string_lossy(), ALL_HOSTS)))?;
-        warnings.extend(config.ports.as_ref().and_then(address::companion_warning));
-        Ok(config.spending.transaction_fee_wei)
+    /// Returns the file of this folder that a host gets as `cluster/NAME`.
+    pub(super) fn source_of(&self, id: u64, name: &str) -> Option<String> {
+        source_folders(id).iter().map(|folder| format!("{folder}/{name}")).rfind(|path| self.files.contains_key(path))
     }
+}
 
-    fn unknown_settings(&self) -> Vec<String> {
-        let names = self.description.hosts.values().flat_map(|host| host.settings.keys()).chain(self.description.settings.keys());
-        let is_known = |name: &str| {
-            ollin_config::is_read_by_replica(name) || COMPOSE_VARIABLES.contains(&name) || name == CONTAINER_KEYSTORE
-        };
-        let unknown = names.filter(|name| !is_known(name));
-        unknown.map(|name| format!("cluster.toml sets {name}, which is not a setting: see docs/reference.md#settings")).collect()
-    }
+/// Returns the folders whose files a host gets. A later one takes precedence.
+fn source_folders(id: u64) -> [String; 3] {
+    [format!("certificates/replica-{id}"), ALL_HOSTS.to_owned(), format!("only-host-{id}")]
 }

@@ -181,22 +181,6 @@ impl LocatedAccount {
         self
     }
 
-    /// Returns the addresses of the entry's accounts. It opens only the keys whose address is not stated.
-    pub(super) fn addresses(self, reading: &mut LoadDiagnostics) -> Vec<Address> {
-        match &self.account {
-            AccountEntry::Address { address, .. } => vec![*address],
-            AccountEntry::File { path, password } => {
-                let files = key_files(&self.place, path, reading);
-                let mut decrypted =
-                    |file: &Path| decrypt_key_files(&self.place, file, password, reading).first().map(Key::address);
-                files.iter().filter_map(|file| v3::stated_address(file).or_else(|| decrypted(file))).collect()
-            }
-            AccountEntry::Key(_) | AccountEntry::Mnemonic(_) | AccountEntry::Unsupported(_) => {
-                self.resolve(reading).iter().map(|account| account.signer.address()).collect()
-            }
-        }
-    }
-
     /// Resolves the entry to its signers, decrypting key files and deriving keys from a mnemonic as needed.
     pub(super) fn resolve(self, reading: &mut LoadDiagnostics) -> Vec<LocatedSigner> {
         let Self { place, account, bls } = self;

@@ -42,8 +42,6 @@ pub(crate) enum LoadMode {
     /// A replica starts. It signs with the keys that it can read, so that one missing mount does not stop all attesters.
     Start,
     Reload,
-    /// Only the attesters' addresses are wanted, so Ollin need not be able to use their signers.
-    Addresses,
 }
 
 impl LoadDiagnostics {

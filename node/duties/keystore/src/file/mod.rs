@@ -1,7 +1,6 @@
 //! Loading of keystore files. This module finds the files, parses and merges them, and resolves their accounts to keys.
 
 mod account;
-mod addresses;
 mod bls;
 mod client_certificate;
 mod diagnostics;
@@ -36,7 +35,6 @@ use crate::json::Json;
 use crate::key_set::KeySet;
 use crate::reload::KeystoreReloader;
 use crate::signer::Signer;
-pub use addresses::account_addresses;
 pub use bls::BlsSource;
 pub(crate) use diagnostics::{LoadDiagnostics, LoadMode};
 use directory::{DirectoryListing, FileKind, UnreadableFile};

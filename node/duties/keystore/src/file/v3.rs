@@ -12,7 +12,7 @@ use ring::pbkdf2;
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
-use super::diagnostics::{LoadDiagnostics, LoadMode};
+use super::diagnostics::LoadDiagnostics;
 use super::value;
 use crate::fault::{FieldLocation, KeystoreFault};
 use crate::json::Json;
@@ -70,12 +70,6 @@ pub(super) fn decrypt(
         )),
         Some(_) | None => Ok(key),
     }
-}
-
-/// Returns the address that a valid key file states, without decrypting the key.
-pub(super) fn stated_address(file: &Path) -> Option<Address> {
-    let (text, _) = super::read(file, LoadMode::Addresses).ok()?;
-    KeyFile::parse(&Json::parse(&text).ok()?).ok()?.address
 }
 
 /// Returns the `crypto` object of a key file. It is also accepted as `Crypto`, which ethers and MyEtherWallet write.

@@ -1,11 +1,7 @@
-//! Prepares the files of a cluster that signs the L1 transactions of official nodes, or leaves the keys for that out.
+//! Derives the official nodes' ceilings for L1 fees from the replicas' cap on one transaction.
 
 use alloy_primitives::utils::format_units;
-use anyhow::Result;
-use serde_json::Value;
 
-/// The fields of a keystore, and of each of its validators, that hold the accounts which send L1 transactions.
-const SENDER_FIELDS: [&str; 2] = ["publisher", "fundingAccount"];
 /// The gas limit of the most expensive checkpoint, which is the first of an epoch.
 ///
 /// A ceiling for the limit of 16,777,216, which a node uses if it cannot simulate, would be ten times lower. It would cost
@@ -13,18 +9,6 @@ const SENDER_FIELDS: [&str; 2] = ["publisher", "fundingAccount"];
 const CHECKPOINT_GAS: u128 = 1_750_000;
 /// The blob gas of a checkpoint with six blobs, times the factor of three speed-ups. A node's speed-ups ignore its blob ceiling.
 const CHECKPOINT_BLOB_GAS: u128 = 6 * 131_072 * 8;
-
-/// Returns a keystore file without its publishers and funding accounts. A file that has none is returned unchanged.
-pub(crate) fn remove_from(file: Vec<u8>) -> Result<Vec<u8>> {
-    let original: Value = serde_json::from_str(ollin_text::decode(&file)?)?;
-    let mut keystore = original.clone();
-    let remove = |entry: &mut Value| {
-        entry.as_object_mut().into_iter().for_each(|fields| fields.retain(|name, _| !SENDER_FIELDS.contains(&name.as_str())));
-    };
-    remove(&mut keystore);
-    keystore.get_mut("validators").and_then(Value::as_array_mut).into_iter().flatten().for_each(remove);
-    Ok(if keystore == original { file } else { serde_json::to_vec_pretty(&keystore)? })
-}
 
 /// Returns the ceilings for gas and for blob gas, rounded down to two digits. Gas gets four fifths of the cap.
 pub(crate) fn fee_ceilings_gwei(transaction_fee_wei: u128) -> [String; 2] {
