@@ -33,6 +33,7 @@ use cli::{Cli, OllinCommand};
 use ollin_admin::refusal;
 use ollin_config::NodeConfig;
 use ollin_console::{errln, out, output, secret};
+use ollin_schema::RefusalCode;
 
 // Cargo merges features across the crates of one build, and `chaos` turns on the planted faults and the simulator. A release gets
 // them only if the feature `failpoints` asks for them, as it does for the benchmarks.
@@ -124,7 +125,7 @@ fn load_settings(request: &ollin_config::StartRequest) -> anyhow::Result<NodeCon
 /// value counts as a refusal, and any other as a failure.
 fn report_outcome<E: Into<anyhow::Error>>(
     outcome: Result<ExitCode, E>,
-    code: fn(&E) -> Option<&'static str>,
+    code: fn(&E) -> Option<RefusalCode>,
     json: bool,
 ) -> ExitCode {
     let refusal = |error| match code(&error) {

@@ -15,7 +15,7 @@ use ollin_schema::view::{
     AdminConfig, AttesterChanged, BlockRef, CheckpointRef, CheckpointTip, ClusterStatus, L1ContractAddresses, L1Endpoint, L2Tips,
     MemberStatus, NodeInfo, VersionHeaders,
 };
-use ollin_schema::{AdminCommand, ClusterCreated, CommandRefused, CreateRequest, DutiesRequest, DutiesResponse};
+use ollin_schema::{AdminCommand, ClusterCreated, CommandRefused, CreateRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -506,7 +506,7 @@ async fn the_create_cluster_endpoint_maps_each_outcome_to_its_http_status() {
         attesters: vec![Address::ZERO],
         ..ClusterCreated::default()
     };
-    let refused = CommandRefused { code: "exists".into(), message: "this cluster exists since slot 12".into() };
+    let refused = CommandRefused::new(RefusalCode::Exists, "this cluster exists since slot 12");
 
     let answers = [Some(Ok(created.clone())), Some(Err(refused.clone())), None];
     let node = tokio::spawn(async move {
@@ -543,7 +543,7 @@ async fn the_create_cluster_endpoint_maps_each_outcome_to_its_http_status() {
 async fn the_duties_endpoint_maps_each_outcome_to_its_http_status() {
     let (server, mut commands) = RpcTestServer::admin(AdminKeySource::Disabled).await;
     let moved = AttesterChanged { attester: Address::ZERO, slot: Slot::new(12), over_at: None };
-    let refused = CommandRefused { code: "not_leader".into(), message: "replica 2 leads".into() };
+    let refused = CommandRefused::new(RefusalCode::NotLeader, "replica 2 leads");
     let answers = [Some(Ok(DutiesResponse::Released(moved))), Some(Err(refused.clone())), None];
     let node = tokio::spawn(async move {
         for answer in answers {

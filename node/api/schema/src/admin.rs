@@ -9,28 +9,11 @@ use tokio::sync::oneshot;
 use crate::duties::{DutiesRequest, DutiesResponse};
 use crate::leadership_request::{LeadershipRequest, LeadershipRequestOutcome};
 use crate::node_drain::{NodeDrainRequest, NodeDrainState};
+use crate::refusal::CommandRefused;
 use crate::votes::{OffenceRounds, SlashOffence, VotePolicyChange};
 
 /// The channel on which the outcome of an admin command is sent back.
 pub type CommandReply<T> = oneshot::Sender<Result<T, CommandRefused>>;
-
-/// The error response to an admin command. The command was not executed, unless the code is `unknown`, in which case it may have
-/// been.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{message} ({code})")]
-pub struct CommandRefused {
-    /// The machine-readable error code. The HTTP server sets `malformed`, `busy`, `stopping` and `unknown`. The command's handler
-    /// sets all others, such as `exists`, `not_leader` and `lags`.
-    pub code: String,
-    /// A human-readable description of what is wrong and what to do.
-    pub message: String,
-}
-
-impl CommandRefused {
-    pub fn new(code: &str, message: String) -> Self {
-        Self { code: code.to_owned(), message }
-    }
-}
 
 /// An operator's command to the running replica. It is sent over a bounded channel, and the receiver responds on `reply`.
 #[derive(Debug)]

@@ -7,21 +7,22 @@
 //!
 //! 1. The command line sends a [`CreateRequest`] to the admin port.
 //! 2. The server wraps it in an [`AdminCommand`], and passes it to the replica over a channel.
-//! 3. The replica answers with [`ClusterCreated`], or with [`CommandRefused`] and a stable code.
+//! 3. The replica answers with [`ClusterCreated`], or with [`CommandRefused`] and a [`RefusalCode`].
 //! 4. From then on, `ollin status` reads the result in a [`view::ClusterStatus`].
 
 mod admin;
 mod duties;
 mod leadership_request;
 mod node_drain;
+mod refusal;
 pub mod view;
 mod votes;
 
 pub use admin::{
-    AdminCommand, ClusterCreated, CommandRefused, CommandReply, CompanionSetup, CreateRequest, MemberChange, MembersChanged,
-    RulesUpgraded,
+    AdminCommand, ClusterCreated, CommandReply, CompanionSetup, CreateRequest, MemberChange, MembersChanged, RulesUpgraded,
 };
 pub use duties::{AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResponse};
 pub use leadership_request::{LeadershipRequest, LeadershipRequestOutcome};
 pub use node_drain::{NodeDrainAction, NodeDrainRequest, NodeDrainState};
+pub use refusal::{CommandRefused, RefusalCode, RefusalExit, RetryRule};
 pub use votes::{OffenceRounds, SlashOffence, VotePolicyChange};

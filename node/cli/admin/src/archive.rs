@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use ollin_archiver::{ArchiveSnapshot, DiskReserve, ProgressMeter, SnapshotError, SnapshotRequest, format_bytes};
 use ollin_console::path::PathArgument;
 use ollin_console::{errln, outln, sandbox};
+use ollin_schema::RefusalCode;
 use serde_json::json;
 
 use crate::refusal::{CliError, exit, require_access};
@@ -64,10 +65,10 @@ fn save(SaveArgs { directory, data_directory, json }: &SaveArgs) -> Result<(), C
 
 fn refusal(error: SnapshotError) -> CliError {
     let code = match &error {
-        SnapshotError::NoArchive(_) => "no_archive",
-        SnapshotError::NotEmpty(_) => "not_empty",
-        SnapshotError::LowDisk(_) => "disk_full",
-        SnapshotError::Unreadable(_) => "unreadable",
+        SnapshotError::NoArchive(_) => RefusalCode::NoArchive,
+        SnapshotError::NotEmpty(_) => RefusalCode::NotEmpty,
+        SnapshotError::LowDisk(_) => RefusalCode::DiskFull,
+        SnapshotError::Unreadable(_) => RefusalCode::Unreadable,
         SnapshotError::Io { destination, error: cause, .. } => {
             return anyhow::anyhow!("{error}{}", sandbox::advice(destination, cause)).into();
         }

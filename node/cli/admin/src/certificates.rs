@@ -10,6 +10,7 @@ use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
 use ollin_console::{errln, outln};
 use ollin_init::port_names::{host_names, shared_names};
 use ollin_protocol::units::ReplicaId;
+use ollin_schema::RefusalCode;
 use serde::Serialize;
 
 use crate::cli::CertificatesArgs;
@@ -56,7 +57,7 @@ fn change_authority(arguments: &CertificatesArgs) -> Result<(), CliError> {
 }
 
 fn refusal(error: impl Into<anyhow::Error>, what: String) -> CliError {
-    CliError::new("certificates", format!("{:#}", error.into().context(what)))
+    CliError::new(RefusalCode::Certificates, format!("{:#}", error.into().context(what)))
 }
 
 fn generate_and_print(arguments: &CertificatesArgs) -> Result<(), CliError> {

@@ -4,6 +4,7 @@
 use std::process::ExitCode;
 
 use ollin_console::outln;
+use ollin_schema::RefusalCode;
 use serde_json::json;
 
 use crate::cli::DiscardArgs;
@@ -26,6 +27,6 @@ pub(crate) fn run(arguments: &DiscardArgs) -> ExitCode {
             }
             ExitCode::SUCCESS
         }
-        Err(error) => CliError::new("discard", format!("{:#}", anyhow::Error::new(error))).report(*json),
+        Err(error) => CliError::new(RefusalCode::Discard, format!("{:#}", anyhow::Error::new(error))).report(*json),
     }
 }

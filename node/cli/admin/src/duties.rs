@@ -36,7 +36,7 @@ use ollin_console::path::sought_in;
 use ollin_console::{errln, out, outln};
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
-use ollin_schema::{DropInRequest, DutiesRequest, DutiesResponse};
+use ollin_schema::{DropInRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use ollin_text::{counted, counted_as};
 use serde::Serialize;
 
@@ -44,7 +44,7 @@ use crate::cli::AdminAccess;
 use crate::cli::duties::{
     AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListDutiesArgs, SourceArgs, UnfreezeArgs, VerifyArgs,
 };
-use crate::http::{fetch_status, post_admin_request, with_search_progress};
+use crate::http::{connect, fetch_status, with_search_progress};
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 use crate::status_text::render_next_duties;
 use official::{OfficialDutyTable, OfficialTableError};
@@ -169,7 +169,7 @@ async fn import(arguments: &ImportArgs) -> Result<ExitCode, CliError> {
 
 fn keystore_attesters(arguments: &ImportArgs) -> Result<BTreeSet<Address>, CliError> {
     let attesters = arguments.keystore.as_deref().map_or(Ok(BTreeSet::new()), ollin_keystore::attester_addresses);
-    attesters.map_err(|fault| CliError::new("keystore", format!("--keystore cannot be used: {:#}", anyhow!(fault))))
+    attesters.map_err(|fault| CliError::new(RefusalCode::Keystore, format!("--keystore cannot be used: {:#}", anyhow!(fault))))
 }
 
 /// Reads the text of an interchange file. An empty file and the output of `pg_dump` are refused here, with advice.
@@ -182,7 +182,7 @@ fn read_interchange(file: &Path) -> Result<String, CliError> {
     } else {
         return Ok(text);
     };
-    Err(CliError::new("file", format!("{} {fault}", file.display())).with_advice(advice::NO_FILE))
+    Err(CliError::new(RefusalCode::File, format!("{} {fault}", file.display())).with_advice(advice::NO_FILE))
 }
 
 fn import_options(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<String>, Option<DropInRequest>) {
@@ -276,7 +276,7 @@ async fn validate_import(
     match send_request(&arguments.admin, &DutiesRequest::Import { file: file.to_json(), accept, drop_in, dry_run: true }).await {
         // The table may hold only rows of an earlier rollup, because the rows of the cluster's rollup have expired. Suggest
         // `--rollup` for that case.
-        Err(refusal) if refusal.code == "import" && arguments.rollup.is_none() => {
+        Err(refusal) if refusal.is(&RefusalCode::Import) && arguments.rollup.is_none() => {
             Err(refusal.with_advice(&advice::only_rollup(table.rollup)))
         }
         answer => answer.map(drop),
@@ -284,7 +284,10 @@ async fn validate_import(
 }
 
 fn invalid_table_refusal(fault: OfficialTableError) -> CliError {
-    CliError::new("postgres", format!("the table is not one that official signers wrote: {:#}", anyhow::Error::new(fault)))
+    CliError::new(
+        RefusalCode::Postgres,
+        format!("the table is not one that official signers wrote: {:#}", anyhow::Error::new(fault)),
+    )
 }
 
 fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
@@ -312,7 +315,7 @@ fn print_response(admin: &AdminAccess, answer: &DutiesResponse) -> Result<ExitCo
 }
 
 async fn send_request(admin: &AdminAccess, request: &DutiesRequest) -> Result<DutiesResponse, CliError> {
-    with_search_progress(admin, post_admin_request(admin, "/duties", request, "refused")).await
+    Ok(with_search_progress(admin, connect(admin).await?.duties(request)).await?)
 }
 
 /// Returns the body of a response as JSON, without the tag that names the enum variant.

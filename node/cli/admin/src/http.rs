@@ -1,6 +1,5 @@
-//! The HTTP client for a running replica's ports, and the commands `ollin status` and `ollin cluster create`.
+//! Connects a command to its replica, and implements `ollin status` and `ollin cluster create`.
 
-mod admin_key;
 mod restart_wait;
 mod search_progress;
 mod target;
@@ -9,14 +8,12 @@ use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::Context;
+use ollin_client::AdminClient;
 use ollin_console::address::AddressList;
 use ollin_console::{errln, out, outln, output, secret};
-use ollin_schema::view::{AttesterList, ClusterStatus};
-use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateRequest};
-use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use ollin_schema::view::ClusterStatus;
+use ollin_schema::{ClusterCreated, CompanionSetup, CreateRequest};
 
 use crate::cli::{AdminAccess, ClusterStatusArgs, CreateArgs};
 use crate::health::ClusterHealth;
@@ -24,14 +21,7 @@ use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode, Verbosity};
 pub(crate) use search_progress::with_search_progress;
 use target::TargetPort;
-pub use target::read_admin_key;
 pub(crate) use target::{close_tunnel, uses_folder};
-
-const STATUS_ROUTE: &str = "/cluster/status";
-const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The timeout for a request to a replica's admin port. It exceeds the replica's own timeout for carrying out the request, so
-/// that the replica's response arrives first.
-const ADMIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(200);
 
 /// The number of attesters up to which `ollin cluster create` prints their addresses.
 const MAX_NAMED_ATTESTERS: usize = 5;
@@ -77,34 +67,19 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
     }
 }
 
-/// Fetches the status from the admin port of a command.
-pub(crate) async fn fetch_status(admin: &AdminAccess) -> anyhow::Result<ClusterStatus> {
-    fetch(&TargetPort::of_command(admin).await?).await
+/// Returns the client for the admin port of a command.
+pub(crate) async fn connect(admin: &AdminAccess) -> anyhow::Result<AdminClient> {
+    let client = TargetPort::of_command(admin).await?.client().await?;
+    Ok(if admin.json { client } else { client.reporting_retries() })
 }
 
-pub(crate) async fn fetch_attesters(admin: &AdminAccess) -> anyhow::Result<AttesterList> {
-    let port = TargetPort::of_command(admin).await?;
-    let url = &ollin_http::join(&port.url, "/cluster/attesters");
-    let request = port.authorize(client()?.get(url.clone())).await?.timeout(STATUS_TIMEOUT);
-    let response = send_allowing_error_status(request, url).await?;
-    let status = response.status();
-    let text = response.text().await.with_context(|| format!("the answer of {url}"))?;
-    if !status.is_success() {
-        let remedy = if status.is_client_error() { "check that this is a replica of a release after 0.5.0" } else { "try again" };
-        bail!("{url} answered {status} ({}): {remedy}", quote(&text, url));
-    }
-    serde_json::from_str(&text).with_context(|| format!("the answer of {url} is not a list of attesters"))
+/// Fetches the status from the admin port of a command.
+pub(crate) async fn fetch_status(admin: &AdminAccess) -> anyhow::Result<ClusterStatus> {
+    connect(admin).await?.status().await
 }
 
 async fn fetch(port: &TargetPort) -> anyhow::Result<ClusterStatus> {
-    let url = &port.status_url();
-    let request = port.authorize(client()?.get(url.clone())).await?.timeout(STATUS_TIMEOUT);
-    let response = send(request, url).await?;
-    let text = response.text().await.with_context(|| format!("the answer of {url}"))?;
-    serde_json::from_str(&text).with_context(|| match quote(&text, url).as_str() {
-        "" => format!("the answer of {url} is not a cluster status"),
-        said => format!("the answer of {url} is not a cluster status ({said})"),
-    })
+    port.client().await?.status().await
 }
 
 fn format_status(status: &ClusterStatus, arguments: &ClusterStatusArgs) -> anyhow::Result<String> {
@@ -128,11 +103,7 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
         drop_in: AddressList::join(&arguments.drop_in)?,
         family: arguments.family,
     };
-    let request = post_admin_request(&arguments.admin, "/cluster/create", &order, "no cluster was created");
-    let created: ClusterCreated = with_search_progress(&arguments.admin, request).await?;
-    for warning in &created.warnings {
-        errln!("warning: {warning}");
-    }
+    let created = request_creation(&arguments.admin, &order).await?;
     if arguments.admin.json {
         outln!("{}", serde_json::to_string_pretty(&created).context("the answer as JSON")?);
         return Ok(());
@@ -156,6 +127,16 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
     Ok(())
 }
 
+/// Creates the cluster, and prints the progress and the warnings.
+pub(crate) async fn request_creation(admin: &AdminAccess, request: &CreateRequest) -> Result<ClusterCreated, CliError> {
+    let created = with_search_progress(admin, connect(admin).await?.create(request)).await;
+    let created = created.map_err(|error| CliError::of_request(error, "no cluster was created"))?;
+    for warning in &created.warnings {
+        errln!("warning: {warning}");
+    }
+    Ok(created)
+}
+
 fn print_companion(companion: &CompanionSetup) {
     outln!(
         "\n# Run `ollin companion` beside each node with these settings. Its directory holds the cluster's ca.pem, and a file"
@@ -169,69 +150,4 @@ fn print_companion(companion: &CompanionSetup) {
     if companion.signer_token_url.is_some() {
         outln!("# This command prints the node's TOKEN: printf 'ollin-signer-token:%s' SECRET | sha256sum | cut -c 1-64");
     }
-}
-
-/// Posts a request to a replica's admin port and returns the parsed response. `undone` is a short text that says what did not
-/// happen, and is put in front of the error message if the replica refuses.
-pub(crate) async fn post_admin_request<T: DeserializeOwned>(
-    admin: &AdminAccess,
-    path: &str,
-    order: &impl Serialize,
-    undone: &str,
-) -> Result<T, CliError> {
-    let port = TargetPort::of_command(admin).await?;
-    let url = ollin_http::join(&port.url, path);
-    let request = port.authorize(client()?.post(url.clone())).await?;
-    let response = send_allowing_error_status(request.json(order).timeout(ADMIN_REQUEST_TIMEOUT), &url).await?;
-    let status = response.status();
-    let text = response.text().await.with_context(|| format!("the answer of {url}"))?;
-    if status == StatusCode::OK {
-        let done = serde_json::from_str(&text)
-            .with_context(|| format!("the answer of {url}, is it an admin port? {}", quote(&text, &url)));
-        return Ok(done?);
-    }
-    match serde_json::from_str::<CommandRefused>(&text) {
-        Ok(refused) => Err(CliError::new(refused.code, format!("{undone}: {}", refused.message))),
-        Err(_) if matches!(status, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED) => {
-            let remedy = "check that this is the admin port (8880 by default), and not the public port";
-            Err(anyhow!("{url} answered {status} ({}): {remedy}", quote(&text, &url)).into())
-        }
-        Err(_) => Err(anyhow!("{url} answered {status}: {}", quote(&text, &url)).into()),
-    }
-}
-
-/// Returns what a server other than a replica, such as a reverse proxy, says in the body of its response.
-fn quote(body: &str, url: &Url) -> String {
-    // The path is left out, because its words, such as `cluster`, would be taken for API keys.
-    let mut server = url.clone();
-    server.set_path("");
-    ollin_http::redact_message(&ollin_http::server_message(body.as_bytes()), &server, [])
-}
-
-/// Builds an HTTP client that ignores the environment's proxy settings, so that only the replica sees the admin key.
-fn client() -> anyhow::Result<Client> {
-    ollin_http::direct_client().build().context("an HTTP client")
-}
-
-fn no_answer(error: reqwest::Error, url: &Url) -> anyhow::Error {
-    anyhow!(error).context(format!("no replica answers at {url}: is it running, and is this its port?"))
-}
-
-async fn send(request: RequestBuilder, url: &Url) -> anyhow::Result<Response> {
-    let response = send_allowing_error_status(request, url).await?;
-    if !response.status().is_success() {
-        bail!("{url} answered {}: {}", response.status(), quote(&response.text().await.unwrap_or_default(), url));
-    }
-    Ok(response)
-}
-
-pub(crate) async fn send_allowing_error_status(request: RequestBuilder, url: &Url) -> anyhow::Result<Response> {
-    let (client, request) = request.build_split();
-    let request = request.with_context(|| format!("no request can be sent to {url}"))?;
-    let key = request.headers().get(admin_key::HEADER).cloned();
-    let response = client.execute(request).await.map_err(|error| no_answer(error, url))?;
-    if response.status() == StatusCode::UNAUTHORIZED {
-        bail!("{url} asks for the admin key: {}", admin_key::advice(key.as_ref()));
-    }
-    Ok(response)
 }

@@ -3,9 +3,10 @@
 use std::fmt::Display;
 use std::process::ExitCode;
 
-use ollin_apply::{ApplyArgs, ApplyRefusal};
+use ollin_apply::ApplyArgs;
 use ollin_console::outln;
 use ollin_init::{ExtendArgs, InitArgs};
+use ollin_schema::{CommandRefused, RefusalCode};
 use serde::Serialize;
 
 use crate::refusal::{CliError, exit};
@@ -27,7 +28,7 @@ pub(crate) async fn apply(arguments: &ApplyArgs) -> ExitCode {
 }
 
 pub(crate) fn apply_error(error: anyhow::Error) -> CliError {
-    error.downcast().map_or_else(CliError::from, |ApplyRefusal { code, message }| CliError::new(code, message))
+    error.downcast::<CommandRefused>().map_or_else(CliError::from, CliError::from)
 }
 
 fn print(result: anyhow::Result<impl Display + Serialize>, json: bool) -> ExitCode {
@@ -35,5 +36,5 @@ fn print(result: anyhow::Result<impl Display + Serialize>, json: bool) -> ExitCo
         outln!("{}", if json { serde_json::json!(report).to_string() } else { report.to_string() });
         ExitCode::SUCCESS
     });
-    exit(json, printed.map_err(|error| CliError::new("init", format!("{error:#}"))))
+    exit(json, printed.map_err(|error| CliError::new(RefusalCode::Init, format!("{error:#}"))))
 }

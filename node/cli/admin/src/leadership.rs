@@ -10,10 +10,10 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use ollin_console::outln;
-use ollin_schema::{LeadershipRequest, LeadershipRequestOutcome};
+use ollin_schema::{LeadershipRequest, LeadershipRequestOutcome, RefusalCode};
 
 use crate::cli::{AdminAccess, DrainArgs, ProceedWithoutArgs, TransferArgs};
-use crate::http::{post_admin_request, uses_folder};
+use crate::http::{connect, uses_folder};
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 
 /// Runs `ollin cluster transfer`. The exit code is that of a refusal if `--to` names a replica that did not become leader.
@@ -43,14 +43,15 @@ async fn send_and_print(
     let concerns_asked_replica =
         matches!(order, LeadershipRequest::Drain { replica: None, .. } | LeadershipRequest::ProceedWithout { .. });
     if concerns_asked_replica && admin.via.is_none() && uses_folder(admin.admin_url.as_ref()) {
-        return CliError::new("via", "this command acts on the replica that it asks: name that replica with --via")
+        return CliError::new(RefusalCode::Via, "this command acts on the replica that it asks: name that replica with --via")
             .report(admin.json);
     }
-    let shown = post_admin_request(admin, "/cluster/leadership", &order, "refused").await.and_then(|done| {
+    let shown = async {
+        let done = connect(admin).await?.change_leadership(order).await?;
         show(admin, &done)?;
         Ok(if missed(&done) { ExitCode::from(EXIT_REFUSED) } else { ExitCode::SUCCESS })
-    });
-    exit(admin.json, shown)
+    };
+    exit(admin.json, shown.await)
 }
 
 fn show(admin: &AdminAccess, done: &LeadershipRequestOutcome) -> Result<(), CliError> {

@@ -5,7 +5,7 @@
 //!
 //! 1. clap parses the command line into an [`OperatorCommand`], and `OperatorCommand::run` calls the function for that
 //!    subcommand.
-//! 2. That function builds a request, and the `http` module posts it to the replica's admin port with the admin key.
+//! 2. That function builds a request, and sends it with the [`ollin_client::AdminClient`] that the `http` module gives it.
 //! 3. On success, the command prints the response as text, or as JSON with `--json`.
 //! 4. Otherwise the [`refusal`] module prints the error and chooses the exit code. The code distinguishes a refusal, which
 //!    changed nothing, from a failure whose outcome may be unknown.
@@ -37,7 +37,6 @@ use cli::ClusterCommand;
 pub use cli::OperatorCommand;
 use cli::node::NodeCommand;
 pub use health::ClusterHealth;
-pub use http::read_admin_key;
 
 impl OperatorCommand {
     /// Runs the command, prints its result and returns its exit code.

@@ -5,13 +5,13 @@
 //! be run again.
 
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ollin_consensus::{ClusterFile, MemberKind};
 use ollin_console::{errln, outln};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::view::ClusterStatus;
-use ollin_schema::{MemberChange, MembersChanged};
+use ollin_schema::{MemberChange, MembersChanged, RefusalCode};
 use serde::Serialize;
 
 use crate::cli::{AddMemberArgs, MemberArgs, MembersCommand, MembershipOptions, NewReplicaArgs, ReplaceArgs};
@@ -20,11 +20,6 @@ use crate::{discard, http};
 
 const NOTE_AFTER_MOVE: &str = "note: official nodes accept the replica under a new name only if its ports-cert.pem has that name. \
                                `ollin cluster extend --moves` makes such a certificate";
-/// The delay before a temporarily refused membership change is retried.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum time for which a request is retried after a temporary refusal, such as during a leader change or just after a
-/// member was stopped.
-const TEMPORARY_REFUSAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The result of a membership command, in the form that `--json` prints.
 #[derive(Debug, Serialize)]
@@ -88,7 +83,7 @@ fn print(done: &MembershipOutput, json: bool) {
 
 async fn add(arguments: &AddMemberArgs) -> Result<MembershipOutput, CliError> {
     let AddMemberArgs { replica, newcomer, target } = arguments;
-    let changed = send_with_retries(target, &newcomer.add_request(*replica)?).await?;
+    let changed = send_change(target, &newcomer.add_request(*replica)?).await?;
     if !target.admin.json {
         errln!("start replica {replica}, if it does not run; when it has caught up: ollin cluster promote {replica}");
     }
@@ -96,29 +91,29 @@ async fn add(arguments: &AddMemberArgs) -> Result<MembershipOutput, CliError> {
 }
 
 async fn change_member(done: &'static str, arguments: &MemberArgs, change: MemberChange) -> Result<MembershipOutput, CliError> {
-    Ok(MembershipOutput { done, changed: send_with_retries(&arguments.target, &change).await? })
+    Ok(MembershipOutput { done, changed: send_change(&arguments.target, &change).await? })
 }
 
 async fn replace(arguments: &ReplaceArgs) -> Result<MembershipOutput, CliError> {
     let ReplaceArgs { old, new, newcomer, target } = arguments;
     let status = status(target).await?;
     if !status.members.iter().any(|member| member.id == *new) {
-        let changed = send_with_retries(target, &newcomer.add_request(*new)?).await?;
+        let changed = send_change(target, &newcomer.add_request(*new)?).await?;
         print_progress(
             target,
             &format!("replica {new} is a learner under Raft id {}: start it, if it does not run", changed.raft_id),
         );
     }
-    let changed = send_with_retries(target, &MemberChange::Replace { old: *old, new: *new }).await?;
+    let changed = send_change(target, &MemberChange::Replace { old: *old, new: *new }).await?;
     Ok(MembershipOutput { done: "in its place", changed })
 }
 
 async fn heal(arguments: &MemberArgs) -> Result<MembershipOutput, CliError> {
     let MemberArgs { replica, target } = arguments;
     let before = status(target).await?;
-    let renewed = match send_with_retries(target, &MemberChange::Renew { replica: *replica }).await {
+    let renewed = match send_change(target, &MemberChange::Renew { replica: *replica }).await {
         // An earlier, interrupted `heal` has already reserved the new Raft id, which the replica's store has not taken yet.
-        Err(refused) if refused.code == "renewed" => None,
+        Err(refused) if refused.is(&RefusalCode::Renewed) => None,
         outcome => Some(outcome?),
     };
     if let Some(changed) = &renewed {
@@ -131,51 +126,9 @@ async fn heal(arguments: &MemberArgs) -> Result<MembershipOutput, CliError> {
     match renewed {
         Some(changed) if !had_vote => Ok(MembershipOutput { done: "a learner again", changed }),
         Some(_) | None => {
-            let changed = send_with_retries(target, &MemberChange::Promote { replica: *replica }).await?;
+            let changed = send_change(target, &MemberChange::Promote { replica: *replica }).await?;
             Ok(MembershipOutput { done: "a voter again", changed })
         }
-    }
-}
-
-/// Sends a membership change, and retries until it succeeds, is refused permanently, or times out.
-///
-/// A request with an unknown outcome is retried too. That is safe, because repeating a change that was already applied changes
-/// nothing and reports success.
-async fn send_with_retries(target: &MembershipOptions, change: &MemberChange) -> Result<MembersChanged, CliError> {
-    let mut said = String::new();
-    let mut in_the_way = (String::new(), Instant::now());
-    loop {
-        let refused = match send_change(target, change).await {
-            Err(refused) => refused,
-            outcome => return outcome,
-        };
-        // Restart the timer whenever the refusal code changes. For example, the leader may change late in a long wait for a
-        // learner to catch up.
-        if in_the_way.0 != refused.code {
-            in_the_way = (refused.code.clone(), Instant::now());
-        }
-        let waited = in_the_way.1.elapsed();
-        let max_wait = match refused.code.as_str() {
-            "lags" => Duration::from_secs(target.timeout),
-            "recent" | "not_there" | "under_way" | "not_leader" | "busy" | "unknown" => {
-                TEMPORARY_REFUSAL_TIMEOUT.min(Duration::from_secs(target.timeout))
-            }
-            _ => return Err(refused),
-        };
-        if waited >= max_wait {
-            // A temporary condition that did not clear is reported as a refusal. A learner that is still catching up is reported
-            // as a timeout instead.
-            if refused.code != "lags" {
-                return Err(refused);
-            }
-            let waited_s = waited.as_secs();
-            return Err(CliError::timed_out(format!("not done within {waited_s} s: {}", refused.message)));
-        }
-        if said != refused.message {
-            print_progress(target, &format!("waiting: {}", refused.message));
-            said = refused.message;
-        }
-        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
@@ -186,7 +139,7 @@ fn print_progress(target: &MembershipOptions, text: &str) {
 }
 
 async fn send_change(target: &MembershipOptions, change: &MemberChange) -> Result<MembersChanged, CliError> {
-    http::post_admin_request(&target.admin, "/cluster/members", change, "refused").await
+    Ok(http::connect(&target.admin).await?.change_members(change, Duration::from_secs(target.timeout)).await?)
 }
 
 async fn status(target: &MembershipOptions) -> anyhow::Result<ClusterStatus> {
@@ -195,7 +148,7 @@ async fn status(target: &MembershipOptions) -> anyhow::Result<ClusterStatus> {
 
 impl NewReplicaArgs {
     fn add_request(&self, replica: ReplicaId) -> Result<MemberChange, CliError> {
-        let refused = |message: String| CliError::new("cluster_file", message);
+        let refused = |message: String| CliError::new(RefusalCode::ClusterFile, message);
         let path = self.cluster_file.as_deref().ok_or_else(|| {
             refused(format!(
                 "replica {replica} is not a member: pass its cluster.json (--cluster-file), which has its address and certificate"

@@ -10,8 +10,12 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use ollin_consensus::state::audit::file::AuditCheck;
-use ollin_consensus::{ConsensusConfig, OperatorConfirmation, RecoveredCluster, default_anchor_directory, recover_from_survivor};
+use ollin_consensus::{
+    ConsensusConfig, DirectoryError, OpenError, OperatorConfirmation, RecoverError, RecoveredCluster, StartRefusal,
+    default_anchor_directory, recover_from_survivor,
+};
 use ollin_console::{out, outln};
+use ollin_schema::RefusalCode;
 use serde_json::json;
 
 use crate::cli::RecoverArgs;
@@ -44,7 +48,34 @@ async fn recover(arguments: &RecoverArgs) -> Result<RecoveredCluster, CliError> 
     let confirmed =
         OperatorConfirmation { lost: confirm_lost.iter().copied().collect(), audit_ahead: arguments.accept_audit_ahead };
     let recovered = recover_from_survivor(&config, &confirmed, audit.as_ref()).await;
-    recovered.map_err(|error| CliError::new(error.code(), format!("{:#}", anyhow::Error::new(error))))
+    recovered.map_err(|error| CliError::new(code_of(&error), format!("{:#}", anyhow::Error::new(error))))
+}
+
+fn code_of(error: &RecoverError) -> RefusalCode {
+    match error {
+        RecoverError::Open(OpenError::Directory(DirectoryError::InUse { .. })) => RefusalCode::Running,
+        RecoverError::Open(_) | RecoverError::Listed(_) => RefusalCode::Setup,
+        RecoverError::Store(_) | RecoverError::Apply(_) => RefusalCode::Store,
+        RecoverError::Halfway { .. } => RefusalCode::Halfway,
+        RecoverError::Start(StartRefusal::Copied { .. }) => RefusalCode::Copied,
+        RecoverError::Start(_) => RefusalCode::RolledBack,
+        RecoverError::Audit { .. } => RefusalCode::Audit,
+        RecoverError::AuditAhead { .. } => RefusalCode::AuditAhead,
+        RecoverError::LostAnswer { .. } => RefusalCode::LostAnswer,
+        RecoverError::WentOn { .. } => RefusalCode::WentOn,
+        RecoverError::Outdated { .. } => RefusalCode::Outdated,
+        RecoverError::Unreadable { .. } => RefusalCode::Unreadable,
+        RecoverError::Empty { .. } => RefusalCode::Empty,
+        RecoverError::Retired { .. } => RefusalCode::Retired,
+        RecoverError::Sealed => RefusalCode::Sealed,
+        RecoverError::NoMember { .. } => RefusalCode::NoMember,
+        RecoverError::Learner { .. } => RefusalCode::Learner,
+        RecoverError::Witness { .. } => RefusalCode::Witness,
+        RecoverError::Alone { .. } => RefusalCode::Alone,
+        RecoverError::QuorumReachable { .. } => RefusalCode::QuorumReachable,
+        RecoverError::Unconfirmed { .. } => RefusalCode::Unconfirmed,
+        RecoverError::ClusterFile { .. } => RefusalCode::ClusterFile,
+    }
 }
 
 /// Refuses to continue unless the current user owns the store. Another user would not find the replica's anchor, which is kept
@@ -62,7 +93,7 @@ fn require_owner(store: &Path) -> Result<(), CliError> {
         "{} belongs to {name}: run the command as that user, `sudo -u {name} ollin cluster recover ...`",
         store.display()
     );
-    Err(CliError::new("other_user", what))
+    Err(CliError::new(RefusalCode::OtherUser, what))
 }
 
 /// Reads and verifies the audit files in the data directory. Returns `None` if there are none.
@@ -70,7 +101,7 @@ fn audit(arguments: &RecoverArgs) -> Result<Option<AuditCheck>, CliError> {
     let directory = arguments.data_directory.join("audit");
     read_audit(&directory)?.map_err(|fault| {
         let what = format!("the audit in {} is not valid: {fault}. Recover from another replica", directory.display());
-        CliError::new("audit", what)
+        CliError::new(RefusalCode::Audit, what)
     })
 }
 

@@ -9,78 +9,89 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
 
+use ollin_client::AdminError;
 use ollin_console::address::AddressMistake;
 use ollin_console::sandbox::Restriction;
 use ollin_console::{errln, outln};
+use ollin_schema::{CommandRefused, RefusalCode, RefusalExit};
 use serde::Serialize;
 
-/// The exit code of a command that failed, or whose outcome is unknown.
-pub const EXIT_FAILED: u8 = 1;
-/// The exit code of a command that was refused and changed nothing.
-pub const EXIT_REFUSED: u8 = 3;
-/// The exit code of a command that timed out while waiting. Completed steps stay in effect, and the command can be run again.
-pub const EXIT_TIMED_OUT: u8 = 4;
+/// The exit code of a command that has printed a negative result, such as an invalid file.
+pub const EXIT_REFUSED: u8 = RefusalExit::Refused.code();
 
-/// The error codes from a replica that leave it unknown whether the request took effect.
-const UNKNOWN_OUTCOME_CODES: [&str; 5] = ["unknown", "halted", "stopping", "not_elected", "raft"];
-
-/// The error of a command that failed, was refused or timed out. It determines the exit code.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// The refusal with which a command ends. Its code determines the exit code, unless the command has already changed something.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CliError {
-    /// The machine-readable error code, such as `failed` or `too_long`.
-    pub code: String,
-    /// The human-readable description of what is wrong and what to do about it.
-    pub message: String,
-    #[serde(skip)]
-    exit: u8,
+    refusal: CommandRefused,
+    exit: RefusalExit,
 }
 
 #[derive(Serialize)]
-struct JsonErrorOutput<'a> {
-    error: &'a CliError,
+struct JsonErrorOutput {
+    error: CommandRefused,
 }
 
 impl CliError {
-    /// Creates an error from a code and a message. The exit code is `EXIT_REFUSED`, or `EXIT_FAILED` if the code means that the
-    /// outcome is unknown.
-    pub fn new(code: impl Into<String>, message: impl Into<String>) -> Self {
-        let code = code.into();
-        let exit = if UNKNOWN_OUTCOME_CODES.contains(&code.as_str()) { EXIT_FAILED } else { EXIT_REFUSED };
-        Self { code, message: message.into(), exit }
+    pub fn new(code: RefusalCode, message: impl Into<String>) -> Self {
+        CommandRefused::new(code, message).into()
     }
 
-    /// Creates the error for a command that gave up waiting. Its code is `too_long`, and its exit code is `EXIT_TIMED_OUT`.
-    pub fn timed_out(message: impl Into<String>) -> Self {
-        Self { code: "too_long".to_owned(), message: message.into(), exit: EXIT_TIMED_OUT }
+    /// Converts the error of a request. If the request has changed nothing, the message starts with `consequence`.
+    pub(crate) fn of_request(error: AdminError, consequence: &str) -> Self {
+        match error {
+            AdminError::Refused(CommandRefused { code, message }) if code.exit() == RefusalExit::Refused => {
+                Self::new(code, format!("{consequence}: {message}"))
+            }
+            AdminError::Refused(refusal) => refusal.into(),
+            AdminError::Failed(error) => error.into(),
+        }
+    }
+
+    pub(crate) fn is(&self, code: &RefusalCode) -> bool {
+        self.refusal.code == *code
     }
 
     /// Appends a sentence to the message.
-    pub(crate) fn with_advice(self, sentence: &str) -> Self {
-        Self { message: format!("{}. {sentence}", self.message), ..self }
+    pub(crate) fn with_advice(mut self, sentence: &str) -> Self {
+        self.refusal.message += &format!(". {sentence}");
+        self
     }
 
     /// Appends a sentence about what the command has already changed, and makes it exit as failed instead of refused.
     pub(crate) fn after_change(self, sentence: &str) -> Self {
-        Self { exit: EXIT_FAILED, ..self.with_advice(sentence) }
+        Self { exit: RefusalExit::Failed, ..self.with_advice(sentence) }
     }
 
     /// Prints the error and returns its exit code.
     pub fn report(&self, json: bool) -> ExitCode {
-        let error = &Self { message: ollin_console::secret::hide_arguments(&self.message), ..self.clone() };
-        match self.code.as_str() {
-            "failed" => errln!("ollin: {}", error.message),
-            code => errln!("ollin: {} ({code})", error.message),
+        let error = CommandRefused::new(self.refusal.code.clone(), ollin_console::secret::hide_arguments(&self.refusal.message));
+        if self.is(&RefusalCode::Failed) {
+            errln!("ollin: {}", error.message);
+        } else {
+            errln!("ollin: {error}");
         }
         if json && let Ok(text) = serde_json::to_string(&JsonErrorOutput { error }) {
             outln!("{text}");
         }
-        ExitCode::from(self.exit)
+        ExitCode::from(self.exit.code())
+    }
+}
+
+impl From<CommandRefused> for CliError {
+    fn from(refusal: CommandRefused) -> Self {
+        Self { exit: refusal.code.exit(), refusal }
+    }
+}
+
+impl From<AdminError> for CliError {
+    fn from(error: AdminError) -> Self {
+        Self::of_request(error, "refused")
     }
 }
 
 impl From<AddressMistake> for CliError {
     fn from(mistake: AddressMistake) -> Self {
-        Self::new("address", mistake.to_string())
+        Self::new(RefusalCode::Address, mistake.to_string())
     }
 }
 
@@ -88,7 +99,7 @@ impl From<anyhow::Error> for CliError {
     /// Converts a general failure, such as an unreachable replica or an unreadable file, into an error with the code `failed`.
     fn from(error: anyhow::Error) -> Self {
         let advice = Restriction::of_error(error.as_ref()).map(|restriction| format!("; {restriction}")).unwrap_or_default();
-        Self { code: "failed".to_owned(), message: format!("{error:#}{advice}"), exit: EXIT_FAILED }
+        Self::new(RefusalCode::Failed, format!("{error:#}{advice}"))
     }
 }
 
@@ -105,7 +116,7 @@ pub fn require_access(directory: &Path, command: &str) -> Result<(), CliError> {
         "this user may not access {}: run the command as the user that the replica runs as, `sudo -u {name} ollin {command} ...`",
         directory.display()
     );
-    Err(CliError::new("other_user", what))
+    Err(CliError::new(RefusalCode::OtherUser, what))
 }
 
 /// Returns the exit code for a command's result, and prints the error if there is one.
@@ -120,20 +131,16 @@ mod tests {
     #[test]
     fn a_failure_on_a_read_only_file_system_names_the_setting_of_systemd() {
         let error = anyhow::Error::new(std::io::Error::from(ErrorKind::ReadOnlyFilesystem)).context("/backup cannot be written");
-        assert!(CliError::from(error).message.contains("ReadWritePaths="));
+        assert!(CliError::from(error).refusal.message.contains("ReadWritePaths="));
     }
 
     #[test]
-    fn an_error_with_an_uncertain_outcome_exits_as_failed_rather_than_refused() {
-        for (code, exit) in [
-            ("unknown", EXIT_FAILED),
-            ("not_elected", EXIT_FAILED),
-            ("raft", EXIT_FAILED),
-            ("exists", EXIT_REFUSED),
-            ("unreachable", EXIT_REFUSED),
-        ] {
-            assert_eq!(CliError::new(code, "").exit, exit, "{code}");
-        }
-        assert_eq!((CliError::timed_out("").exit, CliError::from(anyhow::anyhow!("x")).exit), (EXIT_TIMED_OUT, EXIT_FAILED));
+    fn a_request_with_an_unknown_outcome_is_not_reported_as_refused() {
+        let reported = |code| {
+            let error = CliError::from(AdminError::Refused(CommandRefused::new(code, "why")));
+            (error.exit.code(), error.refusal.message)
+        };
+        assert_eq!(reported(RefusalCode::Exists), (3, "refused: why".to_owned()));
+        assert_eq!(reported(RefusalCode::Unknown), (1, "why".to_owned()));
     }
 }

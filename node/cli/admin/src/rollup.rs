@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use ollin_console::address::AddressArgument;
-use ollin_schema::DutiesRequest;
+use ollin_schema::{DutiesRequest, RefusalCode};
 
 use crate::cli::AdminAccess;
 use crate::duties::request_and_print;
@@ -37,9 +37,9 @@ pub(crate) async fn run(RollupCommand::Add(AddRollupArgs { rollup, accept, admin
 
 /// Replaces the parse error with which a replica of an older release answers a request that names a rollup.
 pub(crate) fn explain_older_release(error: CliError) -> CliError {
-    if error.code != "malformed" {
+    if !error.is(&RefusalCode::Malformed) {
         return error;
     }
     let remedy = "upgrade every replica, and then run `ollin cluster upgrade --all`";
-    CliError::new("rules", format!("this replica runs a release that knows only one rollup: {remedy}"))
+    CliError::new(RefusalCode::Rules, format!("this replica runs a release that knows only one rollup: {remedy}"))
 }

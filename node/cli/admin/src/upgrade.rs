@@ -8,10 +8,9 @@ use anyhow::Context;
 use ollin_console::outln;
 use ollin_schema::RulesUpgraded;
 use serde::Serialize;
-use serde_json::Value;
 
 use crate::cli::UpgradeArgs;
-use crate::http::post_admin_request;
+use crate::http::connect;
 use crate::refusal::{CliError, exit};
 
 /// The result of the command, as `--json` prints it.
@@ -30,9 +29,10 @@ pub(crate) async fn run(arguments: &UpgradeArgs) -> ExitCode {
 }
 
 async fn upgrade_and_print(UpgradeArgs { all, admin }: &UpgradeArgs) -> Result<(), CliError> {
+    let client = connect(admin).await?;
     let mut last_printed = None;
     let mut raise = async || {
-        let upgraded: RulesUpgraded = post_admin_request(admin, "/cluster/upgrade", &Value::Null, "refused").await?;
+        let upgraded = client.raise_rules().await?;
         if !admin.json {
             let end = if upgraded.already { "; no member knows a newer one" } else { "" };
             if last_printed.replace(upgraded.version) == Some(upgraded.version) {
@@ -72,6 +72,8 @@ async fn raise_to_newest(mut raise: impl AsyncFnMut() -> Result<RulesUpgraded, C
 
 #[cfg(test)]
 mod tests {
+    use ollin_schema::RefusalCode;
+
     use super::*;
 
     const NEWEST: RulesUpgraded = RulesUpgraded { version: 5, already: true };
@@ -90,11 +92,11 @@ mod tests {
 
     #[tokio::test]
     async fn upgrade_all_stops_at_an_error_and_names_the_version_that_it_reached() {
-        for code in ["unsupported", "unheard", "unknown"] {
-            let error = |message| CliError::new(code, message);
+        for code in [RefusalCode::Unsupported, RefusalCode::Unheard, RefusalCode::Unknown] {
+            let error = |message| CliError::new(code.clone(), message);
             assert_eq!(upgrade_all(&[], Err(error("no"))).await, Err(error("no")));
             let partial = upgrade_all(&[2, 3], Err(error("no"))).await.unwrap_err();
-            assert_eq!(partial.message, "no. Before that, the rules were raised to version 3");
+            assert_eq!(partial, error("no").after_change("Before that, the rules were raised to version 3"));
             assert_eq!(partial.report(false), ExitCode::FAILURE, "the exit code of a refusal promises that nothing has changed");
         }
     }

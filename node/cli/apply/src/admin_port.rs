@@ -1,76 +1,37 @@
 //! Reaches a replica's admin port through SSH, so that the port can stay on its host's loopback.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::Deref;
 use std::path::Path;
-use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
+use ollin_client::{AdminClient, AdminKey};
 use ollin_init::Runtime;
 use ollin_init::source::env_file::EnvVariables;
 use ollin_init::source::{SourceFolder, Standing};
-use ollin_schema::CommandRefused;
-use ollin_schema::view::ClusterStatus;
-use reqwest::header::HeaderValue;
-use reqwest::{Client, RequestBuilder, Url};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
-use crate::election::retry_during_elections;
 use crate::health::ReplicaHealth;
 use crate::ssh::{SshConnection, SshTunnel};
 
-pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(8);
-/// The timeout for a command. It exceeds the replica's own.
-pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_secs(200);
-
-#[derive(Debug, thiserror::Error)]
-#[error("{message} ({code})")]
-struct ReplicaRefusal {
-    code: String,
-    message: String,
-}
-
+/// A client together with its tunnel, which closes when this is dropped.
 pub(crate) struct AdminPort {
-    _tunnel: SshTunnel,
-    url: Url,
-    client: Client,
-    key: HeaderValue,
+    tunnel: SshTunnel,
+    client: AdminClient,
 }
 
 impl AdminPort {
     pub(crate) async fn open(ssh: &SshConnection, remote: SocketAddr, root: &Path) -> Result<Self> {
         let tunnel = ssh.forward(remote).await?;
-        let key = HeaderValue::from_str(ollin_text::read(&root.join("admin.key"))?.trim())
-            .context("admin.key holds more than a key")?;
-        Ok(Self {
-            url: format!("http://{}", tunnel.address).parse()?,
-            _tunnel: tunnel,
-            client: ollin_http::direct_client().build()?,
-            key,
-        })
+        let client = AdminClient::through_ssh(tunnel.address)?.with_key(AdminKey::read(&root.join("admin.key"))?);
+        Ok(Self { tunnel, client })
     }
+}
 
-    pub(crate) async fn status(&self) -> Result<ClusterStatus> {
-        self.send(self.client.get(self.url.join("/cluster/status")?).timeout(QUERY_TIMEOUT)).await
-    }
+impl Deref for AdminPort {
+    type Target = AdminClient;
 
-    pub(crate) async fn post<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize, timeout: Duration) -> Result<T> {
-        let url = self.url.join(path)?;
-        let request = || self.send(self.client.post(url.clone()).json(body).timeout(timeout));
-        retry_during_elections(request, |error| error.downcast_ref::<ReplicaRefusal>().map_or("", |refusal| &refusal.code)).await
-    }
-
-    async fn send<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T> {
-        let response =
-            request.header("x-api-key", &self.key).send().await.ok().context("its admin port does not answer through SSH")?;
-        let status = response.status();
-        if status.is_success() {
-            return response.json().await.context("the answer of its admin port is invalid");
-        }
-        match response.json::<CommandRefused>().await {
-            Ok(CommandRefused { code, message }) => bail!(ReplicaRefusal { code, message }),
-            Err(_) => bail!("its admin port answers {status}"),
-        }
+    fn deref(&self) -> &AdminClient {
+        &self.client
     }
 }
 
@@ -121,7 +82,7 @@ impl AdminTunnel {
         Ok(Self { port: AdminPort::open(&ssh, remote, folder.root()).await?, _ssh: ssh })
     }
 
-    pub fn url(&self) -> Url {
-        self.port.url.clone()
+    pub fn local_end(&self) -> SocketAddr {
+        self.port.tunnel.address
     }
 }

@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use ollin_console::errln;
 use ollin_init::source::{DESCRIPTION_FILE, FileChanges, RenderedCluster, SourceFolder, Standing};
+use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;
 use crate::execute::{StepExecutor, record_files};
 use crate::fetch::{FetchScope, fetch};
 use crate::fleet::{Fleet, POLL_INTERVAL};
 use crate::observed::{HostName, Observed};
-use crate::plan::{AcceptWord, ApplyPlan, ApplyRefusal, ApplyStep, Planner};
+use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner};
 use crate::release::LocalRelease;
 use crate::report::{ApplyReport, SecretFilter, numbered};
 use crate::wanted::Wanted;
@@ -31,7 +32,7 @@ struct ApplyRun<'a> {
 /// Runs `ollin cluster apply`. A step that fails is an error in the report.
 ///
 /// # Errors
-/// [`ApplyRefusal`] if no host was changed, or another error if the folder cannot be written.
+/// [`CommandRefused`] if no host was changed, or another error if the folder cannot be written.
 pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
     let root = arguments.out.as_deref().unwrap_or(Path::new("."));
     let is_described = root.join(DESCRIPTION_FILE).exists();
@@ -41,7 +42,7 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
     if arguments.make_publishers {
         ensure!(
             is_described,
-            ApplyRefusal::new("folder", "this folder is of an earlier release: apply it without this flag first")
+            CommandRefused::new(RefusalCode::Folder, "this folder is of an earlier release: apply it without this flag first")
         );
         // The keys are saved at once, because the operator may fund them whatever becomes of this run.
         folder.make_publishers().await.map_err(invalid_folder)?;
@@ -77,7 +78,7 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
 }
 
 fn invalid_folder(error: anyhow::Error) -> anyhow::Error {
-    if error.is::<ApplyRefusal>() { error } else { ApplyRefusal::new("folder", format!("{error:#}")).into() }
+    if error.is::<CommandRefused>() { error } else { CommandRefused::new(RefusalCode::Folder, format!("{error:#}")).into() }
 }
 
 impl ApplyRun<'_> {
@@ -181,7 +182,7 @@ impl ApplyRun<'_> {
         Ok(())
     }
 
-    fn plan(&self, wanted: &Wanted) -> Result<ApplyPlan, ApplyRefusal> {
+    fn plan(&self, wanted: &Wanted) -> Result<ApplyPlan, CommandRefused> {
         Planner { wanted, observed: &self.observed, consent: &self.arguments.consent }.plan()
     }
 
@@ -193,12 +194,15 @@ impl ApplyRun<'_> {
         if self.arguments.yes {
             return Ok(());
         }
-        ensure!(stdin().is_terminal(), ApplyRefusal::new("unconfirmed", "there is no terminal to ask at: add --yes"));
+        ensure!(
+            stdin().is_terminal(),
+            CommandRefused::new(RefusalCode::Unconfirmed, "there is no terminal to ask at: add --yes")
+        );
         errln!("Go on? [y/N]");
         let answer = tokio::task::spawn_blocking(|| stdin().lines().next().transpose()).await??.unwrap_or_default();
         ensure!(
             ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()),
-            ApplyRefusal::new("unconfirmed", "no host was changed")
+            CommandRefused::new(RefusalCode::Unconfirmed, "no host was changed")
         );
         Ok(())
     }

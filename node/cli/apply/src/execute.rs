@@ -8,12 +8,10 @@ use anyhow::{Context, Result, anyhow, ensure};
 use ollin_console::errln;
 use ollin_init::source::{Files, RenderedCluster};
 use ollin_init::{ClusterUse, OLLIN_SCRIPT};
-use ollin_schema::{
-    AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResponse, NodeDrainAction, NodeDrainRequest, NodeDrainState,
-};
+use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, NodeDrainAction};
 
-use crate::admin_port::{AdminPort, COMMAND_TIMEOUT};
-use crate::fleet::{Fleet, POLL_INTERVAL, attesters_at};
+use crate::admin_port::AdminPort;
+use crate::fleet::{Fleet, POLL_INTERVAL};
 use crate::health::{ReplicaHealth, fault};
 use crate::observed::{HostName, Observed};
 use crate::plan::{ApplyStep, records_for};
@@ -25,8 +23,6 @@ use crate::ssh::last_lines;
 use crate::wanted::{FileScope, Wanted, files_for};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
-/// The time allowed for a drained node's slots to end. It covers four slots of mainnet.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The inputs of one step.
 pub(crate) struct StepExecutor<'a> {
@@ -135,14 +131,11 @@ impl StepExecutor<'_> {
             request.drop_in = Some(DropInRequest::default());
             request.accept = vec!["unheard".to_owned()];
         }
-        self.cluster_port()
-            .await?
-            .post::<DutiesResponse>("/duties", &DutiesRequest::AddAttesters(request), COMMAND_TIMEOUT)
-            .await?;
+        self.cluster_port().await?.duties(&DutiesRequest::AddAttesters(request)).await?;
         for (id, replica) in self.observed.replicas.iter().filter(|(_, replica)| replica.health >= Some(ReplicaHealth::Serving)) {
             let port = self.fleet.admin_port(*id, &replica.host.files).await?;
             self.wait(self.timeout, async || {
-                let loaded = attesters_at(&port).await?.into_iter().filter(|attester| attester.key == Some(true));
+                let loaded = port.attester_states().await?.into_iter().filter(|attester| attester.key == Some(true));
                 ensure!(
                     attesters.is_subset(&loaded.map(|attester| attester.address).collect()),
                     "replica {id} has not loaded the keys"
@@ -169,12 +162,9 @@ impl StepExecutor<'_> {
             self.fleet.host(&HostName::Node(node.to_owned()))?.call(HostAction::MarkDrained).await?;
         }
         let restart = async {
-            self.drain(node, NodeDrainAction::DrainUnseen).await?;
-            self.wait(DRAIN_TIMEOUT, async || {
-                ensure!(self.drain(node, NodeDrainAction::Show).await?.busy_for_s.is_none(), "{node} is still building a slot");
-                Ok(())
-            })
-            .await?;
+            let port = self.cluster_port().await?;
+            port.set_drain(node, NodeDrainAction::DrainUnseen).await?;
+            port.wait_until_drained(node).await?;
             self.start_companion(node).await
         };
         let outcome = restart.await;
@@ -182,15 +172,8 @@ impl StepExecutor<'_> {
     }
 
     async fn end_drain(&self, node: &str) -> Result<()> {
-        self.drain(node, NodeDrainAction::Undo).await?;
+        self.cluster_port().await?.set_drain(node, NodeDrainAction::Undo).await?;
         self.fleet.host(&HostName::Node(node.to_owned()))?.call(HostAction::UnmarkDrained).await.map(drop)
-    }
-
-    async fn drain(&self, node: &str, action: NodeDrainAction) -> Result<NodeDrainState> {
-        self.cluster_port()
-            .await?
-            .post("/nodes/drain", &NodeDrainRequest { node: node.to_owned(), action }, COMMAND_TIMEOUT)
-            .await
     }
 
     async fn cluster_port(&self) -> Result<AdminPort> {

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Result, ensure};
 use ollin_init::source::logins::secrets;
 use ollin_init::source::{FileChanges, Files, SourceFolder, Standing, must_be_equal, sha256};
+use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
 use crate::fleet::Fleet;
 use crate::observed::{HostName, Installation, Observed};
-use crate::plan::ApplyRefusal;
 use crate::record::{differing, is_keystore, with_hashed_keys};
 
 /// The files that a fetch takes.
@@ -68,7 +68,7 @@ pub(crate) async fn fetch(
             "a fetch would undo this folder's own changes of {}: repeat the hosts' changes here, and apply with `--overwrite`",
             comma_separated(&conflicts)
         );
-        return Err(ApplyRefusal::new("edited_on_host", message).into());
+        return Err(CommandRefused::new(RefusalCode::EditedOnHost, message).into());
     }
     folder.absorb(&changes)?;
     folder.history.runs.extend(runs);
@@ -98,7 +98,10 @@ fn changed_on_both_sides(own: &Files, Installation { files, record, .. }: &Insta
 }
 
 /// Refuses to choose between two versions of a file that all hosts must share.
-fn require_agreement(changes: &BTreeMap<u64, FileChanges>, hosts: &BTreeMap<u64, &mut Installation>) -> Result<(), ApplyRefusal> {
+fn require_agreement(
+    changes: &BTreeMap<u64, FileChanges>,
+    hosts: &BTreeMap<u64, &mut Installation>,
+) -> Result<(), CommandRefused> {
     let shared = changes.iter().flat_map(|(id, own)| own.keys().filter(|path| must_be_equal(path, &hosts[id].files)));
     for path in BTreeSet::from_iter(shared) {
         let versions = BTreeMap::from_iter(changes.iter().filter_map(|(id, own)| Some((id, own.get(path)?))));
@@ -107,7 +110,7 @@ fn require_agreement(changes: &BTreeMap<u64, FileChanges>, hosts: &BTreeMap<u64,
                 Vec::from_iter(versions.iter().map(|(id, file)| format!("replica {id} has {}", describe(path, file.as_ref()))));
             let message =
                 format!("the hosts disagree on {path} ({}): give them the same file, and try again", described.join("; "));
-            return Err(ApplyRefusal::new("hosts_disagree", message));
+            return Err(CommandRefused::new(RefusalCode::HostsDisagree, message));
         }
     }
     Ok(())

@@ -4,20 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use futures::future::{join, join_all};
 use ollin_init::Runtime;
 use ollin_init::source::{Description, Files, SourceFolder, env_file};
 use ollin_protocol::official::Family;
 use ollin_schema::view::{AttesterSummary, ClusterStatus, KnownNode};
-use ollin_schema::{DutiesRequest, DutiesResponse};
+use ollin_schema::{CommandRefused, RefusalCode};
 
-use crate::admin_port::{AdminPort, QUERY_TIMEOUT, admin_address};
+use crate::admin_port::{AdminPort, admin_address};
 use crate::health::{ReplicaHealth, fault};
 use crate::observed::{
     HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica, PendingRestart, settings_in,
 };
-use crate::plan::ApplyRefusal;
 use crate::release::printed_version;
 use crate::remote::{HostAction, HostFact, HostFlag, HostReport, RemoteHost};
 use crate::ssh::HostBusy;
@@ -35,7 +34,7 @@ pub(crate) struct Fleet {
 
 impl Fleet {
     /// Logs in to the hosts and locks them. That happens in turn, because `ssh` may ask the operator about each.
-    pub(crate) async fn lock(folder: &SourceFolder) -> Result<Self, ApplyRefusal> {
+    pub(crate) async fn lock(folder: &SourceFolder) -> Result<Self, CommandRefused> {
         let description = folder.description();
         let replicas = description.hosts.iter().map(|(id, host)| (HostName::Replica(*id), &host.ssh));
         let nodes = description.nodes.iter().filter_map(|(name, node)| Some((HostName::Node(name.clone()), node.ssh.as_ref()?)));
@@ -44,7 +43,7 @@ impl Fleet {
         for (name, destination) in replicas.chain(nodes) {
             match RemoteHost::lock(description, &name, destination).await {
                 Ok(host) => drop(hosts.insert(name, host)),
-                Err(error) if error.is::<HostBusy>() => return Err(ApplyRefusal::new("locked", error.to_string())),
+                Err(error) if error.is::<HostBusy>() => return Err(CommandRefused::new(RefusalCode::Locked, error.to_string())),
                 Err(error) => {
                     drop(unreachable.insert(name, format!("{destination} gives no shell as root or with sudo ({error:#})")))
                 }
@@ -155,7 +154,7 @@ impl Fleet {
         if replica.health < Some(ReplicaHealth::Voting) {
             return Ok((replica, None));
         }
-        let Ok(attesters) = attesters_at(&port).await else {
+        let Ok(attesters) = port.attester_states().await else {
             return Ok((ObservedReplica { health: None, fault: "it does not list its attesters".to_owned(), ..replica }, None));
         };
         replica.loaded_keys =
@@ -177,12 +176,6 @@ impl Fleet {
             host: installation_of(report)?,
         })
     }
-}
-
-pub(crate) async fn attesters_at(port: &AdminPort) -> Result<Vec<AttesterSummary>> {
-    let request = DutiesRequest::List { attester: None, slot: None, limit: 1, rollup: None };
-    let DutiesResponse::List(list) = port.post("/duties", &request, QUERY_TIMEOUT).await? else { bail!("it lists no attesters") };
-    Ok(list.attesters)
 }
 
 fn installation_of(report: HostReport) -> Result<Installation> {

@@ -1,50 +1,7 @@
-//! Ranks how much a running replica contributes to the signing.
+//! Describes the state of a running replica.
 
-use ollin_schema::view::{ClusterStatus, FitnessName, RestartEffect, WarningCode};
-use serde::{Deserialize, Serialize};
-
-/// The health of a running replica, from worst to best. Hosts store these names while a restart is unconfirmed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum ReplicaHealth {
-    /// The replica does not answer.
-    Failing,
-    /// The replica answers, but is not part of a quorum.
-    Idle,
-    /// The replica is part of a quorum, but could not sign.
-    Voting,
-    /// The replica signs, but has a fault that makes it depend on the others.
-    Serving,
-    /// The replica could take the others' work, although it is degraded.
-    Working,
-    Fit,
-}
-
-impl ReplicaHealth {
-    pub(crate) fn of(status: &ClusterStatus) -> Self {
-        let mut codes = status.warnings.iter().map(|warning| &warning.code);
-        let is_member = status.members.iter().any(|member| member.raft_id == status.replica.raft_id);
-        let is_recovering = codes.clone().any(|code| *code == WarningCode::Recovering);
-        if status.phase == "sealed" || status.halted.is_some() || status.quorum_loss().is_some() || !is_member || is_recovering {
-            return Self::Idle;
-        }
-        let class =
-            status.leadership.replicas.iter().find(|fitness| fitness.id == status.replica.id).and_then(|fitness| fitness.class);
-        let has_closed_ports = status.replica.signs_only && status.official_nodes.as_ref().is_none_or(|nodes| !nodes.ports_open);
-        let lacks_l1 = !status.l1.endpoints.iter().any(|endpoint| endpoint.healthy);
-        if has_closed_ports || class <= Some(FitnessName::Unable) {
-            Self::Voting
-        } else if lacks_l1
-            || codes.any(|code| code.meaning().restart == RestartEffect::HoldsRestart || *code == WarningCode::Signer)
-        {
-            Self::Serving
-        } else if class == Some(FitnessName::Fit) {
-            Self::Fit
-        } else {
-            Self::Working
-        }
-    }
-}
+pub(crate) use ollin_client::ReplicaHealth;
+use ollin_schema::view::ClusterStatus;
 
 /// Returns what a replica says about its own faults.
 pub(crate) fn fault(status: &ClusterStatus) -> String {

@@ -13,7 +13,6 @@
 mod admin_port;
 mod arguments;
 mod command;
-mod election;
 mod execute;
 mod fetch;
 mod fleet;
@@ -30,6 +29,4 @@ mod wanted;
 pub use admin_port::AdminTunnel;
 pub use arguments::ApplyArgs;
 pub use command::run;
-pub use election::retry_during_elections;
-pub use plan::ApplyRefusal;
 pub use report::ApplyReport;

@@ -8,7 +8,7 @@ mod step;
 mod tests;
 
 use clap::{Args, ValueEnum};
-pub use refusals::ApplyRefusal;
+use ollin_schema::CommandRefused;
 use serde::Serialize;
 pub(crate) use step::{ApplyStep, records_for};
 
@@ -67,7 +67,7 @@ pub(crate) struct Planner<'a> {
 
 impl Planner<'_> {
     /// Returns the steps, on the assumption that each one succeeds.
-    pub(crate) fn plan(self) -> Result<ApplyPlan, ApplyRefusal> {
+    pub(crate) fn plan(self) -> Result<ApplyPlan, CommandRefused> {
         self.check()?;
         let mut expected = self.observed.clone();
         let mut steps = Vec::new();

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::time::Duration;
 
+use ollin_client::{AdminClient, AdminKey};
 use ollin_l1::RollupStatus;
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::view::{ClusterStatus, DoctorVerdict, MemberStatus, ReplicaFitness, RollupSummary, StatusWarning};
-use reqwest::header::{HeaderMap, HeaderName};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -16,9 +15,6 @@ use crate::diagnosis::Diagnosis;
 use crate::port;
 use crate::report::CheckResult;
 use crate::settings::DoctorSettings;
-
-const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
-const MAX_STATUS_BYTES: usize = 4 << 20;
 
 /// The response of `/cluster/status`. It is kept as untyped JSON, because the replica may run a different release than the
 /// doctor.
@@ -74,7 +70,7 @@ impl RawClusterStatus {
 
 /// Fetches the status from a public port. Returns `None` unless the replica with this `id` responds there.
 pub(crate) async fn fetch_status(address: SocketAddr, id: ReplicaId) -> Option<RawClusterStatus> {
-    fetch_with_headers(address, id, HeaderMap::new()).await
+    status_of(&AdminClient::at_address(address).ok()?, id).await
 }
 
 /// Fetches the status from the admin port if the admin key is given, and else from the public port. Adds a line if the key is of no use.
@@ -83,12 +79,11 @@ pub(crate) async fn fetch_status_with_details(
     lines: &mut Vec<CheckResult>,
 ) -> Option<RawClusterStatus> {
     let public = fetch_status(port::local(settings.public), settings.replica).await?;
-    let fault = match ollin_admin::read_admin_key(settings.admin_key_file.clone()) {
-        Ok(None) => return Some(public),
-        Ok(Some(key)) => {
-            let address = port::local(settings.admin);
-            let headers = HeaderMap::from_iter([(HeaderName::from_static("x-api-key"), key)]);
-            if let Some(full) = fetch_with_headers(address, settings.replica, headers).await {
+    let Some(key_file) = settings.admin_key_file.clone().or_else(AdminKey::file_from_variable) else { return Some(public) };
+    let address = port::local(settings.admin);
+    let fault = match AdminKey::read(&key_file).and_then(|key| Ok(AdminClient::at_address(address)?.with_key(key))) {
+        Ok(client) => {
+            if let Some(full) = status_of(&client, settings.replica).await {
                 return Some(full);
             }
             format!("the admin port at {address} does not answer, or refuses the key")
@@ -99,14 +94,8 @@ pub(crate) async fn fetch_status_with_details(
     Some(public)
 }
 
-async fn fetch_with_headers(address: SocketAddr, id: ReplicaId, headers: HeaderMap) -> Option<RawClusterStatus> {
-    let client = ollin_http::direct_client().redirect(reqwest::redirect::Policy::none()).timeout(STATUS_TIMEOUT).build().ok()?;
-    let (mut response, mut body) =
-        (client.get(format!("http://{address}/cluster/status")).headers(headers).send().await.ok()?, Vec::new());
-    while let Some(chunk) = response.chunk().await.ok().filter(|_| body.len() <= MAX_STATUS_BYTES)? {
-        body.extend_from_slice(&chunk);
-    }
-    serde_json::from_slice(&body).ok().filter(|status: &Value| status["replica"]["id"] == id.get()).map(RawClusterStatus)
+async fn status_of(client: &AdminClient, id: ReplicaId) -> Option<RawClusterStatus> {
+    client.untyped_status().await.ok().filter(|status: &Value| status["replica"]["id"] == id.get()).map(RawClusterStatus)
 }
 
 /// Checks the replica's status for a leader, warnings, unreachable members, sync progress and version differences. `tips` holds

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use alloy::primitives::Address;
 use ollin_console::path::sought_in;
 use ollin_keystore::{KeystoreError, ModuleError};
+use ollin_schema::RefusalCode;
 
 /// An error that stopped an `ollin keys` command. No file was kept and no result was printed.
 #[derive(Debug, thiserror::Error)]
@@ -51,15 +52,15 @@ pub enum KeysError {
 
 impl KeysError {
     /// Returns a machine-readable code if the command rejected its input, or `None` if IO or key derivation failed.
-    pub fn code(&self) -> Option<&'static str> {
+    pub fn code(&self) -> Option<RefusalCode> {
         match self {
-            Self::Exists(_) => Some("exists"),
-            Self::BesideKeystore(_) => Some("beside_keystore"),
-            Self::Content { .. } => Some("content"),
-            Self::Bls { .. } => Some("bls_key"),
+            Self::Exists(_) => Some(RefusalCode::Exists),
+            Self::BesideKeystore(_) => Some(RefusalCode::BesideKeystore),
+            Self::Content { .. } => Some(RefusalCode::Content),
+            Self::Bls { .. } => Some(RefusalCode::BlsKey),
             Self::Keystore(KeystoreError::Unreadable { .. }) | Self::Read(..) | Self::Write(..) | Self::Derivation(_) => None,
             Self::Module(_) | Self::ModuleThread(_) => None,
-            Self::Keystore(_) => Some("keystore"),
+            Self::Keystore(_) => Some(RefusalCode::Keystore),
         }
     }
 }

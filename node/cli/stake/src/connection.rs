@@ -13,6 +13,7 @@ use ollin_keystore::AttesterEntry;
 use ollin_l1::diagnostics::ExecutionEndpoint;
 use ollin_l1::staking::StakingTerms;
 use ollin_l1::{L1, L1ClientConfig};
+use ollin_schema::RefusalCode;
 use url::Url;
 
 use crate::error::StakeError;
@@ -102,7 +103,7 @@ impl ConnectionArgs {
         if !root.join(DESCRIPTION_FILE).exists() {
             return Ok(self.clone());
         }
-        let folder = SourceFolder::open(root).map_err(|error| StakeError::refused("folder", format!("{error:#}")))?;
+        let folder = SourceFolder::open(root).map_err(|error| StakeError::refused(RefusalCode::Folder, format!("{error:#}")))?;
         let setting = |given: &Option<String>, name| given.clone().or_else(|| folder.description().settings.get(name).cloned());
         let keys = folder.description().keys.as_ref().and_then(|keys| root.join(keys).try_into().ok());
         Ok(Self {
@@ -175,5 +176,5 @@ fn non_empty(setting: &Option<String>) -> Option<&str> {
 }
 
 fn invalid_setting(setting: &str, fault: impl std::fmt::Display) -> StakeError {
-    StakeError::refused("setting", format!("{setting}: {fault}"))
+    StakeError::refused(RefusalCode::Setting, format!("{setting}: {fault}"))
 }

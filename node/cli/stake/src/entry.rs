@@ -8,6 +8,7 @@ use ollin_console::path::PathArgument;
 use ollin_keys::Registration;
 use ollin_l1::staking::StakeState;
 use ollin_l1::staking::abi::{IErc20, IStaking};
+use ollin_schema::RefusalCode;
 use ollin_text::{counted, counted_as};
 
 use crate::call::{StakeCall, StakePlan};
@@ -48,7 +49,7 @@ pub(crate) async fn register(rollup: &StakeContext, arguments: &RegisterArgs) ->
     if held < amount {
         let (held, amount, asset) = (stake(held, terms), stake(amount, terms), terms.asset);
         return Err(StakeError::refused(
-            "funds",
+            RefusalCode::Funds,
             format!("{owner} holds {held}, and the stake is {amount}: send it the token {asset}"),
         ));
     }
@@ -79,14 +80,14 @@ async fn filter_unregistered(rollup: &StakeContext, all: Vec<Registration>) -> R
             errln!("attester {attester} has its deposit already");
         } else if stake_status.withdrawer.is_some() {
             let message = format!("attester {attester} was registered before, and no address is admitted twice: make new keys");
-            return Err(StakeError::refused("used", message));
+            return Err(StakeError::refused(RefusalCode::Used, message));
         } else {
             newcomers.push(registration);
         }
     }
     if newcomers.is_empty() {
         return Err(StakeError::refused(
-            "registered",
+            RefusalCode::Registered,
             "every attester of the file has its deposit: see `ollin sequencer status`",
         ));
     }
@@ -117,7 +118,7 @@ pub(crate) async fn flush(rollup: &StakeContext, arguments: &WalletArgs) -> Resu
     if count.is_zero() {
         let queue = counted_as(waiting, "attester waits", "attesters wait");
         let message = format!("{queue}, and this epoch admits {places} more: see `ollin sequencer status`");
-        return Err(StakeError::refused("nothing_to_flush", message));
+        return Err(StakeError::refused(RefusalCode::NothingToFlush, message));
     }
     let explanation =
         format!("Admits the first {count} of {} in the entry queue, whoever they belong to.", counted(waiting, "attester"));

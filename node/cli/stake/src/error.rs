@@ -3,18 +3,15 @@
 use alloy::primitives::B256;
 use ollin_keys::KeysError;
 use ollin_l1::L1Error;
+use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::counted_as;
 
 /// An error from a staking command. The variants are distinguished by what the operator should do next.
 #[derive(Debug, thiserror::Error)]
 pub enum StakeError {
     /// A precondition is not met, so nothing was sent.
-    #[error("{message}")]
-    Refused {
-        code: &'static str,
-        /// A description of the problem and its fix.
-        message: String,
-    },
+    #[error("{}", .0.message)]
+    Refused(CommandRefused),
     /// A key file, keystore or staker output is unreadable or invalid.
     #[error(transparent)]
     Keys(#[from] KeysError),
@@ -44,18 +41,18 @@ pub enum StakeError {
 }
 
 impl StakeError {
-    pub(crate) fn refused(code: &'static str, message: impl Into<String>) -> Self {
-        Self::Refused { code, message: message.into() }
+    pub(crate) fn refused(code: RefusalCode, message: impl Into<String>) -> Self {
+        Self::Refused(CommandRefused::new(code, message))
     }
 
     /// Returns a machine-readable code if the command was refused, or `unknown` if its outcome is uncertain or partial. Returns
     /// `None` for other failures.
-    pub fn code(&self) -> Option<&'static str> {
+    pub fn code(&self) -> Option<RefusalCode> {
         match self {
-            Self::Refused { code, .. } => Some(code),
+            Self::Refused(refusal) => Some(refusal.code.clone()),
             Self::Keys(error) => error.code(),
-            Self::L1(error) => error.revert().map(|_| "reverted"),
-            Self::Unknown(..) | Self::HalfDone(..) => Some("unknown"),
+            Self::L1(error) => error.revert().map(|_| RefusalCode::Reverted),
+            Self::Unknown(..) | Self::HalfDone(..) => Some(RefusalCode::Unknown),
             Self::Sign(_) | Self::Reverted(_) | Self::File { .. } | Self::Output(_) => None,
         }
     }

@@ -4,6 +4,7 @@ use alloy::primitives::Address;
 use ollin_console::address::AddressArgument;
 use ollin_l1::staking::abi::IStaking;
 use ollin_l1::staking::{StakeExit, StakeState};
+use ollin_schema::RefusalCode;
 
 use crate::call::{StakeCall, StakePlan};
 use crate::connection::StakeContext;
@@ -41,7 +42,7 @@ pub(crate) async fn initiate(rollup: &StakeContext, arguments: &ExitArgs) -> Res
     };
     if let Some(sender) = wallet.address().filter(|sender| *sender != withdrawer) {
         let message = format!("the key is that of {sender}, and the withdrawer is {withdrawer}: give its key, or --print");
-        return Err(StakeError::refused("not_withdrawer", message));
+        return Err(StakeError::refused(RefusalCode::NotWithdrawer, message));
     }
     let recipient = arguments.recipient.map_or(withdrawer, AddressArgument::get);
     let (amount, when, consequence) = match stake_status.exit {
@@ -81,7 +82,7 @@ pub(crate) async fn finalize(rollup: &StakeContext, arguments: &FinalizeArgs) ->
             date(finalizable_at),
             date(now)
         );
-        return Err(StakeError::refused("too_early", message));
+        return Err(StakeError::refused(RefusalCode::TooEarly, message));
     }
     let explanation = format!("Pays {}, the stake of attester {attester}, to {recipient}.", stake(amount, terms));
     let call = StakeCall::new(rollup.address(), &IStaking::finalizeWithdrawCall { attester }, explanation);
@@ -90,11 +91,12 @@ pub(crate) async fn finalize(rollup: &StakeContext, arguments: &FinalizeArgs) ->
 
 fn wrong_state(attester: Address, state: StakeState) -> StakeError {
     let (code, remedy) = match state {
-        StakeState::None => {
-            ("no_stake", "check the address and --rollup-version; an attester in the entry queue has to be admitted first")
-        }
-        StakeState::Validating | StakeState::Zombie => ("not_exiting", "`ollin sequencer exit` comes first"),
-        StakeState::Exiting => ("exiting", "`ollin sequencer finalize` comes next"),
+        StakeState::None => (
+            RefusalCode::NoStake,
+            "check the address and --rollup-version; an attester in the entry queue has to be admitted first",
+        ),
+        StakeState::Validating | StakeState::Zombie => (RefusalCode::NotExiting, "`ollin sequencer exit` comes first"),
+        StakeState::Exiting => (RefusalCode::Exiting, "`ollin sequencer finalize` comes next"),
     };
     StakeError::refused(code, format!("the state of attester {attester} is {state}: {remedy}"))
 }

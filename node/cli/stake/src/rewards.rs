@@ -13,6 +13,7 @@ use keystore_text::KeystoreTexts;
 use ollin_console::address::AddressArgument;
 use ollin_console::{errln, output};
 use ollin_l1::diagnostics::Delegation;
+use ollin_schema::RefusalCode;
 pub(crate) use report::RewardsReport;
 use report::{CoinbaseFinding, CoinbaseVerdict};
 use scan::FoundDelegations;
@@ -102,6 +103,6 @@ fn confirm() -> Result<(), StakeError> {
     let mut answer = String::new();
     match io::stdin().lock().take(64).read_line(&mut answer) {
         Ok(_) if answer.trim() == "yes" => Ok(()),
-        Ok(_) | Err(_) => Err(StakeError::refused("not_confirmed", "nothing was written: type yes, or give --yes")),
+        Ok(_) | Err(_) => Err(StakeError::refused(RefusalCode::NotConfirmed, "nothing was written: type yes, or give --yes")),
     }
 }

@@ -14,6 +14,7 @@ use ollin_console::{errln, output};
 use ollin_keys::input;
 use ollin_l1::simulation::TRANSACTION_GAS_LIMIT;
 use ollin_l1::{L1, SendError};
+use ollin_schema::RefusalCode;
 
 use crate::call::{StakeCall, StakePlan};
 use crate::connection::StakeContext;
@@ -61,7 +62,7 @@ impl<'a> StakeWallet<'a> {
             if rollup.ours.iter().any(|attester| attester.publishers.contains(&sender)) {
                 let remedy = "use another account, or stop the replicas and give --key-store-directory ''";
                 return Err(StakeError::refused(
-                    "publisher",
+                    RefusalCode::Publisher,
                     format!("{sender} is a publisher, whose nonces the cluster manages: {remedy}"),
                 ));
             }
@@ -120,7 +121,7 @@ impl<'a> StakeWallet<'a> {
             (U256::from(transaction.gas_limit) * U256::from(transaction.max_fee_per_gas), self.l1.balance(sender).await?);
         if balance < cost {
             let message = format!("{sender} holds {}, and gas may cost {}: send it ether", ether(balance), ether(cost));
-            return Err(StakeError::refused("funds", message));
+            return Err(StakeError::refused(RefusalCode::Funds, message));
         }
         errln!("{}\n  from {sender} to {} on chain {}", call.explanation, call.to, transaction.chain_id);
         errln!("  simulated: succeeds with {gas} gas, and costs at most {}", ether(cost));
@@ -139,7 +140,7 @@ impl<'a> StakeWallet<'a> {
         if pending > mined {
             let remedy = "wait until it is mined, or replace it with your wallet";
             return Err(StakeError::refused(
-                "pending",
+                RefusalCode::Pending,
                 format!("a transaction of {sender} is pending at nonce {mined}: {remedy}"),
             ));
         }
@@ -154,7 +155,7 @@ impl<'a> StakeWallet<'a> {
         let mut answer = String::new();
         match io::stdin().lock().take(64).read_line(&mut answer) {
             Ok(_) if answer.trim() == "yes" => Ok(()),
-            Ok(_) | Err(_) => Err(StakeError::refused("not_confirmed", "it was not sent: type yes, or give --yes")),
+            Ok(_) | Err(_) => Err(StakeError::refused(RefusalCode::NotConfirmed, "it was not sent: type yes, or give --yes")),
         }
     }
 

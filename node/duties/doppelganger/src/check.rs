@@ -14,7 +14,7 @@ use ollin_l1::{ServedRollup, ServedRollups};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{SigningRoot, Slot};
-use ollin_schema::CommandRefused;
+use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
 use crate::recent_use::{ObservedAttestation, RecentUse};
@@ -142,7 +142,7 @@ impl DoppelgangerCheck<'_> {
              cost its stake. Stop the other signer permanently, and take over its duties (`ollin duties import`). If you know that it is \
              stopped, give the command again with `--accept {AT_WORK}`"
         );
-        Err(CommandRefused::new(AT_WORK, message))
+        Err(CommandRefused::new(RefusalCode::AtWork, message))
     }
 
     /// Validates the `--accept` values, and refuses drop-in attesters with an unknown signing history unless `--accept unheard`
@@ -150,7 +150,10 @@ impl DoppelgangerCheck<'_> {
     /// otherwise.
     fn require_known_history(&self) -> Result<(), CommandRefused> {
         if let Some(unknown) = self.accept.iter().find(|word| ![AT_WORK, UNHEARD].contains(&word.as_str())) {
-            return Err(CommandRefused::new("accept", format!("unknown `--accept` value {unknown}: use {AT_WORK} or {UNHEARD}")));
+            return Err(CommandRefused::new(
+                RefusalCode::Accept,
+                format!("unknown `--accept` value {unknown}: use {AT_WORK} or {UNHEARD}"),
+            ));
         }
         let is_waived = self.accepts(UNHEARD) || self.binding.chain_id == DEVELOPMENT_CHAIN;
         let mut unknown = self.binding.attesters.iter().filter(|(attester, _)| !self.history.covers(attester));
@@ -162,7 +165,7 @@ impl DoppelgangerCheck<'_> {
              nodes' table over with `ollin duties import --from-postgres URL --drop-in`: before `cluster create`, or with `--out FILE` for \
              `attester add --after FILE`. If nobody signs with the key on this rollup, give the command again with `--accept {UNHEARD}`"
         );
-        Err(CommandRefused::new(UNHEARD, message))
+        Err(CommandRefused::new(RefusalCode::Unheard, message))
     }
 
     fn accepts(&self, refusal: &str) -> bool {
@@ -181,7 +184,7 @@ fn check_l1_attestations(
         None => heard.uncertain.first_key_value().map_or(Ok(()), |(attester, reason)| {
             let message =
                 format!("the key of attester {attester} may be in use elsewhere, because {reason}. Then repeat the command");
-            Err(CommandRefused::new("l1", message))
+            Err(CommandRefused::new(RefusalCode::L1, message))
         }),
         Some(one) => {
             let others: BTreeSet<_> = foreign.map(|other| other.attester).filter(|other| *other != one.attester).collect();
@@ -191,7 +194,7 @@ fn check_l1_attestations(
             } else {
                 ""
             };
-            Err(CommandRefused::new(AT_WORK, key_in_use_message(&one, slots) + restore + &also))
+            Err(CommandRefused::new(RefusalCode::AtWork, key_in_use_message(&one, slots) + restore + &also))
         }
     }
 }
@@ -266,7 +269,7 @@ mod tests {
         for reason in [Uncertainty::NotReadYet, Uncertainty::L1Fails, Uncertainty::MissingLogs, Uncertainty::Lagging { slots: 9 }]
         {
             let refused = check([(Address::ZERO, reason)].into()).unwrap_err();
-            assert!(refused.code == "l1" && !refused.message.contains("--accept"), "{}", refused.message);
+            assert!(refused.code == RefusalCode::L1 && !refused.message.contains("--accept"), "{}", refused.message);
         }
     }
 
@@ -299,7 +302,7 @@ mod tests {
                 None,
             )
             .err()
-            .map(|refused| refused.code)
+            .map(|refused| refused.code.to_string())
         };
         assert_eq!([20, 21].map(refusal), [None, Some(AT_WORK.to_owned())]);
     }
@@ -325,7 +328,11 @@ mod tests {
                 gossiped: BTreeMap::new(),
                 closed: None,
             };
-            assert_eq!(check.require_known_history().err().map(|refused| refused.code).as_deref(), refusal, "{check:?}");
+            assert_eq!(
+                check.require_known_history().err().map(|refused| refused.code.to_string()).as_deref(),
+                refusal,
+                "{check:?}"
+            );
         }
     }
 

@@ -6,8 +6,8 @@ use ollin_consensus::RollupView;
 use ollin_consensus::state::audit::AuditHead;
 use ollin_guard::{AttesterState, Duty, DutyKind, Usage};
 use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
-use ollin_schema::CommandRefused;
 use ollin_schema::view::{AttesterSummary, AuditPosition, DutyList, DutyName, ListedDuty};
+use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
 /// A copy of one replica's signing state, from which the list of duties is built.
@@ -46,7 +46,7 @@ impl RollupSelection {
         let (Some(named), None) = (named, selected) else { return Ok(Self { selected, others }) };
         let message =
             format!("this cluster does not serve rollup {named}: name one of its rollups ({})", comma_separated(others));
-        Err(CommandRefused::new("unknown_rollup", message))
+        Err(CommandRefused::new(RefusalCode::UnknownRollup, message))
     }
 }
 

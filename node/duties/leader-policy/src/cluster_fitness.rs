@@ -1,6 +1,7 @@
 //! The fitness of all members at one moment, and the choice of a successor for a transfer that an operator requests.
 
 use ollin_protocol::units::ReplicaId;
+use ollin_schema::RefusalCode;
 
 use crate::fitness::{Assessment, FitnessClass, HandOverRules, SuccessorCandidate};
 use crate::reports::MemberHealth;
@@ -40,30 +41,33 @@ impl ClusterFitness {
         let mut others = self.others.iter().map(|(peer, _, _)| peer.id);
         others.find(|id| self.refusal(*id, rules).is_none()).ok_or_else(|| {
             let message = format!("no other voter can lead, so repair one first. The best of them is replica {best}: {problems}");
-            refuse("unfit", message)
+            refuse(RefusalCode::Unfit, message)
         })
     }
 
     /// Returns a refusal if replica `to` cannot take over leadership, or `None` if it can.
     pub(crate) fn refusal(&self, to: ReplicaId, rules: &HandOverRules) -> Option<LeaderChangeResponse> {
-        let refuse = |code: &str, message: String| Some(refuse(code, message));
+        let refuse = |code: RefusalCode, message: String| Some(refuse(code, message));
         let Some((peer, _, _)) = self.others.iter().find(|(peer, _, _)| peer.id == to) else {
-            return refuse("unknown_replica", format!("there is no replica {to}: `ollin status` names them"));
+            return refuse(RefusalCode::UnknownReplica, format!("there is no replica {to}: `ollin status` names them"));
         };
         if !peer.voter {
-            return refuse("not_a_voter", format!("replica {to} does not vote: promote it first"));
+            return refuse(RefusalCode::NotAVoter, format!("replica {to} does not vote: promote it first"));
         }
         if peer.witness {
-            return refuse("witness", format!("replica {to} is a witness: it holds no keys and may not lead. Name another one"));
+            return refuse(
+                RefusalCode::Witness,
+                format!("replica {to} is a witness: it holds no keys and may not lead. Name another one"),
+            );
         }
         if peer.report.as_ref().is_none_or(|(_, age)| millis(*age) > rules.max_report_age_ms) {
-            return refuse("unreachable", format!("replica {to} does not answer: start it, or name another one"));
+            return refuse(RefusalCode::Unreachable, format!("replica {to} does not answer: start it, or name another one"));
         }
         if peer.lag.is_none_or(|lag| lag > rules.lag_max) {
             let lag = peer.lag.map_or("an unknown number of".to_owned(), |lag| lag.to_string());
-            return refuse("behind", format!("replica {to} lacks {lag} entries: wait until it has caught up"));
+            return refuse(RefusalCode::Behind, format!("replica {to} lacks {lag} entries: wait until it has caught up"));
         }
-        refuse("unfit", format!("replica {to} cannot lead: {}", self.why_unfit(to)?))
+        refuse(RefusalCode::Unfit, format!("replica {to} cannot lead: {}", self.why_unfit(to)?))
     }
 
     /// Returns the problems of a member whose latest report shows that it is unable or drained.
@@ -103,7 +107,7 @@ mod tests {
         };
         match fitness.successor(ReplicaId::new(2), &HandOverRules::for_slots(72_000)) {
             Ok(id) => Ok(id.get()),
-            Err(LeaderChangeResponse::Refused { code, .. }) => Err(code),
+            Err(LeaderChangeResponse::Refused(refusal)) => Err(refusal.code.to_string()),
             Err(LeaderChangeResponse::Done { message, .. }) => Err(message),
         }
     }

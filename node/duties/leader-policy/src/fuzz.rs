@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use ollin_fuzz::Fuzz;
 use ollin_protocol::units::ReplicaId;
+use ollin_schema::RefusalCode;
 
 use crate::fitness::{Assessment, ClusterBaseline, HealthReport, NetworkReport, NetworkView};
 use crate::network_reports::NETWORK_SERVICE;
 use crate::reports::REPORT_SERVICE;
-use crate::request::{LeaderChangeRequest, LeaderChangeResponse, REQUEST_SERVICE};
+use crate::request::{LeaderChangeRequest, LeaderChangeResponse, REQUEST_SERVICE, refuse};
 
 #[test]
 fn leader_policy_messages_keep_their_encoding_and_fuzzed_reports_cause_no_panic() {
@@ -22,10 +23,12 @@ fn leader_policy_messages_keep_their_encoding_and_fuzzed_reports_cause_no_panic(
     assert_eq!(report, [1, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 6][..]);
     let ask = REQUEST_SERVICE.encode(&LeaderChangeRequest::Transfer { to: Some(ReplicaId::new(2)) });
     assert_eq!(ask, [1, 0, 1, 2][..]);
+    let refusal = REQUEST_SERVICE.encode(&refuse(RefusalCode::Unfit, "no".to_owned()));
+    assert_eq!(refusal, b"\x01\x01\x05unfit\x02no"[..]);
     let failing = NetworkReport { failing_paths: [2, 3].map(ReplicaId::new).into(), ..NetworkReport::default() };
     let network = NETWORK_SERVICE.encode(&(Duration::from_secs(9), failing));
     assert_eq!(network, [1, 9, 0, 2, 2, 3, 0, 0, 0, 0, 0][..]);
-    Fuzz::new("lead-message").seeds([report, ask, network].map(Vec::from)).run(|bytes| {
+    Fuzz::new("lead-message").seeds([report, ask, refusal, network].map(Vec::from)).run(|bytes| {
         if let Some((_, report)) = NETWORK_SERVICE.decode::<(Duration, NetworkReport)>(bytes) {
             let _ = NetworkView([(ReplicaId::new(1), report)].into()).faulty_host();
         }

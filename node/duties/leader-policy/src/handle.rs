@@ -6,6 +6,7 @@ use futures::{StreamExt, stream};
 use ollin_consensus::{LinkError, ServiceLink, SigningLog};
 use ollin_link::ServiceRequest;
 use ollin_protocol::units::ReplicaId;
+use ollin_schema::RefusalCode;
 use ollin_schema::view::LeadershipSection;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -47,7 +48,10 @@ impl LeaderPolicyHandle {
             LeaderChangeRequest::Transfer { .. } => match self.log.view().leader {
                 Some(leader) => leader,
                 None => {
-                    return refuse("no_leader", "no leader is known: an election is under way, or no quorum answers".to_owned());
+                    return refuse(
+                        RefusalCode::NoLeader,
+                        "no leader is known: an election is under way, or no quorum answers".to_owned(),
+                    );
                 }
             },
         };
@@ -68,19 +72,21 @@ impl LeaderPolicyHandle {
     async fn send_remote(&self, to: ReplicaId, ask: LeaderChangeRequest) -> LeaderChangeResponse {
         let unknown = |reason: &str| {
             let advice = "it may have been done. See `ollin status`, then ask again";
-            refuse("unknown", format!("replica {to} was asked and has not answered ({reason}): {advice}"))
+            refuse(RefusalCode::Unknown, format!("replica {to} was asked and has not answered ({reason}): {advice}"))
         };
         match self.link.ask(to, &REQUEST_SERVICE.encode(&ask), self.timeout).await {
             Ok(answer) => REQUEST_SERVICE.decode(&answer).unwrap_or_else(|| unknown("its response cannot be decoded")),
             Err(LinkError::Unknown { reason }) => unknown(&reason),
-            Err(LinkError::Unreachable { reason }) => refuse("unreachable", format!("replica {to} does not answer: {reason}")),
+            Err(LinkError::Unreachable { reason }) => {
+                refuse(RefusalCode::Unreachable, format!("replica {to} does not answer: {reason}"))
+            }
             Err(LinkError::NotServing) => {
-                refuse("unreachable", format!("replica {to} takes no commands now: it is starting or stopping"))
+                refuse(RefusalCode::Unreachable, format!("replica {to} takes no commands now: it is starting or stopping"))
             }
             Err(LinkError::NotPermitted) => {
                 let own = self.log.replica();
                 refuse(
-                    "witness",
+                    RefusalCode::Witness,
                     format!("replica {own} is a witness, which cannot forward commands: ask at a full replica's admin port"),
                 )
             }
@@ -89,7 +95,7 @@ impl LeaderPolicyHandle {
 
     async fn send_local(&self, ask: LeaderChangeRequest) -> LeaderChangeResponse {
         let (reply, answer) = oneshot::channel();
-        let stopping = || refuse("stopping", "this replica is stopping: ask another one".to_owned());
+        let stopping = || refuse(RefusalCode::Stopping, "this replica is stopping: ask another one".to_owned());
         if self.requests.send(PolicyMessage::Ask { ask, reply }).await.is_err() {
             return stopping();
         }

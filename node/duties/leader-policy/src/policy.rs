@@ -11,6 +11,7 @@ use std::time::Duration;
 use ollin_consensus::{RaftTimers, SigningLog};
 use ollin_link::ServiceRequest;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId};
+use ollin_schema::RefusalCode;
 use ollin_schema::view::{FitnessName, LeadershipSection, MEMBER_TIMEOUT_MS, ReplicaFitness, TimersSection};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -160,7 +161,7 @@ impl LeaderPolicy {
         let leadership = self.parts.log.leadership();
         let successor = match to {
             _ if leadership.time_since_leader_contact().is_some() => {
-                Err(refuse("not_leader", "this replica does not lead any more: ask again".to_owned()))
+                Err(refuse(RefusalCode::NotLeader, "this replica does not lead any more: ask again".to_owned()))
             }
             Some(to) if to == self.parts.log.replica() => {
                 let message = format!("replica {to} leads already");
@@ -179,7 +180,7 @@ impl LeaderPolicy {
     fn successor(&self, classes: &ClusterFitness) -> Result<ReplicaId, LeaderChangeResponse> {
         let best = self.parts.log.leadership().best_successor();
         classes.successor(
-            best.ok_or_else(|| refuse("no_voter", "there is no other voter: add one first".to_owned()))?,
+            best.ok_or_else(|| refuse(RefusalCode::NoVoter, "there is no other voter: add one first".to_owned()))?,
             &self.selector.rules,
         )
     }
@@ -230,7 +231,7 @@ impl LeaderPolicy {
         self.parts.log.leadership().set_may_start_slots(true);
         let message = "the drain of this replica was undone before the hand-over".to_owned();
         for reply in pending.replies {
-            let _ = reply.send(LeaderChangeResponse::Refused { code: "called_off".to_owned(), message: message.clone() });
+            let _ = reply.send(refuse(RefusalCode::CalledOff, message.clone()));
         }
     }
 
@@ -285,7 +286,7 @@ impl LeaderPolicy {
                 }
                 Err(error) => {
                     tracing::warn!(%to, because = pending.because, %error, "leadership not handed over");
-                    LeaderChangeResponse::Refused { code: "not_taken".to_owned(), message: error.to_string() }
+                    refuse(RefusalCode::NotTaken, error.to_string())
                 }
             },
             Err(refusal) => refusal,

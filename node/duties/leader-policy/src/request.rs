@@ -2,6 +2,7 @@
 
 use ollin_link::{Audience, Service};
 use ollin_protocol::units::ReplicaId;
+use ollin_schema::{CommandRefused, RefusalCode};
 use serde::{Deserialize, Serialize};
 
 /// The service between replicas that carries a [`LeaderChangeRequest`] and returns a [`LeaderChangeResponse`].
@@ -35,13 +36,9 @@ pub enum LeaderChangeResponse {
         message: String,
     },
     /// The request was refused or could not be completed.
-    Refused {
-        /// A machine-readable error code.
-        code: String,
-        message: String,
-    },
+    Refused(CommandRefused),
 }
 
-pub(crate) fn refuse(code: &str, message: String) -> LeaderChangeResponse {
-    LeaderChangeResponse::Refused { code: code.to_owned(), message }
+pub(crate) fn refuse(code: RefusalCode, message: String) -> LeaderChangeResponse {
+    LeaderChangeResponse::Refused(CommandRefused { code, message })
 }

@@ -19,8 +19,8 @@ use ollin_consensus::{SigningLog, UnknownAttester, Usage};
 use ollin_doppelganger::{RECENT_SLOTS, RecentUse, Uncertainty, last_closed_slot};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::units::Slot;
-use ollin_schema::CommandRefused;
 use ollin_schema::view::{StatusWarning, WarningCode};
+use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::counted_as;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -219,7 +219,10 @@ async fn search_all_rollups(
     for (rollup, found) in rollups.iter().zip(findings) {
         if found.is_none() && rollups.iter().all(|other| other.schedule().genesis_time <= rollup.schedule().genesis_time) {
             let remedy = "upgrade Ollin, or use `ollin attester add`";
-            return Err(refused("release", format!("the release of rollup {} cannot be searched: {remedy}", rollup.address())));
+            return Err(refused(
+                RefusalCode::Release,
+                format!("the release of rollup {} cannot be searched: {remedy}", rollup.address()),
+            ));
         }
         let closed = last_closed_slot(log, &chain.rollup.schedule(), &rollup.schedule());
         total.extend(found.unwrap_or_default().doubting_closed_slots(closed));

@@ -9,8 +9,8 @@ use alloy_primitives::Address;
 use ollin_consensus::{CommandError, SetupPhase, Usage};
 use ollin_guard::limit::MAX_KNOWN_ATTESTERS;
 use ollin_protocol::units::Slot;
-use ollin_schema::CommandRefused;
 use ollin_schema::view::{AttesterChanged, AttestersChanged};
+use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::context::AdminContext;
 use crate::refusal::{from_command_error, refused};
@@ -49,14 +49,14 @@ impl AdminContext {
     async fn last_slot(&self, requested: Option<Slot>) -> Result<Slot, CommandRefused> {
         match (requested, self.begun_slot_as_leader(Usage::Native).await) {
             // The write could still succeed a moment later, and would then have skipped the checks below.
-            (_, Err(refusal)) if refusal.code == "not_leader" => Err(refusal),
+            (_, Err(refusal)) if refusal.code == RefusalCode::NotLeader => Err(refusal),
             // Refuse a slot far in the future. A release cannot be undone, and its last slot becomes the floor of the cluster
             // that takes over the key.
             (Some(last_slot), Ok(begun)) if last_slot > begun.saturating_add(self.slots_per_day()) => {
                 let message = format!(
                     "slot {last_slot} is more than a day away from the current slot {begun}: name an earlier slot, or none"
                 );
-                Err(refused("last_slot", message))
+                Err(refused(RefusalCode::LastSlot, message))
             }
             // A later rollup has much smaller slot numbers. Taken for a slot of the first, one would release the key at once.
             (Some(last_slot), Ok(begun)) if last_slot < begun && self.log.rollups().len() > 1 => {
@@ -64,7 +64,7 @@ impl AdminContext {
                     "--last-slot counts the slots of the cluster's first rollup, in which slot {last_slot} may have begun: name \
                      slot {begun} or a later one, or none"
                 );
-                Err(refused("last_slot", message))
+                Err(refused(RefusalCode::LastSlot, message))
             }
             (Some(last_slot), _) => Ok(last_slot),
             (None, begun) => begun,
@@ -81,7 +81,10 @@ impl AdminContext {
     fn check_batch(&self, attesters: &BTreeSet<Address>) -> Result<(), CommandRefused> {
         let (count, view) = (attesters.len(), self.log.view());
         if !(1..=MAX_KNOWN_ATTESTERS).contains(&count) {
-            return Err(refused("rejected", format!("the request names {count} attesters, expected 1 to {MAX_KNOWN_ATTESTERS}")));
+            return Err(refused(
+                RefusalCode::Rejected,
+                format!("the request names {count} attesters, expected 1 to {MAX_KNOWN_ATTESTERS}"),
+            ));
         }
         if view.phase == SetupPhase::Open && self.log.role().borrow().active_term().is_none() {
             let leader = view.leader.filter(|leader| *leader != view.replica);

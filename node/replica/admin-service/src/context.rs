@@ -12,7 +12,7 @@ use ollin_duty_monitor::missed::MissedFeed;
 use ollin_gossip::Gossip;
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::units::{SigningRoot, Slot};
-use ollin_schema::CommandRefused;
+use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_votes::Votes;
 
 use crate::refusal::{from_command_error, refused};
@@ -40,7 +40,7 @@ pub struct AdminContext {
 impl AdminContext {
     pub(crate) fn chain(&self) -> Result<&ChainHandles, CommandRefused> {
         let message = "this replica is a witness and holds no keys, or L1 has not answered yet: ask another one";
-        self.chain.as_ref().filter(|chain| !chain.is_witness).ok_or_else(|| refused("witness", message.to_owned()))
+        self.chain.as_ref().filter(|chain| !chain.is_witness).ok_or_else(|| refused(RefusalCode::Witness, message.to_owned()))
     }
 
     /// Returns the slot and signing root of the latest attestation seen in gossip for each key in the keystore.
@@ -60,7 +60,7 @@ impl AdminContext {
         let ChainHandles { archiver: Some(_), keystore, .. } = self.chain()? else {
             let message =
                 "this replica was started without --sequencer, and binds attesters for official nodes only: add --drop-in";
-            return Err(refused("native", message.to_owned()));
+            return Err(refused(RefusalCode::Native, message.to_owned()));
         };
         self.binding(keystore.attesters().map(|entry| (entry.address, Usage::Native)))
     }
@@ -88,14 +88,17 @@ impl AdminContext {
         if !chain.horizon.is_schedule_confirmed() {
             let message = "this needs a time that this replica has verified against L1, and L1 has not answered since its start: \
                            repair ETHEREUM_HOSTS, or wait for L1";
-            return Err(refused("l1", message.to_owned()));
+            return Err(refused(RefusalCode::L1, message.to_owned()));
         }
         if let Some(position) = reading.endpoints_ahead.first() {
             let endpoint = chain.rollup.endpoints().swap_remove(*position).url_redacted;
             let remedy = "Set the clock, or remove that endpoint if the clock is right";
-            return Err(refused("clock", format!("the clock is more than a slot behind the head of L1 at {endpoint}. {remedy}")));
+            return Err(refused(
+                RefusalCode::Clock,
+                format!("the clock is more than a slot behind the head of L1 at {endpoint}. {remedy}"),
+            ));
         }
-        let limit = chain.horizon.slot_limit(usage).map_err(|error| refused("clock", error.to_string()));
+        let limit = chain.horizon.slot_limit(usage).map_err(|error| refused(RefusalCode::Clock, error.to_string()));
         // A running cluster keeps signing while L1 is unreachable, so it must also be able to release an attester then.
         if limit.is_ok() && self.log.view().phase == SetupPhase::Open { limit } else { agreement.and(limit) }
     }
@@ -114,13 +117,16 @@ impl AdminContext {
 
     async fn require_agreement_with_l1(&self) -> Result<(), CommandRefused> {
         let l1 = &self.chain()?.rollup;
-        let head = l1.head().await.map_err(|error| refused("l1", format!("L1 cannot be read: {error}")))?.timestamp;
+        let head = l1.head().await.map_err(|error| refused(RefusalCode::L1, format!("L1 cannot be read: {error}")))?.timestamp;
         let now = ollin_clock::now().as_secs();
         if now.abs_diff(head) <= l1.schedule().slot_duration {
             return Ok(());
         }
         let remedy = "Set the clock, or wait until the L1 node has caught up";
-        Err(refused("clock", format!("the clock says {now} and the head of L1 {head}: more than a slot apart. {remedy}")))
+        Err(refused(
+            RefusalCode::Clock,
+            format!("the clock says {now} and the head of L1 {head}: more than a slot apart. {remedy}"),
+        ))
     }
 }
 
@@ -132,7 +138,7 @@ fn require_since(yesterday: Slot, stop_line: Slot, accept: &[String]) -> Result<
         "what was imported ends at slot {stop_line}, more than a day ago: the nodes may be signing through another database now. If none is, add \
          --accept {UNHEARD}"
     );
-    Err(refused(UNHEARD, message))
+    Err(refused(RefusalCode::Unheard, message))
 }
 
 #[cfg(test)]

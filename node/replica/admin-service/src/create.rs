@@ -12,10 +12,10 @@ use ollin_drop_in::database_name;
 use ollin_guard::interchange::{ImportRisk, Interchange};
 use ollin_protocol::official::Family;
 use ollin_schema::view::DutiesImported;
-use ollin_schema::{ClusterCreated, CommandRefused, CreateRequest, DropInRequest};
+use ollin_schema::{ClusterCreated, CommandRefused, CreateRequest, DropInRequest, RefusalCode};
 
 use crate::context::AdminContext;
-use crate::refusal::{UNREACHABLE, from_create_error, refused};
+use crate::refusal::{from_create_error, refused};
 use crate::{node_settings, rules};
 
 /// The time that cluster creation waits for replicas that are not reachable yet.
@@ -42,7 +42,7 @@ impl AdminContext {
         let deadline = Instant::now() + REACHABLE_TIMEOUT;
         loop {
             match self.create(order).await {
-                Err(refused) if refused.code == UNREACHABLE && Instant::now() < deadline => {
+                Err(refused) if refused.code == RefusalCode::Unreachable && Instant::now() < deadline => {
                     tracing::info!(reason = refused.message, "cluster creation is waiting for all replicas to be reachable");
                     tokio::time::sleep(RETRY_INTERVAL).await;
                 }
@@ -59,7 +59,7 @@ impl AdminContext {
             (true, family) => Some(self.family_to_create(family)?),
             (false, Some(_)) => {
                 return Err(refused(
-                    "family",
+                    RefusalCode::Family,
                     "--family is given, and no attester is drop-in: add --drop-in ADDRESS,...".to_owned(),
                 ));
             }
@@ -133,7 +133,10 @@ impl AdminContext {
                 None => self.binding(bound.attesters),
                 Some(attester) => {
                     let remedy = "create the cluster without --drop-in, then `ollin attester add`";
-                    Err(refused("rejected", format!("the attesters are bound already, and {attester} not as drop-in: {remedy}")))
+                    Err(refused(
+                        RefusalCode::Rejected,
+                        format!("the attesters are bound already, and {attester} not as drop-in: {remedy}"),
+                    ))
                 }
             },
             None if order.drop_in.is_empty() => {
@@ -155,11 +158,11 @@ impl AdminContext {
         accept: &[String],
         drop_in: Option<DropInRequest>,
     ) -> Result<ValidatedImport, CommandRefused> {
-        let file = Interchange::parse(file.as_bytes()).map_err(|error| refused("file", format_error_chain(&error)))?;
+        let file = Interchange::parse(file.as_bytes()).map_err(|error| refused(RefusalCode::File, format_error_chain(&error)))?;
         let (accepted_of_creation, doubts): (Vec<_>, _) =
             accept.iter().cloned().partition(|word| CREATION_ACCEPT_VALUES.contains(&word.as_str()));
         let accepted = doubts.iter().map(|word| ImportRisk::from_str(word)).collect::<Result<BTreeSet<_>, _>>();
-        let accepted = accepted.map_err(|error| refused("accept", error.to_string()))?;
+        let accepted = accepted.map_err(|error| refused(RefusalCode::Accept, error.to_string()))?;
         let binding = match drop_in {
             Some(_) => self.binding(file.attesters().keys().map(|attester| (*attester, Usage::DropIn)))?,
             None => self.native_binding()?,
@@ -169,7 +172,7 @@ impl AdminContext {
         if view.phase == SetupPhase::Imported || view.binding.is_some_and(|bound| bound != binding) {
             let remedy = "`ollin cluster create` opens it, and `ollin attester add --after` takes further attesters";
             return Err(refused(
-                "rejected",
+                RefusalCode::Rejected,
                 format!("the import is out of order, because the cluster is {} already: {remedy}", view.phase),
             ));
         }
@@ -200,7 +203,7 @@ impl AdminContext {
     async fn require_creatable(&self) -> Result<(), CommandRefused> {
         if self.ports.as_ref().is_none_or(|ports| ports.database_port.is_none()) {
             return Err(refused(
-                "rejected",
+                RefusalCode::Rejected,
                 "this replica has no port for official nodes: set OLLIN_DATABASE_PORT first".to_owned(),
             ));
         }
@@ -209,7 +212,7 @@ impl AdminContext {
         while self.log.drop_in().time_since_leader_contact().is_none() {
             if Instant::now() >= deadline {
                 return Err(refused(
-                    UNREACHABLE,
+                    RefusalCode::Unreachable,
                     "no quorum of the replicas answers: start them, and look at `ollin status`".to_owned(),
                 ));
             }
@@ -269,8 +272,9 @@ mod tests {
 
     #[test]
     fn the_advice_to_add_drop_in_has_the_keystores_addresses_or_says_where_to_find_them() {
-        let advice =
-            |keys: &[Address]| with_addresses(refused("native", "add --drop-in".to_owned()), keys.iter().copied()).message;
+        let advice = |keys: &[Address]| {
+            with_addresses(refused(RefusalCode::Native, "add --drop-in".to_owned()), keys.iter().copied()).message
+        };
         let [one, two] = [1, 2].map(Address::repeat_byte);
         assert!(advice(&[one, two]).starts_with(&format!("add --drop-in {one},{two} ")));
         assert!(advice(&[]).starts_with("add --drop-in ADDRESS,... with the attesters of the nodes"));

@@ -8,7 +8,7 @@ use ollin_duty_monitor::list::{RollupSelection, SigningStateView};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{DutyList, MissedDuties};
-use ollin_schema::{AddAttestersRequest, CommandRefused, DutiesRequest, DutiesResponse};
+use ollin_schema::{AddAttestersRequest, CommandRefused, DutiesRequest, DutiesResponse, RefusalCode};
 
 use crate::context::AdminContext;
 use crate::refusal::refused;
@@ -103,7 +103,7 @@ impl AdminContext {
     fn export(&self, rollup: Option<Address>, attesters: &[Address]) -> Result<String, CommandRefused> {
         let only: BTreeSet<Address> = attesters.iter().copied().collect();
         let interchange = self.select(rollup)?.1.export((!only.is_empty()).then_some(&only));
-        interchange.map(|file| file.to_json()).map_err(|error| refused("export", error.to_string()))
+        interchange.map(|file| file.to_json()).map_err(|error| refused(RefusalCode::Export, error.to_string()))
     }
 }
 

@@ -5,10 +5,10 @@
 use ollin_consensus::{DropInRefusal, RulesVersion};
 use ollin_doppelganger::check::DEVELOPMENT_CHAIN;
 use ollin_protocol::official::Family;
-use ollin_schema::{CommandRefused, DropInRequest};
+use ollin_schema::{CommandRefused, DropInRequest, RefusalCode};
 
 use crate::context::AdminContext;
-use crate::refusal::refused;
+use crate::refusal::{code, refused};
 
 impl AdminContext {
     /// Returns the family for a cluster that is being created. The rules need not allow official nodes yet, because the creation
@@ -25,7 +25,7 @@ impl AdminContext {
     /// be recorded for this request. Writes nothing.
     pub(crate) fn family(&self, order: &DropInRequest) -> Result<Family, CommandRefused> {
         let l1 = &self.chain()?.rollup;
-        let of_log = |refusal: DropInRefusal| Err(refused(refusal.code(), refusal.to_string()));
+        let of_log = |refusal: DropInRefusal| Err(refused(code::of_drop_in(&refusal), refusal.to_string()));
         let family = match (self.log.drop_in().require_family(), order.family) {
             (Ok(bound), Some(requested)) if bound != requested => of_log(DropInRefusal::OtherFamily { bound, requested }),
             (Ok(bound), _) => Ok(bound),
@@ -38,7 +38,7 @@ impl AdminContext {
             Some(version) => {
                 let fault = format!("the table has schema {version}, and nodes of {family} have schema {expected}");
                 Err(refused(
-                    "family",
+                    RefusalCode::Family,
                     format!("{fault}: its nodes would not start on this cluster. Check --family and the database"),
                 ))
             }
@@ -51,14 +51,14 @@ impl AdminContext {
 fn choose(chain_id: u64, of_rollup: Option<Family>, named: Option<Family>) -> Result<Family, CommandRefused> {
     match (of_rollup, named) {
         (Some(known), Some(named)) if known != named && chain_id != DEVELOPMENT_CHAIN => Err(refused(
-            "family",
+            RefusalCode::Family,
             format!("--family is {named}, but the rollup is one of {known}: leave it out, or check ROLLUP_VERSION"),
         )),
         (_, Some(family)) | (Some(family), None) => Ok(family),
         (None, None) => {
             let remedy =
                 "name the family of your official nodes with `--family 4.x` or `--family 5/6`. It cannot be changed later";
-            Err(refused("family", format!("this program does not know the rollup's release: {remedy}")))
+            Err(refused(RefusalCode::Family, format!("this program does not know the rollup's release: {remedy}")))
         }
     }
 }

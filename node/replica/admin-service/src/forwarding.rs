@@ -8,7 +8,7 @@ use std::time::Duration;
 use ollin_consensus::{ServiceLink, SigningLog};
 use ollin_link::{Audience, MAX_ENVELOPE_BYTES, Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::{AdminCommand, CommandRefused, DutiesRequest, NodeDrainAction, NodeDrainRequest};
+use ollin_schema::{AdminCommand, CommandRefused, DutiesRequest, NodeDrainAction, NodeDrainRequest, RefusalCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
@@ -104,8 +104,9 @@ impl Forwarder {
 
     /// Has the leader carry out `command`, and waits until this replica has applied the change.
     async fn ask_leader<T: DeserializeOwned>(&self, leader: ReplicaId, command: &ForwardedCommand) -> Result<T, CommandRefused> {
-        let not_sent =
-            |cause: &str| refused("not_leader", format!("replica {leader} leads, but {cause}: ask it, at its admin port"));
+        let not_sent = |cause: &str| {
+            refused(RefusalCode::NotLeader, format!("replica {leader} leads, but {cause}: ask it, at its admin port"))
+        };
         let message = encode(command);
         if message.len() > MAX_COMMAND_BYTES {
             return Err(not_sent("this command names too many attesters to be forwarded"));
@@ -116,15 +117,15 @@ impl Forwarder {
         let response = self.link.ask(leader, &message, LEADER_TIMEOUT).await.ok().and_then(|bytes| decode(&bytes));
         let LeaderResponse::<T> { result, applied } = response.ok_or_else(|| {
             let advice = "it may still carry the command out, so list the duties before asking again";
-            refused("unknown", format!("replica {leader} leads, and has not answered: {advice}"))
+            refused(RefusalCode::Unknown, format!("replica {leader} leads, and has not answered: {advice}"))
         })?;
         let done =
-            result.map_err(|refusal| refused(&refusal.code, format!("replica {leader} leads, and says: {}", refusal.message)))?;
+            result.map_err(|refusal| refused(refusal.code, format!("replica {leader} leads, and says: {}", refusal.message)))?;
         let mut progress = self.log.applied();
         let is_applied = timeout(APPLY_TIMEOUT, progress.wait_for(|own| *own >= applied)).await.is_ok_and(|seen| seen.is_ok());
         is_applied.then_some(done).ok_or_else(|| {
             refused(
-                "unknown",
+                RefusalCode::Unknown,
                 format!("replica {leader} has carried the command out, but this replica is behind: see `ollin status`"),
             )
         })

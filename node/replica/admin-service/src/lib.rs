@@ -25,7 +25,7 @@ mod votes;
 use ollin_consensus::SigningLog;
 use ollin_leader_policy::{LeaderChangeRequest, LeaderChangeResponse, LeaderPolicyHandle};
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::{AdminCommand, CommandRefused, LeadershipRequest, LeadershipRequestOutcome};
+use ollin_schema::{AdminCommand, CommandRefused, LeadershipRequest, LeadershipRequestOutcome, RefusalCode};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -109,7 +109,7 @@ fn proceed_without(log: &SigningLog, replica: ReplicaId) -> LeaderChangeResponse
             );
             LeaderChangeResponse::Done { leader: log.view().leader, still_leads: false, message }
         }
-        Err(error) => LeaderChangeResponse::Refused { code: "not_waiting".to_owned(), message: error.to_string() },
+        Err(error) => LeaderChangeResponse::Refused(CommandRefused::new(RefusalCode::NotWaiting, error.to_string())),
     }
 }
 
@@ -127,9 +127,14 @@ async fn execute_leadership_request(
         LeaderChangeResponse::Done { leader, still_leads, message } => {
             Ok(LeadershipRequestOutcome { leader, still_leads, message })
         }
-        LeaderChangeResponse::Refused { code, message } => {
-            tracing::warn!(order = order.to_string(), code, message, "leadership request refused");
-            Err(CommandRefused { code, message })
+        LeaderChangeResponse::Refused(refusal) => {
+            tracing::warn!(
+                order = order.to_string(),
+                code = refusal.code.as_str(),
+                message = refusal.message,
+                "leadership request refused"
+            );
+            Err(refusal)
         }
     }
 }

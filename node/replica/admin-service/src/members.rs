@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use ollin_consensus::{MemberChanged, MemberError, MemberKind, MemberRefusal, MemberRequest, SigningLog};
 use ollin_leader_policy::{LeaderChangeRequest, LeaderChangeResponse, LeaderPolicyHandle};
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::{CommandRefused, MemberChange, MembersChanged};
+use ollin_schema::{CommandRefused, MemberChange, MembersChanged, RefusalCode, RetryRule};
 
-use crate::refusal::{from_log_error, refused};
+use crate::refusal::{code, from_log_error, refused};
 
 /// The maximum number of hand-overs for one membership change that removes the leader's vote. More than one is needed only if the
 /// successor fails at once and the old leader is elected again.
@@ -63,24 +63,19 @@ pub(crate) async fn change(
 }
 
 fn next(order: &MemberRequest, error: &MemberError, hand_overs: u32, in_time: bool) -> MemberChangeStep {
-    match error {
-        MemberError::Refused(MemberRefusal::Leads { replica })
-            if order.leaving() == Some(*replica) && hand_overs < MAX_HAND_OVERS =>
-        {
-            MemberChangeStep::HandOver
-        }
-        // These errors are temporary after a hand-over, because a new leader has not yet had contact with every member.
-        MemberError::NotLeader { .. }
-        | MemberError::Unknown { .. }
-        | MemberError::Refused(MemberRefusal::UnderWay | MemberRefusal::Lags { .. } | MemberRefusal::QuorumLost { .. })
-            if hand_overs > 0 && in_time =>
-        {
-            MemberChangeStep::Retry
-        }
-        MemberError::NotLeader { .. } | MemberError::Unknown { .. } | MemberError::Refused(_) | MemberError::Halted { .. } => {
-            MemberChangeStep::Fail
-        }
+    let is_leader_leaving =
+        matches!(error, MemberError::Refused(MemberRefusal::Leads { replica }) if order.leaving() == Some(*replica));
+    if is_leader_leaving && hand_overs < MAX_HAND_OVERS {
+        return MemberChangeStep::HandOver;
     }
+    let code = from_member_error(error).code;
+    // A new leader has not yet had contact with every member, so it may wrongly find that no majority runs.
+    let is_temporary = code.retry() != RetryRule::Never || code == RefusalCode::QuorumLost;
+    if is_temporary && hand_overs > 0 && in_time { MemberChangeStep::Retry } else { MemberChangeStep::Fail }
+}
+
+fn from_member_error(error: &MemberError) -> CommandRefused {
+    from_log_error(error, code::of_member_change, "the change may have been made, look at the members")
 }
 
 /// Hands leadership over, and returns the new leader if it is known. An election that interrupts the hand-over is not an error:
@@ -88,12 +83,10 @@ fn next(order: &MemberRequest, error: &MemberError, hand_overs: u32, in_time: bo
 async fn hand_over(leadership: &LeaderPolicyHandle, error: &MemberError) -> Result<Option<ReplicaId>, CommandRefused> {
     match leadership.request(None, LeaderChangeRequest::Transfer { to: None }).await {
         LeaderChangeResponse::Done { leader, .. } => Ok(leader),
-        LeaderChangeResponse::Refused { code, .. } if ["not_taken", "not_leader", "no_leader"].contains(&code.as_str()) => {
-            Ok(None)
-        }
-        LeaderChangeResponse::Refused { code, message } => {
+        LeaderChangeResponse::Refused(refusal) if refusal.code.retry() != RetryRule::Never => Ok(None),
+        LeaderChangeResponse::Refused(CommandRefused { code, message }) => {
             let message = format!("nothing was changed. {error}; handing over was refused ({code}): {message}");
-            Err(refused("leads", message))
+            Err(refused(RefusalCode::Leads, message))
         }
     }
 }
@@ -102,18 +95,19 @@ async fn hand_over(leadership: &LeaderPolicyHandle, error: &MemberError) -> Resu
 fn to_refusal(log: &SigningLog, error: &MemberError, handed_over_to: Option<ReplicaId>) -> CommandRefused {
     // A replica that is being removed may halt before the response reaches it. In that case, report the reason for the halt.
     let halted = log.view().halted.filter(|_| matches!(error, MemberError::NotLeader { .. } | MemberError::Unknown { .. }));
-    let of_log = || from_log_error(error, MemberRefusal::code, "the change may have been made, look at the members");
-    let CommandRefused { code, message } = halted.map_or_else(of_log, |halted| refused("halted", halted));
+    let CommandRefused { code, message } =
+        halted.map_or_else(|| from_member_error(error), |halted| refused(RefusalCode::Halted, halted));
     let done = handed_over_to.map_or_else(String::new, |to| format!("leadership was handed over to replica {to}, and then: "));
-    refused(&code, format!("{done}{message}"))
+    refused(code, format!("{done}{message}"))
 }
 
 fn to_request(change: MemberChange) -> Result<MemberRequest, CommandRefused> {
     Ok(match change {
         MemberChange::Add { replica, address, fingerprint: text, witness } => {
             let mut fingerprint = [0; 32];
-            hex::decode_to_slice(&text, &mut fingerprint)
-                .map_err(|_| refused("order", format!("the fingerprint is {text:?}, expected 64 hexadecimal digits")))?;
+            hex::decode_to_slice(&text, &mut fingerprint).map_err(|_| {
+                refused(RefusalCode::Order, format!("the fingerprint is {text:?}, expected 64 hexadecimal digits"))
+            })?;
             let kind = if witness { MemberKind::Witness } else { MemberKind::Full };
             MemberRequest::Add { replica, address, fingerprint, kind }
         }

@@ -7,10 +7,10 @@ use ollin_consensus::{DrainRefusal, DropIn, LogError, NodeId, RulesVersion};
 use ollin_drop_in::{CONTESTED_DUTIES, PortActivity};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
-use ollin_schema::{CommandRefused, NodeDrainAction, NodeDrainRequest, NodeDrainState};
+use ollin_schema::{CommandRefused, NodeDrainAction, NodeDrainRequest, NodeDrainState, RefusalCode};
 
 use crate::context::AdminContext;
-use crate::refusal::{from_command_error, from_log_error, refused};
+use crate::refusal::{code, from_command_error, from_log_error, refused};
 
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for which a node's name is awaited. Another replica may have heard the node without having reported it yet.
@@ -19,17 +19,18 @@ const SIGHTING_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl AdminContext {
     pub(crate) async fn drain_node(&self, request: NodeDrainRequest) -> Result<NodeDrainState, CommandRefused> {
-        let node = NodeId::try_from(request.node)
-            .map_err(|rule| refused("malformed", format!("a node's name has {rule}: give the node's VALIDATOR_HA_NODE_ID")))?;
+        let node = NodeId::try_from(request.node).map_err(|rule| {
+            refused(RefusalCode::Malformed, format!("a node's name has {rule}: give the node's VALIDATOR_HA_NODE_ID"))
+        })?;
         let (log, chain) = (self.log.drop_in(), self.chain()?);
-        log.require_family().map_err(|refusal| refused(refusal.code(), refusal.to_string()))?;
+        log.require_family().map_err(|refusal| refused(code::of_drop_in(&refusal), refusal.to_string()))?;
         // Under older rules the log refuses every name, and says why.
         if matches!(request.action, NodeDrainAction::Drain | NodeDrainAction::Undo) && self.log.rules() >= RulesVersion::ROLLUPS {
             self.require_known_node(&node).await?;
         }
         let deadline = Instant::now() + LOG_TIMEOUT;
         if request.action == NodeDrainAction::Show {
-            log.catch_up(deadline).await.map_err(|error| from_log_error(&error, |_| "rejected", "ask again"))?;
+            log.catch_up(deadline).await.map_err(|error| from_log_error(&error, |_| RefusalCode::Rejected, "ask again"))?;
         } else {
             let drained = request.action != NodeDrainAction::Undo;
             log.drain_node(node.clone(), drained, deadline).await.map_err(|error| to_refusal(&error))?;
@@ -61,7 +62,7 @@ impl AdminContext {
                     "no node named {node} is drained or has sent a request (known nodes: {known}). Give the node's \
                      VALIDATOR_HA_NODE_ID, or add --unseen to drain a node that is not running"
                 );
-                return Err(refused("unknown_node", message));
+                return Err(refused(RefusalCode::UnknownNode, message));
             }
             tokio::time::sleep(SIGHTING_POLL_INTERVAL).await;
         }
@@ -83,5 +84,5 @@ fn to_refusal(error: &LogError<DrainRefusal>) -> CommandRefused {
     if let LogError::NotLeader { leader } = *error {
         return from_command_error(&LogError::NotLeader { leader });
     }
-    from_log_error(error, DrainRefusal::code, "it is safe to ask again")
+    from_log_error(error, code::of_drain, "it is safe to ask again")
 }

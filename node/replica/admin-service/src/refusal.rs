@@ -1,12 +1,11 @@
 //! Converts the signing log's errors into the admin port's refusals, each with a code and a message.
 
+pub(crate) mod code;
+
 use ollin_consensus::{CommandError, CreateError, LogError, format_error_chain};
-use ollin_schema::CommandRefused;
+use ollin_schema::{CommandRefused, RefusalCode};
 
-/// The refusal code for a cluster creation that could not reach every replica.
-pub(crate) const UNREACHABLE: &str = "unreachable";
-
-pub(crate) fn refused(code: &str, message: String) -> CommandRefused {
+pub(crate) fn refused(code: RefusalCode, message: String) -> CommandRefused {
     CommandRefused::new(code, message)
 }
 
@@ -14,17 +13,17 @@ pub(crate) fn refused(code: &str, message: String) -> CommandRefused {
 /// have been carried out after all.
 pub(crate) fn from_log_error<R: std::fmt::Display>(
     error: &LogError<R>,
-    code: fn(&R) -> &'static str,
+    code: fn(&R) -> RefusalCode,
     if_unknown: &str,
 ) -> CommandRefused {
     match error {
-        LogError::NotLeader { leader: Some(_) } => refused("not_leader", format!("{error}: ask again")),
+        LogError::NotLeader { leader: Some(_) } => refused(RefusalCode::NotLeader, format!("{error}: ask again")),
         LogError::NotLeader { leader: None } => {
             let lasting = "most voters are down: start them, or, if they are lost for good, see `ollin cluster recover --help`";
-            refused("not_leader", format!("{error}: ask again. If that lasts, {lasting}"))
+            refused(RefusalCode::NotLeader, format!("{error}: ask again. If that lasts, {lasting}"))
         }
-        LogError::Unknown { .. } => refused("unknown", format!("{error}: {if_unknown}")),
-        LogError::Halted { .. } => refused("halted", error.to_string()),
+        LogError::Unknown { .. } => refused(RefusalCode::Unknown, format!("{error}: {if_unknown}")),
+        LogError::Halted { .. } => refused(RefusalCode::Halted, error.to_string()),
         LogError::Refused(refusal) => refused(code(refusal), error.to_string()),
     }
 }
@@ -33,33 +32,33 @@ pub(crate) fn from_log_error<R: std::fmt::Display>(
 pub(crate) fn from_command_error(error: &CommandError) -> CommandRefused {
     match error {
         CommandError::NotLeader { leader: Some(leader) } => {
-            refused("not_leader", format!("replica {leader} leads: ask it, at its admin port"))
+            refused(RefusalCode::NotLeader, format!("replica {leader} leads: ask it, at its admin port"))
         }
         CommandError::NotLeader { leader: None } => {
-            refused("not_leader", "no leader is known: wait for an election, or look at `ollin status`".to_owned())
+            refused(RefusalCode::NotLeader, "no leader is known: wait for an election, or look at `ollin status`".to_owned())
         }
         CommandError::Unknown { .. } => {
             let advice = "it may still be carried out, also much later: treat it as done until a later command has succeeded, and list the \
                           duties before asking again";
-            refused("unknown", format!("{error}: {advice}"))
+            refused(RefusalCode::Unknown, format!("{error}: {advice}"))
         }
-        CommandError::Refused(_) => refused("rejected", error.to_string()),
-        CommandError::Halted { .. } => refused("halted", error.to_string()),
+        CommandError::Refused(_) => refused(RefusalCode::Rejected, error.to_string()),
+        CommandError::Halted { .. } => refused(RefusalCode::Halted, error.to_string()),
     }
 }
 
 /// Converts the error of a step of cluster creation into a refusal.
 pub(crate) fn from_create_error(error: &CreateError) -> CommandRefused {
     let code = match error {
-        CreateError::Exists { .. } => "exists",
-        CreateError::Unreachable { .. } => UNREACHABLE,
-        CreateError::Recovering { .. } => "recovering",
-        CreateError::NotElected { .. } => "not_elected",
-        CreateError::Import(_) => "import",
-        CreateError::DropIn(refusal) => refusal.code(),
-        CreateError::Command(CommandError::Refused(_)) => "rejected",
-        CreateError::Command(_) => "unknown",
-        CreateError::Raft { .. } => "raft",
+        CreateError::Exists { .. } => RefusalCode::Exists,
+        CreateError::Unreachable { .. } => RefusalCode::Unreachable,
+        CreateError::Recovering { .. } => RefusalCode::Recovering,
+        CreateError::NotElected { .. } => RefusalCode::NotElected,
+        CreateError::Import(_) => RefusalCode::Import,
+        CreateError::DropIn(refusal) => code::of_drop_in(refusal),
+        CreateError::Command(CommandError::Refused(_)) => RefusalCode::Rejected,
+        CreateError::Command(_) => RefusalCode::Unknown,
+        CreateError::Raft { .. } => RefusalCode::Raft,
     };
     refused(code, format_error_chain(error))
 }

@@ -1,15 +1,15 @@
 //! The admin command that adds a rollup, and the queries that cover all rollups of a cluster.
 
 use alloy_primitives::Address;
-use ollin_consensus::{CommandError, LogError, RollupRefusal, RollupView};
+use ollin_consensus::{CommandError, LogError, RollupView};
 use ollin_doppelganger::check::UNHEARD;
 use ollin_protocol::schedule::Schedule;
 use ollin_rollup_connector::{RollupAdmission, RollupAdmissionError};
-use ollin_schema::CommandRefused;
 use ollin_schema::view::RollupAdded;
+use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::context::AdminContext;
-use crate::refusal::{from_command_error, from_log_error, refused};
+use crate::refusal::{code, from_command_error, from_log_error, refused};
 
 impl AdminContext {
     /// Adds a rollup on the operator's word that nothing else signs on it with the cluster's keys. Repeating the command is safe.
@@ -29,13 +29,15 @@ impl AdminContext {
                 "another cluster or database may sign on rollup {rollup} with these keys, and both together would sign twice. If \
                  none does, add --accept {UNHEARD}. A rollup cannot be removed again"
             );
-            return Err(refused(UNHEARD, message));
+            return Err(refused(RefusalCode::Unheard, message));
         }
         if let Err(error) = admission.admit(checked).await {
             return unless_served(error);
         }
         let added = self.served(rollup).map(|served| RollupAdded { already: false, ..served });
-        added.ok_or_else(|| refused("unknown", "this replica has not applied the rollup yet: see `ollin status`".to_owned()))
+        added.ok_or_else(|| {
+            refused(RefusalCode::Unknown, "this replica has not applied the rollup yet: see `ollin status`".to_owned())
+        })
     }
 
     /// Returns the Unix time at which a released attester's last slot has ended on every rollup (rule R31). It also covers the
@@ -66,17 +68,17 @@ impl AdminContext {
 
 fn refusal(error: &RollupAdmissionError) -> CommandRefused {
     let code = match error {
-        RollupAdmissionError::NoAnswer => "l1",
-        RollupAdmissionError::Disagreement { .. } => "disagreement",
-        RollupAdmissionError::NotARollup { .. } => "not_a_rollup",
+        RollupAdmissionError::NoAnswer => RefusalCode::L1,
+        RollupAdmissionError::Disagreement { .. } => RefusalCode::Disagreement,
+        RollupAdmissionError::NotARollup { .. } => RefusalCode::NotARollup,
         RollupAdmissionError::SlotDuration { .. }
         | RollupAdmissionError::NotBegun { .. }
-        | RollupAdmissionError::FirstSchedule => "schedule",
-        RollupAdmissionError::Clock(_) => "clock",
+        | RollupAdmissionError::FirstSchedule => RefusalCode::Schedule,
+        RollupAdmissionError::Clock(_) => RefusalCode::Clock,
         RollupAdmissionError::Log(LogError::NotLeader { leader }) => {
             return from_command_error(&CommandError::NotLeader { leader: *leader });
         }
-        RollupAdmissionError::Log(error) => return from_log_error(error, RollupRefusal::code, "it is safe to ask again"),
+        RollupAdmissionError::Log(error) => return from_log_error(error, code::of_rollup, "it is safe to ask again"),
     };
     refused(code, error.to_string())
 }

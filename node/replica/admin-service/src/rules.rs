@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use ollin_consensus::{LogError, SigningLog, UpgradeError, UpgradeRefusal, Upgraded};
 use ollin_schema::{CommandRefused, RulesUpgraded};
 
-use crate::refusal::from_log_error;
+use crate::refusal::{code, from_log_error};
 
 /// The time for which a new cluster waits for a leader, and for every member to report the versions that it supports. It is
 /// short, because nothing is signed between an import and the creation.
@@ -47,5 +47,5 @@ fn is_temporary(error: &UpgradeError) -> bool {
 }
 
 fn to_refusal(error: &UpgradeError) -> CommandRefused {
-    from_log_error(error, UpgradeRefusal::code, "the version may have been raised, ask again")
+    from_log_error(error, code::of_upgrade, "the version may have been raised, ask again")
 }

@@ -13,7 +13,7 @@ use tokio::time::{Duration, timeout};
 use super::request::{BodyError, NOT_JSON, is_blank, is_json, read_body};
 use super::response;
 use crate::limit::Limits;
-use ollin_schema::{AdminCommand, CommandRefused, CommandReply};
+use ollin_schema::{AdminCommand, CommandRefused, CommandReply, RefusalCode};
 
 /// The timeout for an admin command. It is long enough for commands that wait for a suitable moment in a slot.
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(180);
@@ -42,7 +42,7 @@ pub(super) async fn read<T: DeserializeOwned>(
         Err(BodyError::ContentType) => Err(NOT_JSON.to_owned()),
         Err(BodyError::Malformed(message) | BodyError::Unread(message)) => Err(message),
     };
-    order.map_err(|message| Box::new(refuse(StatusCode::BAD_REQUEST, "malformed", &format!("not {what}: {message}"))))
+    order.map_err(|message| Box::new(refuse(StatusCode::BAD_REQUEST, RefusalCode::Malformed, &format!("not {what}: {message}"))))
 }
 
 /// Sends a command to the `ollin` binary and waits for its outcome. If the outcome stays unknown, the error includes `look`,
@@ -67,19 +67,20 @@ pub(crate) async fn outcome<T>(
     let (reply, outcome) = oneshot::channel();
     if let Err(error) = commands.try_send(command(reply)) {
         let (code, message) = match error {
-            mpsc::error::TrySendError::Full(_) => ("busy", "another admin command is in progress: try again"),
-            mpsc::error::TrySendError::Closed(_) => ("stopping", "this replica is stopping: ask another one"),
+            mpsc::error::TrySendError::Full(_) => (RefusalCode::Busy, "another admin command is in progress: try again"),
+            mpsc::error::TrySendError::Closed(_) => (RefusalCode::Stopping, "this replica is stopping: ask another one"),
         };
-        return Err((StatusCode::SERVICE_UNAVAILABLE, CommandRefused::new(code, message.to_owned())));
+        return Err((StatusCode::SERVICE_UNAVAILABLE, CommandRefused::new(code, message)));
     }
     match timeout(COMMAND_TIMEOUT, outcome).await {
         Ok(Ok(outcome)) => outcome.map_err(|refused| (StatusCode::CONFLICT, refused)),
-        Ok(Err(_)) | Err(_) => {
-            Err((StatusCode::GATEWAY_TIMEOUT, CommandRefused::new("unknown", format!("the outcome is not known: {look}"))))
-        }
+        Ok(Err(_)) | Err(_) => Err((
+            StatusCode::GATEWAY_TIMEOUT,
+            CommandRefused::new(RefusalCode::Unknown, format!("the outcome is not known: {look}")),
+        )),
     }
 }
 
-fn refuse(status: StatusCode, code: &str, message: &str) -> Response {
-    response::json(status, &CommandRefused { code: code.to_owned(), message: message.to_owned() })
+fn refuse(status: StatusCode, code: RefusalCode, message: &str) -> Response {
+    response::json(status, &CommandRefused::new(code, message))
 }

@@ -12,7 +12,7 @@ use ollin_console::errln;
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
 use ollin_schema::view::AttestersChanged;
-use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResponse};
+use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use ollin_stake::display::date;
 use ollin_text::{counted, counted_as};
 
@@ -96,12 +96,12 @@ pub(super) fn released_text(AttestersChanged { changed, unchanged, .. }: &Attest
 async fn request_several(admin: &AdminAccess, request: DutiesRequest) -> Result<DutiesResponse, CliError> {
     let advice = "A replica of an earlier release takes only one address at a time: upgrade it";
     let outcome = send_request(admin, &request).await;
-    outcome.map_err(|refusal| if refusal.code == "malformed" { refusal.with_advice(advice) } else { refusal })
+    outcome.map_err(|refusal| if refusal.is(&RefusalCode::Malformed) { refusal.with_advice(advice) } else { refusal })
 }
 
 fn read_keystore(path: &Path) -> Result<BTreeSet<Address>, CliError> {
     ollin_keystore::attester_addresses(path)
-        .map_err(|error| CliError::new("keystore", format!("--keystore: {}", format_error_chain(&error))))
+        .map_err(|error| CliError::new(RefusalCode::Keystore, format!("--keystore: {}", format_error_chain(&error))))
 }
 
 /// Copies the attesters' stop lines from an interchange file into `request`. Refuses a file in which one of them is not released.
@@ -109,7 +109,7 @@ fn read_keystore(path: &Path) -> Result<BTreeSet<Address>, CliError> {
 /// The file must list every attester that the operator has named. It may lack some of a keystore's attesters, because only the
 /// replica knows which of those are new.
 fn add_stop_lines(request: &mut AddAttestersRequest, file: &Path) -> Result<(), CliError> {
-    let (refused, name) = (|message: String| CliError::new("file", message), file.display());
+    let (refused, name) = (|message: String| CliError::new(RefusalCode::File, message), file.display());
     let interchange = Interchange::parse(read_interchange(file)?.as_bytes());
     let interchange = interchange.map_err(|fault| refused(format!("{name}: {}", format_error_chain(&fault))))?;
     for attester in request.attesters.union(&request.keystore) {

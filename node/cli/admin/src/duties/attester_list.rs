@@ -7,15 +7,16 @@ use alloy_primitives::Address;
 use anyhow::Context;
 use ollin_console::address::AddressList;
 use ollin_console::{out, outln};
+use ollin_schema::RefusalCode;
 
 use crate::cli::duties::ListAttestersArgs;
-use crate::http::fetch_attesters;
+use crate::http::connect;
 use crate::refusal::CliError;
 use crate::status_text::render_attesters;
 
 pub(super) async fn run(ListAttestersArgs { attesters, attention, admin }: &ListAttestersArgs) -> Result<ExitCode, CliError> {
     let named = BTreeSet::from_iter(AddressList::join(attesters)?);
-    let mut list = fetch_attesters(admin).await?;
+    let mut list = connect(admin).await?.attesters().await?;
     if let Some(unknown) = named.difference(&list.attesters.iter().map(|row| row.address).collect()).next() {
         return Err(unknown_attester(*unknown));
     }
@@ -31,5 +32,8 @@ pub(super) async fn run(ListAttestersArgs { attesters, attention, admin }: &List
 }
 
 pub(super) fn unknown_attester(address: Address) -> CliError {
-    CliError::new("unknown_attester", format!("{address} is no attester of this cluster: `ollin attester list` shows them all"))
+    CliError::new(
+        RefusalCode::UnknownAttester,
+        format!("{address} is no attester of this cluster: `ollin attester list` shows them all"),
+    )
 }

@@ -13,6 +13,7 @@ use anyhow::{Context, anyhow};
 use ollin_console::outln;
 use ollin_l1::diagnostics::ExecutionEndpoint;
 use ollin_protocol::schedule::Schedule;
+use ollin_schema::RefusalCode;
 use url::Url;
 
 use super::connection::with_client;
@@ -52,18 +53,23 @@ async fn rollups_to_replay(table: &LiveTable<'_>, arguments: &ImportArgs) -> Res
     let (version, family) = (table.schema.version, table.schema.family);
     if let Some(named) = arguments.family.filter(|named| *named != family) {
         let fault = format!("--family is {named}, but schema {version} belongs to nodes of {family}: check the database");
-        return Err(CliError::new("family", fault));
+        return Err(CliError::new(RefusalCode::Family, fault));
     }
     let mut rollups = table.rollups().await?;
     rollups.retain(|found| arguments.rollup.is_none_or(|named| format!("{:#x}", named.get()) == *found));
     if rollups.is_empty() {
         let of_rollup = arguments.rollup.map(|named| format!(" of rollup {}", named.get())).unwrap_or_default();
         let remedy = "check that this is the nodes' database, and try again after their next duty";
-        return Err(CliError::new("postgres", format!("the table validator_duties has no duty{of_rollup} to replay: {remedy}")));
+        return Err(CliError::new(
+            RefusalCode::Postgres,
+            format!("the table validator_duties has no duty{of_rollup} to replay: {remedy}"),
+        ));
     }
     let parse = |text: &String| {
         let address = text.parse().ok().filter(|_| text.starts_with("0x"));
-        address.ok_or_else(|| CliError::new("postgres", format!("rollup_address is {text:?}, expected an address: use --rollup")))
+        address.ok_or_else(|| {
+            CliError::new(RefusalCode::Postgres, format!("rollup_address is {text:?}, expected an address: use --rollup"))
+        })
     };
     rollups.iter().map(parse).collect()
 }

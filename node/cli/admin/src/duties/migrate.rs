@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow};
-use ollin_apply::{ApplyArgs, retry_during_elections};
+use ollin_apply::ApplyArgs;
 use ollin_console::{errln, outln};
 use ollin_init::source::SourceFolder;
-use ollin_schema::{ClusterCreated, CreateRequest, DutiesRequest, DutiesResponse, RulesUpgraded};
+use ollin_schema::{ClusterCreated, CreateRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use ollin_text::counted;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{LockedTable, import, import_options, keystore_attesters, send_request, take_over_table};
 use crate::cli::duties::{ImportArgs, MigrateArgs};
-use crate::http::{post_admin_request, uses_folder, with_search_progress};
+use crate::http::{connect, request_creation, uses_folder};
 use crate::init::apply_error;
 use crate::refusal::CliError;
 
@@ -33,11 +33,14 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     let is_open = state.phase == "open";
     let is_resumed = folder.as_ref().map(|folder| folder.history.has_begun_migration);
     if is_open && is_resumed != Some(true) {
-        return Err(CliError::new("exists", "the cluster is created already, so this run has locked and imported nothing"));
+        return Err(CliError::new(
+            RefusalCode::Exists,
+            "the cluster is created already, so this run has locked and imported nothing",
+        ));
     }
     if state.phase == "imported" && is_resumed == Some(false) {
         return Err(CliError::new(
-            "rejected",
+            RefusalCode::Rejected,
             "another command has imported duties, so nothing was locked: run `ollin cluster create`",
         ));
     }
@@ -101,12 +104,12 @@ async fn require_prepared_hosts(url: &str) -> Result<(), CliError> {
     if let Some(node) = database.and_then(|database| report.node_without_database(database.path())) {
         let message =
             format!("{node} does not use a database of that name, so nothing was locked: correct the URL, or stop that node");
-        return Err(CliError::new("postgres", message));
+        return Err(CliError::new(RefusalCode::Postgres, message));
     }
     if report.has_steps() || report.exit_code() != 0 {
         errln!("{report}");
         return Err(CliError::new(
-            "not_applied",
+            RefusalCode::NotApplied,
             "the hosts are not ready, so nothing was locked: run `ollin cluster apply` first",
         ));
     }
@@ -118,8 +121,8 @@ async fn import_table(arguments: &ImportArgs, mut folder: Option<&mut SourceFold
     arguments.l1_chain_id.context("give --l1-chain-id, which is 1 for mainnet")?;
     let keystore = keystore_attesters(arguments)?;
     errln!("Raising the rules.");
-    let raise_rules = || post_admin_request::<RulesUpgraded>(admin, "/cluster/upgrade", &Value::Null, "refused");
-    while !retry_during_elections(raise_rules, |error| &error.code).await?.already {}
+    let client = connect(admin).await?;
+    while !client.raise_rules().await?.already {}
     errln!("Checking and importing the table.");
     let is_resumed = folder.as_ref().is_some_and(|folder| folder.history.has_begun_migration);
     let note_beginning = || {
@@ -141,9 +144,7 @@ async fn import_table(arguments: &ImportArgs, mut folder: Option<&mut SourceFold
 
 async fn create(MigrateArgs { accept, family, admin, .. }: &MigrateArgs) -> Result<ClusterCreated, CliError> {
     let request = CreateRequest { listen_slots: None, accept: accept.clone(), drop_in: Vec::new(), family: *family };
-    let created: ClusterCreated =
-        with_search_progress(admin, post_admin_request(admin, "/cluster/create", &request, "no cluster was created")).await?;
-    created.warnings.iter().for_each(|warning| errln!("warning: {warning}"));
+    let created = request_creation(admin, &request).await?;
     errln!(
         "The cluster is created with {}, and signs after slot {}.",
         counted(created.attesters.len(), "attester"),

@@ -11,6 +11,7 @@ use ollin_console::errln;
 use ollin_duty_monitor::list::{RollupSelection, SigningStateView};
 use ollin_duty_monitor::missed::{directory_of_later_rollup, read_missed};
 use ollin_protocol::units::Slot;
+use ollin_schema::RefusalCode;
 use ollin_schema::view::{DutyList, MissedDuties};
 
 use crate::refusal::{CliError, require_access};
@@ -53,7 +54,7 @@ impl<'a> StoppedReplica<'a> {
         let only = (!attesters.is_empty()).then_some(&attesters);
         let selected = self.select(rollup)?.selected.and_then(|rollup| log.export_rollup(rollup.address, only));
         let interchange = selected.unwrap_or_else(|| log.export(only));
-        let interchange = interchange.map_err(|error| CliError::new("export", error.to_string()))?;
+        let interchange = interchange.map_err(|error| CliError::new(RefusalCode::Export, error.to_string()))?;
         errln!("ollin: this is what replica {} held when it stopped: what others signed after that is not in it", log.replica());
         Ok(interchange.to_json())
     }
@@ -74,7 +75,7 @@ impl<'a> StoppedReplica<'a> {
     }
 
     fn select(&self, rollup: Option<Address>) -> Result<RollupSelection, CliError> {
-        RollupSelection::new(self.log.rollups(), rollup).map_err(|refused| CliError::new(refused.code, refused.message))
+        RollupSelection::new(self.log.rollups(), rollup).map_err(CliError::from)
     }
 }
 
@@ -87,7 +88,7 @@ fn read(data_directory: &Path) -> Result<OfflineLog, CliError> {
     }
     let log = OfflineLog::read(&directory).map_err(|error| {
         if matches!(error, OfflineError::Directory(DirectoryError::InUse { .. })) {
-            return CliError::new("running", format!("{error}. While the replica runs, use its admin port instead"));
+            return CliError::new(RefusalCode::Running, format!("{error}. While the replica runs, use its admin port instead"));
         }
         anyhow::Error::new(error).context(format!("reading {}", directory.display())).into()
     })?;

@@ -15,6 +15,7 @@ mod schema;
 use alloy_primitives::Address;
 use ollin_guard::limit::MAX_IMPORTED_DUTIES;
 use ollin_protocol::official::Family;
+use ollin_schema::RefusalCode;
 use tokio_postgres::{Client, IsolationLevel, Row, Transaction};
 
 use super::advice;
@@ -229,7 +230,7 @@ fn quote_identifier(name: &str) -> String {
 }
 
 fn refused(message: String) -> CliError {
-    CliError::new("postgres", format!("{message}. Nothing was changed"))
+    CliError::new(RefusalCode::Postgres, format!("{message}. Nothing was changed"))
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]

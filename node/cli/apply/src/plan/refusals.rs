@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use alloy_primitives::Address;
 use ollin_init::source::OVERRIDE_FILE;
 use ollin_init::source::logins::{login_keys, secrets};
+use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
 use super::step::first_few;
@@ -18,37 +19,23 @@ const FIXED_SETTINGS: [&str; 3] = ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT", "
 const IDENTITY_SETTINGS: [&str; 4] =
     ["DATA_DIRECTORY", "OLLIN_CLUSTER_DIRECTORY", "OLLIN_PORTS_SECRET_FILE", "AZTEC_ADMIN_API_KEY_HASH"];
 
-/// The reason why `ollin cluster apply` changes nothing.
-#[derive(Debug, thiserror::Error)]
-#[error("{message}")]
-pub struct ApplyRefusal {
-    pub code: &'static str,
-    pub message: String,
-}
-
-impl ApplyRefusal {
-    pub(crate) fn new(code: &'static str, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
-    }
-}
-
 /// Refuses with `message` if there are any `culprits`.
 fn require_none<T: std::fmt::Display + Ord>(
-    code: &'static str,
+    code: RefusalCode,
     culprits: impl IntoIterator<Item = T>,
     message: impl FnOnce(String) -> String,
-) -> Result<(), ApplyRefusal> {
+) -> Result<(), CommandRefused> {
     let culprits = BTreeSet::from_iter(culprits);
-    if culprits.is_empty() { Ok(()) } else { Err(ApplyRefusal::new(code, message(first_few(&culprits)))) }
+    if culprits.is_empty() { Ok(()) } else { Err(CommandRefused::new(code, message(first_few(&culprits)))) }
 }
 
 impl Observed {
     /// Refuses hosts that have another cluster's files, or another replica's.
-    pub(crate) fn require_cluster(&self, cluster_id: &str) -> Result<(), ApplyRefusal> {
+    pub(crate) fn require_cluster(&self, cluster_id: &str) -> Result<(), CommandRefused> {
         for (id, replica) in &self.replicas {
             let ids = replica.cluster_ids.iter().filter(|other| *other != cluster_id).map(|other| format!("cluster {other}"));
             let number = settings_in(&replica.host.files).remove("OLLIN_REPLICA_ID").filter(|other| *other != id.to_string());
-            require_none("other_cluster", ids.chain(number.map(|other| format!("replica {other}"))), |other| {
+            require_none(RefusalCode::OtherCluster, ids.chain(number.map(|other| format!("replica {other}"))), |other| {
                 format!(
                     "the host of replica {id} in cluster {cluster_id} has the files of {other}: correct its `ssh`, or after \
                      `cluster recover` copy the new cluster.json into `certificates`"
@@ -60,28 +47,28 @@ impl Observed {
             .nodes
             .iter()
             .filter(|(_, node)| has_other(ollin_init::source::text_of(&node.host.files, "companion/companion.env")));
-        require_none("other_cluster", nodes.map(|(name, _)| name), |names| {
+        require_none(RefusalCode::OtherCluster, nodes.map(|(name, _)| name), |names| {
             format!("the companion of {names} belongs to another cluster: check `ssh` and `folder` in cluster.toml")
         })
     }
 }
 
 impl Planner<'_> {
-    pub(super) fn check(self) -> Result<(), ApplyRefusal> {
+    pub(super) fn check(self) -> Result<(), CommandRefused> {
         self.observed.require_cluster(&self.wanted.cluster_id)?;
         let newer = self
             .observed
             .hosts()
             .filter(|(_, host)| !host.record.run.is_empty() && !self.wanted.history.runs.contains(&host.record.run));
-        require_none("stale_folder", newer.map(|(name, _)| name), |names| {
+        require_none(RefusalCode::StaleFolder, newer.map(|(name, _)| name), |names| {
             format!("a newer copy of this folder has been applied to {names}: use that copy, or update this one with --fetch")
         })?;
         let members = self.observed.cluster.iter().flat_map(|cluster| &cluster.members);
         let unlisted = members.filter(|(id, member)| !member.is_witness && !self.wanted.rendered.replicas.contains_key(id));
-        require_none("unlisted_member", unlisted.map(|(id, _)| id), |ids| {
+        require_none(RefusalCode::UnlistedMember, unlisted.map(|(id, _)| id), |ids| {
             format!("cluster.toml lacks the member {ids}: list it again, or run `ollin cluster remove` first")
         })?;
-        require_none("edited_on_host", self.edited_files().into_iter().filter(|_| !self.consent.overwrite), |files| {
+        require_none(RefusalCode::EditedOnHost, self.edited_files().into_iter().filter(|_| !self.consent.overwrite), |files| {
             format!(
                 "somebody has changed {files}. Take that into the folder with --fetch, or with --fetch-keys for a replica's keys, or \
                  discard it with --overwrite"
@@ -94,7 +81,7 @@ impl Planner<'_> {
         self.check_node_keystores()?;
         let mut removed = BTreeSet::from_iter(self.replicas().flat_map(|(id, replica)| self.removed_in_use(id, replica)));
         removed.extend(self.publishers_taken_from_nodes());
-        require_none("in_use", &removed, |_| {
+        require_none(RefusalCode::InUse, &removed, |_| {
             let names = comma_separated(&removed).replace(' ', "");
             format!("the folder takes away keys or logins that are in use. If you mean that, add --remove {names}")
         })
@@ -121,14 +108,14 @@ impl Planner<'_> {
         edited
     }
 
-    fn check_fixed_parts(self, id: u64, replica: &ObservedReplica) -> Result<(), ApplyRefusal> {
+    fn check_fixed_parts(self, id: u64, replica: &ObservedReplica) -> Result<(), CommandRefused> {
         let is_moved = |(name, value): &(String, String)| match name.as_str() {
             "OLLIN_PORTS_SECRET_FILE" => !value.ends_with("/cluster/secrets"),
             "KEY_STORE_DIRECTORY" | "OLLIN_CONTAINER_KEYSTORE" => self.wanted.description.keys.is_some(),
             name => name == "OLLIN_CLUSTER_DIRECTORY",
         };
         require_none(
-            "by_hand",
+            RefusalCode::ByHand,
             settings_in(&self.wanted.rendered.replicas[&id]).into_iter().filter(is_moved).map(|(name, _)| name),
             |names| format!("with {names}, replica {id} would not read the delivered files: remove that setting"),
         )?;
@@ -138,22 +125,22 @@ impl Planner<'_> {
         let [mut old, new] = [&replica.host.files, &self.wanted.rendered.replicas[&id]].map(settings_in);
         old.retain(|name, value| !ollin_init::source::env_file::is_default(self.wanted.description.runtime, name, value));
         let changed = FIXED_SETTINGS.into_iter().filter(|name| old.contains_key(*name)).chain(IDENTITY_SETTINGS);
-        require_none("by_hand", changed.filter(|name| old.get(*name) != new.get(*name)), |names| {
+        require_none(RefusalCode::ByHand, changed.filter(|name| old.get(*name) != new.get(*name)), |names| {
             format!("a change of {names} could cut replica {id} off: undo it, or make it on the host and then use --fetch")
         })?;
-        require_none("by_hand", self.differences(id).take("cluster/cert.pem").filter(|_| replica.has_data), |_| {
+        require_none(RefusalCode::ByHand, self.differences(id).take("cluster/cert.pem").filter(|_| replica.has_data), |_| {
             format!("the members do not know the folder's certificate for replica {id}: follow docs/certificates.md")
         })
     }
 
-    fn check_new_keys(self, id: u64, replica: &ObservedReplica) -> Result<(), ApplyRefusal> {
+    fn check_new_keys(self, id: u64, replica: &ObservedReplica) -> Result<(), CommandRefused> {
         let changes_keys = self.deliverable(id).iter().any(|path| is_keystore(path));
         let admits =
             |files| settings_in(files).get("OLLIN_AUTO_ADMIT").is_some_and(|value| !["false", "0"].contains(&value.as_str()));
         let [admitted, will_admit] = [&replica.host.files, &self.wanted.rendered.replicas[&id]].map(admits);
         let binds = if admitted { changes_keys } else { will_admit };
         if binds && !self.consent.accept.contains(&AcceptWord::Unheard) {
-            require_none("unheard", self.unbound(), |keys| {
+            require_none(RefusalCode::Unheard, self.unbound(), |keys| {
                 format!(
                     "with OLLIN_AUTO_ADMIT, this would bind {keys}. If nothing else signs with these keys, add `--accept unheard`"
                 )
@@ -161,7 +148,7 @@ impl Planner<'_> {
         }
         let new = &(&self.wanted.rendered.attesters - &replica.host.known_accounts()) - &replica.loaded_keys;
         let retired = self.observed.cluster.iter().flat_map(|cluster| cluster.released.union(&cluster.frozen));
-        require_none("released", retired.filter(|key| changes_keys && new.contains(*key)), |keys| {
+        require_none(RefusalCode::Released, retired.filter(|key| changes_keys && new.contains(*key)), |keys| {
             format!("replica {id} would get the released or frozen key of {keys}: take it out of the folder's keystore")
         })
     }
@@ -207,13 +194,13 @@ impl Planner<'_> {
     }
 
     /// Refuses to send a node back from its generated keystore to its old one, which may be outdated or deleted.
-    fn check_node_keystores(self) -> Result<(), ApplyRefusal> {
+    fn check_node_keystores(self) -> Result<(), CommandRefused> {
         let with_keystore = self.nodes().filter(|(_, node)| node.host.record.files.keys().any(|path| is_keystore(path)));
         let names = with_keystore
             .map(|(name, _)| name)
             .filter(|name| !self.wanted.description.nodes[*name].settings.contains_key("KEY_STORE_DIRECTORY"));
         require_none(
-            "in_use",
+            RefusalCode::InUse,
             names.filter(|name| !self.wanted.rendered.nodes[*name].environment.contains_key("KEY_STORE_DIRECTORY")),
             |names| {
                 format!(

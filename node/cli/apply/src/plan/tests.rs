@@ -174,7 +174,7 @@ fn each_dangerous_change_is_refused_with_its_code() {
     let assert_refused = |code: &str, change: fn(&mut HostsModel)| {
         let mut model = signing.clone();
         change(&mut model);
-        assert_eq!(model.plan().unwrap_err().code, code);
+        assert_eq!(model.plan().unwrap_err().code.as_str(), code);
         model
     };
     assert_refused("other_cluster", |model| model.hosts.replicas.get_mut(&2).unwrap().cluster_ids = ["d".to_owned()].into());

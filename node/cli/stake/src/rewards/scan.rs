@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use alloy::primitives::{Address, B256, address, keccak256};
 use ollin_console::errln;
 use ollin_l1::diagnostics::{Delegation, ExecutionEndpoint};
+use ollin_schema::RefusalCode;
 use serde::{Deserialize, Serialize};
 
 use super::RewardsArgs;
@@ -61,8 +62,12 @@ pub(super) async fn find_delegations(
     let chain_id = connection.chain_id(&urls).await?;
     let known = STAKING_REGISTRIES.into_iter().find(|(chain, ..)| *chain == chain_id);
     let named = arguments.staking_registry.map(|registry| (chain_id, registry.get(), 0));
-    let unknown =
-        || StakeError::refused("setting", format!("no staking registry is known for chain {chain_id}: give --staking-registry"));
+    let unknown = || {
+        StakeError::refused(
+            RefusalCode::Setting,
+            format!("no staking registry is known for chain {chain_id}: give --staking-registry"),
+        )
+    };
     let (_, registry, first_block) = named.or(known).ok_or_else(unknown)?;
     let endpoints = urls.iter().map(|url| ExecutionEndpoint::new(url, REQUEST_TIMEOUT)).collect::<Result<Vec<_>, _>>()?;
     let last_block = common_head(&endpoints, chain_id).await?;
@@ -70,14 +75,14 @@ pub(super) async fn find_delegations(
     if named.is_none() && network != connection.registry(chain_id)? {
         let message =
             format!("the staking registry {registry} belongs to the registry {network}: give yours with --staking-registry");
-        return Err(StakeError::refused("setting", message));
+        return Err(StakeError::refused(RefusalCode::Setting, message));
     }
     let settled_block = last_block.saturating_sub(if known.is_some() { UNSETTLED_BLOCKS } else { 0 });
     // A later start could miss a key's accepted deposit, and find only a rejected one.
     let known_start = known.filter(|(_, address, _)| *address == registry).map(|(.., block)| block);
     if let Some(start) = known_start.filter(|start| arguments.write && arguments.from_block > Some(*start)) {
         return Err(StakeError::refused(
-            "setting",
+            RefusalCode::Setting,
             format!("--write needs all delegations since block {start}: leave --from-block out"),
         ));
     }
@@ -91,7 +96,7 @@ pub(super) async fn find_delegations(
         if known.is_some() && first_block > 0 && endpoint.lacks_logs_near(first_block).await {
             let message =
                 format!("{} has no logs of block {first_block} any more: use an endpoint that keeps all logs", endpoint.name);
-            return Err(StakeError::refused("endpoint_limits", message));
+            return Err(StakeError::refused(RefusalCode::EndpointLimits, message));
         }
         // The file holds a hash in place of the URL, which may contain an API key.
         let found =
@@ -102,11 +107,14 @@ pub(super) async fn find_delegations(
                 "{names} disagree on {} in block {}: replace the wrong one, and delete {PROGRESS_FILE}",
                 odd.attester, odd.block
             );
-            return Err(StakeError::refused("endpoints_disagree", message));
+            return Err(StakeError::refused(RefusalCode::EndpointsDisagree, message));
         }
     }
     let none = || {
-        StakeError::refused("no_delegation", format!("L1 shows no delegation to provider {}: check that number", target.provider))
+        StakeError::refused(
+            RefusalCode::NoDelegation,
+            format!("L1 shows no delegation to provider {}: check that number", target.provider),
+        )
     };
     Ok(FoundDelegations { all: agreed.filter(|all| !all.is_empty()).ok_or_else(none)?, block: last_block, settled_block })
 }
@@ -117,7 +125,7 @@ async fn common_head(endpoints: &[ExecutionEndpoint], chain_id: u64) -> Result<u
     for endpoint in endpoints {
         if endpoint.chain_id().await? != chain_id {
             return Err(StakeError::refused(
-                "endpoints_disagree",
+                RefusalCode::EndpointsDisagree,
                 format!("{} does not serve chain {chain_id}: remove it", endpoint.name),
             ));
         }
@@ -127,9 +135,10 @@ async fn common_head(endpoints: &[ExecutionEndpoint], chain_id: u64) -> Result<u
     let (oldest, name) = heads[0];
     match heads[heads.len() - 1].0 - oldest {
         ..=UNSETTLED_BLOCKS => Ok(oldest),
-        lag => {
-            Err(StakeError::refused("endpoints_disagree", format!("{name} is {lag} blocks behind another endpoint: let it sync")))
-        }
+        lag => Err(StakeError::refused(
+            RefusalCode::EndpointsDisagree,
+            format!("{name} is {lag} blocks behind another endpoint: let it sync"),
+        )),
     }
 }
 
@@ -172,7 +181,7 @@ impl ScanTarget {
                         "{} allows so few blocks or requests that it would need over two hours: use another",
                         endpoint.name
                     );
-                    return Err(StakeError::refused("endpoint_limits", message));
+                    return Err(StakeError::refused(RefusalCode::EndpointLimits, message));
                 }
             }
         }

@@ -11,7 +11,7 @@ use ollin_guard::interchange::ImportRefusal;
 use ollin_guard::limit::{MAX_ATTESTERS, MAX_KNOWN_ATTESTERS};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{AttesterChanged, AttestersChanged};
-use ollin_schema::{AddAttestersRequest, CommandRefused, DropInRequest};
+use ollin_schema::{AddAttestersRequest, CommandRefused, DropInRequest, RefusalCode};
 use ollin_text::counted_as;
 
 use super::batch_deadline;
@@ -31,7 +31,10 @@ impl AdminContext {
         let stop_lines = self.validate_addition(request)?;
         if let Some(known) = self.log.attester(&attester) {
             let released = known.released.map(|last_slot| CommandRejection::Released { attester, last_slot });
-            return Err(refused("rejected", released.unwrap_or(CommandRejection::AlreadyBound { attester }).to_string()));
+            return Err(refused(
+                RefusalCode::Rejected,
+                released.unwrap_or(CommandRejection::AlreadyBound { attester }).to_string(),
+            ));
         }
         self.add_new(&[attester].into(), &stop_lines, request).await?;
         self.addition_response(attester, &stop_lines)
@@ -46,12 +49,12 @@ impl AdminContext {
             match self.log.attester(&attester).map(|state| (state.usage, state.released)) {
                 None => new.extend([attester]),
                 Some((_, Some(last_slot))) if request.attesters.contains(&attester) => {
-                    return Err(refused("rejected", CommandRejection::Released { attester, last_slot }.to_string()));
+                    return Err(refused(RefusalCode::Rejected, CommandRejection::Released { attester, last_slot }.to_string()));
                 }
                 Some((_, Some(_))) => result.released.push(attester),
                 Some((bound, None)) if bound != usage(request) => {
                     let message = format!("attester {attester} is bound as {bound}, which cannot be changed: leave it out");
-                    return Err(refused("rejected", message));
+                    return Err(refused(RefusalCode::Rejected, message));
                 }
                 Some((_, None)) => result.unchanged.push(self.addition_response(attester, &stop_lines)?),
             }
@@ -86,14 +89,14 @@ impl AdminContext {
         let Some(of_file) = chain.rollups.get(rollup).filter(|_| chain_id == first.chain_id) else {
             let other =
                 ImportRefusal::OtherRollup { chain_id, rollup, bound_chain_id: first.chain_id, bound_rollup: first.address };
-            return Err(refused("file", other.to_string()));
+            return Err(refused(RefusalCode::File, other.to_string()));
         };
         self.family(order)?;
         // Check now what the signing log would refuse later, because the family is written first and cannot be changed
         // afterwards.
         if self.log.view().phase != SetupPhase::Open {
             let message = "the cluster is not created: name the attester in `ollin cluster create --drop-in`";
-            return Err(refused("rejected", message.to_owned()));
+            return Err(refused(RefusalCode::Rejected, message.to_owned()));
         }
         let (from, to) = (of_file.schedule(), chain.rollup.schedule());
         Ok(request.after.iter().map(|(attester, line)| (*attester, convert_stop_line(*line, &from, &to))).collect())
@@ -128,10 +131,13 @@ impl AdminContext {
                 "this replica's keystore holds no key of {attester}: put it into the keystore of every replica and restart \
                  them one by one, then add it"
             );
-            return Err(refused("no_key", message));
+            return Err(refused(RefusalCode::NoKey, message));
         }
         if let Some(attester) = new.iter().find(|attester| !stop_lines.is_empty() && !stop_lines.contains_key(*attester)) {
-            return Err(refused("file", format!("the file of --after does not list attester {attester}: add it separately")));
+            return Err(refused(
+                RefusalCode::File,
+                format!("the file of --after does not list attester {attester}: add it separately"),
+            ));
         }
         self.begun_slot_as_leader(Usage::Native).await
     }
@@ -176,7 +182,7 @@ impl AdminContext {
         let remedy =
             "release unused attesters, which frees their places after `ollin cluster upgrade --all`, or use another cluster";
         let attesters = counted_as(count, "attester is", "attesters are");
-        Err(refused("rejected", format!("{attesters} new, and the cluster has room for {room}: {remedy}")))
+        Err(refused(RefusalCode::Rejected, format!("{attesters} new, and the cluster has room for {room}: {remedy}")))
     }
 
     /// Returns the floor of a bound attester. Fails if an earlier or automatic addition has left it below the stop line.
@@ -189,7 +195,7 @@ impl AdminContext {
                 "attester {attester} is bound already and signs after slot {floor}, but its previous signer may sign up to slot \
                  {line}: stop that signer now, and leave the attester out"
             );
-            return Err(refused("rejected", message));
+            return Err(refused(RefusalCode::Rejected, message));
         }
         Ok(self.attester_response(attester, floor))
     }

@@ -7,6 +7,7 @@ use ollin_consensus::{BuilderRefusal, ClaimReplay, HoldRequest, Holder, ReplayRe
 use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
+use ollin_schema::RefusalCode;
 
 use crate::duties::official::{OfficialTableError, field};
 use crate::duties::postgres::RecordedClaim;
@@ -45,8 +46,9 @@ impl RollupReplay {
         attesters: &BTreeSet<Address>,
         schedule: Option<Schedule>,
     ) -> Result<Self, CliError> {
-        let claims = ClaimReplay::new(family, rollup, attesters)
-            .map_err(|fault| CliError::new("import", format!("no cluster can take the attesters of rollup {rollup}: {fault}")))?;
+        let claims = ClaimReplay::new(family, rollup, attesters).map_err(|fault| {
+            CliError::new(RefusalCode::Import, format!("no cluster can take the attesters of rollup {rollup}: {fault}"))
+        })?;
         Ok(Self { claims, family, schedule, oldest_slot: None })
     }
 

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use alloy_primitives::Address;
 use ollin_init::source::logins::secrets;
 use ollin_init::source::{ApplyHistory, Files, RenderedCluster, RenderedNode, env_file, text_of};
+use ollin_schema::CommandRefused;
 use serde_json::json;
 
 use crate::health::ReplicaHealth;
 use crate::observed::{HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica};
-use crate::plan::{AcceptWord, ApplyPlan, ApplyRefusal, ApplyStep, Consent, Planner, records_for};
+use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Consent, Planner, records_for};
 use crate::wanted::{FileScope, Wanted, files_for};
 
 pub(super) const NODES: [&str; 2] = ["a", "b"];
@@ -155,17 +156,17 @@ impl HostsModel {
         observed
     }
 
-    pub(super) fn plan(&self) -> Result<ApplyPlan, ApplyRefusal> {
+    pub(super) fn plan(&self) -> Result<ApplyPlan, CommandRefused> {
         Planner { wanted: &self.folder.wanted(), observed: &self.observe(), consent: &self.consent }.plan()
     }
 
-    pub(super) fn next_step(&self) -> Result<Option<ApplyStep>, ApplyRefusal> {
+    pub(super) fn next_step(&self) -> Result<Option<ApplyStep>, CommandRefused> {
         let planner = Planner { wanted: &self.folder.wanted(), observed: &self.observe(), consent: &self.consent };
         planner.check().map(|()| planner.next_step())
     }
 
     /// Performs steps until none is left or one fails. Each is planned anew, as after an interruption.
-    pub(super) fn run(&mut self) -> Result<Vec<ApplyStep>, ApplyRefusal> {
+    pub(super) fn run(&mut self) -> Result<Vec<ApplyStep>, CommandRefused> {
         let mut done = Vec::new();
         while let Some(step) = self.next_step()? {
             assert!(done.len() < 60, "the run does not end: {done:?}");

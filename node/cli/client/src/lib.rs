@@ -1,0 +1,21 @@
+//! The client of a replica's admin port. The admin commands, `ollin cluster apply` and `ollin doctor` all use it.
+//!
+//! 1. The caller makes an [`AdminClient`] for a URL, or for the local end of an SSH tunnel, and gives it the [`AdminKey`].
+//! 2. The client has a method for each route. It repeats a refused request as the row of the [`ollin_schema::RefusalCode`] says.
+//! 3. From the replicas' answers, [`StopRule`] decides whether a replica may be stopped.
+//!
+//! The replica may run another release, and no decision depends on the text of its messages.
+
+// These macros panic if the reader has gone. `ollin_console` has the ones to use.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+mod admin_key;
+mod client;
+mod health;
+mod retry;
+mod stop_rule;
+
+pub use admin_key::AdminKey;
+pub use client::{AdminClient, AdminError};
+pub use health::ReplicaHealth;
+pub use stop_rule::{NeededKey, StopObstacle, StopRule, VoterState};

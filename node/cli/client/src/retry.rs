@@ -1,0 +1,100 @@
+//! Decides whether a refused request is sent again. This module does no IO.
+
+use std::time::Duration;
+
+use ollin_schema::{CommandRefused, RefusalCode, RetryRule};
+
+pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The time for which a request is repeated after refusals whose causes are brief. It outlasts several elections.
+const BRIEF_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The state of one request's retries. Times count from the first attempt.
+pub(crate) struct Retries {
+    repetition: Repetition,
+    timeout: Duration,
+    /// The start of the current series of brief refusals. The leader may change late in a long wait for a learner.
+    brief_since: Option<Duration>,
+    /// The last refusal in that series after which the request may have taken effect.
+    doubt: Option<CommandRefused>,
+}
+
+/// The result of repeating a request that has already taken effect.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Repetition {
+    Harmless,
+    /// The request could take effect twice, or be refused although it has succeeded.
+    Harmful,
+}
+
+impl Retries {
+    pub(crate) fn new(repetition: Repetition) -> Self {
+        Self { repetition, timeout: BRIEF_TIMEOUT, brief_since: None, doubt: None }
+    }
+
+    pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Permits another attempt after `refusal`, or returns the error with which the request ends.
+    pub(crate) fn permit(&mut self, refusal: &CommandRefused, now: Duration) -> Result<(), CommandRefused> {
+        match refusal.code.retry() {
+            RetryRule::Briefly => self.permit_briefly(refusal, now),
+            RetryRule::IfHarmless if self.repetition == Repetition::Harmless => {
+                self.doubt = Some(refusal.clone());
+                self.permit_briefly(refusal, now)
+            }
+            RetryRule::IfHarmless | RetryRule::Never => Err(refusal.clone()),
+            RetryRule::UntilTimeout if now < self.timeout => {
+                self.brief_since = None;
+                self.doubt = None;
+                Ok(())
+            }
+            RetryRule::UntilTimeout => {
+                let message = format!("not done within {} s: {}", now.as_secs(), refusal.message);
+                Err(CommandRefused::new(RefusalCode::TooLong, message))
+            }
+        }
+    }
+
+    fn permit_briefly(&mut self, refusal: &CommandRefused, now: Duration) -> Result<(), CommandRefused> {
+        let waited = now.saturating_sub(*self.brief_since.get_or_insert(now));
+        if waited < BRIEF_TIMEOUT.min(self.timeout) {
+            return Ok(());
+        }
+        // The last refusal would promise that nothing has changed, which is not known after an attempt with an unknown outcome.
+        Err(self.doubt.take().unwrap_or_else(|| refusal.clone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use RefusalCode::{Busy, Exists, Lags, NotLeader, TooLong, Unknown};
+
+    use super::*;
+
+    /// Refuses a harmless request once a second. Returns the second and the code with which the request ends.
+    fn end(timeout_s: u64, code_at: fn(u64) -> RefusalCode) -> (u64, RefusalCode) {
+        let mut retries = Retries::new(Repetition::Harmless).with_timeout(Duration::from_secs(timeout_s));
+        let mut refuse = |second| retries.permit(&CommandRefused::new(code_at(second), ""), Duration::from_secs(second));
+        (0..1_000).find_map(|second| Some((second, refuse(second).err()?.code))).expect("the retries end")
+    }
+
+    #[test]
+    fn each_refusal_is_retried_as_long_as_its_row_says() {
+        assert_eq!(end(600, |_| Exists), (0, Exists));
+        assert_eq!(end(600, |_| NotLeader), (15, NotLeader));
+        assert_eq!(end(2, |_| NotLeader), (2, NotLeader));
+        assert_eq!(end(600, |_| Lags), (600, TooLong));
+    }
+
+    #[test]
+    fn retries_end_although_the_refusals_alternate() {
+        assert_eq!(end(600, |second| if second % 2 == 0 { Busy } else { NotLeader }), (15, NotLeader));
+        assert_eq!(end(600, |second| if second % 2 == 0 { Lags } else { NotLeader }), (600, TooLong));
+    }
+
+    #[test]
+    fn retries_that_find_no_leader_leave_an_unknown_outcome_unknown() {
+        assert_eq!(end(600, |second| if second == 0 { Unknown } else { NotLeader }), (15, Unknown));
+    }
+}
