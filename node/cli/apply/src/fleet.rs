@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::future::{join, join_all};
+use ollin_client::StopRule;
 use ollin_init::Runtime;
 use ollin_init::source::{Description, Files, SourceFolder, env_file};
 use ollin_protocol::official::Family;
-use ollin_schema::view::{AttesterSummary, ClusterStatus, KnownNode};
+use ollin_schema::view::{AttesterSummary, ClusterStatus, KeyRole, KnownNode};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::admin_port::{AdminPort, admin_address};
@@ -233,6 +234,7 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
     let nodes = status.official_nodes.clone().unwrap_or_default();
     let logins =
         |select: fn(&&KnownNode) -> bool| nodes.liveness.iter().filter(select).filter_map(|node| node.login.clone()).collect();
+    let StopRule { keys, awaits_key_comparison, .. } = StopRule::of(status);
     ObservedCluster {
         source_replica: status.replica.id.get(),
         members: members.collect(),
@@ -240,6 +242,8 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
         released: addresses(|attester| attester.released.is_some()),
         frozen: addresses(|attester| attester.frozen.is_some()),
         publishers: status.publishers.iter().map(|publisher| publisher.address).collect(),
+        differing_publishers: keys.into_iter().filter(|key| key.role == KeyRole::Publisher).collect(),
+        awaits_key_comparison,
         silent_logins: logins(|node| !node.alive),
         live_logins: logins(|node| node.alive && node.problem.is_none()),
         rollups_of_logins: (nodes.liveness.iter().filter(|node| !node.rollups.is_empty()))

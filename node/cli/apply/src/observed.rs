@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use alloy_primitives::Address;
+use ollin_client::NeededKey;
 use ollin_init::source::env_file::{self, EnvVariables};
 use ollin_init::source::{Files, text_of};
 use serde::Serialize;
@@ -96,6 +97,9 @@ pub(crate) struct ObservedCluster {
     pub(crate) released: BTreeSet<Address>,
     pub(crate) frozen: BTreeSet<Address>,
     pub(crate) publishers: BTreeSet<Address>,
+    /// The publishers that official nodes need, and that some replica lacks.
+    pub(crate) differing_publishers: Vec<NeededKey>,
+    pub(crate) awaits_key_comparison: bool,
     /// The logins that have been heard before, but not recently.
     pub(crate) silent_logins: BTreeSet<String>,
     pub(crate) live_logins: BTreeSet<String>,

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use ollin_client::{StopObstacle, StopRule};
 use ollin_console::{errln, secret};
-use ollin_protocol::units::ReplicaId;
-use ollin_schema::view::{ClusterStatus, FitnessName, KeyDifference, KeyRole, MemberStatus, RestartEffect};
+use ollin_schema::view::{ClusterStatus, FitnessName, RestartEffect};
 
 use super::{TargetPort, WATCH_INTERVAL, fetch};
 
@@ -40,40 +40,35 @@ fn first_obstacle(status: &ClusterStatus) -> Option<String> {
         .or_else(|| key_obstacle(status))
 }
 
-/// Names a key in use that would sign nothing if its only replica were stopped.
+/// Returns an obstacle among the keys. The other obstacles are faults of other hosts, which the operator may have to stop next,
+/// so they only narrow the verdict.
 fn key_obstacle(status: &ClusterStatus) -> Option<String> {
-    let keys = status.keys.as_ref()?;
-    if keys.compared.is_none() {
-        return Some("the replicas have not compared their keys yet".to_owned());
-    }
-    // A native leader pays with whichever publishers it has, and gets new ones only by a rolling restart.
-    let mut needed = keys.differences.iter().filter(|key| key.role == KeyRole::Attester || status.official_nodes.is_some());
-    let is_voter = |id: &&ReplicaId| status.members.iter().any(|member| member.id == **id && member.voter);
-    needed.find_map(|KeyDifference { address, role, held_by, .. }| {
-        let [holder] = Vec::from_iter(held_by.iter().filter(is_voter))[..] else { return None };
-        Some(format!("only replica {holder} can sign for {role} {address}: add the key to each other replica's keystore"))
+    let rule = StopRule::of(status);
+    rule.voters.keys().filter_map(|id| rule.obstacle(*id)).find_map(|obstacle| match obstacle {
+        StopObstacle::KeysNotCompared | StopObstacle::OnlyHolder { .. } => Some(obstacle.to_string()),
+        StopObstacle::NoQuorum | StopObstacle::NoSuccessor | StopObstacle::NoSuccessorWithKey { .. } => None,
     })
 }
 
 /// Says which host may be stopped, given a status without an obstacle.
 pub(super) fn verdict(status: &ClusterStatus) -> String {
-    let mut voters = status.members.iter().filter(|member| member.voter);
-    if voters.clone().count() < 2 {
+    let rule = StopRule::of(status);
+    if rule.voters.len() < 2 {
         return "the cluster has only one voter, so it signs nothing while that host is stopped".to_owned();
     }
-    let is_successor =
-        |member: &MemberStatus| member.id != status.replica.id && !member.witness && status.lowered_fitness(member).is_none();
-    let may_lead = voters.clone().any(|member| member.id == status.replica.id && !member.witness);
-    let unable = status.unable_members().map(|member| member.id).filter(|id| voters.clone().any(|voter| voter.id == *id));
-    let unable = Vec::from_iter(unable);
-    if let [unable] = unable[..] {
-        format!("replica {unable} cannot work, so you may stop only its host until it is repaired")
-    } else if !unable.is_empty() {
-        format!("replicas {} cannot work, so you may stop only one of their hosts", ollin_text::comma_separated(&unable))
-    } else if !may_lead || voters.any(is_successor) {
-        "you may stop any one host now".to_owned()
-    } else {
-        format!("you may stop any one host but that of replica {}, because no other replica is fit to lead", status.replica.id)
+    let needed = Vec::from_iter(rule.voters.keys().filter_map(|id| Some((id, rule.obstacle(*id)?))));
+    let spare = Vec::from_iter(rule.voters.keys().copied().filter(|id| rule.obstacle(*id).is_none()));
+    let are_unable = spare.iter().all(|id| status.unable_members().any(|member| member.id.get() == *id));
+    match spare[..] {
+        _ if needed.is_empty() => "you may stop any one host now".to_owned(),
+        [id] if are_unable => format!("replica {id} cannot work, so you may stop only its host until it is repaired"),
+        [_, ..] if are_unable => {
+            format!("replicas {} cannot work, so you may stop only one of their hosts", ollin_text::comma_separated(&spare))
+        }
+        _ => {
+            let exceptions = needed.iter().map(|(id, obstacle)| format!("that of replica {id}, because {obstacle}"));
+            format!("you may stop any one host but {}", Vec::from_iter(exceptions).join(", and "))
+        }
     }
 }
 
@@ -101,7 +96,10 @@ fn own_obstacle(status: &ClusterStatus) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use alloy_primitives::Address;
-    use ollin_schema::view::{KeysSection, OfficialNodesSection, ReplicaFitness, StatusWarning, WarningCode};
+    use ollin_protocol::units::ReplicaId;
+    use ollin_schema::view::{
+        KeyDifference, KeyRole, KeysSection, OfficialNodesSection, ReplicaFitness, StatusWarning, WarningCode,
+    };
 
     use super::*;
 
@@ -148,8 +146,8 @@ mod tests {
         assert!(verdict(&status).starts_with("replica 3 cannot work, so you may stop only its host"));
         status.leadership.replicas.push(crate::health::tests::with_full_disk(2));
         assert!(verdict(&status).starts_with("replicas 2, 3 cannot work"));
-        status.members[2].voter = false;
-        assert!(verdict(&status).starts_with("replica 2 cannot work"));
+        status.leadership.replicas.iter_mut().for_each(|fitness| fitness.class = Some(FitnessName::Degraded));
+        assert_eq!(verdict(&status), "you may stop any one host but that of replica 1, because no other replica works as well");
         status.members.truncate(1);
         assert!(verdict(&status).contains("signs nothing"));
     }

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
+use ollin_client::{NeededKey, StopRule, VoterState};
 use ollin_init::ClusterUse;
 use ollin_init::source::logins::login_files;
+use ollin_schema::view::KeyRole;
 use ollin_text::counted;
 
 use super::step::first_few;
 use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
 use crate::health::ReplicaHealth;
-use crate::observed::{HostName, ObservedCluster, ObservedReplica, settings_in};
+use crate::observed::{HostName, ObservedCluster, ObservedMember, ObservedReplica, settings_in};
 use crate::record::{differing, is_keystore};
 use crate::wanted::FileScope;
 
@@ -105,22 +107,30 @@ impl<'a> Planner<'a> {
         let Some(cluster) = &self.observed.cluster else {
             return (health > ReplicaHealth::Idle).then(|| "the cluster's members cannot be read".to_owned());
         };
-        // A replica that does not vote, or that nobody hears, signs nothing anyway.
-        cluster.members.get(&id).filter(|member| member.is_voter && (member.is_heard || health > ReplicaHealth::Idle))?;
+        self.stop_rule(id, cluster).obstacle(id).map(|obstacle| obstacle.to_string())
+    }
+
+    /// Collects the facts that decide whether replica `id` may stop.
+    fn stop_rule(self, id: u64, cluster: &ObservedCluster) -> StopRule {
+        let replicas = &self.observed.replicas;
+        let state = |voter: u64, member: &ObservedMember| match replicas.get(&voter).and_then(|replica| replica.health) {
+            _ if member.is_heard && member.is_witness => VoterState::Witness,
+            Some(health) if member.is_heard => VoterState::Full(health),
+            // A replica that finds itself in a quorum may be signing, even if it has not been heard.
+            Some(health) if voter == id && health > ReplicaHealth::Idle => VoterState::Full(health),
+            Some(_) | None => VoterState::Unknown,
+        };
         let voters = cluster.members.iter().filter(|(_, member)| member.is_voter);
-        let others = voters.clone().filter(|(other, member)| **other != id && member.is_heard);
-        let full = others.clone().filter_map(|(other, _)| self.observed.replicas.get(other));
-        let voting = full.clone().filter(|other| other.health >= Some(ReplicaHealth::Voting)).count();
-        if (voting + others.filter(|(_, member)| member.is_witness).count()) * 2 <= voters.count() {
-            return Some("the others are not known to have a quorum without it".to_owned());
+        // The replicas' own lists are complete, whereas a status names only a few differences, and none up to release 0.5.0.
+        let attesters = replicas[&id].loaded_keys.difference(&cluster.released).map(|address| {
+            let holders = replicas.iter().filter(|(_, replica)| replica.loaded_keys.contains(address));
+            NeededKey { role: KeyRole::Attester, address: *address, held_by: holders.map(|(holder, _)| *holder).collect() }
+        });
+        StopRule {
+            voters: voters.map(|(voter, member)| (*voter, state(*voter, member))).collect(),
+            keys: attesters.chain(cluster.differing_publishers.iter().cloned()).collect(),
+            awaits_key_comparison: cluster.awaits_key_comparison,
         }
-        let able = Vec::from_iter(full.filter(|other| other.health >= Some(health.min(ReplicaHealth::Working))));
-        if able.is_empty() {
-            return Some("no other replica works as well".to_owned());
-        }
-        let mut keys = replica.loaded_keys.difference(&cluster.released);
-        keys.find(|key| able.iter().all(|other| !other.loaded_keys.contains(*key)))
-            .map(|key| format!("only it can sign for {key}"))
     }
 
     /// Returns the folder's attesters that the cluster does not know.

@@ -4,6 +4,8 @@ mod model;
 
 use alloy_primitives::Address;
 use model::{HostsModel, NODES, WRONG_SETTING};
+use ollin_client::NeededKey;
+use ollin_schema::view::KeyRole;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -133,6 +135,16 @@ fn a_node_of_version_4_and_an_override_of_the_operator_are_left_to_the_operator(
     model.folder.release += 1;
     assert!(model.run().unwrap().iter().all(|step| step.host() != Some(HostName::Node("b".to_owned()))));
     assert!(model.plan().unwrap().findings.remaining[0].contains("together with its companion"));
+}
+
+#[test]
+fn the_only_replica_with_a_publisher_of_the_nodes_is_not_restarted() {
+    let mut model = HostsModel::signing();
+    model.log().differing_publishers.push(NeededKey { role: KeyRole::Publisher, address: Address::ZERO, held_by: [2].into() });
+    model.folder.setting = "LEVEL=1".to_owned();
+    let hosts = Vec::from_iter(model.run().unwrap().iter().filter_map(ApplyStep::host));
+    assert_eq!(hosts, [1, 1, 3, 3].map(HostName::Replica), "the others are restarted and confirmed");
+    assert!(model.plan().unwrap().findings.errors[0].contains("only replica 2 can sign for publisher"));
 }
 
 #[test]
