@@ -14,7 +14,7 @@ use ollin_schema::view::{AttesterSummary, ClusterStatus, KeyRole, KnownNode};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::admin_port::{AdminPort, admin_address};
-use crate::health::{ReplicaHealth, fault};
+use crate::health::{ReplicaHealth, fault, halt};
 use crate::observed::{
     HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica, PendingRestart, settings_in,
 };
@@ -150,6 +150,7 @@ impl Fleet {
         };
         replica.health = Some(ReplicaHealth::of(&status));
         replica.fault = fault(&status);
+        replica.halt = halt(&status);
         replica.is_sealed = status.phase == "sealed" && status.halted.is_none();
         replica.cluster_ids.extend(status.cluster_id.clone());
         if replica.health < Some(ReplicaHealth::Voting) {

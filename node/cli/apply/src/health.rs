@@ -3,6 +3,13 @@
 pub(crate) use ollin_client::ReplicaHealth;
 use ollin_schema::view::ClusterStatus;
 
+use crate::observed::ObservedHalt;
+
+pub(crate) fn halt(status: &ClusterStatus) -> Option<ObservedHalt> {
+    let state = if status.log.last.is_some() { ObservedHalt::WithEntries } else { ObservedHalt::WithEmptyLog };
+    status.halted.is_some().then_some(state)
+}
+
 /// Returns what a replica says about its own faults.
 pub(crate) fn fault(status: &ClusterStatus) -> String {
     let own =

@@ -55,12 +55,20 @@ pub(crate) struct ObservedReplica {
     pub(crate) health: Option<ReplicaHealth>,
     /// The replica's own words for its first fault, or the reason why its status cannot be read.
     pub(crate) fault: String,
+    pub(crate) halt: Option<ObservedHalt>,
     /// True if the replica says that the cluster is not created.
     pub(crate) is_sealed: bool,
     pub(crate) cluster_ids: BTreeSet<String>,
     /// The cluster's attesters whose keys the replica has loaded.
     pub(crate) loaded_keys: BTreeSet<Address>,
     pub(crate) pending: Option<PendingRestart>,
+}
+
+/// The state of a halted replica's log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ObservedHalt {
+    WithEmptyLog,
+    WithEntries,
 }
 
 /// A restart whose success no run has confirmed.

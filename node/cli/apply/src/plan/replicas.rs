@@ -12,7 +12,7 @@ use ollin_text::counted;
 use super::step::first_few;
 use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
 use crate::health::ReplicaHealth;
-use crate::observed::{HostName, ObservedCluster, ObservedMember, ObservedReplica, settings_in};
+use crate::observed::{HostName, ObservedCluster, ObservedHalt, ObservedMember, ObservedReplica, settings_in};
 use crate::record::{differing, is_keystore};
 use crate::wanted::FileScope;
 
@@ -208,17 +208,24 @@ impl<'a> Planner<'a> {
         let cluster = self.observed.cluster.as_ref()?;
         let replaced = self.wanted.description.hosts[&id].replaces.filter(|old| cluster.members.contains_key(old));
         let address = &self.wanted.addresses[&id];
-        let command = match (cluster.members.get(&id), replaced) {
-            (_, Some(old)) => format!("replace {old} {id} {FILE}"),
-            (None, None) => format!("add {id} {FILE} && ollin cluster promote {id}"),
-            (Some(_), None) if !replica.has_data || replica.fault.contains("cluster heal") => format!("heal {id}"),
-            (Some(member), None) if member.address != *address => format!("move {id} {address}"),
-            (Some(_), None) => return None,
-        };
         let can_be_asked = |(other, asked): &(u64, &ObservedReplica)| {
             *other != id && Some(*other) != replaced && asked.health >= Some(ReplicaHealth::Voting)
         };
         let via = self.replicas().find(can_be_asked).map_or(cluster.source_replica, |(other, _)| other);
+        // A voter has had entries, so its log is empty only if the store was lost.
+        let has_lost_store =
+            |member: &ObservedMember| !replica.has_data || (member.is_voter && replica.halt == Some(ObservedHalt::WithEmptyLog));
+        let command = match (cluster.members.get(&id), replaced) {
+            (_, Some(old)) => format!("replace {old} {id} {FILE}"),
+            (None, None) => format!("add {id} {FILE} && ollin cluster promote {id}"),
+            (Some(member), None) if has_lost_store(member) => format!("heal {id}"),
+            (Some(_), None) if replica.halt.is_some() => {
+                let remedy = format!("Repair it, with `--via {via}` for a change of the members, and apply again");
+                return Some(format!("replica {id} is halted: {}. {remedy}", replica.fault));
+            }
+            (Some(member), None) if member.address != *address => format!("move {id} {address}"),
+            (Some(_), None) => return None,
+        };
         Some(format!("change the members for replica {id}, and apply again: ollin cluster {command} --via {via}"))
     }
 }

@@ -10,7 +10,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::*;
-use crate::observed::ObservedMember;
+use crate::observed::{ObservedHalt, ObservedMember};
 
 /// Lets the operator change the folder, or lets a host fail or recover.
 fn disturb(model: &mut HostsModel, random: &mut StdRng) {
@@ -145,6 +145,20 @@ fn the_only_replica_with_a_publisher_of_the_nodes_is_not_restarted() {
     let hosts = Vec::from_iter(model.run().unwrap().iter().filter_map(ApplyStep::host));
     assert_eq!(hosts, [1, 1, 3, 3].map(HostName::Replica), "the others are restarted and confirmed");
     assert!(model.plan().unwrap().findings.errors[0].contains("only replica 2 can sign for publisher"));
+}
+
+#[test]
+fn the_advice_to_heal_a_replica_follows_from_its_state_and_not_from_its_words() {
+    let tasks = |halt, fault: &str| {
+        let mut model = HostsModel::signing();
+        let replica = model.hosts.replicas.get_mut(&2).unwrap();
+        replica.halt = halt;
+        replica.fault = fault.to_owned();
+        model.plan().unwrap().findings.remaining.concat()
+    };
+    assert!(tasks(Some(ObservedHalt::WithEmptyLog), "any words").ends_with("ollin cluster heal 2 --via 1"));
+    assert!(tasks(Some(ObservedHalt::WithEntries), "its disk fails").starts_with("replica 2 is halted: its disk fails"));
+    assert_eq!(tasks(None, "the log of replica 3 differs: `ollin cluster heal 3`"), "");
 }
 
 #[test]
