@@ -108,10 +108,7 @@ fn unable_members(status: &ClusterStatus) -> Vec<String> {
 
 fn silent_members(status: &ClusterStatus) -> Vec<String> {
     // Each warning `unreachable` names a member that runs but does not answer, with a better remedy.
-    let is_explained = |member: &MemberStatus| {
-        let mut warnings = status.warnings.iter().filter(|warning| warning.code == WarningCode::Unreachable);
-        warnings.any(|warning| warning.message.starts_with(&format!("replica {} ", member.id)))
-    };
+    let is_explained = |member: &MemberStatus| status.unreachable_members.contains(&member.id);
     let line = |MemberStatus { id, raft_id, .. }: &MemberStatus| {
         // While a replica is being healed, it is a member under two Raft ids, and the old id never answers again.
         if status.members.iter().filter(|other| other.id == *id).count() > 1 {
@@ -215,7 +212,7 @@ pub(crate) mod tests {
     fn one_cause_gives_one_reason() {
         use WarningCode::{ClockSkew, Drained, L1Endpoint, NoLeader, NoSuccessor, PortsClosed, SignerSearch, Unreachable};
         let assert_only_reason = |start: &str, codes: &[WarningCode], change: fn(&mut ClusterStatus)| {
-            let warnings = codes.iter().map(|code| StatusWarning { code: code.clone(), message: "replica 3 runs".to_owned() });
+            let warnings = codes.iter().map(|code| StatusWarning { code: code.clone(), message: String::new() });
             let mut status = ClusterStatus { warnings: warnings.collect(), ..well() };
             change(&mut status);
             let health = ClusterHealth::from_status(&status);
@@ -229,7 +226,10 @@ pub(crate) mod tests {
         assert_only_reason("drained", &[Drained, PortsClosed], |_| ());
         assert_only_reason("no leader", &[NoLeader, PortsClosed], |status| status.leader = None);
         assert_only_reason("l1_endpoint", &[ClockSkew, L1Endpoint, SignerSearch], |_| ());
-        assert_only_reason("unreachable", &[Unreachable], |status| status.members[2].reachable = Some(false));
+        assert_only_reason("unreachable", &[Unreachable], |status| {
+            status.members[2].reachable = Some(false);
+            status.unreachable_members.push(ReplicaId::new(3));
+        });
         assert_only_reason("no_successor", &[NoSuccessor], |status| {
             status.leadership.replicas = [2, 3].map(with_full_disk).into()
         });
@@ -240,7 +240,8 @@ pub(crate) mod tests {
     fn a_warning_about_one_member_does_not_hide_that_another_is_down() {
         let mut status = well();
         status.members[2].reachable = Some(false);
-        status.warnings.push(StatusWarning { code: WarningCode::Unreachable, message: "replica 2 runs".to_owned() });
+        status.warnings.push(StatusWarning { code: WarningCode::Unreachable, message: String::new() });
+        status.unreachable_members.push(ReplicaId::new(2));
         assert_eq!(ClusterHealth::from_status(&status).reasons().len(), 2);
     }
 

@@ -273,7 +273,7 @@ impl StatusFeed {
         let others = Vec::from_iter(view.members.iter().filter(|member| member.id != view.replica));
         status.warnings.extend(self.dns.poll(NameCache::system(), &others, Instant::now()));
         status.warnings.extend(failover::path_warning(&self.sources.reports.network()));
-        status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
+        members::add_warnings(&mut status, &view, &mut self.stragglers, self.listed.borrow().as_ref());
         status.warnings.extend(rollup::warning(&self.sources, &self.cluster.borrow().warnings));
         status.warnings.extend(self.committee_warning.borrow().clone());
         status
@@ -377,6 +377,7 @@ impl StatusFeed {
             watermark: view.watermark,
             rollups: rollup::summaries(&self.sources),
             members: members(view, leads),
+            unreachable_members: Vec::new(),
             attesters: unreleased_attesters(log),
             keys: None,
             warnings: self.warnings(view, archiver, &l1),

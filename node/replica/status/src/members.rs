@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use ollin_consensus::{ClusterFile, ClusterView, MemberView};
 use ollin_leader_policy::{StragglerProblem, Stragglers};
-use ollin_schema::view::{StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterStatus, StatusWarning, WarningCode};
 use tokio::sync::watch;
 
 /// The interval at which `cluster.json` is reread, so that correcting the file clears its warning without a restart.
@@ -23,7 +23,17 @@ pub(crate) async fn read_cluster_file(path: PathBuf, listed: watch::Sender<Optio
     }
 }
 
-pub(crate) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: Option<&ClusterFile>) -> Vec<StatusWarning> {
+pub(crate) fn add_warnings(
+    status: &mut ClusterStatus,
+    view: &ClusterView,
+    stragglers: &mut Stragglers,
+    listed: Option<&ClusterFile>,
+) {
+    // A halted replica shows none of these warnings. It no longer contacts other members, and its list of members may be
+    // outdated.
+    if view.halted.is_some() {
+        return;
+    }
     let differs =
         |member: &&MemberView| listed.and_then(|file| file.replica(member.id)).is_some_and(|one| one.address != member.address);
     let moved = view.members.iter().filter(differs).map(|MemberView { id, .. }| {
@@ -37,6 +47,7 @@ pub(crate) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: 
     let short =
         stragglers.poll(&view.members, view.committed, Instant::now()).into_iter().map(|(id, shortfall)| match shortfall {
             StragglerProblem::Unreachable => {
+                status.unreachable_members.push(id);
                 let remedy = format!("open its port, or, if its address has changed, `ollin cluster move {id} HOST:PORT`");
                 (WarningCode::Unreachable, format!("replica {id} runs, and cannot be reached from here: {remedy}"))
             }
@@ -45,7 +56,5 @@ pub(crate) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: 
                 format!("replica {id} runs, and has not stored entry {index}: see `ollin status` there and at the leader"),
             ),
         });
-    // A halted replica shows none of these warnings. It no longer contacts other members, and its list of members may be
-    // outdated.
-    moved.chain(short).filter(|_| view.halted.is_none()).map(|(code, message)| StatusWarning { code, message }).collect()
+    status.warnings.extend(moved.chain(short).map(|(code, message)| StatusWarning { code, message }));
 }

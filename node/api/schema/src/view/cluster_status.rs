@@ -65,6 +65,9 @@ pub struct ClusterStatus {
     pub search_progress: Vec<SearchProgress>,
     /// All members of the cluster, including this replica.
     pub members: Vec<MemberStatus>,
+    /// The members that the warnings `unreachable` name. Absent if there are none, and in the status of releases up to 0.6.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreachable_members: Vec<ReplicaId>,
     /// The attesters that this cluster signs for.
     pub attesters: Vec<Address>,
     /// The comparison of the replicas' keys. Absent in the status of releases up to 0.5.0.
