@@ -41,6 +41,14 @@ impl Wanted {
         self.description.hosts[&id].standing == Standing::Joining
     }
 
+    /// Returns the `ssh` of a host.
+    pub(crate) fn destination(&self, name: &HostName) -> Option<&String> {
+        match name {
+            HostName::Replica(id) => Some(&self.description.hosts[id].ssh),
+            HostName::Node(node) => self.description.nodes[node].ssh.as_ref(),
+        }
+    }
+
     /// Returns the addresses in a host's keystore.
     pub(crate) fn accounts(&self, name: &HostName) -> BTreeSet<Address> {
         match name {

@@ -58,7 +58,14 @@ impl ApplyStep {
     /// Changes `state` as this step is expected to.
     pub(super) fn predict(&self, wanted: &Wanted, state: &mut Observed) {
         match self {
-            Self::SendRelease { host } => state.host_mut(host).installed_release.clone_from(&wanted.release),
+            Self::SendRelease { host } => {
+                // A replica and a companion on one machine share the installed release.
+                let neighbours =
+                    state.hosts().map(|(name, _)| name).filter(|name| wanted.destination(name) == wanted.destination(host));
+                for name in Vec::from_iter(neighbours) {
+                    state.host_mut(&name).installed_release.clone_from(&wanted.release);
+                }
+            }
             Self::Deliver { host, files, scope } => {
                 write_files(wanted, (host, *scope), files, state.host_mut(host));
                 if let HostName::Node(name) = host {
@@ -74,7 +81,7 @@ impl ApplyStep {
                 write_files(wanted, (&HostName::Replica(*id), FileScope::All), files, &mut replica.host);
                 replica.is_sealed = is_new;
                 replica.host.is_running = true;
-                replica.host.running_release = None;
+                replica.host.running_release.clone_from(&replica.host.installed_release);
                 replica.pending = Some(PendingRestart { has_started: true, health_before: ReplicaHealth::Failing });
             }
             Self::Confirm { replica: id } => {
@@ -94,7 +101,7 @@ impl ApplyStep {
             Self::StartCompanion { node } | Self::RestartCompanion { node } => {
                 let node = state.nodes.entry(node.clone()).or_default();
                 node.host.is_running = true;
-                node.host.running_release = None;
+                node.host.running_release.clone_from(&node.host.installed_release);
                 node.has_outdated_companion = false;
                 node.has_failed_companion = false;
             }

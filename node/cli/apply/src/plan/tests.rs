@@ -71,7 +71,7 @@ fn a_run_that_is_interrupted_after_every_step_does_exactly_what_was_announced() 
     let mut upgraded = HostsModel::signing();
     upgraded.folder.release += 1;
     upgraded.folder.setting = "LEVEL=1".to_owned();
-    for (mut model, steps) in [(HostsModel::empty(), 15), (upgraded, 13)] {
+    for (mut model, steps) in [(HostsModel::empty(), 14), (upgraded, 12)] {
         assert_eq!(model.plan().unwrap().steps.len(), steps);
         assert_eq!(model.plan().unwrap().steps, model.run().unwrap());
         assert_eq!(model.run().unwrap(), []);

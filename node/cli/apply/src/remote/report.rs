@@ -40,7 +40,9 @@ pub(crate) enum HostFlag {
     Data,
     /// The probed port answers.
     Answers,
+    /// The replica was started with its previous files and release.
     Restored,
+    ReleaseRestored,
     NodeOutdated,
     KeysOutdated,
     CompanionOutdated,

@@ -64,10 +64,10 @@ impl ModelFolder {
             };
             rendered.nodes.insert(name.to_owned(), node);
         }
-        let host = json!({ "ssh": "host" });
+        let [one, two, three, four] = ["one", "two", "three", "four"].map(|name| json!({ "ssh": name }));
         let description = json!({
             "use": "signing", "runtime": "systemd", "keys": "keys",
-            "hosts": { "1": host, "2": host, "3": host }, "nodes": { "a": host, "b": host },
+            "hosts": { "1": one, "2": two, "3": three }, "nodes": { "a": one, "b": four },
         });
         Wanted {
             cluster_id: "c".to_owned(),
@@ -188,9 +188,6 @@ impl HostsModel {
         if let ApplyStep::Start { replica, .. } | ApplyStep::Restart { replica, .. } = step {
             self.previous.extend(before.works(*replica).then(|| (*replica, before.hosts.replicas[replica].host.clone())));
             self.hosts.replicas.get_mut(replica).unwrap().has_data = true;
-        }
-        if let Some(host) = step.host().map(|name| self.hosts.host_mut(&name)).filter(|host| host.is_running) {
-            host.running_release = host.running_release.take().or(host.installed_release.clone());
         }
         let ApplyStep::Confirm { replica } = step else { return true };
         if let Some(previous) = self.previous.remove(replica).filter(|_| !before.works(*replica)) {
