@@ -231,14 +231,23 @@ impl ApplyRun<'_> {
             };
             approved.remove(position);
             errln!("[{}/{total}] {step}", total - approved.len());
-            let executor =
-                StepExecutor { fleet: &self.fleet, wanted, rendered, observed: &self.observed, release, run: &self.id, timeout };
+            let executor = StepExecutor {
+                fleet: &self.fleet,
+                wanted,
+                rendered,
+                observed: &self.observed,
+                release,
+                run: &self.id,
+                finished: &self.report.steps,
+                timeout,
+            };
             let Err(error) = executor.execute(&step).await else {
                 self.report.steps.push(step);
                 continue;
             };
             // One host's full disk must neither keep a revoked secret alive at the others, nor keep them from starting.
-            match step.host().filter(|host| matches!(step, ApplyStep::Deliver { .. }) || !self.observed.host(host).is_running) {
+            let concerns_one_host = matches!(step, ApplyStep::Deliver { .. } | ApplyStep::StartCompanion { .. });
+            match step.host().filter(|host| concerns_one_host || !self.observed.host(host).is_running) {
                 Some(host) => self.fleet.give_up(host, format!("{error:#}")),
                 None => return Err(error.context(format!("the step \"{step}\" failed"))),
             }

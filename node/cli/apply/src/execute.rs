@@ -1,5 +1,7 @@
 //! Performs one step.
 
+mod companion;
+
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -33,6 +35,8 @@ pub(crate) struct StepExecutor<'a> {
     pub(crate) observed: &'a Observed,
     pub(crate) release: Option<&'a LocalRelease>,
     pub(crate) run: &'a str,
+    /// The steps that this run has performed.
+    pub(crate) finished: &'a [ApplyStep],
     pub(crate) timeout: Duration,
 }
 
@@ -145,14 +149,6 @@ impl StepExecutor<'_> {
             .await?;
         }
         Ok(())
-    }
-
-    async fn start_companion(&self, node: &str) -> Result<()> {
-        let name = HostName::Node(node.to_owned());
-        // The replicas' ports are closed until the cluster is created.
-        let action = HostAction::StartCompanion { awaits_replica: self.observed.cluster.is_some() };
-        let Err(error) = self.fleet.host(&name)?.call(action).await else { return Ok(()) };
-        Err(self.with_log(&name, error).await)
     }
 
     async fn restart_companion(&self, node: &str) -> Result<()> {

@@ -13,6 +13,7 @@
 mod admin_port;
 mod arguments;
 mod command;
+mod companion_files;
 mod execute;
 mod fetch;
 mod fleet;

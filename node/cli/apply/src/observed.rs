@@ -173,6 +173,14 @@ impl Installation {
 }
 
 impl ObservedNode {
+    pub(crate) const fn has_working_companion(&self) -> bool {
+        self.host.is_running && !self.has_failed_companion
+    }
+
+    pub(crate) fn companion_needs_restart(&self) -> bool {
+        self.has_outdated_companion || self.host.runs_old_release()
+    }
+
     pub(crate) fn database_url(&self) -> Option<reqwest::Url> {
         self.variables.as_ref()?.get("VALIDATOR_HA_DATABASE_URL")?.parse().ok()
     }

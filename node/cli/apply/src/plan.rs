@@ -1,5 +1,6 @@
 //! Decides the steps from the wanted and the observed state. This module does no IO.
 
+mod companions;
 mod nodes;
 mod refusals;
 mod replicas;
@@ -86,8 +87,9 @@ impl Planner<'_> {
             .or_else(|| self.confirm_restart())
             .or_else(|| self.restart_replica())
             .or_else(|| self.bind_attesters())
+            .or_else(|| self.finish_companion())
             .or_else(|| self.deliver_to_node())
-            .or_else(|| self.start_companion())
+            .or_else(|| self.update_companion())
     }
 
     fn findings(self) -> ApplyFindings {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ollin_init::Runtime;
 use ollin_init::source::logins::{login_keys, secrets};
-use ollin_init::source::{OVERRIDE_FILE, RenderedNode, is_generated_override, text_of};
+use ollin_init::source::{OVERRIDE_FILE, is_generated_override, text_of};
 use ollin_text::counted;
 
 use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
@@ -21,7 +21,7 @@ impl<'a> Planner<'a> {
             .filter(move |(name, node)| self.wanted.rendered.nodes.contains_key(*name) && !has_foreign_override(node))
     }
 
-    fn uses_cluster(self, node: &ObservedNode) -> bool {
+    pub(super) fn uses_cluster(self, node: &ObservedNode) -> bool {
         node.login_at(&self.wanted.cluster_id).is_some()
     }
 
@@ -40,6 +40,8 @@ impl<'a> Planner<'a> {
             Some("no node can sign without Ollin. If that is so, apply with `--accept old-nodes-stopped`")
         } else if leaves_valid_login && !self.all_replicas_have(|path| path == "cluster/secrets") {
             Some("all replicas have its new secret")
+        } else if self.changes_companion_ports(name) {
+            Some("its companion has its new ports")
         } else if wanted.lacks_publisher {
             Some("it has a publisher of its own. Apply with `--make-publishers`, or give it one in publishers.txt")
         } else if !wanted.attesters.is_subset(&cluster.bound) {
@@ -69,10 +71,15 @@ impl<'a> Planner<'a> {
     }
 
     pub(super) fn deliver_to_node(self) -> Option<ApplyStep> {
-        self.nodes().find_map(|(name, _)| {
+        self.nodes().find_map(|(name, node)| {
+            let host = HostName::Node(name.clone());
+            // The package creates the user who owns the companion's files.
+            if !node.host.is_running && node.host.installed_release.is_none() && self.lacks_release(&host) {
+                return Some(ApplyStep::SendRelease { host });
+            }
             let scope = self.scope_of(name);
-            let files = self.node_differences(name, scope);
-            (!files.is_empty()).then(|| ApplyStep::Deliver { host: HostName::Node(name.clone()), files, scope })
+            let files = &self.node_differences(name, scope) - &self.companion_changes(name);
+            (!files.is_empty()).then_some(ApplyStep::Deliver { host, files, scope })
         })
     }
 
@@ -80,48 +87,6 @@ impl<'a> Planner<'a> {
         self.observed.cluster.as_ref()?;
         let (name, _) = self.observed.nodes.iter().find(|(_, node)| node.is_drained_by_apply)?;
         Some(ApplyStep::EndDrain { node: name.clone() })
-    }
-
-    pub(super) fn start_companion(self) -> Option<ApplyStep> {
-        self.nodes().find_map(|(name, node)| {
-            let host = HostName::Node(name.clone());
-            if self.lacks_release(&host) {
-                Some(ApplyStep::SendRelease { host })
-            } else if !node.host.is_running
-                || node.has_failed_companion
-                || (is_companion_outdated(node) && !self.uses_cluster(node))
-            {
-                Some(ApplyStep::StartCompanion { node: name.clone() })
-            } else {
-                (is_companion_outdated(node) && self.can_spare(name)).then(|| ApplyStep::RestartCompanion { node: name.clone() })
-            }
-        })
-    }
-
-    /// Checks whether the node survives its companion's restart, and whether other nodes sign for all its attesters meanwhile.
-    fn can_spare(self, name: &String) -> bool {
-        let Some(cluster) = self.observed.cluster.as_ref().filter(|cluster| !cluster.has_version_4_nodes) else { return false };
-        let allowed = self.wanted.rendered.replicas.values().next().and_then(login_keys);
-        let attesters_of = |name: &String| {
-            let RenderedNode { login, attesters, .. } = &self.wanted.rendered.nodes[name];
-            let own = if attesters.is_empty() { &cluster.bound } else { &self.observed.nodes[name].host.record.accounts };
-            let may_use =
-                |key: &_| allowed.as_ref().is_none_or(|allowed| allowed.get(login).is_some_and(|keys| keys.contains(key)));
-            BTreeSet::from_iter(own.intersection(&cluster.bound).copied().filter(may_use))
-        };
-        let rollups_of =
-            |name: &String| cluster.rollups_of_logins.get(&self.observed.nodes[name].login_at(&self.wanted.cluster_id)?);
-        let is_partner = |(other, node): &(&String, &ObservedNode)| {
-            let is_live = node.login_at(&self.wanted.cluster_id).is_some_and(|login| cluster.live_logins.contains(&login));
-            *other != name
-                && is_live
-                && rollups_of(name).zip(rollups_of(other)).is_none_or(|(own, others)| own.is_subset(others))
-                && node.host.is_running
-                && !node.has_failed_companion
-                && !node.has_outdated_keys
-                && !cluster.drained_nodes.contains(*other)
-        };
-        attesters_of(name).is_subset(&self.nodes().filter(is_partner).flat_map(|(other, _)| attesters_of(other)).collect())
     }
 
     pub(super) fn node_findings(self, findings: &mut ApplyFindings) {
@@ -139,6 +104,11 @@ impl<'a> Planner<'a> {
         for (name, node) in self.nodes() {
             if self.observed.is_new() && !self.wanted.rendered.nodes[name].lacks_publisher {
                 continue;
+            }
+            if let Some(other) = self.doubtful_companion(name) {
+                findings
+                    .remaining
+                    .push(format!("the companion of {name} is changed only once that of {other} works: apply again then"));
             }
             findings.remaining.extend(self.operator_task(name, node));
             if self.observed.cluster.is_some() && node.variables.is_some() && !self.uses_cluster(node) {
@@ -192,7 +162,7 @@ impl<'a> Planner<'a> {
         let Some(variables) = &node.variables else { return Some(format!("start {name}: {}", restart(""))) };
         let mut reported =
             wanted.environment.iter().filter(|(name, _)| name.starts_with("VALIDATOR_HA_") || variables.contains_key(*name));
-        if is_companion_outdated(node) {
+        if node.companion_needs_restart() {
             Some(format!("drain {name}, and restart it together with its companion: {}", restart("ollin-companion ")))
         } else if node.has_outdated_settings || reported.any(|(name, value)| variables.get(name) != Some(value)) {
             let has_own_token = wanted.attesters.is_empty() && wanted.signer_url.is_some();
@@ -211,10 +181,6 @@ impl<'a> Planner<'a> {
 
 fn publisher_task(node: &str) -> String {
     format!("{node} has no publisher of its own, and would lose every checkpoint: apply with `--make-publishers`")
-}
-
-fn is_companion_outdated(node: &ObservedNode) -> bool {
-    node.has_outdated_companion || node.host.runs_old_release()
 }
 
 fn has_foreign_override(node: &ObservedNode) -> bool {

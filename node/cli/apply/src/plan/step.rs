@@ -7,6 +7,7 @@ use alloy_primitives::Address;
 use ollin_text::{comma_separated, counted};
 use serde::Serialize;
 
+use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS};
 use crate::health::ReplicaHealth;
 use crate::observed::{HostName, Installation, Observed, PendingRestart};
 use crate::record::{AppliedRecord, differing, is_keystore};
@@ -71,8 +72,7 @@ impl ApplyStep {
                 if let HostName::Node(name) = host {
                     let node = state.nodes.entry(name.clone()).or_default();
                     node.has_outdated_keys |= files.iter().any(|path| is_keystore(path));
-                    node.has_outdated_companion |=
-                        files.contains("companion/companion.env") || files.contains("companion/ca.pem");
+                    node.has_outdated_companion |= files.contains(COMPANION_SETTINGS) || files.contains(COMPANION_AUTHORITY);
                 }
             }
             Self::Start { replica: id, files } | Self::Restart { replica: id, files, .. } => {

@@ -1,5 +1,6 @@
 //! Checks the rules of the plan on random histories, and on one example for each refusal.
 
+mod companions;
 mod model;
 
 use alloy_primitives::Address;
@@ -16,7 +17,7 @@ use crate::observed::{ObservedHalt, ObservedMember};
 fn disturb(model: &mut HostsModel, random: &mut StdRng) {
     let id = random.random_range(1..=3);
     let node = NODES[random.random_range(0..2)];
-    match random.random_range(0..14) {
+    match random.random_range(0..15) {
         0 | 1 => model.folder.setting = format!("LEVEL={}", random.random::<u8>()),
         2 => model.folder.setting = WRONG_SETTING.to_owned(),
         3 => model.folder.release += 1,
@@ -29,6 +30,7 @@ fn disturb(model: &mut HostsModel, random: &mut StdRng) {
         10 => model.restart_nodes(),
         11 => model.consent.accept = Vec::from_iter(random.random_bool(0.7).then_some(AcceptWord::Unheard)),
         12 => model.consent.start_stopped = random.random_bool(0.3),
+        13 => model.folder.companion_setting = format!("LEVEL={}", random.random::<u8>()),
         _ => {
             model.hosts.nodes.get_mut(node).unwrap().is_drained_by_apply = true;
             model.log().drained_nodes.insert(node.to_owned());

@@ -1,6 +1,7 @@
 //! The actions of the script `apply-host`.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use ollin_init::ClusterUse;
 use serde_json::json;
@@ -21,7 +22,8 @@ pub(crate) enum HostAction<'a> {
     Restart { health_before: ReplicaHealth, usage: ClusterUse },
     Confirm,
     Restore,
-    StartCompanion { awaits_replica: bool },
+    StartCompanion { awaits_replica: bool, timeout: Duration },
+    RevertCompanion,
     MarkDrained,
     UnmarkDrained,
 }
@@ -47,7 +49,10 @@ impl HostAction<'_> {
             }
             Self::Confirm => &["confirm"],
             Self::Restore => &["restore"],
-            Self::StartCompanion { awaits_replica } => &["start_companion", if awaits_replica { "wait" } else { "no-wait" }],
+            Self::StartCompanion { awaits_replica, timeout } => {
+                &["start_companion", if awaits_replica { "serving" } else { "answering" }, &timeout.as_secs().to_string()]
+            }
+            Self::RevertCompanion => &["revert_companion"],
             Self::MarkDrained => &["mark_drained"],
             Self::UnmarkDrained => &["unmark_drained"],
         };

@@ -8,6 +8,7 @@ use ollin_init::source::{ApplyHistory, Files, RenderedCluster, RenderedNode, env
 use ollin_schema::CommandRefused;
 use serde_json::json;
 
+use crate::companion_files::COMPANION_SETTINGS;
 use crate::health::ReplicaHealth;
 use crate::observed::{HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica};
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Consent, Planner, records_for};
@@ -21,6 +22,7 @@ pub(super) const WRONG_SETTING: &str = "L1=wrong";
 #[derive(Clone)]
 pub(super) struct ModelFolder {
     pub(super) setting: String,
+    pub(super) companion_setting: String,
     pub(super) release: u8,
     /// The number of attesters, whose addresses repeat the bytes from 1 on.
     pub(super) keys: u8,
@@ -54,9 +56,10 @@ impl ModelFolder {
         }
         for name in NODES {
             let variables = format!("KEY_STORE_DIRECTORY=k\nVALIDATOR_HA_DATABASE_URL=postgresql://{name}@companion/ollin-c");
+            let companion = format!("OLLIN_DATABASE_NAME=ollin-c\n{}", self.companion_setting);
             let node = RenderedNode {
                 login: name.to_owned(),
-                companion_files: files(&[("companion/secret", &self.secrets)]),
+                companion_files: files(&[("companion/secret", &self.secrets), (COMPANION_SETTINGS, &companion)]),
                 signing_files: files(&[("node.env", &variables), ("ollin-keys/k.json", &keys)]),
                 environment: env_file::parse(&variables),
                 attesters: rendered.attesters.clone(),
@@ -82,8 +85,14 @@ impl ModelFolder {
 
 impl HostsModel {
     pub(super) fn empty() -> Self {
-        let folder =
-            ModelFolder { setting: String::new(), release: 0, keys: 2, secrets: "a 1\nb 2\n".to_owned(), is_imported: false };
+        let folder = ModelFolder {
+            setting: String::new(),
+            companion_setting: String::new(),
+            release: 0,
+            keys: 2,
+            secrets: "a 1\nb 2\n".to_owned(),
+            is_imported: false,
+        };
         let replicas = (1..=3).map(|id| (id, ObservedReplica::default())).collect();
         let nodes = NODES.map(|name| (name.to_owned(), ObservedNode::default())).into();
         let hosts = Observed { replicas, nodes, ..Observed::default() };

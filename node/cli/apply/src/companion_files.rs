@@ -1,0 +1,54 @@
+//! The files on a node's host that its companion reads only when it starts.
+
+use ollin_init::source::{Files, OVERRIDE_FILE, env_file, text_of};
+
+pub(crate) const COMPANION_SETTINGS: &str = "companion/companion.env";
+pub(crate) const COMPANION_AUTHORITY: &str = "companion/ca.pem";
+
+pub(crate) fn companion_setting(files: &Files, name: &str) -> Option<String> {
+    env_file::parse(&text_of(files, COMPANION_SETTINGS)).remove(name)
+}
+
+/// Returns the line of the generated override that names the companion's image.
+pub(crate) fn image_line(files: &Files) -> Option<String> {
+    text_of(files, OVERRIDE_FILE).lines().find(|line| line.starts_with("    image: ")).map(str::to_owned)
+}
+
+/// Returns the files that give a companion its `previous` settings and image back, and that leave its node's as they are.
+pub(crate) fn reverted_files(present: &Files, mut previous: Files) -> Files {
+    let [old_database, database] = [&previous, present].map(|files| companion_setting(files, "OLLIN_DATABASE_NAME"));
+    // After `cluster recover`, the previous name belongs to the replicas that were given up.
+    if old_database != database {
+        previous.remove(COMPANION_SETTINGS);
+    }
+    let images = image_line(present).zip(image_line(&previous));
+    previous.remove(OVERRIDE_FILE);
+    if let Some((new, old)) = images {
+        previous.insert(OVERRIDE_FILE.to_owned(), text_of(present, OVERRIDE_FILE).replace(&new, &old).into_bytes());
+    }
+    previous.retain(|path, file| present.get(path).is_some_and(|present| present != file));
+    previous
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file(path: &str, text: &str) -> Files {
+        [(path.to_owned(), text.into())].into()
+    }
+
+    #[test]
+    fn a_reverted_override_has_the_old_image_and_the_nodes_new_settings() {
+        let reverted = reverted_files(&file(OVERRIDE_FILE, "URL: new\n    image: b\n"), file(OVERRIDE_FILE, "    image: a\n"));
+        assert_eq!(text_of(&reverted, OVERRIDE_FILE), "URL: new\n    image: a\n");
+    }
+
+    #[test]
+    fn a_companion_gets_its_settings_back_unless_they_name_another_cluster() {
+        let present = file(COMPANION_SETTINGS, "OLLIN_DATABASE_NAME=new\nAZTEC_PORT=1");
+        let previous = file(COMPANION_SETTINGS, "OLLIN_DATABASE_NAME=new");
+        assert_eq!(reverted_files(&present, previous.clone()), previous);
+        assert!(reverted_files(&present, file(COMPANION_SETTINGS, "OLLIN_DATABASE_NAME=old")).is_empty());
+    }
+}

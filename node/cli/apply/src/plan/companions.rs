@@ -1,0 +1,117 @@
+//! The rules for changing the companions. One is changed and restarted before the next, so that a fault reaches only the first.
+
+use std::collections::BTreeSet;
+
+use ollin_init::source::logins::login_keys;
+use ollin_init::source::{OVERRIDE_FILE, RenderedNode, text_of};
+
+use super::{ApplyStep, Planner};
+use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS, companion_setting, image_line};
+use crate::observed::{HostName, ObservedNode};
+
+impl Planner<'_> {
+    /// Returns the differences that take effect only when the node's running companion restarts.
+    pub(super) fn companion_changes(self, name: &String) -> BTreeSet<String> {
+        let host = &self.observed.nodes[name].host;
+        if !host.is_running {
+            return BTreeSet::new();
+        }
+        let has_other_image = image_line(&host.files) != image_line(&self.wanted.rendered.nodes[name].companion_files);
+        let mut paths = self.node_differences(name, self.scope_of(name));
+        paths.retain(|path| {
+            path == COMPANION_SETTINGS || path == COMPANION_AUTHORITY || (path == OVERRIDE_FILE && has_other_image)
+        });
+        paths
+    }
+
+    /// Checks whether the running companion is to get other ports, which its node's files name too.
+    pub(super) fn changes_companion_ports(self, name: &String) -> bool {
+        let host = &self.observed.nodes[name].host;
+        let wanted = &self.wanted.rendered.nodes[name].companion_files;
+        let differs = |port| companion_setting(&host.files, port) != companion_setting(wanted, port);
+        host.is_running && (differs("OLLIN_DATABASE_PORT") || differs("OLLIN_SIGNER_PORT"))
+    }
+
+    /// Goes on with a running companion that has got new settings, before its node gets files that rely on them.
+    pub(super) fn finish_companion(self) -> Option<ApplyStep> {
+        let mut begun =
+            self.nodes().filter(|(name, node)| node.host.is_running && node.has_outdated_companion && self.can_restart(name));
+        begun.find_map(|(name, _)| self.companion_step(name))
+    }
+
+    /// Starts or changes a companion. Those that only the operator may restart come last, because no step tries their change.
+    pub(super) fn update_companion(self) -> Option<ApplyStep> {
+        let due = self.nodes().filter_map(|(name, _)| Some((name, self.companion_step(name)?)));
+        due.min_by_key(|(name, _)| !self.can_restart(name)).map(|(_, step)| step)
+    }
+
+    fn companion_step(self, name: &String) -> Option<ApplyStep> {
+        let node = &self.observed.nodes[name];
+        let host = HostName::Node(name.clone());
+        let files = self.companion_changes(name);
+        if self.doubtful_companion(name).is_some() {
+            None
+        } else if self.lacks_release(&host) && (node.host.installed_release.is_none() || self.replicas_run_release()) {
+            Some(ApplyStep::SendRelease { host })
+        } else if !files.is_empty() {
+            Some(ApplyStep::Deliver { host, files, scope: self.scope_of(name) })
+        } else if !node.has_working_companion() || (node.companion_needs_restart() && !self.uses_cluster(node)) {
+            Some(ApplyStep::StartCompanion { node: name.clone() })
+        } else {
+            (node.companion_needs_restart() && self.can_spare(name)).then(|| ApplyStep::RestartCompanion { node: name.clone() })
+        }
+    }
+
+    /// Checks whether the replicas have accepted the release. On a shared host, a companion's release is the replica's too.
+    fn replicas_run_release(self) -> bool {
+        self.replicas().all(|(id, replica)| !self.lacks_release(&HostName::Replica(id)) && !replica.host.runs_old_release())
+    }
+
+    /// Returns another node whose companion may have failed with a change that is due at `name` too, and cannot be tried there.
+    pub(super) fn doubtful_companion(self, name: &String) -> Option<HostName> {
+        let failed =
+            self.nodes().filter(|(_, node)| !node.has_working_companion()).map(|(other, _)| HostName::Node(other.clone()));
+        let unknown = self.observed.unreachable.keys().filter(|host| matches!(host, HostName::Node(_))).cloned();
+        let other = failed.chain(unknown).next()?;
+        let is_due = self.lacks_release(&HostName::Node(name.clone())) || !self.companion_changes(name).is_empty();
+        (is_due && !self.can_restart(name)).then_some(other)
+    }
+
+    fn can_restart(self, name: &String) -> bool {
+        let node = &self.observed.nodes[name];
+        !node.has_working_companion() || !self.uses_cluster(node) || self.can_spare(name)
+    }
+
+    /// Checks whether the node survives its companion's restart, and whether other nodes sign for all its attesters meanwhile.
+    fn can_spare(self, name: &String) -> bool {
+        let Some(cluster) = self.observed.cluster.as_ref().filter(|cluster| !cluster.has_version_4_nodes) else { return false };
+        let allowed = self.wanted.rendered.replicas.values().next().and_then(login_keys);
+        let attesters_of = |name: &String| {
+            let RenderedNode { login, attesters, .. } = &self.wanted.rendered.nodes[name];
+            let own = if attesters.is_empty() { &cluster.bound } else { &self.observed.nodes[name].host.record.accounts };
+            let may_use =
+                |key: &_| allowed.as_ref().is_none_or(|allowed| allowed.get(login).is_some_and(|keys| keys.contains(key)));
+            BTreeSet::from_iter(own.intersection(&cluster.bound).copied().filter(may_use))
+        };
+        let rollups_of =
+            |name: &String| cluster.rollups_of_logins.get(&self.observed.nodes[name].login_at(&self.wanted.cluster_id)?);
+        let is_partner = |(other, node): &(&String, &ObservedNode)| {
+            let is_live = node.login_at(&self.wanted.cluster_id).is_some_and(|login| cluster.live_logins.contains(&login));
+            *other != name
+                && is_live
+                && rollups_of(name).zip(rollups_of(other)).is_none_or(|(own, others)| own.is_subset(others))
+                && node.has_working_companion()
+                && !uses_former_port(node)
+                && !node.has_outdated_keys
+                && !cluster.drained_nodes.contains(*other)
+        };
+        attesters_of(name).is_subset(&self.nodes().filter(is_partner).flat_map(|(other, _)| attesters_of(other)).collect())
+    }
+}
+
+/// Checks whether the running node looks for its companion at another port than its delivered settings name.
+fn uses_former_port(node: &ObservedNode) -> bool {
+    let delivered = [OVERRIDE_FILE, "node.env"].map(|path| text_of(&node.host.files, path)).concat();
+    let Some(url) = node.database_url().filter(|url| delivered.contains(url.path())) else { return false };
+    url.port().is_some_and(|port| !delivered.contains(&format!(":{port}{}", url.path())))
+}

@@ -1,0 +1,60 @@
+//! Checks that a change which may be faulty reaches one companion at a time.
+
+use super::model::HostsModel;
+use crate::observed::HostName;
+
+fn with_setting(setting: &str) -> HostsModel {
+    let mut model = HostsModel::signing();
+    model.folder.companion_setting = setting.to_owned();
+    model
+}
+
+fn node_steps(model: &HostsModel) -> Vec<String> {
+    let steps = model.plan().unwrap().steps;
+    steps.iter().filter(|step| matches!(step.host(), Some(HostName::Node(_)))).map(ToString::to_string).collect()
+}
+
+#[test]
+fn the_second_companion_gets_a_setting_only_after_the_first_has_started_with_it() {
+    let steps =
+        |node| [format!("{node}: update companion/companion.env"), format!("{node}: drain it, and restart its companion")];
+    assert_eq!(node_steps(&with_setting("LEVEL=1")), ["a", "b"].map(steps).concat());
+}
+
+#[test]
+fn a_companion_that_can_be_restarted_tries_a_setting_first() {
+    let mut model = with_setting("LEVEL=1");
+    model.log().drained_nodes.insert("b".to_owned());
+    assert_eq!(node_steps(&model)[1..], ["b: drain it, and restart its companion", "a: update companion/companion.env"]);
+}
+
+#[test]
+fn the_last_working_companion_gets_secrets_but_no_settings() {
+    let mut model = with_setting("LEVEL=1");
+    model.folder.secrets += "c 3\n";
+    model.hosts.nodes.remove("a");
+    model.hosts.unreachable.insert(HostName::Node("a".to_owned()), "its companion has failed".to_owned());
+    assert_eq!(node_steps(&model), ["b: update companion/secret"]);
+    assert!(model.plan().unwrap().findings.remaining[0].contains("once that of a works"));
+}
+
+#[test]
+fn a_node_gets_no_files_until_its_companion_has_started_on_a_new_port() {
+    let mut model = with_setting("OLLIN_SIGNER_PORT=1");
+    model.folder.keys += 1;
+    model.consent.accept.push(crate::plan::AcceptWord::Unheard);
+    assert_eq!(node_steps(&model)[1..3], ["a: drain it, and restart its companion", "a: update ollin-keys/k.json"]);
+}
+
+#[test]
+fn no_companion_gets_a_release_that_the_replicas_could_not_try() {
+    let mut model = HostsModel::signing();
+    model.folder.release += 1;
+    model.hosts.unreachable.insert(HostName::Replica(3), "down".to_owned());
+    assert!(node_steps(&model).is_empty());
+}
+
+#[test]
+fn a_new_host_gets_the_package_before_the_files_that_its_user_owns() {
+    assert_eq!(node_steps(&HostsModel::empty()).iter().find(|step| step.starts_with("b:")).unwrap(), "b: send the release");
+}
