@@ -21,10 +21,10 @@ pub struct ApplyArgs {
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) consent: Consent,
-    /// Take the files that were changed on the hosts into the folder, except for keys, and do nothing else
+    /// Take what a newer copy has applied and what was changed on the hosts into the folder, except for keys, and change no host
     #[arg(long, conflicts_with = "overwrite")]
     pub(crate) fetch: bool,
-    /// Like --fetch, but take the keys too
+    /// Like --fetch, but take the keys too. It removes none
     #[arg(long, conflicts_with = "overwrite")]
     pub(crate) fetch_keys: bool,
     /// Only write the folders host-N and those of the nodes again, without SSH

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use ollin_console::errln;
-use ollin_init::source::{DESCRIPTION_FILE, FileChanges, RenderedCluster, SourceFolder, Standing};
+use ollin_init::source::{DESCRIPTION_FILE, RenderedCluster, SourceFolder, Standing};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;
-use crate::execute::{StepExecutor, record_files};
-use crate::fetch::{FetchScope, fetch};
+use crate::execute::StepExecutor;
+use crate::fetch::{Fetch, FetchScope};
 use crate::fleet::{Fleet, POLL_INTERVAL};
 use crate::observed::{HostName, Observed};
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner};
@@ -65,8 +65,11 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
     report.node_databases =
         running.map(|(name, node)| (name.clone(), node.database_url().map(|url| url.path().to_owned()))).collect();
     let mut run = ApplyRun { arguments, id: format!("{:016x}", rand::random::<u64>()), folder, fleet, observed, report };
-    run.update_members_and_logins()?;
     let only_fetches = arguments.fetch || arguments.fetch_keys;
+    // In an outdated copy, a fetch would take these changes for the operator's own.
+    if !only_fetches || run.folder.history.runs.is_empty() {
+        run.update_members_and_logins()?;
+    }
     // The hosts of an earlier release's folder have been edited by hand.
     if only_fetches || !is_described {
         run.fetch().await?;
@@ -116,24 +119,14 @@ impl ApplyRun<'_> {
 
     async fn fetch(&mut self) -> Result<()> {
         let scope = if self.arguments.fetch_keys { FetchScope::WithKeys } else { FetchScope::WithoutKeys };
-        let hosts = fetch(&mut self.folder, &self.fleet, &mut self.observed, scope).await.map_err(invalid_folder)?;
+        let fetch = Fetch::new(&mut self.folder, &mut self.fleet, scope);
+        self.report.findings = fetch.run(&mut self.observed, &self.arguments.consent).await.map_err(invalid_folder)?;
         self.report.folder_changes = self.folder.unsaved();
-        self.report.findings.errors =
-            self.observed.unreachable.iter().map(|(name, reason)| format!("{name} was not read: {reason}")).collect();
         if self.arguments.dry_run {
             return Ok(());
         }
         self.folder.history.runs.insert(self.id.clone());
-        self.folder.save()?;
-        for name in hosts {
-            let record = &self.observed.host(&name).record;
-            let facts = record_files([record.clone(), record.clone()], &self.id)?;
-            self.fleet
-                .host(&name)?
-                .send(crate::remote::HostAction::Deliver { node_service: None }, &FileChanges::new(), &facts)
-                .await?;
-        }
-        Ok(())
+        self.folder.save()
     }
 
     async fn apply(&mut self) -> Result<()> {
@@ -149,7 +142,8 @@ impl ApplyRun<'_> {
                 .warnings
                 .push(format!("Docker on this machine has no image {image}, so the hosts must have or pull it"));
         }
-        let mut wanted = Wanted::new(&self.folder, rendered.clone(), release.as_ref().map(|release| release.hash.clone()));
+        let mut wanted = Wanted::new(&self.folder, rendered.clone(), release.as_ref().map(|release| release.hash.clone()))?;
+        wanted.folder.history.runs.insert(self.id.clone());
         wanted.history.runs.insert(self.id.clone());
         let mut plan = self.plan(&wanted)?;
         self.report.folder_changes.extend(self.folder.unsaved());
@@ -159,6 +153,7 @@ impl ApplyRun<'_> {
             if !plan.steps.is_empty() {
                 self.ask(&plan).await?;
                 self.folder.history.runs.insert(self.id.clone());
+                self.folder.history.applied_hashes.clone_from(&wanted.folder.hashes);
                 self.folder.history.is_old_database_closed |=
                     self.observed.cluster.is_some() && self.arguments.consent.accept.contains(&AcceptWord::OldNodesStopped);
             }

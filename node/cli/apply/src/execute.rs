@@ -194,7 +194,7 @@ impl StepExecutor<'_> {
 }
 
 /// Returns the files from which the host's script takes its record during and after a change.
-pub(crate) fn record_files(records: [AppliedRecord; 2], run: &str) -> Result<Files> {
+fn record_files(records: [AppliedRecord; 2], run: &str) -> Result<Files> {
     let file =
         |(name, record): (&str, _)| Ok((name.to_owned(), serde_json::to_vec(&AppliedRecord { run: run.to_owned(), ..record })?));
     ["record-during", "record-after"].into_iter().zip(records).map(file).collect()

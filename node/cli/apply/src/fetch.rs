@@ -1,16 +1,34 @@
-//! Takes the files that were changed on the hosts into the folder.
+//! Brings the folder up to date from the hosts. It first copies what a newer copy has applied, and then adds the hosts' edits.
+//!
+//! A fetch writes to no host, so it never makes another copy of the folder stale.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod edits;
+
+use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use ollin_init::source::logins::secrets;
-use ollin_init::source::{FileChanges, Files, SourceFolder, Standing, must_be_equal, sha256};
+use edits::EditedFiles;
+use ollin_init::source::{AppliedFolder, DESCRIPTION_FILE, Files, SourceFolder, sha256};
 use ollin_schema::{CommandRefused, RefusalCode};
-use ollin_text::comma_separated;
 
 use crate::fleet::Fleet;
 use crate::observed::{HostName, Installation, Observed};
-use crate::record::{differing, is_keystore, with_hashed_keys};
+use crate::plan::{AcceptWord, ApplyFindings, Consent, first_few};
+use crate::record::{is_keystore, with_hashed_keys};
+
+const UNDESCRIBED: &str = "this copy is outdated, and no replica that was read has the description of the newest one, which 0.6.0 \
+    did not record. Apply the newest copy while all hosts can be reached. If it is lost, add its hosts, nodes and publishers.txt \
+    here, and fetch with `--accept folder-complete`";
+
+/// One fetch. It changes the folder only in memory.
+pub(crate) struct Fetch<'a> {
+    folder: &'a mut SourceFolder,
+    fleet: &'a mut Fleet,
+    scope: FetchScope,
+    /// The files of a newer copy that were not found on the hosts.
+    outdated: BTreeSet<String>,
+    findings: ApplyFindings,
+}
 
 /// The files that a fetch takes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -19,128 +37,171 @@ pub(crate) enum FetchScope {
     WithKeys,
 }
 
-/// Changes `folder` and the records in `observed`, both in memory. Returns the hosts whose records must be stored.
-pub(crate) async fn fetch(
-    folder: &mut SourceFolder,
-    fleet: &Fleet,
-    observed: &mut Observed,
-    scope: FetchScope,
-) -> Result<Vec<HostName>> {
-    let faults = Vec::from_iter(observed.unreachable.values().cloned()).join("; ");
-    ensure!(!observed.replicas.is_empty(), "no replica's host can be reached: {faults}");
-    let runs = BTreeSet::from_iter(observed.hosts().map(|(_, host)| host.record.run.clone()).filter(|run| !run.is_empty()));
-    // The records of a newer folder vouch for files that this one has never had.
-    let is_stale = folder.history.runs.is_empty() || !runs.is_subset(&folder.history.runs);
-    let is_in_use = |id: &u64| folder.description().hosts[id].standing != Standing::Removed;
-    let hosts = observed.replicas.iter_mut().filter(|(id, replica)| is_in_use(id) && replica.host.has_replica());
-    let mut hosts = BTreeMap::from_iter(hosts.map(|(id, replica)| (*id, &mut replica.host)));
-    let mut paths = folder.known_paths()?;
-    paths.extend(hosts.values().flat_map(|host| host.files.keys().chain(host.record.files.keys())).cloned());
-    // An edit at a host that has missed a run may rest on a file with a revoked secret, so all hosts' versions are compared then.
-    let is_disputed = |path: &&String| {
-        let is_edited = hosts.values().any(|host| must_be_equal(path, &host.files) && !host.record.knows(&host.files, path));
-        is_edited && BTreeSet::from_iter(hosts.values().map(|host| host.record.files.get(*path))).len() > 1
+impl<'a> Fetch<'a> {
+    pub(crate) fn new(folder: &'a mut SourceFolder, fleet: &'a mut Fleet, scope: FetchScope) -> Self {
+        Self { folder, fleet, scope, outdated: BTreeSet::new(), findings: ApplyFindings::default() }
+    }
+
+    /// Fetches, and observes again if the description has changed. The folder stays stale unless it has become complete.
+    pub(crate) async fn run(mut self, observed: &mut Observed, consent: &Consent) -> Result<ApplyFindings> {
+        let faults = Vec::from_iter(observed.unreachable.values().cloned()).join("; ");
+        ensure!(!observed.replicas.is_empty(), "no replica's host can be reached: {faults}");
+        let is_declared_complete = consent.accept.contains(&AcceptWord::FolderComplete);
+        let is_stale = !runs_of(observed).is_subset(&self.folder.history.runs);
+        let newer = newest_folder(observed).filter(|_| is_stale).cloned();
+        match &newer {
+            Some(newer) => self.copy(newer, observed).await?,
+            None if is_stale => ensure!(is_declared_complete, CommandRefused::new(RefusalCode::StaleFolder, UNDESCRIBED)),
+            None => {}
+        }
+        observed.require_cluster(&self.folder.cluster().cluster_id)?;
+        let is_unrelated = newer.is_none() && (is_stale || self.folder.history.runs.is_empty());
+        self.take_edits(observed, if is_unrelated { EditedFiles::All } else { EditedFiles::Unrecorded }).await?;
+        self.folder.require_kept_keys()?;
+        let is_complete = self.outdated.is_empty() || is_declared_complete;
+        if !is_complete {
+            self.findings.remaining.push(format!(
+                "this copy still lacks the applied version of {}: run --fetch-keys while all hosts can be reached. If no host has \
+                 that version, add `--accept folder-complete`",
+                first_few(&self.outdated)
+            ));
+        } else if newer.is_some()
+            && newest_folder(observed).map(AppliedFolder::digest) != newer.as_ref().map(AppliedFolder::digest)
+        {
+            self.findings.remaining.push("fetch again, because another host has a still newer description".to_owned());
+        } else {
+            self.folder.history.runs.extend(runs_of(observed));
+            self.folder.history.runs.extend(newer.into_iter().flat_map(|newer| newer.history.runs));
+        }
+        self.findings.errors.extend(observed.unreachable.iter().map(|(name, reason)| format!("{name} was not read: {reason}")));
+        Ok(self.findings)
+    }
+
+    async fn copy(&mut self, newer: &AppliedFolder, observed: &mut Observed) -> Result<()> {
+        self.findings.warnings.extend(self.folder.copy_applied(newer, files_by_hash(observed))?);
+        if self.folder.unsaved().contains(DESCRIPTION_FILE) {
+            // A host that this copy did not list has its own certificates.
+            self.fleet.lock_again(self.folder).await?;
+            *observed = self.fleet.observe().await;
+            self.findings.warnings.extend(self.folder.copy_applied(newer, files_by_hash(observed))?);
+        }
+        self.outdated = self.folder.outdated_files(newer)?;
+        if self.scope == FetchScope::WithKeys {
+            self.copy_keys(newer, observed).await?;
+        }
+        let own = self.folder.as_applied()?.hashes.into_keys();
+        let only_here = BTreeSet::from_iter(own.filter(|path| is_keystore(path) && !newer.hashes.contains_key(path)));
+        if !only_here.is_empty() {
+            let paths = first_few(&only_here);
+            self.findings
+                .warnings
+                .push(format!("only this copy has {paths}, which the next run delivers unless you move it out"));
+        }
+        let applied = &mut self.folder.history.applied_hashes;
+        applied.retain(|path, _| self.outdated.contains(path));
+        applied.extend(newer.hashes.clone().into_iter().filter(|(path, _)| !self.outdated.contains(path)));
+        Ok(())
+    }
+
+    /// Takes each outdated keystore from a replica that has its applied version.
+    async fn copy_keys(&mut self, newer: &AppliedFolder, observed: &Observed) -> Result<()> {
+        let own = self.folder.as_applied()?.hashes;
+        for (id, replica) in &observed.replicas {
+            if !self.outdated.iter().any(|path| is_keystore(path)) {
+                break;
+            }
+            let mut keys = self.read_keys(&HostName::Replica(*id), &replica.host).await?;
+            keys.retain(|path, file| newer.hashes.get(path) == Some(&sha256(file)) && self.outdated.remove(path));
+            self.findings.warnings.extend(keys.keys().filter_map(|path| self.folder.discard_warning(path, own.get(path))));
+            self.folder.absorb(&[(*id, keys.into_iter().map(|(path, file)| (path, Some(file))).collect())].into())?;
+        }
+        Ok(())
+    }
+
+    async fn take_edits(&mut self, observed: &mut Observed, edited: EditedFiles) -> Result<()> {
+        let before = self.folder.as_applied()?.hashes;
+        self.take_replicas_edits(observed, edited).await?;
+        self.take_companions_edits(observed, edited)?;
+        let after = self.folder.as_applied()?.hashes;
+        // A file that was edited on every host has no applied version left, and needs none.
+        self.outdated.retain(|path| before.get(path) == after.get(path));
+        if edited == EditedFiles::All && !self.folder.history.runs.is_empty() {
+            let replaced = before.iter().filter(|(path, hash)| after.get(*path) != Some(hash));
+            self.findings.warnings.extend(replaced.filter_map(|(path, hash)| self.folder.discard_warning(path, Some(hash))));
+        }
+        observed.add_fetched(&self.folder.history.fetched);
+        self.fleet.fetched.clone_from(&self.folder.history.fetched);
+        Ok(())
+    }
+
+    /// Returns the keystores whose hashes were observed at a host.
+    async fn read_keys(&self, name: &HostName, host: &Installation) -> Result<Files> {
+        let keys = self.fleet.read_keystores(name).await?;
+        let is_unchanged = with_hashed_keys(&keys).iter().eq(host.files.iter().filter(|(path, _)| is_keystore(path)));
+        ensure!(is_unchanged, "the keys of {name} have changed during the fetch: try again");
+        Ok(keys)
+    }
+}
+
+/// Returns the last run of each host that has had one.
+fn runs_of(observed: &Observed) -> BTreeSet<String> {
+    observed.hosts().map(|(_, host)| host.record.run.clone()).filter(|run| !run.is_empty()).collect()
+}
+
+/// Returns a replica's description of the folder, provided that no host has got a later one.
+fn newest_folder(observed: &Observed) -> Option<&AppliedFolder> {
+    let covers_all_hosts = |folder: &&AppliedFolder| {
+        let digest = Some(folder.digest());
+        let mut records = observed.hosts().map(|(_, host)| &host.record).filter(|record| !record.run.is_empty());
+        records.all(|record| record.folder_digest == digest || folder.history.runs.contains(&record.run))
     };
-    let disputed = BTreeSet::from_iter(paths.iter().filter(is_disputed));
-    let mut changes = BTreeMap::new();
-    let mut conflicts = BTreeSet::new();
-    for (id, host) in &mut hosts {
-        let changed = paths.iter().filter(|path| is_stale || disputed.contains(path) || !host.record.knows(&host.files, path));
-        let (keys, mut taken): (Vec<_>, Vec<_>) = changed.partition(|path| is_keystore(path));
-        let mut files = host.files.clone();
-        if scope == FetchScope::WithKeys {
-            files.extend(fleet.read_keystores(&HostName::Replica(*id)).await?);
-            taken.extend(keys);
-        } else if is_stale {
-            // A record without any accepted version makes each difference in these keys count as an edit on the host.
-            host.record.files.extend(keys.into_iter().map(|path| (path.clone(), BTreeSet::new())));
-        }
-        if !is_stale {
-            let own = with_hashed_keys(&folder.replica_files(*id)?);
-            conflicts.extend(changed_on_both_sides(&own, host).filter(|path| taken.contains(&path)));
-        }
-        changes.insert(*id, FileChanges::from_iter(taken.iter().map(|path| ((*path).clone(), files.get(*path).cloned()))));
-        taken.iter().for_each(|path| host.record.expect(&host.files, path));
-    }
-    require_agreement(&changes, &hosts)?;
-    if !conflicts.is_empty() {
-        let message = format!(
-            "a fetch would undo this folder's own changes of {}: repeat the hosts' changes here, and apply with `--overwrite`",
-            comma_separated(&conflicts)
-        );
-        return Err(CommandRefused::new(RefusalCode::EditedOnHost, message).into());
-    }
-    folder.absorb(&changes)?;
-    folder.history.runs.extend(runs);
-    let mut names = Vec::from_iter(hosts.into_keys().map(HostName::Replica));
-    for (name, node) in &mut observed.nodes {
-        const SETTINGS: &str = "companion/companion.env";
-        let Installation { files, record, .. } = &mut node.host;
-        if is_stale {
-            record.files.values_mut().for_each(BTreeSet::clear);
-        }
-        if files.contains_key(SETTINGS) && !record.knows(files, SETTINGS) {
-            folder.absorb_companion(name, files)?;
-            record.expect(files, SETTINGS);
-            names.push(HostName::Node(name.clone()));
-        }
-    }
-    Ok(names)
+    let folders = observed.replicas.values().filter_map(|replica| replica.host.record.folder.as_ref());
+    folders.filter(covers_all_hosts).max_by_key(|folder| folder.history.runs.len())
 }
 
-/// Returns the paths that the folder, whose files are `own`, and the host have changed in different ways since the last run.
-fn changed_on_both_sides(own: &Files, Installation { files, record, .. }: &Installation) -> impl Iterator<Item = String> {
-    // Without an accepted version, it is unknown which side has changed the file.
-    let is_recorded = |path: &String| !record.run.is_empty() && !record.files.get(path).is_some_and(BTreeSet::is_empty);
-    // A fetch keeps the newer cluster.json.
-    let paths = differing(own, files).into_iter().filter(is_recorded).filter(|path| path != "cluster/cluster.json");
-    paths.filter(|path| !record.knows(own, path) && !record.knows(files, path))
-}
-
-/// Refuses to choose between two versions of a file that all hosts must share.
-fn require_agreement(
-    changes: &BTreeMap<u64, FileChanges>,
-    hosts: &BTreeMap<u64, &mut Installation>,
-) -> Result<(), CommandRefused> {
-    let shared = changes.iter().flat_map(|(id, own)| own.keys().filter(|path| must_be_equal(path, &hosts[id].files)));
-    for path in BTreeSet::from_iter(shared) {
-        let versions = BTreeMap::from_iter(changes.iter().filter_map(|(id, own)| Some((id, own.get(path)?))));
-        if BTreeSet::from_iter(versions.values()).len() > 1 {
-            let described =
-                Vec::from_iter(versions.iter().map(|(id, file)| format!("replica {id} has {}", describe(path, file.as_ref()))));
-            let message =
-                format!("the hosts disagree on {path} ({}): give them the same file, and try again", described.join("; "));
-            return Err(CommandRefused::new(RefusalCode::HostsDisagree, message));
-        }
-    }
-    Ok(())
-}
-
-/// Describes one version of a file without its secrets.
-fn describe(path: &str, contents: Option<&Vec<u8>>) -> String {
-    let Some(contents) = contents else { return "no such file".to_owned() };
-    let logins = secrets(&Files::from([(path.to_owned(), contents.clone())]));
-    let names = logins.iter().filter(|(_, secret)| !secret.is_empty()).map(|(login, _)| login);
-    let details =
-        if logins.is_empty() { format!("{} bytes", contents.len()) } else { format!("the logins {}", comma_separated(names)) };
-    format!("SHA-256 {:.8} with {details}", sha256(contents))
+fn files_by_hash(observed: &Observed) -> Files {
+    observed.replicas.values().flat_map(|replica| replica.host.files.values()).map(|file| (sha256(file), file.clone())).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::AppliedRecord;
+
+    /// Returns the record of the run with this number, which has applied this version of the folder.
+    fn record(run: u8, version: &str) -> AppliedRecord {
+        let mut folder = AppliedFolder::default();
+        folder.hashes.insert(DESCRIPTION_FILE.to_owned(), version.to_owned());
+        folder.history.runs.extend((1..=run).map(|run| run.to_string()));
+        AppliedRecord {
+            run: run.to_string(),
+            folder_digest: Some(folder.digest()),
+            folder: Some(folder),
+            ..AppliedRecord::default()
+        }
+    }
+
+    /// Returns the version that is fetched from two replicas and a node with these records.
+    fn newest(records: [AppliedRecord; 3]) -> Option<String> {
+        let mut observed = Observed::default();
+        for (name, record) in [HostName::Replica(1), HostName::Replica(2), HostName::Node("a".to_owned())].iter().zip(records) {
+            observed.host_mut(name).record = record;
+        }
+        newest_folder(&observed).map(|folder| folder.hashes[DESCRIPTION_FILE].clone())
+    }
 
     #[test]
-    fn a_file_conflicts_only_if_the_folder_and_the_host_have_changed_it_differently() {
-        const PATH: &str = "cluster/secrets";
-        let version = |text: &str| Files::from_iter((!text.is_empty()).then(|| (PATH.to_owned(), text.into())));
-        let conflicts = |[applied, in_folder, on_host]: [&str; 3]| {
-            let mut host = Installation { files: version(on_host), ..Installation::default() };
-            host.record.run = "run".to_owned();
-            host.record.expect(&version(applied), PATH);
-            changed_on_both_sides(&version(in_folder), &host).count() == 1
-        };
-        assert_eq!([["a", "b", "c"], ["a", "", "c"], ["a", "b", ""], ["", "b", "c"]].map(conflicts), [true; 4]);
-        assert_eq!([["a", "a", "c"], ["a", "b", "a"], ["a", "b", "b"], ["", "", "c"]].map(conflicts), [false; 4]);
+    fn a_description_is_fetched_only_if_no_host_has_got_a_later_one() {
+        assert_eq!(newest([record(2, "new"), record(1, "old"), record(1, "old")]).unwrap(), "new", "a replica has missed a run");
+        assert_eq!(newest([record(1, "old"), record(1, "old"), record(2, "old")]).unwrap(), "old", "a node has got it later");
+        assert_eq!(newest([record(1, "old"), record(1, "old"), record(2, "new")]), None, "both replicas have missed a run");
+    }
+
+    #[test]
+    fn the_record_of_release_0_6_is_read_and_completes_no_copy() {
+        let old = || serde_json::from_str(r#"{"run": "2", "files": {}, "accounts": []}"#).unwrap();
+        assert_eq!(newest([old(), old(), old()]), None);
+        assert_eq!(newest([record(1, "old"), old(), old()]), None);
+        assert_eq!(newest([record(3, "new"), old(), old()]).unwrap(), "new");
     }
 }

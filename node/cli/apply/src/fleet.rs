@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use futures::future::{join, join_all};
 use ollin_client::StopRule;
 use ollin_init::Runtime;
-use ollin_init::source::{Description, Files, SourceFolder, env_file};
+use ollin_init::source::{Description, FetchedEdits, Files, SourceFolder, env_file};
 use ollin_protocol::official::Family;
 use ollin_schema::view::{AttesterSummary, ClusterStatus, KeyRole, KnownNode};
 use ollin_schema::{CommandRefused, RefusalCode};
@@ -31,6 +31,8 @@ pub(crate) struct Fleet {
     description: Description,
     hosts: BTreeMap<HostName, RemoteHost>,
     unreachable: BTreeMap<HostName, String>,
+    /// The additions to the hosts' records that the folder keeps.
+    pub(crate) fetched: BTreeMap<String, FetchedEdits>,
 }
 
 impl Fleet {
@@ -50,7 +52,20 @@ impl Fleet {
                 }
             }
         }
-        Ok(Self { root: folder.root().to_owned(), description: description.clone(), hosts, unreachable })
+        Ok(Self {
+            root: folder.root().to_owned(),
+            description: description.clone(),
+            hosts,
+            unreachable,
+            fetched: folder.history.fetched.clone(),
+        })
+    }
+
+    /// Leaves all hosts, and locks those that a changed `folder` lists.
+    pub(crate) async fn lock_again(&mut self, folder: &SourceFolder) -> Result<()> {
+        self.hosts.clear();
+        *self = Self::lock(folder).await?;
+        Ok(())
     }
 
     pub(crate) fn host(&self, name: &HostName) -> Result<&RemoteHost> {
@@ -113,6 +128,7 @@ impl Fleet {
                 Err(error) => self.give_up(HostName::Node(name), format!("{error:#}")),
             }
         }
+        observed.add_fetched(&self.fetched);
         let newest = views
             .into_iter()
             .max_by_key(|(status, _)| (status.term, status.leader == Some(status.replica.id), status.log.applied));

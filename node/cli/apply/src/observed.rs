@@ -6,7 +6,7 @@ use std::fmt;
 use alloy_primitives::Address;
 use ollin_client::NeededKey;
 use ollin_init::source::env_file::{self, EnvVariables};
-use ollin_init::source::{Files, text_of};
+use ollin_init::source::{FetchedEdits, Files, text_of};
 use serde::Serialize;
 
 use crate::health::ReplicaHealth;
@@ -144,6 +144,16 @@ impl Observed {
         match name {
             HostName::Replica(id) => &mut self.replicas.entry(*id).or_default().host,
             HostName::Node(node) => &mut self.nodes.entry(node.clone()).or_default().host,
+        }
+    }
+
+    /// Adds the edits that the folder has fetched to the records that no run has written since.
+    pub(crate) fn add_fetched(&mut self, fetched: &BTreeMap<String, FetchedEdits>) {
+        for name in Vec::from_iter(self.hosts().map(|(name, _)| name)) {
+            let record = &mut self.host_mut(&name).record;
+            if let Some(edits) = fetched.get(&name.to_string()).filter(|edits| edits.run == record.run) {
+                record.files.extend(edits.files.clone());
+            }
         }
     }
 

@@ -11,7 +11,7 @@ mod tests;
 use clap::{Args, ValueEnum};
 use ollin_schema::CommandRefused;
 use serde::Serialize;
-pub(crate) use step::{ApplyStep, records_for};
+pub(crate) use step::{ApplyStep, first_few, records_for};
 
 use crate::observed::{HostName, Observed};
 use crate::wanted::Wanted;
@@ -40,6 +40,8 @@ pub(crate) enum AcceptWord {
     Unheard,
     /// No official node signs without Ollin any more, so give the nodes Ollin's database
     OldNodesStopped,
+    /// With a fetch: this copy has all hosts, nodes, publishers and keys, so use it although the hosts cannot complete it
+    FolderComplete,
 }
 
 /// The steps of a run, and what they leave undone.
@@ -86,6 +88,7 @@ impl Planner<'_> {
             .or_else(|| self.start_replica())
             .or_else(|| self.confirm_restart())
             .or_else(|| self.restart_replica())
+            .or_else(|| self.record_folder())
             .or_else(|| self.bind_attesters())
             .or_else(|| self.finish_companion())
             .or_else(|| self.deliver_to_node())

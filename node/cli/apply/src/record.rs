@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use ollin_init::Runtime;
-use ollin_init::source::{Files, NODE_KEYS, env_file, sha256, text_of};
+use ollin_init::source::{AppliedFolder, Files, NODE_KEYS, env_file, sha256, text_of};
 use serde::{Deserialize, Serialize};
 
 /// The record, which is stored as JSON. Later releases must be able to read it.
@@ -16,6 +16,10 @@ pub(crate) struct AppliedRecord {
     pub(crate) files: BTreeMap<String, BTreeSet<Option<String>>>,
     /// The addresses in the keystore that was delivered.
     pub(crate) accounts: BTreeSet<Address>,
+    /// The digest of the folder that the last run has applied, or `None` if that was a run of 0.6.0.
+    pub(crate) folder_digest: Option<String>,
+    /// The description of that folder. A node's host does not get it, because it has the replicas' settings.
+    pub(crate) folder: Option<AppliedFolder>,
 }
 
 impl AppliedRecord {
@@ -60,7 +64,7 @@ pub(crate) fn differing(left: &Files, right: &Files) -> BTreeSet<String> {
 }
 
 /// Hashes a file. Of a file of variables only the values count, so that a comment causes no restart.
-fn digest(files: &Files, path: &str) -> Option<String> {
+pub(crate) fn digest(files: &Files, path: &str) -> Option<String> {
     let contents = files.get(path)?;
     if !path.ends_with(".env") {
         return Some(sha256(contents));

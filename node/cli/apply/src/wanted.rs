@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use ollin_init::source::{ApplyHistory, Description, Files, RenderedCluster, SourceFolder, Standing};
+use ollin_init::source::{AppliedFolder, ApplyHistory, Description, Files, RenderedCluster, SourceFolder, Standing};
 
 use crate::observed::HostName;
-use crate::record::with_hashed_keys;
+use crate::record::{AppliedRecord, with_hashed_keys};
 
 #[derive(Clone)]
 pub(crate) struct Wanted {
@@ -15,6 +15,8 @@ pub(crate) struct Wanted {
     /// Each replica's address in `cluster.json`.
     pub(crate) addresses: BTreeMap<u64, String>,
     pub(crate) history: ApplyHistory,
+    /// The description of the folder for the replicas' records.
+    pub(crate) folder: AppliedFolder,
     /// The hosts' files, with a hash in place of each keystore.
     pub(crate) rendered: RenderedCluster,
     /// The hash of the release on the operator's machine, if it has one.
@@ -22,19 +24,26 @@ pub(crate) struct Wanted {
 }
 
 impl Wanted {
-    pub(crate) fn new(folder: &SourceFolder, mut rendered: RenderedCluster, release: Option<String>) -> Self {
+    pub(crate) fn new(folder: &SourceFolder, mut rendered: RenderedCluster, release: Option<String>) -> anyhow::Result<Self> {
         rendered.folder_files.clear();
         for files in rendered.replicas.values_mut().chain(rendered.nodes.values_mut().map(|node| &mut node.signing_files)) {
             *files = with_hashed_keys(files);
         }
-        Self {
+        Ok(Self {
             cluster_id: folder.cluster().cluster_id.clone(),
             description: folder.description().clone(),
             addresses: folder.cluster().replicas.iter().map(|replica| (replica.id.get(), replica.address.clone())).collect(),
             history: folder.history.clone(),
             rendered,
             release,
-        }
+            folder: folder.as_applied()?,
+        })
+    }
+
+    /// Returns a host's `record` with this folder as the applied one.
+    pub(crate) fn noted_in(&self, name: &HostName, record: &AppliedRecord) -> AppliedRecord {
+        let folder = matches!(name, HostName::Replica(_)).then(|| self.folder.clone());
+        AppliedRecord { folder_digest: Some(self.folder.digest()), folder, ..record.clone() }
     }
 
     pub(crate) fn is_joining(&self, id: u64) -> bool {

@@ -3,6 +3,7 @@
 //! [`SourceFolder`] holds them in memory, so that a dry run can change them without writing anything.
 
 mod absorb;
+mod applied;
 mod checks;
 mod description;
 pub(crate) mod disk;
@@ -28,6 +29,7 @@ use std::path::{Path, PathBuf};
 
 pub use absorb::{FileChanges, must_be_equal};
 use anyhow::{Context, Result, ensure};
+pub use applied::{AppliedFolder, FetchedEdits};
 pub use description::{DESCRIPTION_FILE, Description, HostDescription, NodeDescription, Standing};
 pub use node_files::{NODE_KEYS, OVERRIDE_FILE, RenderedNode, is_generated_override, node_variables};
 use ollin_consensus::ClusterFile;
@@ -78,6 +80,12 @@ pub struct ApplyHistory {
     pub has_begun_migration: bool,
     /// The logins whose nodes have switched to a newer one.
     pub retired_logins: BTreeSet<String>,
+    /// The hash of each file as this copy has last applied or fetched it. A file with another hash is a change of its own.
+    #[serde(default)]
+    pub applied_hashes: BTreeMap<String, String>,
+    /// The edits that this copy has fetched, by the host's name.
+    #[serde(default)]
+    pub fetched: BTreeMap<String, FetchedEdits>,
 }
 
 impl SourceFolder {

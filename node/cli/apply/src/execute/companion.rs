@@ -50,7 +50,8 @@ impl StepExecutor<'_> {
     }
 
     async fn write_back(&self, node: &str, files: Files) -> Result<()> {
-        let mut during = self.observed.nodes[node].host.record.clone();
+        let name = HostName::Node(node.to_owned());
+        let mut during = self.wanted.noted_in(&name, &self.observed.host(&name).record);
         let mut after = during.clone();
         for path in files.keys() {
             during.allow(&files, path);
@@ -59,7 +60,7 @@ impl StepExecutor<'_> {
         let records = record_files([during, after], self.run)?;
         let changes = files.into_iter().map(|(path, file)| (path, Some(file))).collect();
         let action = HostAction::Deliver { node_service: Some(&self.wanted.description.nodes[node].service) };
-        self.fleet.host(&HostName::Node(node.to_owned()))?.send(action, &changes, &records).await.map(drop)
+        self.fleet.host(&name)?.send(action, &changes, &records).await.map(drop)
     }
 
     /// Takes this run's release from the other companions that have not started with it, and describes any failure to do so.

@@ -61,7 +61,10 @@ impl Planner<'_> {
             .hosts()
             .filter(|(_, host)| !host.record.run.is_empty() && !self.wanted.history.runs.contains(&host.record.run));
         require_none(RefusalCode::StaleFolder, newer.map(|(name, _)| name), |names| {
-            format!("a newer copy of this folder has been applied to {names}: use that copy, or update this one with --fetch")
+            format!(
+                "a newer copy of this folder has been applied to {names}: use that copy, or update this one with --fetch, \
+                 or with --fetch-keys if the keys have changed"
+            )
         })?;
         let members = self.observed.cluster.iter().flat_map(|cluster| &cluster.members);
         let unlisted = members.filter(|(id, member)| !member.is_witness && !self.wanted.rendered.replicas.contains_key(id));

@@ -67,6 +67,15 @@ impl<'a> Planner<'a> {
         })
     }
 
+    /// Gives the folder's description to a replica that no other step writes to, so that any replica can answer a fetch.
+    pub(super) fn record_folder(self) -> Option<ApplyStep> {
+        let digest = Some(self.wanted.folder.digest());
+        let mut outdated =
+            self.replicas().filter(|(_, replica)| replica.host.has_replica() && replica.host.record.folder_digest != digest);
+        let (id, _) = outdated.find(|(id, _)| !self.needs_restart(*id))?;
+        Some(ApplyStep::Deliver { host: HostName::Replica(id), files: BTreeSet::new(), scope: FileScope::All })
+    }
+
     /// Starts a stopped replica. All are started before any is awaited, because none works without a majority.
     pub(super) fn start_replica(self) -> Option<ApplyStep> {
         let (id, _) = self.replicas().find(|(id, replica)| !replica.host.is_running && self.may_start(*id))?;

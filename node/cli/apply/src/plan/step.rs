@@ -19,7 +19,7 @@ pub(crate) enum ApplyStep {
     SendRelease {
         host: HostName,
     },
-    /// The step writes or removes files without a restart. Without files, it only records those that the host has.
+    /// The step writes or removes files without a restart. Without files, it only updates the host's record.
     Deliver {
         host: HostName,
         files: BTreeSet<String>,
@@ -136,8 +136,8 @@ pub(crate) fn records_for(
 ) -> [AppliedRecord; 2] {
     let files = files_for(&wanted.rendered, name, scope);
     let left = &differing(&files, &host.files) - paths;
-    let mut during = host.record.clone();
-    let mut after = host.record.clone();
+    let mut during = wanted.noted_in(name, &host.record);
+    let mut after = during.clone();
     for path in files.keys().chain(paths).chain(host.record.files.keys()).filter(|path| !left.contains(*path)) {
         during.allow(&host.files, path);
         during.allow(&files, path);
@@ -156,7 +156,7 @@ fn write_files(wanted: &Wanted, (name, scope): (&HostName, FileScope), paths: &B
 }
 
 /// Lists a few names, and counts the others.
-pub(super) fn first_few<T: fmt::Display>(names: &BTreeSet<T>) -> String {
+pub(crate) fn first_few<T: fmt::Display>(names: &BTreeSet<T>) -> String {
     const SHOWN: usize = 5;
     let more = if names.len() > SHOWN { format!(" and {} more", names.len() - SHOWN) } else { String::new() };
     comma_separated(names.iter().take(SHOWN)) + &more

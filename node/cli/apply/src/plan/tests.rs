@@ -62,6 +62,9 @@ fn no_history_of_edits_faults_and_interruptions_breaks_a_rule_and_each_can_be_co
             }
             let ApplyPlan { steps, findings } = model.plan().unwrap();
             assert!(steps.is_empty() && findings.errors.is_empty() && findings.remaining.is_empty(), "{steps:?} {findings:?}");
+            let folder = Some(model.folder.wanted().folder);
+            assert!(model.hosts.replicas.values().all(|replica| replica.host.record.folder == folder));
+            assert!(model.hosts.nodes.values().all(|node| node.host.record.folder.is_none()));
             assert!(model.working() == 3 && model.log().drained_nodes.is_empty());
         };
         assert!(std::panic::catch_unwind(history).is_ok(), "seed {seed}");

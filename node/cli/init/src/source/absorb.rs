@@ -1,5 +1,7 @@
 //! Takes hosts' files into the folder, which is the reverse of deriving them.
 
+mod kept_keys;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, ensure};

@@ -33,14 +33,14 @@ impl SourceFolder {
                 generated.write(path, Some(contents))?;
             }
         }
-        for path in self.outdated_files(rendered)?.keys() {
+        for path in self.underived_files(rendered)?.keys() {
             generated.write(path, None)?;
         }
         generated.finish()
     }
 
     /// Returns the keys and other files that a host would read from its generated folder, and that are no longer derived.
-    pub(super) fn outdated_files(&self, rendered: &RenderedCluster) -> Result<Files> {
+    pub(super) fn underived_files(&self, rendered: &RenderedCluster) -> Result<Files> {
         let mut files = Files::new();
         for id in rendered.replicas.keys() {
             files.extend(disk::read_folder(&self.root, &format!("host-{id}/cluster"))?);

@@ -21,7 +21,7 @@ impl SourceFolder {
         let mut generated = GeneratedFiles::of(self);
         generated.recognise(old);
         let present = BTreeSet::from_iter(disk::entry_names(&self.root)?);
-        let outdated = self.outdated_files(after)?;
+        let outdated = self.underived_files(after)?;
         for (path, new) in &after.folder_files {
             let Some((subfolder, _)) = path.split_once('/') else {
                 generated.write_unless_edited(path, new)?;

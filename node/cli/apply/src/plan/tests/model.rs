@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
 use ollin_init::source::logins::secrets;
-use ollin_init::source::{ApplyHistory, Files, RenderedCluster, RenderedNode, env_file, text_of};
+use ollin_init::source::{AppliedFolder, ApplyHistory, Files, RenderedCluster, RenderedNode, env_file, text_of};
 use ollin_schema::CommandRefused;
 use serde_json::json;
 
@@ -77,6 +77,10 @@ impl ModelFolder {
             description: serde_json::from_value(description).unwrap(),
             addresses: (1..=3).map(|id| (id, String::new())).collect(),
             history: ApplyHistory { is_old_database_closed: self.is_imported, ..ApplyHistory::default() },
+            folder: AppliedFolder {
+                hashes: [("cluster.toml".to_owned(), self.companion_setting.clone())].into(),
+                ..AppliedFolder::default()
+            },
             rendered,
             release: Some(self.release.to_string()),
         }
