@@ -262,6 +262,7 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
         differing_publishers: keys.into_iter().filter(|key| key.role == KeyRole::Publisher).collect(),
         awaits_key_comparison,
         silent_logins: logins(|node| !node.alive),
+        heard_logins: logins(|node| node.alive),
         live_logins: logins(|node| node.alive && node.problem.is_none()),
         rollups_of_logins: (nodes.liveness.iter().filter(|node| !node.rollups.is_empty()))
             .filter_map(|node| Some((node.login.clone()?, node.rollups.iter().copied().collect())))

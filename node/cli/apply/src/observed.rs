@@ -110,6 +110,8 @@ pub(crate) struct ObservedCluster {
     pub(crate) awaits_key_comparison: bool,
     /// The logins that have been heard before, but not recently.
     pub(crate) silent_logins: BTreeSet<String>,
+    /// The logins that have been heard recently, whether or not their nodes can work.
+    pub(crate) heard_logins: BTreeSet<String>,
     pub(crate) live_logins: BTreeSet<String>,
     /// The rollups of each login whose node has named any.
     pub(crate) rollups_of_logins: BTreeMap<String, BTreeSet<Address>>,

@@ -7,7 +7,7 @@ use ollin_init::source::logins::{login_keys, secrets};
 use ollin_init::source::{OVERRIDE_FILE, is_generated_override, text_of};
 use ollin_text::counted;
 
-use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
+use super::{AcceptWord, ApplyFindings, ApplyStep, Planner, first_few};
 use crate::observed::{HostName, ObservedNode};
 use crate::record::{differing, is_keystore};
 use crate::wanted::{FileScope, files_for};
@@ -96,6 +96,7 @@ impl<'a> Planner<'a> {
             findings.remaining.extend(lacks_publisher.then(|| publisher_task(name)));
         }
         findings.remaining.extend(self.login_keys_task());
+        findings.warnings.extend(self.unlisted_nodes_warning());
         for (name, _) in self.observed.nodes.iter().filter(|(_, node)| has_foreign_override(node)) {
             findings
                 .errors
@@ -120,6 +121,20 @@ impl<'a> Planner<'a> {
                     .push(format!("{name} still has keys that the cluster holds too: remove them once it signs through Ollin"));
             }
         }
+    }
+
+    /// Names the valid logins that are in use, and that belong to no node of the folder.
+    fn unlisted_nodes_warning(self) -> Option<String> {
+        let valid = secrets(self.wanted.rendered.replicas.values().next()?);
+        let nodes = self.wanted.description.nodes.iter();
+        let listed = BTreeSet::from_iter(
+            nodes.flat_map(|(name, node)| node.replaced_login.iter().chain([node.login.as_ref().unwrap_or(name)])),
+        );
+        let heard = self.observed.cluster.as_ref()?.heard_logins.iter();
+        let unlisted = BTreeSet::from_iter(heard.filter(|login| valid.contains_key(*login) && !listed.contains(login)));
+        (!unlisted.is_empty()).then(|| format!(
+            "cluster.toml lacks the live node {}, which gets no change of keys or coinbases: list it, or remove its login from \
+                 all-hosts/secrets", first_few(&unlisted)))
     }
 
     /// Names the attesters in use that the login keys give to no node.

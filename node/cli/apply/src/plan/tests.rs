@@ -245,3 +245,12 @@ fn each_dangerous_change_is_refused_with_its_code() {
     edited.consent.overwrite = true;
     assert_eq!(edited.run().unwrap().len(), 1);
 }
+
+#[test]
+fn a_live_node_that_the_folder_lacks_is_named() {
+    let mut model = HostsModel::signing();
+    model.log().heard_logins = ["a", "b", "c"].map(str::to_owned).into();
+    assert!(model.plan().unwrap().findings.warnings.is_empty(), "a revoked login needs no node");
+    model.folder.secrets += "c 3\n";
+    assert!(model.plan().unwrap().findings.warnings[0].contains("lacks the live node c,"));
+}
