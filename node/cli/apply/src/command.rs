@@ -15,6 +15,7 @@ use crate::fetch::{Fetch, FetchScope};
 use crate::fleet::{Fleet, POLL_INTERVAL};
 use crate::observed::{HostName, Observed};
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner};
+use crate::recovery::{follow_recovery, is_recorded_as_retired};
 use crate::release::LocalRelease;
 use crate::report::{ApplyReport, SecretFilter, numbered};
 use crate::wanted::Wanted;
@@ -60,12 +61,20 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
     errln!("Reading the hosts.");
     let mut fleet = Fleet::lock(&folder).await?;
     let observed = fleet.observe().await;
-    observed.require_cluster(&folder.cluster().cluster_id)?;
     let running = observed.nodes.iter().filter(|(_, node)| node.variables.is_some());
     report.node_databases =
         running.map(|(name, node)| (name.clone(), node.database_url().map(|url| url.path().to_owned()))).collect();
     let mut run = ApplyRun { arguments, id: format!("{:016x}", rand::random::<u64>()), folder, fleet, observed, report };
     let only_fetches = arguments.fetch || arguments.fetch_keys;
+    if is_recorded_as_retired(&run.observed, &run.folder.cluster().cluster_id) {
+        ensure!(
+            only_fetches,
+            CommandRefused::new(RefusalCode::StaleFolder, "this copy is from before `cluster recover`: update it with --fetch")
+        );
+    } else {
+        follow_recovery(&mut run.folder, &run.observed, &arguments.consent).map_err(invalid_folder)?;
+        run.observed.require_cluster(&run.folder.cluster().cluster_id, &run.folder.history)?;
+    }
     // In an outdated copy, a fetch would take these changes for the operator's own.
     if !only_fetches || run.folder.history.runs.is_empty() {
         run.update_members_and_logins()?;
@@ -91,8 +100,10 @@ impl ApplyRun<'_> {
         let description = self.folder.description().clone();
         for (id, host) in &description.hosts {
             let is_replacing = host.replaces.is_some_and(|old| cluster.members.contains_key(&old));
+            let is_replaced = description.hosts.values().any(|other| other.replaces == Some(*id));
             match (host.standing, cluster.members.contains_key(id)) {
                 (Standing::Member, false) => self.folder.set_standing(*id, Standing::Removed)?,
+                (Standing::Joining, false) if is_replaced => self.folder.set_standing(*id, Standing::Removed)?,
                 (Standing::Joining | Standing::Removed, true) if !is_replacing => {
                     self.folder.set_standing(*id, Standing::Member)?
                 }

@@ -54,7 +54,7 @@ impl<'a> Fetch<'a> {
             None if is_stale => ensure!(is_declared_complete, CommandRefused::new(RefusalCode::StaleFolder, UNDESCRIBED)),
             None => {}
         }
-        observed.require_cluster(&self.folder.cluster().cluster_id)?;
+        observed.require_cluster(&self.folder.cluster().cluster_id, &self.folder.history)?;
         let is_unrelated = newer.is_none() && (is_stale || self.folder.history.runs.is_empty());
         self.take_edits(observed, if is_unrelated { EditedFiles::All } else { EditedFiles::Unrecorded }).await?;
         self.folder.require_kept_keys()?;

@@ -21,6 +21,7 @@ mod health;
 mod observed;
 mod plan;
 mod record;
+mod recovery;
 mod release;
 mod remote;
 mod report;

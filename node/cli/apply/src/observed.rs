@@ -6,9 +6,10 @@ use std::fmt;
 use alloy_primitives::Address;
 use ollin_client::NeededKey;
 use ollin_init::source::env_file::{self, EnvVariables};
-use ollin_init::source::{FetchedEdits, Files, text_of};
+use ollin_init::source::{ApplyHistory, FetchedEdits, Files, text_of};
 use serde::Serialize;
 
+use crate::companion_files::COMPANION_SETTINGS;
 use crate::health::ReplicaHealth;
 use crate::record::{AppliedRecord, is_keystore};
 
@@ -184,7 +185,19 @@ impl Installation {
     }
 }
 
+impl ObservedReplica {
+    /// Checks whether the host has the data or the process of a replica that `cluster recover` has given up.
+    pub(crate) fn is_retired(&self, history: &ApplyHistory) -> bool {
+        (self.has_data || self.host.is_running) && !self.cluster_ids.is_disjoint(&history.retired_clusters)
+    }
+}
+
 impl ObservedNode {
+    /// Checks whether the companion's delivered settings name this cluster's database.
+    pub(crate) fn has_companion_of(&self, cluster_id: &str) -> bool {
+        text_of(&self.host.files, COMPANION_SETTINGS).contains(&format!("ollin-{cluster_id:.8}"))
+    }
+
     pub(crate) const fn has_working_companion(&self) -> bool {
         self.host.is_running && !self.has_failed_companion
     }

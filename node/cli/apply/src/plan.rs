@@ -42,6 +42,8 @@ pub(crate) enum AcceptWord {
     OldNodesStopped,
     /// With a fetch: this copy has all hosts, nodes, publishers and keys, so use it although the hosts cannot complete it
     FolderComplete,
+    /// `cluster recover` has run on one host, and the lost replicas will never run with their old data, so follow the new cluster
+    Recovered,
 }
 
 /// The steps of a run, and what they leave undone.

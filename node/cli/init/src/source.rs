@@ -80,6 +80,9 @@ pub struct ApplyHistory {
     pub has_begun_migration: bool,
     /// The logins whose nodes have switched to a newer one.
     pub retired_logins: BTreeSet<String>,
+    /// The ids that the cluster had before each `cluster recover`.
+    #[serde(default)]
+    pub retired_clusters: BTreeSet<String>,
     /// The hash of each file as this copy has last applied or fetched it. A file with another hash is a change of its own.
     #[serde(default)]
     pub applied_hashes: BTreeMap<String, String>,

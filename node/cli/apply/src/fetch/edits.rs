@@ -26,7 +26,7 @@ pub(super) enum EditedFiles {
 impl Fetch<'_> {
     pub(super) async fn take_replicas_edits(&mut self, observed: &Observed, edited: EditedFiles) -> Result<()> {
         let is_in_use = |id: &u64| match self.folder.description().hosts[id].standing {
-            Standing::Joining => true,
+            Standing::Joining => !observed.replicas[id].is_retired(&self.folder.history),
             Standing::Member => observed.cluster.as_ref().is_none_or(|cluster| cluster.members.contains_key(id)),
             Standing::Removed => false,
         };

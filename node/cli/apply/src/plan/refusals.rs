@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_init::source::OVERRIDE_FILE;
 use ollin_init::source::logins::{login_keys, secrets};
+use ollin_init::source::{ApplyHistory, OVERRIDE_FILE};
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
 use super::step::first_few;
 use super::{AcceptWord, Planner};
+use crate::companion_files::COMPANION_SETTINGS;
+use crate::health::ReplicaHealth;
 use crate::observed::{HostName, Observed, ObservedReplica, settings_in};
 use crate::record::is_keystore;
 
@@ -31,31 +33,44 @@ fn require_none<T: std::fmt::Display + Ord>(
 
 impl Observed {
     /// Refuses hosts that have another cluster's files, or another replica's.
-    pub(crate) fn require_cluster(&self, cluster_id: &str) -> Result<(), CommandRefused> {
+    pub(crate) fn require_cluster(&self, cluster_id: &str, history: &ApplyHistory) -> Result<(), CommandRefused> {
+        let own_ids = Vec::from_iter(history.retired_clusters.iter().map(String::as_str).chain([cluster_id]));
         for (id, replica) in &self.replicas {
-            let ids = replica.cluster_ids.iter().filter(|other| *other != cluster_id).map(|other| format!("cluster {other}"));
+            let ids = replica
+                .cluster_ids
+                .iter()
+                .filter(|other| !own_ids.contains(&other.as_str()))
+                .map(|other| format!("cluster {other}"));
             let number = settings_in(&replica.host.files).remove("OLLIN_REPLICA_ID").filter(|other| *other != id.to_string());
             require_none(RefusalCode::OtherCluster, ids.chain(number.map(|other| format!("replica {other}"))), |other| {
-                format!(
-                    "the host of replica {id} in cluster {cluster_id} has the files of {other}: correct its `ssh`, or after \
-                     `cluster recover` copy the new cluster.json into `certificates`"
-                )
+                format!("the host of replica {id} in cluster {cluster_id} has the files of {other}: correct its `ssh`")
             })?;
         }
-        let has_other = |text: String| !text.is_empty() && !text.contains(&format!("ollin-{cluster_id:.8}"));
-        let nodes = self
-            .nodes
-            .iter()
-            .filter(|(_, node)| has_other(ollin_init::source::text_of(&node.host.files, "companion/companion.env")));
+        self.require_retired_replicas_stopped(history)?;
+        let nodes = self.nodes.iter().filter(|(_, node)| {
+            node.host.files.contains_key(COMPANION_SETTINGS) && !own_ids.iter().any(|id| node.has_companion_of(id))
+        });
         require_none(RefusalCode::OtherCluster, nodes.map(|(name, _)| name), |names| {
             format!("the companion of {names} belongs to another cluster: check `ssh` and `folder` in cluster.toml")
+        })
+    }
+
+    /// Refuses while a replica that `cluster recover` has given up could sign. Later, one alone must not hold up the other hosts.
+    fn require_retired_replicas_stopped(&self, history: &ApplyHistory) -> Result<(), CommandRefused> {
+        let has_old_companion =
+            self.nodes.values().any(|node| history.retired_clusters.iter().any(|id| node.has_companion_of(id)));
+        let is_recovering = self.cluster.is_none() || has_old_companion;
+        let running = self.replicas.iter().filter(|(_, replica)| replica.host.is_running && replica.is_retired(history));
+        let dangerous = running.filter(|(_, replica)| is_recovering || replica.health >= Some(ReplicaHealth::Voting));
+        require_none(RefusalCode::OtherCluster, dangerous.map(|(id, _)| HostName::Replica(*id)), |names| {
+            format!("the cluster that was given up still runs at {names}, which can get your stake slashed: stop it for good")
         })
     }
 }
 
 impl Planner<'_> {
     pub(super) fn check(self) -> Result<(), CommandRefused> {
-        self.observed.require_cluster(&self.wanted.cluster_id)?;
+        self.observed.require_cluster(&self.wanted.cluster_id, &self.wanted.history)?;
         let newer = self
             .observed
             .hosts()
@@ -102,10 +117,14 @@ impl Planner<'_> {
             // A generated override that was copied by hand has no record.
             let is_copied =
                 |path: &str| matches!(name, HostName::Node(_)) && path == OVERRIDE_FILE && !host.record.files.contains_key(path);
+            // `cluster recover` writes the survivor's cluster.json anew.
+            let is_recovered =
+                |path: &str| path == "cluster/cluster.json" && self.consent.accept.contains(&AcceptWord::Recovered);
             // Without a record, a missing file may be a key that somebody has deleted.
             let was_set_up_by_hand = host.has_replica() && host.record.files.is_empty();
-            let unknown =
-                paths.iter().filter(|path| was_set_up_by_hand || !(host.record.knows(&host.files, path) || is_copied(path)));
+            let unknown = paths.iter().filter(|path| {
+                was_set_up_by_hand || !(host.record.knows(&host.files, path) || is_copied(path) || is_recovered(path))
+            });
             edited.extend(unknown.map(|path| format!("{path} at {name}")));
         }
         edited

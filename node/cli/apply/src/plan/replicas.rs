@@ -24,7 +24,9 @@ impl<'a> Planner<'a> {
 
     pub(super) fn is_in_use(self, id: u64) -> bool {
         let may_be_member = self.observed.cluster.as_ref().is_none_or(|cluster| cluster.members.contains_key(&id));
-        self.wanted.rendered.replicas.contains_key(&id) && (may_be_member || self.wanted.is_joining(id))
+        // The old cluster.json is what marks the data as given up, so such a host gets no file.
+        let is_retired = self.observed.replicas.get(&id).is_some_and(|replica| replica.is_retired(&self.wanted.history));
+        !is_retired && self.wanted.rendered.replicas.contains_key(&id) && (may_be_member || self.wanted.is_joining(id))
     }
 
     /// Returns the paths at which a replica's host differs from the folder.
@@ -85,7 +87,13 @@ impl<'a> Planner<'a> {
     /// After `cluster recover`, the lost replicas are still a quorum with keys. They must never start by accident.
     fn may_start(self, id: u64) -> bool {
         let is_listed = |cluster: &ObservedCluster| cluster.members.contains_key(&id) || !self.observed.replicas[&id].has_data;
-        self.observed.cluster.as_ref().is_some_and(is_listed) || self.observed.is_new() || self.consent.start_stopped
+        let is_only_member = self.wanted.rendered.replicas.keys().filter(|other| !self.wanted.is_joining(**other)).eq([&id]);
+        let is_survivor =
+            is_only_member && self.observed.replicas[&id].has_data && self.consent.accept.contains(&AcceptWord::Recovered);
+        self.observed.cluster.as_ref().is_some_and(is_listed)
+            || self.observed.is_new()
+            || is_survivor
+            || self.consent.start_stopped
     }
 
     pub(super) fn confirm_restart(self) -> Option<ApplyStep> {
@@ -165,6 +173,9 @@ impl<'a> Planner<'a> {
             if self.is_in_use(*id) {
                 findings.errors.extend(self.replica_error(*id, replica));
                 findings.remaining.extend(self.membership_command(*id, replica));
+            } else if replica.is_retired(&self.wanted.history) && self.wanted.is_joining(*id) {
+                findings.errors.push(format!("replica {id} has the data of the cluster that was given up, so it is not started: keep it stopped, empty its \
+                     data directory, and apply again"));
             } else if replica.host.is_running || replica.host.files.keys().any(|path| is_keystore(path)) {
                 findings
                     .remaining
@@ -197,6 +208,8 @@ impl<'a> Planner<'a> {
             && self.observed.replicas.values().all(|other| !other.has_data)
         {
             Some(format!("replica {id} is not started, because a first start needs all hosts"))
+        } else if !replica.host.is_running && !replica.has_data && self.wanted.is_joining(id) {
+            Some(format!("replica {id} can join only while the cluster has a quorum: apply again then"))
         } else if !replica.host.is_running {
             Some(format!(
                 "replica {id} is stopped, and no running majority lists it. Add --start-stopped, but only if `cluster recover` has \

@@ -69,6 +69,11 @@ impl ApplyStep {
             }
             Self::Deliver { host, files, scope } => {
                 write_files(wanted, (host, *scope), files, state.host_mut(host));
+                if let HostName::Replica(id) = host
+                    && files.contains("cluster/cluster.json")
+                {
+                    state.replicas.entry(*id).or_default().cluster_ids = [wanted.cluster_id.clone()].into();
+                }
                 if let HostName::Node(name) = host {
                     let node = state.nodes.entry(name.clone()).or_default();
                     node.has_outdated_keys |= files.iter().any(|path| is_keystore(path));

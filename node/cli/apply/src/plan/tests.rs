@@ -2,6 +2,7 @@
 
 mod companions;
 mod model;
+mod recovery;
 
 use alloy_primitives::Address;
 use model::{HostsModel, NODES, WRONG_SETTING};

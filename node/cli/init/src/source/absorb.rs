@@ -9,7 +9,7 @@ use toml_edit::value;
 
 use super::description::{DEFAULT_IMAGE, write_variables};
 use super::env_file::{self, EnvVariables};
-use super::{ALL_HOSTS, CLUSTER_FILE, Files, SourceFolder, logins, text_of};
+use super::{ALL_HOSTS, CLUSTER_FILE, Files, SourceFolder, Standing, logins, text_of};
 use crate::runtime::Runtime;
 
 pub(super) const CERTIFICATE_FILES: [&str; 4] = ["cert.pem", "key.pem", "ports-cert.pem", "ports-key.pem"];
@@ -76,6 +76,23 @@ impl SourceFolder {
             }
         }
         Ok(())
+    }
+
+    /// Takes the id that `ollin cluster recover` has given to the cluster at `survivor`. All other hosts must join anew.
+    ///
+    /// # Errors
+    /// If `cluster_id` is invalid.
+    pub fn absorb_recovery(&mut self, survivor: u64, cluster_id: &str) -> Result<()> {
+        let retired = std::mem::replace(&mut self.cluster.cluster_id, cluster_id.to_owned());
+        self.cluster.cluster_id_bytes()?;
+        self.files.insert(CLUSTER_FILE.to_owned(), self.text(CLUSTER_FILE).replace(&retired, cluster_id).into_bytes());
+        self.history.retired_clusters.insert(retired);
+        for id in self.hosts_in_use() {
+            if self.description.hosts[&id].standing == Standing::Member {
+                self.set_standing(id, Standing::Joining)?;
+            }
+        }
+        self.set_standing(survivor, Standing::Member)
     }
 
     /// Takes a companion's settings into `cluster.toml`.

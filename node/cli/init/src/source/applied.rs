@@ -82,6 +82,7 @@ impl SourceFolder {
             );
         }
         self.history.retired_logins.extend(newer.history.retired_logins.clone());
+        self.history.retired_clusters.extend(newer.history.retired_clusters.clone());
         self.history.is_old_database_closed |= newer.history.is_old_database_closed;
         self.history.has_begun_migration |= newer.history.has_begun_migration;
         Ok(warnings)
