@@ -1,5 +1,7 @@
 //! Describes how official nodes of 4.x, 5 and 6 sign their duties, as seen by the database and the remote signer that they use.
 //!
+//! Each question about a [`Family`] is an exhaustive `match` in this file, so that a new family must answer all of them.
+//!
 //! Source: npm @aztec/validator-client 4.1.2, `src/key_store/ha_key_store.ts`; aztec-node v6.0.0-nightly.20260822,
 //! `stdlib/src/p2p/signature_utils.ts`, `ethereum/src/contracts/slashing_proposer.ts`.
 
@@ -55,11 +57,118 @@ pub enum RollupEip712Type {
 }
 
 impl Family {
+    /// All families, from the oldest to the newest.
+    pub const ALL: [Self; 2] = [Self::V4, Self::V5];
+    /// The furthest that the nodes of any family build ahead.
+    pub const MAX_SLOTS_AHEAD: u64 = 1;
+
+    /// Returns the family of the nodes that use a schema version.
+    pub fn of_schema(version: i32) -> Option<Self> {
+        Self::ALL.into_iter().rfind(|family| version >= family.schema_version())
+    }
+
     /// Returns the database schema version that official nodes of this family require in order to start.
     pub const fn schema_version(self) -> i32 {
         match self {
             Self::V4 => 1,
             Self::V5 => 2,
+        }
+    }
+
+    /// Returns the releases whose SQL statements the database port supports.
+    pub const fn releases(self) -> &'static str {
+        match self {
+            Self::V4 => "4.1.2",
+            Self::V5 => "5.0.0 to 6.0.0",
+        }
+    }
+
+    /// Returns the names of the migrations that lead to [`Self::schema_version`].
+    pub const fn migrations(self) -> &'static [&'static str] {
+        match self {
+            Self::V4 => &["1_initial-schema"],
+            Self::V5 => &["1_initial-schema", "2_add-checkpoint-number"],
+        }
+    }
+
+    /// Checks whether a release of this family may require a later schema than [`Self::schema_version`].
+    pub const fn has_later_schemas(self) -> bool {
+        match self {
+            Self::V4 => false,
+            Self::V5 => true,
+        }
+    }
+
+    /// Checks whether a claim has the column `checkpoint_number`.
+    pub const fn states_checkpoint_number(self) -> bool {
+        match self {
+            Self::V4 => false,
+            Self::V5 => true,
+        }
+    }
+
+    /// Checks whether one node must sign all blocks and the checkpoint of a slot (safety rule R28).
+    pub const fn has_one_builder(self) -> bool {
+        match self {
+            Self::V4 => false,
+            Self::V5 => true,
+        }
+    }
+
+    /// Checks whether nodes sign the types of [`RollupEip712Type`].
+    pub const fn signs_rollup_types(self) -> bool {
+        match self {
+            Self::V4 => false,
+            Self::V5 => true,
+        }
+    }
+
+    /// Checks whether a peer's challenge and attached transactions may be signed without a claim. That is safe only if no duty
+    /// has the same form (safety rule R26).
+    pub const fn allows_unclaimed_messages(self) -> bool {
+        match self {
+            Self::V4 => false,
+            Self::V5 => true,
+        }
+    }
+
+    /// Checks whether one cluster may serve several rollups. That is safe only if each signature names its rollup (safety rule R32).
+    pub const fn allows_several_rollups(self) -> bool {
+        match self {
+            Self::V4 => false,
+            Self::V5 => true,
+        }
+    }
+
+    /// Checks whether a node builds on a proposed checkpoint that is not on L1 yet.
+    pub const fn builds_on_proposed_parent(self) -> bool {
+        match self {
+            Self::V4 => false,
+            Self::V5 => true,
+        }
+    }
+
+    /// Checks whether a node reserves the end of its building time for the L1 transaction.
+    pub const fn reserves_publishing_time(self) -> bool {
+        match self {
+            Self::V4 => true,
+            Self::V5 => false,
+        }
+    }
+
+    /// Checks whether a node uses its signature although its `UPDATE` has changed no row.
+    pub const fn ignores_empty_update(self) -> bool {
+        match self {
+            Self::V4 => true,
+            Self::V5 => false,
+        }
+    }
+
+    /// Checks whether a node exits when the database closes an idle connection.
+    pub const fn exits_on_closed_connection(self) -> bool {
+        match self {
+            Self::V4 => true,
+            Self::V5 => false,
         }
     }
 
@@ -73,9 +182,15 @@ impl Family {
 
     /// Returns the rule by which this family turns the message hash of a `kind` duty into its signing root.
     pub const fn form(self, kind: DutyKind) -> HashForm {
-        match (self, kind) {
-            (Self::V5, _) | (Self::V4, DutyKind::GovernanceVote | DutyKind::SlashingVote) => HashForm::Digest,
-            (Self::V4, _) => HashForm::Prefixed,
+        match kind {
+            DutyKind::GovernanceVote | DutyKind::SlashingVote => HashForm::Digest,
+            DutyKind::BlockProposal { .. }
+            | DutyKind::CheckpointProposal
+            | DutyKind::Attestation
+            | DutyKind::AttestationsAndSigners => match self {
+                Self::V4 => HashForm::Prefixed,
+                Self::V5 => HashForm::Digest,
+            },
         }
     }
 
@@ -101,7 +216,7 @@ impl FromStr for Family {
     type Err = UnknownFamily;
 
     fn from_str(text: &str) -> Result<Self, UnknownFamily> {
-        [Self::V4, Self::V5].into_iter().find(|family| family.to_string() == text).ok_or_else(|| UnknownFamily(text.to_owned()))
+        Self::ALL.into_iter().find(|family| family.to_string() == text).ok_or_else(|| UnknownFamily(text.to_owned()))
     }
 }
 
@@ -163,8 +278,31 @@ impl RollupEip712Type {
 #[cfg(test)]
 mod tests {
     use alloy_primitives::{address, b256};
+    use serde::de::value::{Error, U32Deserializer};
 
     use super::*;
+
+    #[test]
+    fn the_list_has_every_family_at_its_stored_position() {
+        let stored: Vec<_> =
+            (0..).map_while(|position| Family::deserialize(U32Deserializer::<Error>::new(position)).ok()).collect();
+        assert_eq!(stored, Family::ALL);
+    }
+
+    #[test]
+    fn no_family_builds_further_ahead_than_the_floors_allow_for() {
+        assert_eq!(Family::ALL.map(Family::slots_ahead).into_iter().max(), Some(Family::MAX_SLOTS_AHEAD));
+    }
+
+    #[test]
+    fn a_family_that_signs_a_duty_as_a_bare_hash_has_one_rollup_and_no_unclaimed_messages() {
+        for family in Family::ALL {
+            if DutyKind::ALL.into_iter().any(|kind| family.form(kind) == HashForm::Prefixed) {
+                assert!(!family.allows_unclaimed_messages(), "{family}");
+                assert!(!family.allows_several_rollups(), "{family}");
+            }
+        }
+    }
 
     /// Checks the EIP-712 digest of each type against the value that the JavaScript library viem computed for the version 6
     /// rollup on mainnet.

@@ -38,7 +38,7 @@ pub enum NonDutyMessage {
 impl NonDutyGrant {
     pub(crate) fn of(state: &ReplicatedState, key: RollupKey, attester: Address, message: NonDutyMessage) -> Option<Self> {
         let rollup = state.rollup(key).address()?;
-        let is_no_duty = state.family() == Some(Family::V5) || planted(Fault::UnboundSignIn4);
+        let is_no_duty = state.family().is_some_and(Family::allows_unclaimed_messages) || planted(Fault::UnboundSignIn4);
         (is_in_service(state, &attester, Usage::DropIn) && is_no_duty).then_some(Self { rollup, attester, message })
     }
 

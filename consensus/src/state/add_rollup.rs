@@ -73,7 +73,7 @@ impl ReplicatedState {
         if self.key_of(rollup).is_some() {
             return Err(RollupRefusal::Served { rollup });
         }
-        if self.family != Some(Family::V5) && !planted(Fault::UnnamedRollupShared) {
+        if !self.family.is_some_and(Family::allows_several_rollups) && !planted(Fault::UnnamedRollupShared) {
             return Err(RollupRefusal::Family);
         }
         if self.rules < RulesVersion::ROLLUPS {
@@ -121,7 +121,8 @@ impl ReplicatedState {
         };
         let addresses: BTreeSet<_> = self.rollups().map(RollupState::address).collect();
         let are_distinct = addresses.len() == self.rollups().count() && addresses.len() <= MAX_ROLLUPS;
-        self.later.is_empty() || are_distinct && self.family == Some(Family::V5) && self.rollups().all(agrees_with_first)
+        self.later.is_empty()
+            || are_distinct && self.family.is_some_and(Family::allows_several_rollups) && self.rollups().all(agrees_with_first)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderProgre
 
 /// The look-ahead, which is the number of slots added to every floor and closed slot when the cluster signs for official nodes.
 /// It equals the furthest that any official node builds ahead (safety rule R7).
-const LOOKAHEAD_SLOTS: u64 = Family::V5.slots_ahead();
+const LOOKAHEAD_SLOTS: u64 = Family::MAX_SLOTS_AHEAD;
 
 impl ReplicatedState {
     /// Returns the family of official nodes that the cluster signs for, if it has declared one.

@@ -42,14 +42,14 @@ impl ReplicatedState {
     /// then build the same slot.
     pub(crate) fn allows_take_over(&self, kind: DutyKind) -> bool {
         let is_block = matches!(kind, DutyKind::BlockProposal { .. });
-        !(is_block && self.family == Some(Family::V5)) || planted(Fault::BlockTakenOver)
+        !(is_block && self.family.is_some_and(Family::has_one_builder)) || planted(Fault::BlockTakenOver)
     }
 
     /// Returns the reason why the claiming official node may not build the slot, if there is one.
     pub(crate) fn builder_refusal(&self, key: RollupKey, hold: &HoldRequest) -> Option<BuilderRefusal> {
         let RollupState { guard, holders, .. } = self.rollup(key);
         // A claim without a holder is exempt, because it only repeats a root that was already granted to a node.
-        let holder = hold.holder.as_ref().filter(|_| self.family == Some(Family::V5))?;
+        let holder = hold.holder.as_ref().filter(|_| self.family.is_some_and(Family::has_one_builder))?;
         let is_block = matches!(hold.duty.kind, DutyKind::BlockProposal { .. });
         if !is_block && hold.duty.kind != DutyKind::CheckpointProposal {
             return None;

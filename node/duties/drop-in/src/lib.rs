@@ -60,9 +60,7 @@ pub use companion::{
     RenderMetrics, ReplicaFailure, ReplicaHost, ReplicaRating, RequestRouter, RoutedRequest,
 };
 pub use config::{PortsConfig, PortsError};
-pub use database::{
-    CheckedStatement, ReleaseCheck, SchemaFileError, StatementMeaning, database_name, family_of_schema, is_known_column,
-};
+pub use database::{CheckedStatement, ReleaseCheck, SchemaFileError, StatementMeaning, database_name, is_known_column};
 pub use drain::DRAIN_TIMEOUT;
 pub use liveness::{NodeLiveness, UnservedAttesters};
 pub use login_keys::{AllowedKeys, KeyRefusal, LoginKeysError, LoginMismatch, report_absent_ports};

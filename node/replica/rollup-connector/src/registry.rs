@@ -131,7 +131,7 @@ impl RegistryFollower {
         if log.view().phase != SetupPhase::Open {
             return Err(NotServed::NotCreated);
         }
-        if log.drop_in().family() != Some(Family::V5) {
+        if !log.drop_in().family().is_some_and(Family::allows_several_rollups) {
             return Err(NotServed::SingleRollup);
         }
         let admission = RollupAdmission { log, chain };

@@ -8,7 +8,6 @@ use ollin_drop_in::{
     LoginMismatch, NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedId, SharedLogin, database_name,
 };
 use ollin_leader_policy::ChainHandles;
-use ollin_protocol::official::Family;
 use ollin_schema::view::{
     ClusterStatus, OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode, StatusWarning, WarningCode,
 };
@@ -66,7 +65,7 @@ pub(crate) fn section(
     let attesters = log.attesters().into_iter().filter(|(_, state)| state.usage == Usage::DropIn && state.released.is_none());
     Some(OfficialNodesSection {
         family,
-        releases: family.map(|family| releases(family).to_owned()),
+        releases: family.map(|family| family.releases().to_owned()),
         database: database_name(&log.view().cluster_id),
         attesters: attesters.map(|(attester, _)| attester).collect(),
         ports_open: closed_because.is_none(),
@@ -185,14 +184,6 @@ pub(crate) fn add_login_mismatches(status: &mut ClusterStatus, activity: &PortAc
     for mismatch in &activity.login_mismatches {
         let list = if matches!(mismatch, LoginMismatch::UnknownAddress(_)) { &mut status.advice } else { &mut status.warnings };
         list.push(StatusWarning { code: WarningCode::LoginKeysMismatch, message: mismatch.to_string() });
-    }
-}
-
-/// Returns the releases of `family` whose SQL statements the database port supports.
-const fn releases(family: Family) -> &'static str {
-    match family {
-        Family::V4 => "4.1.2",
-        Family::V5 => "5.0.0 to 6.0.0",
     }
 }
 

@@ -56,9 +56,10 @@ pub(super) fn only_rollup(found: Address) -> String {
 
 /// Returns the warning about a rollup whose rows are not imported, although the import locks the table for its nodes too.
 pub(super) fn other_rollup(rollup: Address, family: Family) -> String {
-    let remedy = match family {
-        Family::V4 => "import them into a second cluster".to_owned(),
-        Family::V5 => format!("run `ollin rollup add {rollup:#x} --accept unheard` once the cluster is created"),
+    let remedy = if family.allows_several_rollups() {
+        format!("run `ollin rollup add {rollup:#x} --accept unheard` once the cluster is created")
+    } else {
+        "import them into a second cluster".to_owned()
     };
     format!(
         "the duties of rollup {rollup:#x} are not imported, and its nodes are locked out too. If they still have duties, {remedy}"

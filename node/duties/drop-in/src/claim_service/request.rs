@@ -105,7 +105,7 @@ impl ClaimService {
         // a companion may try another replica.
         self.drop_in.ready().map_err(ReplicaUnavailable::from)?;
         // A 4.x node still uses its signature after `UPDATE 0`. Only an error makes it discard the signature.
-        if self.drop_in.family() == Some(Family::V4) && rollup.log.is_withdrawn(&held.duty) {
+        if self.drop_in.family().is_some_and(Family::ignores_empty_update) && rollup.log.is_withdrawn(&held.duty) {
             return Err(RequestError::Withdrawn(held.duty));
         }
         Ok(false)

@@ -40,7 +40,7 @@ impl ClaimService {
     /// Waits until this replica knows every rollup that the leader has added. A refusal is final for the node, so it must not
     /// rest on an outdated state.
     pub(crate) async fn catch_up_on_rollups(&self) -> Result<(), HoldError> {
-        if self.drop_in.family() == Some(Family::V5) {
+        if self.drop_in.family().is_some_and(Family::allows_several_rollups) {
             self.drop_in.catch_up(runtime::now() + self.waits.request).await
         } else {
             Ok(())
@@ -80,13 +80,14 @@ impl ClaimService {
 
 impl UnknownRollup {
     fn remedy(&self) -> String {
-        match self.family {
-            Some(Family::V5) => format!(
+        if self.family.is_some_and(Family::allows_several_rollups) {
+            format!(
                 "correct the node's URL or, if no other signer uses these keys on that rollup, run `ollin rollup add {} --accept \
                  unheard`",
                 self.found
-            ),
-            Some(Family::V4) | None => "with nodes of 4.x, each rollup needs a cluster of its own".to_owned(),
+            )
+        } else {
+            "with nodes of 4.x, each rollup needs a cluster of its own".to_owned()
         }
     }
 }

@@ -10,7 +10,6 @@ use ollin_protocol::official::Family;
 use serde::Serialize;
 
 use super::classifier::{SqlTokens, classify};
-use super::schemas::family_of_schema;
 use super::statement::Statement;
 use literals::Literal;
 
@@ -71,7 +70,7 @@ impl ReleaseCheck {
     fn add_findings(&mut self, literals: &[Literal]) {
         let version = literals.iter().rfind(|literal| literal.name == VERSION_NAME && literal.is_whole_value);
         self.schema_version = version.and_then(|version| version.text.parse().ok());
-        self.family = self.schema_version.and_then(family_of_schema);
+        self.family = self.schema_version.and_then(Family::of_schema);
         if self.family.is_none() {
             self.faults.push(format!("the file does not set {VERSION_NAME} to a whole number of at least 1"));
         }
@@ -104,7 +103,7 @@ impl CheckedStatement {
         };
         match classify(&literal.text) {
             _ if may_write && !literal.is_whole_value => refused("the program computes its text".to_owned()),
-            Ok(statement) if statement.family().zip(family).is_some_and(|(sender, family)| sender != family) => {
+            Ok(statement) if family.is_some_and(|family| !statement.fits(family)) => {
                 refused("its columns do not fit the schema version: checkpoint_number belongs to version 2 and later".to_owned())
             }
             Ok(statement) => checked(StatementMeaning::of(&statement), None),

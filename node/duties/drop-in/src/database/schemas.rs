@@ -86,7 +86,9 @@ impl NodeSchemas {
         let (SchemaFile::Named(path) | SchemaFile::Default(path)) = &self.file else { return Ok(()) };
         let entries = match read(path) {
             Err(SchemaFileFault::Io(_)) if self.is_left_out() => Ok(BTreeMap::new()),
-            Ok(entries) if family == Some(Family::V4) && !entries.is_empty() => Err(SchemaFileFault::OtherFamily),
+            Ok(entries) if !family.is_none_or(Family::has_later_schemas) && !entries.is_empty() => {
+                Err(SchemaFileFault::OtherFamily)
+            }
             entries => entries,
         };
         let entries = entries.map_err(|fault| SchemaFileError { path: path.clone(), fault })?;
@@ -121,21 +123,15 @@ impl NodeSchemas {
     pub(super) fn of(&self, login: Option<&str>, family: Family) -> NodeSchema {
         let loaded = self.loaded.lock();
         let entry = login.into_iter().chain([ALL_OTHERS]).find_map(|name| loaded.in_effect.get(name));
-        entry.filter(|_| family == Family::V5).map_or_else(|| NodeSchema::first_of(family), |entry| entry.schema.clone())
+        entry.filter(|_| family.has_later_schemas()).map_or_else(|| NodeSchema::first_of(family), |entry| entry.schema.clone())
     }
 }
 
 impl NodeSchema {
     fn first_of(family: Family) -> Self {
-        let mut migrations = vec!["1_initial-schema".to_owned()];
-        migrations.extend((family == Family::V5).then(|| "2_add-checkpoint-number".to_owned()));
+        let migrations = family.migrations().iter().map(ToString::to_string).collect();
         Self { version: family.schema_version(), migrations }
     }
-}
-
-/// Returns the family of the nodes that use a schema version. Every version from 2 upwards belongs to nodes of 5 and 6.
-pub fn family_of_schema(version: i32) -> Option<Family> {
-    [Family::V5, Family::V4].into_iter().find(|family| version >= family.schema_version())
 }
 
 fn read(path: &Path) -> Result<BTreeMap<String, SchemaEntry>, SchemaFileFault> {

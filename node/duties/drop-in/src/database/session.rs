@@ -207,7 +207,7 @@ impl<'a> Session<'a> {
 
     async fn recognise(&self, text: &str, family: Family) -> Result<Arc<Statement>, SqlError> {
         let fault = match self.statements.classify(text).await {
-            Ok(statement) if statement.family().is_none_or(|sender| sender == family) => return Ok(statement),
+            Ok(statement) if statement.fits(family) => return Ok(statement),
             Ok(_) => StatementFault::OtherFamily,
             Err(fault) => fault,
         };

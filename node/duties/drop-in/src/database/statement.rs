@@ -37,11 +37,11 @@ pub(super) enum Statement {
 pub(super) type Column = (&'static str, Type);
 
 impl Statement {
-    /// Returns the family of the nodes that send this claim, or `None` if the statement is no claim. The families sign different
-    /// bytes for one message hash, so a cluster must not accept the other family's claim.
-    pub(super) fn family(&self) -> Option<Family> {
-        let Self::Insert { parameters, .. } = self else { return None };
-        Some(if parameters.index_of(DutyColumn::CheckpointNumber).is_some() { Family::V5 } else { Family::V4 })
+    /// Checks whether nodes of `family` may send this statement. The families sign different bytes for one message hash, so a
+    /// cluster must not accept another family's claim.
+    pub(super) fn fits(&self, family: Family) -> bool {
+        let Self::Insert { parameters, .. } = self else { return true };
+        parameters.index_of(DutyColumn::CheckpointNumber).is_some() == family.states_checkpoint_number()
     }
 
     pub(super) fn parameters(&self) -> &ParameterMap {

@@ -70,7 +70,7 @@ impl Domains<'_> {
             "Signal" => self.signal(&typed),
             name => {
                 let primary =
-                    RollupEip712Type::ALL.into_iter().find(|primary| primary.name() == name && self.family == Family::V5);
+                    RollupEip712Type::ALL.into_iter().find(|primary| primary.name() == name && self.family.signs_rollup_types());
                 self.of_rollup(
                     &typed,
                     primary.ok_or_else(|| TypedDataError::Type { primary: excerpt(name), family: self.family })?,

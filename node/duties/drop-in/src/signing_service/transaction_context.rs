@@ -10,6 +10,7 @@ use alloy_primitives::Address;
 use ollin_consensus::{DutyKind, HoldError, LoginName};
 use ollin_keystore::{NodeTransaction, TransactionContext, highest_needed_nonce};
 use ollin_l1::{L1Error, TransactionCount};
+use ollin_protocol::official::Family;
 use ollin_protocol::units::{BlockIndex, Slot};
 use parking_lot::Mutex;
 
@@ -25,7 +26,7 @@ const PROPOSER_DUTIES: [DutyKind; 5] = [
     DutyKind::SlashingVote,
 ];
 /// The number of slots by which a duty may be ahead of the current slot. Nodes of version 5 and 6 claim that early.
-const SLOTS_AHEAD: u64 = 2;
+const SLOTS_AHEAD: u64 = Family::MAX_SLOTS_AHEAD + 1;
 /// The number of slots by which a duty may be behind. A node cancels its transaction when the slot has ended.
 const SLOTS_BEHIND: u64 = 1;
 

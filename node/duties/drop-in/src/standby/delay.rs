@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use ollin_consensus::{DutyRecord, HolderToken};
 use ollin_planted::{Fault, planted};
-use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 
 use super::StandbyCheck;
@@ -61,9 +60,10 @@ impl<H> StandbyCheck<'_, H> {
     fn end_of_waiting(&self, slot: Slot) -> Duration {
         let slot_duration = Duration::from_secs(self.schedule.slot_duration);
         let sub_slot = self.timetable.sub_slot.unwrap_or(slot_duration / DEFAULT_SUB_SLOTS);
-        let building_time = match self.family {
-            Family::V4 => slot_duration.saturating_sub(self.timetable.l1_publishing_time),
-            Family::V5 => slot_duration,
+        let building_time = if self.family.reserves_publishing_time() {
+            slot_duration.saturating_sub(self.timetable.l1_publishing_time)
+        } else {
+            slot_duration
         };
         let build_start = Duration::from_secs(self.schedule.build_start(slot.saturating_sub(self.family.slots_ahead())));
         build_start.saturating_add(building_time.saturating_sub(sub_slot.saturating_mul(2)))

@@ -90,7 +90,8 @@ impl MissedDutyRecorder {
     /// Returns the slot before `slot` if the checkpoint of `slot` was built on one that was proposed there. Nodes of versions 5
     /// and 6 do that before the parent is on L1. The log knows the parent only if one of our attesters has signed it.
     fn proposed_parent(&self, slot: Slot) -> Option<Slot> {
-        let parent = slot.previous().filter(|_| self.sources.log.drop_in().family() == Some(Family::V5))?;
+        let parent =
+            slot.previous().filter(|_| self.sources.log.drop_in().family().is_some_and(Family::builds_on_proposed_parent))?;
         let signed = self.rollup.duties_in_slot(parent);
         let was_proposed = signed.iter().any(|duty| matches!(duty.kind, DutyKind::CheckpointProposal | DutyKind::Attestation));
         let address = self.sources.chain.rollup.rollup().address;

@@ -1,6 +1,6 @@
 //! Reads the schema version of the official nodes' database, and checks that Ollin knows what its rows mean.
 
-use ollin_drop_in::{family_of_schema, is_known_column};
+use ollin_drop_in::is_known_column;
 use ollin_protocol::official::Family;
 use tokio_postgres::Transaction;
 
@@ -26,7 +26,7 @@ impl TableSchema {
             refused("the table schema_version is empty, so that no official node starts on this database".to_owned())
         })?;
         let unknown = |fault: &str| refused(format!("the table's schema has version {version}, {fault}"));
-        let family = family_of_schema(version).ok_or_else(|| unknown("expected 1 (4.x), or at least 2 (5 and 6)"))?;
+        let family = Family::of_schema(version).ok_or_else(|| unknown("expected 1 (4.x), or at least 2 (5 and 6)"))?;
         if version > family.schema_version() {
             let rows = transaction.query(COLUMNS_QUERY, &[]).await.map_err(failed)?;
             let columns: Vec<&str> = rows.iter().map(|row| row.get(0)).collect();

@@ -22,7 +22,8 @@ fn assert_refused(text: &str, changes: &[(&str, &str, &str)]) {
 fn the_claims_of_schemas_1_and_2_and_of_a_schema_with_an_expiry_column_are_understood() {
     for (schema, family, parameters, columns) in [(1, Family::V4, 9, 15), (2, Family::V5, 10, 16), (3, Family::V5, 11, 16)] {
         let claim = classify(&claim(schema)).unwrap();
-        assert_eq!((claim.family(), claim.parameters().count(), claim.columns().len()), (Some(family), parameters, columns));
+        assert_eq!((claim.parameters().count(), claim.columns().len()), (parameters, columns));
+        assert_eq!(Vec::from_iter(Family::ALL.into_iter().filter(|other| claim.fits(*other))), [family]);
     }
     assert!(matches!([UPDATE, GIVE_BACK].map(classify), [Ok(Statement::Update(_)), Ok(Statement::GiveBack(_))]));
 }
