@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use ollin_guard::{Claim, Duty, DutyKind, Refusal, Usage, Verdict};
+use ollin_guard::{Claim, Duty, Refusal, Usage, Verdict};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::units::SigningRoot;
@@ -165,7 +165,7 @@ fn validate_request(request: ClaimRequest) -> Result<ValidatedClaim, InvalidClai
     match duties.len() {
         0 => return Err(InvalidClaim::Empty),
         1 => {}
-        count if kind != DutyKind::Attestation => return Err(InvalidClaim::ManyAttesters { count, kind }),
+        count if kind.belongs_to_proposer() => return Err(InvalidClaim::ManyAttesters { count, kind }),
         _ => {}
     }
     let root = payload.signing_root();
@@ -176,6 +176,7 @@ fn validate_request(request: ClaimRequest) -> Result<ValidatedClaim, InvalidClai
 mod tests {
     use alloy_primitives::{Address, B256};
     use bytes::Bytes;
+    use ollin_guard::DutyKind;
     use ollin_guard::{Binding, GuardCommand, Sighting};
     use ollin_protocol::field::Fr;
     use ollin_protocol::header::CheckpointHeader;

@@ -54,7 +54,7 @@ impl HolderRegister {
         let first = Duty { slot, kind: DutyKind::BlockProposal { index: BlockIndex::new(0) }, attester };
         self.holdings
             .range(first..)
-            .take_while(move |(held, _)| held.slot == slot && matches!(held.kind, DutyKind::BlockProposal { .. }))
+            .take_while(move |(held, _)| held.slot == slot && held.kind.is_block())
             .filter(move |(held, holding)| held.attester == attester && holding.progress != HolderProgress::GivenBack)
             .map(|(_, holding)| &holding.holder)
     }

@@ -12,14 +12,11 @@
 use ollin_guard::{Duty, DutyKind};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
-use ollin_protocol::units::BlockIndex;
 
 use super::ReplicatedState;
 use super::holder_register::{HolderRecord, HolderRegister};
 use super::rollup_state::{RollupKey, RollupState};
 use crate::state::holder::{HoldRequest, Holder, HolderProgress};
-
-const FIRST_BLOCK: DutyKind = DutyKind::BlockProposal { index: BlockIndex::new(0) };
 
 /// The reason why an official node may not continue to build a slot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -41,8 +38,7 @@ impl ReplicatedState {
     /// In versions 5 and 6, blocks are never taken over. The holder may have signed the block and continued, and two nodes would
     /// then build the same slot.
     pub(crate) fn allows_take_over(&self, kind: DutyKind) -> bool {
-        let is_block = matches!(kind, DutyKind::BlockProposal { .. });
-        !(is_block && self.family.is_some_and(Family::has_one_builder)) || planted(Fault::BlockTakenOver)
+        !(kind.is_block() && self.family.is_some_and(Family::has_one_builder)) || planted(Fault::BlockTakenOver)
     }
 
     /// Returns the reason why the claiming official node may not build the slot, if there is one.
@@ -50,8 +46,7 @@ impl ReplicatedState {
         let RollupState { guard, holders, .. } = self.rollup(key);
         // A claim without a holder is exempt, because it only repeats a root that was already granted to a node.
         let holder = hold.holder.as_ref().filter(|_| self.family.is_some_and(Family::has_one_builder))?;
-        let is_block = matches!(hold.duty.kind, DutyKind::BlockProposal { .. });
-        if !is_block && hold.duty.kind != DutyKind::CheckpointProposal {
+        if !hold.duty.kind.is_proposal() {
             return None;
         }
         // A claim with the holder's lock token is granted again, but the token does not replace the holder's login.
@@ -60,7 +55,7 @@ impl ReplicatedState {
             return (!is_repeated).then(|| BuilderRefusal::OtherBuilder { builder: present.holder.clone() });
         }
         let has_checkpoint = guard.bound(&Duty { kind: DutyKind::CheckpointProposal, ..hold.duty }).is_some();
-        if is_block && has_checkpoint && !planted(Fault::BlockAfterCheckpoint) {
+        if hold.duty.kind.is_block() && has_checkpoint && !planted(Fault::BlockAfterCheckpoint) {
             return Some(BuilderRefusal::AfterCheckpoint);
         }
         if planted(Fault::SecondBuilder) {
@@ -68,11 +63,11 @@ impl ReplicatedState {
         }
         match first_block_holding(holders, &hold.duty) {
             // A node that has given block 0 back may still hold a later block.
-            None if hold.duty.kind == FIRST_BLOCK => holders
+            None if hold.duty.kind == DutyKind::FIRST_BLOCK => holders
                 .block_holders(&hold.duty)
                 .find(|other| !other.is_same_node(holder))
                 .map(|other| BuilderRefusal::OtherBuilder { builder: other.clone() }),
-            Some(_) if hold.duty.kind == FIRST_BLOCK => None,
+            Some(_) if hold.duty.kind == DutyKind::FIRST_BLOCK => None,
             None => Some(BuilderRefusal::NoFirstBlock),
             Some(first) if first.holder.is_same_node(holder) => None,
             Some(first) => Some(BuilderRefusal::OtherBuilder { builder: first.holder.clone() }),
@@ -88,7 +83,7 @@ impl ReplicatedState {
 
 /// Returns the holder record of block 0 in the duty's slot, unless that block was given back.
 fn first_block_holding<'a>(holders: &'a HolderRegister, duty: &Duty) -> Option<&'a HolderRecord> {
-    let first = Duty { kind: FIRST_BLOCK, ..*duty };
+    let first = Duty { kind: DutyKind::FIRST_BLOCK, ..*duty };
     holders.of(&first).filter(|_| !holders.is(&first, HolderProgress::GivenBack))
 }
 

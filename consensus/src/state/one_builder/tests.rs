@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::B256;
+use ollin_protocol::units::BlockIndex;
 
 use super::*;
 use crate::log::signature::tests::signed;

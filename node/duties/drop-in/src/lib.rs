@@ -69,5 +69,5 @@ pub use ollin_keystore::SpendingLimits;
 pub use ports::Ports;
 pub use secrets::signer_token;
 pub use signing_service::PortsContext;
-pub use standby::{CONTESTED_DUTIES, NodeTimetable, StandbyReason};
+pub use standby::{NodeTimetable, StandbyReason};
 pub use stated_ids::{SharedId, SharedLogin};

@@ -18,16 +18,13 @@ use alloy_primitives::Address;
 use ollin_consensus::{DropIn, Duty, DutyKind, DutyRecord, NodeId};
 use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
-use ollin_protocol::units::{BlockIndex, Slot};
+use ollin_protocol::units::Slot;
 
 pub use delay::NodeTimetable;
 pub(crate) use delay::{ClaimDelay, DelayStep};
 pub(crate) use parent::FirstBlockClaim;
 pub(crate) use sightings::{AttestationRecord, NodeIdentity, Sightings};
 
-const FIRST_BLOCK: DutyKind = DutyKind::BlockProposal { index: BlockIndex::new(0) };
-/// The kinds of duty whose holder has work until the slot ends, and for which a healthy node is therefore preferred.
-pub const CONTESTED_DUTIES: [DutyKind; 3] = [FIRST_BLOCK, DutyKind::GovernanceVote, DutyKind::SlashingVote];
 /// The number of past slots in which a node must have completed an attestation, if there was one to complete.
 const ATTESTATION_SLOTS: u64 = 4;
 /// The number of past slots that are searched for the last slot that a node has built.
@@ -150,6 +147,6 @@ impl DutyHistory for DropIn {
     }
 
     fn first_blocks(&self, slot: Slot) -> Vec<(Duty, DutyRecord)> {
-        self.records_of(slot, FIRST_BLOCK, MAX_FIRST_BLOCKS)
+        self.records_of(slot, DutyKind::FIRST_BLOCK, MAX_FIRST_BLOCKS)
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{DrainRefusal, DropIn, LogError, NodeId, RulesVersion};
-use ollin_drop_in::{CONTESTED_DUTIES, PortActivity};
+use ollin_consensus::{DrainRefusal, DropIn, DutyKind, LogError, NodeId, RulesVersion};
+use ollin_drop_in::PortActivity;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 use ollin_schema::{CommandRefused, NodeDrainAction, NodeDrainRequest, NodeDrainState, RefusalCode};
@@ -75,7 +75,8 @@ fn last_busy_slot(log: &DropIn, node: &NodeId, schedule: &Schedule, now: u64) ->
     let horizon = schedule.slot_of_next_block(now).unwrap_or_default().saturating_add(log.family()?.slots_ahead());
     // One more slot allows for a leader whose clock is ahead.
     (current.get()..=horizon.saturating_add(1).get()).rev().map(Slot::new).find(|&slot| {
-        let mut records = CONTESTED_DUTIES.into_iter().flat_map(|kind| log.records_of(slot, kind, usize::MAX));
+        let contested = DutyKind::ALL.into_iter().filter(|kind| kind.is_contested());
+        let mut records = contested.flat_map(|kind| log.records_of(slot, kind, usize::MAX));
         records.any(|(_, record)| record.held_by().is_some_and(|holder| holder.node == *node))
     })
 }

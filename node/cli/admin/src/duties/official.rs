@@ -83,18 +83,14 @@ impl OfficialDutyTable {
 
 impl OfficialDutyRow {
     pub(super) fn duty(&self) -> Result<Duty, OfficialTableError> {
-        let kind = match (self.duty_type.as_str(), self.block_index) {
-            ("BLOCK_PROPOSAL", index) => {
+        let kind = match (DutyKind::from_official_name(&self.duty_type), self.block_index) {
+            (Some(kind), index) if kind.is_block() => {
                 let expected = "a whole number, at least 0";
                 let index = u64::try_from(index).map_err(|_| field("block_index_within_checkpoint", index, expected))?;
                 DutyKind::BlockProposal { index: BlockIndex::new(index) }
             }
-            ("CHECKPOINT_PROPOSAL", _) => DutyKind::CheckpointProposal,
-            ("ATTESTATION", _) => DutyKind::Attestation,
-            ("ATTESTATIONS_AND_SIGNERS", _) => DutyKind::AttestationsAndSigners,
-            ("GOVERNANCE_VOTE", _) => DutyKind::GovernanceVote,
-            ("SLASHING_VOTE", _) => DutyKind::SlashingVote,
-            (other, _) => return Err(field("duty_type", other, "one of the six kinds of duty")),
+            (Some(kind), _) => kind,
+            (None, _) => return Err(field("duty_type", &self.duty_type, "one of the six kinds of duty")),
         };
         Ok(Duty { attester: address(&self.validator_address)?, slot: slot(self.slot)?, kind })
     }

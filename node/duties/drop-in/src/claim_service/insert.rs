@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use alloy_primitives::B256;
 use ollin_consensus::{
-    Duty, DutyKind, DutyRecord, HoldError, HoldRefusal, HoldRequest, Holder, HolderToken, LogError, LoginName, NodeId, runtime,
+    Duty, DutyRecord, HoldError, HoldRefusal, HoldRequest, Holder, HolderToken, LogError, LoginName, NodeId, runtime,
 };
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::SigningRoot;
@@ -114,7 +114,7 @@ impl ClaimService {
                 DelayStep::Decide => {}
             }
             let present_holder = record.as_ref().and_then(DutyRecord::held_by);
-            let joins_holder = present_holder.is_some() && allows_concurrent_signers(duty.kind);
+            let joins_holder = present_holder.is_some() && duty.kind.allows_concurrent_signers();
             let replaces = present_holder.filter(|_| rollup.log.allows_take_over(duty.kind)).map(|holder| holder.token.clone());
             if let Some(inserted) = self.decide_locally(rollup, insert, root, record)? {
                 return Ok(inserted);
@@ -171,7 +171,7 @@ impl ClaimService {
         Ok(match record.held_by() {
             // The holder is retrying because the response to its first `INSERT` was lost.
             Some(holder) if holder.token == insert.token => None,
-            _ if allows_concurrent_signers(insert.duty.kind) => None,
+            _ if insert.duty.kind.allows_concurrent_signers() => None,
             _ if record.signature.is_some() => Some(InsertOutcome::Signed(record)),
             Some(holder) if rollup.log.allows_take_over(insert.duty.kind) && self.is_silent(rollup, holder) => None,
             Some(_) => Some(InsertOutcome::Held(record)),
@@ -200,13 +200,4 @@ impl ClaimService {
         Duration::from_millis(self.now_ms().saturating_sub(holder.since_ms)).max(waited) > SILENT_HOLDER_TIMEOUT
             && !planted(Fault::SilentHolderKept)
     }
-}
-
-/// Checks whether several official nodes may sign the bound root of this kind of duty at the same time, which is true only for
-/// attestations.
-///
-/// This is safe because peers ignore a duplicate attestation. It is useful because the attestation still reaches the proposer if
-/// the first node crashes before sending it, or has no peers.
-const fn allows_concurrent_signers(kind: DutyKind) -> bool {
-    matches!(kind, DutyKind::Attestation)
 }

@@ -10,7 +10,7 @@ use ollin_consensus::{DropIn, Duty, DutyKind, HolderToken, LoginName, NodeId, Ru
 use super::{ClaimService, InsertRequest, SelectedRollup};
 use crate::exchange::exchange;
 use crate::node_report::NodeReport;
-use crate::standby::{CONTESTED_DUTIES, ClaimDelay, DutyHistory, FirstBlockClaim, NodeIdentity, StandbyCheck, StandbyReason};
+use crate::standby::{ClaimDelay, DutyHistory, FirstBlockClaim, NodeIdentity, StandbyCheck, StandbyReason};
 
 /// The interval at which all nodes are judged for the status and the metrics. A claim is always judged when it arrives.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -46,8 +46,8 @@ impl ClaimService {
 
     /// Records the checkpoint number of a granted `INSERT`, if its duty shows that the checkpoint has been proposed.
     pub(super) fn record_checkpoint(&self, rollup: &SelectedRollup, insert: &InsertRequest, number: u64) {
-        if let (DutyKind::CheckpointProposal | DutyKind::Attestation, Some(now)) =
-            (insert.duty.kind, (self.context.current_time)())
+        if insert.duty.kind.shows_proposed_checkpoint()
+            && let Some(now) = (self.context.current_time)()
         {
             self.activity.events.lock().record_checkpoint(insert.login.clone(), (rollup.address, insert.duty.slot), number, now);
         }
@@ -91,7 +91,7 @@ impl ClaimService {
         insert: &InsertRequest,
         checkpoint_number: Option<u64>,
     ) -> Option<ClaimDelay> {
-        if !CONTESTED_DUTIES.contains(&insert.duty.kind) {
+        if !insert.duty.kind.is_contested() {
             return None;
         }
         let (check, node) = (self.standby_check(rollup)?, identity(insert));

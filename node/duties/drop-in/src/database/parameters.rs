@@ -125,31 +125,12 @@ impl<'a> ParameterReader<'a> {
     }
 }
 
-/// Returns the value that official nodes use for this kind of duty in the `duty_type` column.
-pub(super) const fn duty_type(kind: DutyKind) -> &'static str {
-    match kind {
-        DutyKind::BlockProposal { .. } => "BLOCK_PROPOSAL",
-        DutyKind::CheckpointProposal => "CHECKPOINT_PROPOSAL",
-        DutyKind::Attestation => "ATTESTATION",
-        DutyKind::AttestationsAndSigners => "ATTESTATIONS_AND_SIGNERS",
-        DutyKind::GovernanceVote => "GOVERNANCE_VOTE",
-        DutyKind::SlashingVote => "SLASHING_VOTE",
-    }
-}
-
 fn kind(name: &str, index: i32) -> Result<DutyKind, SqlError> {
-    let block = DutyKind::BlockProposal { index: BlockIndex::new(index.unsigned_abs().into()) };
-    let kinds = [
-        block,
-        DutyKind::CheckpointProposal,
-        DutyKind::Attestation,
-        DutyKind::AttestationsAndSigners,
-        DutyKind::GovernanceVote,
-        DutyKind::SlashingVote,
-    ];
-    let kind = kinds.into_iter().find(|kind| duty_type(*kind) == name).ok_or_else(|| wrong(DUTY_TYPE))?;
-    let fits = if kind == block { index >= 0 } else { index == -1 };
-    if fits { Ok(kind) } else { Err(wrong(INDEX)) }
+    let kind = DutyKind::from_official_name(name).ok_or_else(|| wrong(DUTY_TYPE))?;
+    if kind.is_block() {
+        return Ok(DutyKind::BlockProposal { index: BlockIndex::new(index.try_into().map_err(|_| wrong(INDEX))?) });
+    }
+    if index == -1 { Ok(kind) } else { Err(wrong(INDEX)) }
 }
 
 fn hexadecimal<T: FromStr>(text: &str) -> Option<T> {

@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use ollin_consensus::{Duty, DutyKind, DutyRecord};
+use ollin_consensus::{Duty, DutyRecord};
 use time::OffsetDateTime;
 
 use super::column::DutyColumn;
-use super::parameters::{InsertParameters, duty_type};
+use super::parameters::InsertParameters;
 use crate::claim_service::{InsertOutcome, InsertRequest};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -39,13 +39,13 @@ pub(super) fn inserted(columns: &[DutyColumn], asked: &InsertParameters, inserte
     let hash = if let InsertOutcome::OtherRoot(record) = inserted { record.hash.unwrap_or(*record.root.get()) } else { *hash };
     // Reveal the signature only if the same claim would be granted now (safety rule R4).
     let signature = if let InsertOutcome::Signed(record) = inserted { record.signature.map(|one| one.to_string()) } else { None };
-    let index = if let DutyKind::BlockProposal { index } = duty.kind { index.to_string() } else { "-1".to_owned() };
+    let index = duty.kind.block_index().map_or_else(|| "-1".to_owned(), |index| index.to_string());
     let started = timestamp(holder.map_or(now_ms, |holder| holder.since_ms));
     let value = |column: &DutyColumn| match column {
         DutyColumn::Rollup => Some(format!("{:#x}", asked.rollup)),
         DutyColumn::Attester => Some(format!("{:#x}", duty.attester)),
         DutyColumn::Slot => Some(duty.slot.to_string()),
-        DutyColumn::DutyType => Some(duty_type(duty.kind).to_owned()),
+        DutyColumn::DutyType => Some(duty.kind.official_name().to_owned()),
         DutyColumn::BlockIndex => Some(index.clone()),
         DutyColumn::BlockNumber | DutyColumn::CheckpointNumber => asked.numbers.get(column).map(u64::to_string),
         DutyColumn::Status => Some(status.to_owned()),
@@ -71,7 +71,7 @@ pub(super) fn latest(duties: &[(Duty, DutyRecord)]) -> Vec<ResultRow> {
         let values = [
             format!("{:#x}", duty.attester),
             duty.slot.to_string(),
-            duty_type(duty.kind).to_owned(),
+            duty.kind.official_name().to_owned(),
             holder.node.to_string(),
             status.to_owned(),
         ];
@@ -85,7 +85,7 @@ pub(super) fn by_node(duties: &[(Duty, DutyRecord)], now_ms: u64) -> Vec<ResultR
     let mut counts = BTreeMap::<_, (u64, u64)>::new();
     for (duty, record) in duties {
         let Some(holder) = record.held_by().filter(|holder| now_ms.saturating_sub(holder.since_ms) < HOUR_MS) else { continue };
-        let (begun, signed) = counts.entry((duty_type(duty.kind), &holder.node)).or_default();
+        let (begun, signed) = counts.entry((duty.kind.official_name(), &holder.node)).or_default();
         *begun += 1;
         *signed += u64::from(record.signature.is_some());
     }

@@ -11,20 +11,12 @@ use ollin_consensus::{DutyKind, HoldError, LoginName};
 use ollin_keystore::{NodeTransaction, TransactionContext, highest_needed_nonce};
 use ollin_l1::{L1Error, TransactionCount};
 use ollin_protocol::official::Family;
-use ollin_protocol::units::{BlockIndex, Slot};
+use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 
 use super::SigningService;
 use super::last_known::LastKnown;
 
-/// The duties that only a slot's proposer has. A node that sends a checkpoint or a vote has claimed at least one of them.
-const PROPOSER_DUTIES: [DutyKind; 5] = [
-    DutyKind::AttestationsAndSigners,
-    DutyKind::CheckpointProposal,
-    DutyKind::BlockProposal { index: BlockIndex::new(0) },
-    DutyKind::GovernanceVote,
-    DutyKind::SlashingVote,
-];
 /// The number of slots by which a duty may be ahead of the current slot. Nodes of version 5 and 6 claim that early.
 const SLOTS_AHEAD: u64 = Family::MAX_SLOTS_AHEAD + 1;
 /// The number of slots by which a duty may be behind. A node cancels its transaction when the slot has ended.
@@ -67,7 +59,8 @@ impl SigningService {
             let current = rollup.schedule.slot_at(now).map_or(0, Slot::get);
             let slots = (current.saturating_sub(SLOTS_BEHIND)..=current.saturating_add(SLOTS_AHEAD)).map(Slot::new);
             slots
-                .flat_map(|slot| PROPOSER_DUTIES.map(|kind| (slot, kind)))
+                .flat_map(|slot| DutyKind::ALL.map(|kind| (slot, kind)))
+                .filter(|(_, kind)| kind.belongs_to_proposer())
                 .flat_map(|(slot, kind)| rollup.log.records_of(slot, kind, usize::MAX))
                 .any(|(_, record)| record.holder.is_some_and(|holder| holder.admits_login(login)))
         })

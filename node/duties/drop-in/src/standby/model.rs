@@ -5,11 +5,12 @@
 
 use std::time::Duration;
 
+use ollin_consensus::DutyKind;
 use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
 
 use super::tests::{History, duty, node, token};
-use super::{ClaimDelay, DelayStep, FIRST_BLOCK, NodeTimetable, StandbyCheck};
+use super::{ClaimDelay, DelayStep, NodeTimetable, StandbyCheck};
 
 const SLOT: u64 = 100;
 const NAMES: [&str; 2] = ["one", "two"];
@@ -40,7 +41,8 @@ fn reference(racers: &[Racer]) -> Option<(u64, &'static str)> {
 
 /// Plays a race, and returns the time of the grant and the node that gets it.
 fn play(racers: &[Racer]) -> Option<(u64, &'static str)> {
-    let (mut history, block, mut pending, mut granted) = (History::default(), duty(SLOT, FIRST_BLOCK), Vec::new(), None);
+    let (mut history, block, mut pending, mut granted) =
+        (History::default(), duty(SLOT, DutyKind::FIRST_BLOCK), Vec::new(), None);
     history.drained = racers.iter().zip(NAMES).filter(|(racer, _)| racer.is_drained).map(|(_, name)| node(name).id).collect();
     for ms in (0..24_000).step_by(TICK_MS) {
         history.at(SLOT, ms);
@@ -84,7 +86,7 @@ fn a_preference_only_delays_a_claim() {
 
 #[test]
 fn after_a_give_back_only_a_late_copy_with_that_token_is_refused() {
-    let (mut history, block) = (History::default(), duty(SLOT, FIRST_BLOCK));
+    let (mut history, block) = (History::default(), duty(SLOT, DutyKind::FIRST_BLOCK));
     history.at(SLOT, 0).insert("one", block);
     history.records.get_mut(&block).unwrap().given_back = true;
     for delay in [ClaimDelay::default(), history.check().delay(block.slot, Duration::ZERO)] {
@@ -97,7 +99,7 @@ fn after_a_give_back_only_a_late_copy_with_that_token_is_refused() {
 fn on_mainnet_a_node_without_transactions_waits_in_full_and_no_claim_waits_past_its_deadline() {
     let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
     let timetable = NodeTimetable { sub_slot: Some(Duration::from_secs(6)), l1_publishing_time: Duration::from_secs(36) };
-    let (history, block) = (History::default(), duty(SLOT, FIRST_BLOCK));
+    let (history, block) = (History::default(), duty(SLOT, DutyKind::FIRST_BLOCK));
     // The times are the start and the deadline of a node's last sub-slot, in seconds from the start of the slot that it builds.
     for (family, last_sub_slot) in [(Family::V4, 7..13), (Family::V5, -29..-23)] {
         let step_at = |second: i64| {

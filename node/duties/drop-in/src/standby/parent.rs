@@ -10,7 +10,7 @@ use alloy_primitives::Address;
 use ollin_consensus::{Duty, DutyKind, Holder};
 use ollin_protocol::units::Slot;
 
-use super::{AttestationRecord, DutyHistory, FIRST_BLOCK, NodeIdentity, StandbyCheck, StandbyReason};
+use super::{AttestationRecord, DutyHistory, NodeIdentity, StandbyCheck, StandbyReason};
 use crate::node_events::NodeEvents;
 
 /// The number of slots after its start in which a node may have missed a proposal, because it was down or had no peers yet.
@@ -34,7 +34,7 @@ impl<H: DutyHistory> StandbyCheck<'_, H> {
         seen: Option<AttestationRecord>,
         events: &NodeEvents,
     ) -> Option<StandbyReason> {
-        let parent = claim.duty.slot.previous().filter(|_| claim.duty.kind == FIRST_BLOCK)?;
+        let parent = claim.duty.slot.previous().filter(|_| claim.duty.kind == DutyKind::FIRST_BLOCK)?;
         let follows_parent = claim.checkpoint_number > events.checkpoint_number(claim.rollup, parent)?;
         let has_attested = seen.is_some_and(|seen| seen.last_completed >= Some(parent));
         if follows_parent || has_attested {

@@ -36,7 +36,7 @@ impl DutyHistory for History {
     }
 
     fn first_blocks(&self, slot: Slot) -> Vec<(Duty, DutyRecord)> {
-        let blocks = self.records.iter().filter(|(duty, _)| (duty.slot, duty.kind) == (slot, FIRST_BLOCK));
+        let blocks = self.records.iter().filter(|(duty, _)| (duty.slot, duty.kind) == (slot, DutyKind::FIRST_BLOCK));
         blocks.map(|(duty, record)| (*duty, record.clone())).collect()
     }
 }
@@ -81,7 +81,8 @@ impl History {
 
     /// Checks whether the node's claim of block 0 in slot 101 waits because of its checkpoint number.
     fn is_outdated(&self, name: &str, checkpoint_number: u64) -> bool {
-        let claim = FirstBlockClaim { node: &node(name), rollup: ROLLUP, duty: duty(101, FIRST_BLOCK), checkpoint_number };
+        let claim =
+            FirstBlockClaim { node: &node(name), rollup: ROLLUP, duty: duty(101, DutyKind::FIRST_BLOCK), checkpoint_number };
         self.check().outdated_parent(&claim, self.sightings.attestations(claim.node, ROLLUP), &self.events).is_some()
     }
 
@@ -116,7 +117,7 @@ fn recorded_healthy_nodes_are_never_on_standby() {
     for line in include_str!("../../fixtures/healthy-nodes.txt").lines().filter(|line| !line.starts_with('#')) {
         let [ms, name, statement, slot, kind, attester] = line.split(' ').collect::<Vec<_>>().try_into().unwrap();
         let kind = match kind {
-            "BLOCK_PROPOSAL" => FIRST_BLOCK,
+            "BLOCK_PROPOSAL" => DutyKind::FIRST_BLOCK,
             "CHECKPOINT_PROPOSAL" => DutyKind::CheckpointProposal,
             "ATTESTATION" => DutyKind::Attestation,
             "ATTESTATIONS_AND_SIGNERS" => DutyKind::AttestationsAndSigners,
@@ -154,10 +155,10 @@ fn a_node_that_completes_no_attestation_is_on_standby_for_four_slots_or_until_it
 #[test]
 fn a_node_whose_last_slot_ended_without_a_bundle_is_on_standby_for_64_slots_or_until_it_finishes_one() {
     let (mut history, unfinished) = (History::default(), Some(StandbyReason::UnfinishedSlot(Slot::new(100))));
-    history.at(100, 0).sign("one", duty(100, FIRST_BLOCK));
+    history.at(100, 0).sign("one", duty(100, DutyKind::FIRST_BLOCK));
     let reasons = [(102, 3999), (102, 4000), (164, 0), (165, 0)].map(|(slot, ms)| history.at(slot, ms).reason("one"));
     assert_eq!(reasons, [None, unfinished, unfinished, None]);
-    history.at(110, 0).sign("one", duty(110, FIRST_BLOCK));
+    history.at(110, 0).sign("one", duty(110, DutyKind::FIRST_BLOCK));
     assert_eq!([history.reason("one"), history.reason("two")], [unfinished, None]);
     assert_eq!(history.reason_for(&NodeIdentity { id: node("one").id, ..node("two") }, ATTESTER), None, "another login");
     history.sign("one", duty(110, DutyKind::AttestationsAndSigners));
@@ -169,7 +170,7 @@ fn after_our_own_slot_a_low_checkpoint_number_waits_only_if_the_node_has_just_st
     let mut history = History::default();
     history.at(90, 0).start("running");
     history.at(99, 15_000).start("builder");
-    history.at(100, 0).sign("builder", duty(100, FIRST_BLOCK));
+    history.at(100, 0).sign("builder", duty(100, DutyKind::FIRST_BLOCK));
     history.at(100, 12_000).sign_checkpoint_45("builder", duty(100, DutyKind::CheckpointProposal));
     history.at(100, 15_000).start("restarted");
     history.at(101, 0);

@@ -93,7 +93,7 @@ impl MissedDutyRecorder {
         let parent =
             slot.previous().filter(|_| self.sources.log.drop_in().family().is_some_and(Family::builds_on_proposed_parent))?;
         let signed = self.rollup.duties_in_slot(parent);
-        let was_proposed = signed.iter().any(|duty| matches!(duty.kind, DutyKind::CheckpointProposal | DutyKind::Attestation));
+        let was_proposed = signed.iter().any(|duty| duty.kind.shows_proposed_checkpoint());
         let address = self.sources.chain.rollup.rollup().address;
         let number = |slot| self.sources.official_nodes.as_ref()?.checkpoint_number(address, slot);
         let was_passed_over = number(slot).zip(number(parent)).is_some_and(|(own, parent)| own <= parent);

@@ -100,7 +100,7 @@ impl FinishedSlot {
 
     /// Checks whether the log has bound a block or a checkpoint in the slot.
     pub(super) fn has_bound_proposal(&self) -> bool {
-        self.bound.iter().any(|duty| matches!(duty.kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal))
+        self.bound.iter().any(|duty| duty.kind.is_proposal())
     }
 
     pub(super) fn missed(&self, kind: DutyName, attesters: Vec<Address>, reason: MissReason, detail: String) -> MissedDuty {

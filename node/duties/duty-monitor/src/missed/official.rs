@@ -29,7 +29,7 @@ pub(super) enum LossCause {
 
 /// Returns the official node that has claimed the blocks or the checkpoint of the slot's proposer.
 pub(super) fn builder(facts: &FinishedSlot, record: impl Fn(&Duty) -> Option<DutyRecord>) -> Option<Holder> {
-    let is_proposal = |duty: &&Duty| matches!(duty.kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal);
+    let is_proposal = |duty: &&Duty| duty.kind.is_proposal();
     facts
         .bound
         .iter()

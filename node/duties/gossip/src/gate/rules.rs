@@ -139,10 +139,10 @@ impl RecoveredMessage {
     pub(crate) fn check_signers(&self, turn: &SlotCommittee) -> Result<(), GateRefusal> {
         let proposer = turn.proposer.ok_or(GateRefusal::NoCommittee)?;
         for Duty { attester, kind, .. } in self.parts().map(|part| part.duty) {
-            if kind == DutyKind::Attestation && !turn.committee.contains(&attester) {
+            if !kind.belongs_to_proposer() && !turn.committee.contains(&attester) {
                 return Err(GateRefusal::NotInCommittee);
             }
-            if kind != DutyKind::Attestation && attester != proposer {
+            if kind.belongs_to_proposer() && attester != proposer {
                 return Err(GateRefusal::NotProposer);
             }
         }

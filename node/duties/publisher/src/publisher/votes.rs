@@ -5,7 +5,7 @@ use std::time::Duration;
 use ollin_archiver::ArchiverView;
 use ollin_clock::{since_build_start, slot_to_publish, time_until};
 use ollin_consensus::{AttemptRequest, RecordedAttempt};
-use ollin_guard::{Duty, DutyKind};
+use ollin_guard::Duty;
 use ollin_keystore::CallParts;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::Slot;
@@ -67,7 +67,7 @@ impl Publisher {
     /// Checks whether the slot's checkpoint is on L1, or the slot can no longer get one.
     fn is_checkpoint_settled(&self, slot: Slot, view: &ArchiverView) -> bool {
         let has_landed = self.concluded == Some(slot) || view.tip.slot.is_some_and(|tip| tip >= slot);
-        let is_proposal = |duty: &Duty| matches!(duty.kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal);
+        let is_proposal = |duty: &Duty| duty.kind.is_proposal();
         let is_late = || since_build_start(&self.schedule, slot) >= self.votes.block_deadline;
         self.job.is_none() && (has_landed || is_late() && !self.log.duties_in_slot(slot).iter().any(is_proposal))
     }
