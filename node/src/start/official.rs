@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ollin_drop_in::{ClaimContext, NodeTimetable, Ports, PortsContext};
+use ollin_drop_in::{ClaimContext, ConnectedL1, NodeTimetable, Ports, PortsContext};
 use ollin_keystore::SpendingLedger;
 use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle};
 use tokio::sync::oneshot;
@@ -34,9 +34,8 @@ impl Engines<'_> {
         let clock = horizon.clone();
         let parts = PortsContext {
             spending: SpendingLedger::new(self.config.spending),
-            l1: chain.rollup.clone(),
+            l1: Arc::new(ConnectedL1 { client: chain.rollup.clone(), rollups }),
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
-            rollups,
             data_directory: self.config.data_directory.clone(),
         };
         let context = ClaimContext {

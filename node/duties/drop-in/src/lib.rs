@@ -68,6 +68,6 @@ pub use node_report::NodeProblem;
 pub use ollin_keystore::SpendingLimits;
 pub use ports::Ports;
 pub use secrets::signer_token;
-pub use signing_service::PortsContext;
+pub use signing_service::{ConnectedL1, PortsContext, PortsL1};
 pub use standby::{NodeTimetable, StandbyReason};
 pub use stated_ids::{SharedId, SharedLogin};

@@ -1,5 +1,6 @@
 //! The signing service, which adds the keys and L1 to the claim service. It is independent of the protocol that carries the requests.
 
+mod l1;
 mod last_known;
 mod sign;
 mod transaction_context;
@@ -9,13 +10,13 @@ use std::sync::Arc;
 
 use ollin_consensus::SigningLog;
 use ollin_keystore::{Keystore, SpendingLedger};
-use ollin_l1::{RollupBasics, ServedRollups};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::activity::PortActivity;
 use crate::claim_service::{ClaimContext, ClaimService, SignatureRecorder};
 use crate::drain::LastUse;
+pub use l1::{ConnectedL1, PortsL1};
 pub(crate) use sign::{MessageToSign, SignRequestError};
 use transaction_context::L1Readings;
 
@@ -23,12 +24,9 @@ use transaction_context::L1Readings;
 pub struct PortsContext {
     /// The caps on the official nodes' L1 transactions, and what those have cost so far.
     pub spending: SpendingLedger,
-    /// The client from which the nonces and fees for those transactions are read.
-    pub l1: RollupBasics,
+    pub l1: Arc<dyn PortsL1>,
     /// This replica's keystore, or `None` if the keys stay on the official nodes.
     pub keystore: Option<Arc<Keystore>>,
-    /// The served rollups, each with the contracts that count its votes.
-    pub rollups: ServedRollups,
     pub data_directory: PathBuf,
 }
 

@@ -39,7 +39,7 @@ pub(super) async fn sign_typed_data(
             service.claims.catch_up_on_rollups().await.map_err(SignRequestError::from)?;
             if matches!(error, TypedDataError::VoteContract(_)) {
                 // After a timeout, the contracts that are known by then decide.
-                let _ = tokio::time::timeout(VOTE_CONTRACTS_TIMEOUT, service.parts.rollups.refresh_vote_contracts()).await;
+                let _ = tokio::time::timeout(VOTE_CONTRACTS_TIMEOUT, service.parts.l1.refresh_vote_contracts()).await;
             }
             read(service, text)?
         }
@@ -59,7 +59,7 @@ fn read(service: &SigningService, text: &str) -> Result<TypedMessage, SignerCall
         family: service.claims.drop_in.require_family().map_err(SignRequestError::from)?,
         chain_id: service.claims.chain().map_err(SignRequestError::from)?.id,
         rollups: &service.claims.rollup_addresses(),
-        vote_contracts: &|address| service.parts.rollups.get(address).map(|rollup| rollup.votes).unwrap_or_default(),
+        vote_contracts: &|address| service.parts.l1.vote_contracts(address),
     };
     Ok(domains.read(text)?)
 }

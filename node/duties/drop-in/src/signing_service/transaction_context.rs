@@ -73,7 +73,7 @@ impl SigningService {
         if by_last_count.is_some_and(|highest| transaction.nonce <= highest) {
             return by_last_count;
         }
-        let l1 = self.parts.l1.clone();
+        let l1 = Arc::clone(&self.parts.l1);
         let last = known.refresh(async move { ok_or_log(l1.transaction_count(account).await) }).await?;
         let age = self.best_known_time().saturating_sub(Duration::from_secs(last.timestamp));
         Some(highest_needed_nonce(last.count, age, l1_slot_duration))
@@ -83,7 +83,7 @@ impl SigningService {
         if !transaction.needs_gas_price() {
             return None;
         }
-        let l1 = self.parts.l1.clone();
+        let l1 = Arc::clone(&self.parts.l1);
         self.l1_readings.gas_price_wei.refresh(async move { ok_or_log(l1.gas_price_wei().await) }).await
     }
 
