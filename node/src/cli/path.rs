@@ -44,6 +44,7 @@ pub(super) mod tests {
         "l1_rpc_urls",
         "name",
         "network",
+        "node check image",
         "pkcs11_token",
         "reason",
         "registry_address",

@@ -57,7 +57,7 @@ impl OperatorCommand {
             Self::Attester(command) => duties::attester(command).await,
             Self::Rollup(command) => rollup::run(command).await,
             Self::Node(NodeCommand::Drain(arguments)) => node_drain::run(arguments).await,
-            Self::Node(NodeCommand::Check(arguments)) => node_check::check(arguments),
+            Self::Node(NodeCommand::Check(arguments)) => node_check::check(arguments).await,
             Self::Archive(command) => archive::run(command),
             Self::Cluster(ClusterCommand::Init(arguments)) => init::run(arguments).await,
             Self::Cluster(ClusterCommand::Apply(arguments)) => Box::pin(init::apply(arguments)).await,

@@ -11,7 +11,7 @@ pub enum NodeCommand {
     /// Let the other official nodes build the slots, and wait until this node's slots have ended. The node still attests, and it
     /// builds if no other node does
     Drain(NodeDrainArgs),
-    /// Check that Ollin understands the SQL statements of a release of the official node, before that release runs
+    /// Check that a release of the official node can sign through Ollin. This needs no cluster, no L1 and no key
     Check(NodeCheckArgs),
 }
 

@@ -1,0 +1,190 @@
+//! Runs one rehearsal from the start of the release to the removal of all files.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use ollin_consensus::{Duty, DutyKind, SigningLog};
+use ollin_drop_in::{RefusalSummary, ReleaseCheck, database_name};
+use ollin_protocol::multicall::MULTICALL3;
+use ollin_protocol::official::{Family, RollupEip712Type};
+use ollin_protocol::units::Slot;
+
+use crate::cleanup::Cleanup;
+use crate::driver::{DriverRequest, NodeSetup, ReleaseDriver, ReleaseFacts};
+use crate::invented_l1::{CHAIN_ID, CURRENT_SLOT, GOVERNANCE_PROPOSER, ROLLUP, SLASHING_PROPOSER, SLOT_DURATION_SECS};
+use crate::relay::RelayedPort;
+use crate::release::{NodeRelease, ReleaseHost, ThisMachine};
+use crate::replica::{LOGIN, ThrowAwayReplica, open_log, wait_until};
+use crate::report::{RehearsalReport, StepResult, StepRow};
+use crate::step::{RehearsalStep, StepObservation};
+
+const FIRST_ROW: &str = "packages";
+
+struct RehearsalSession {
+    driver: ReleaseDriver,
+    log: Option<SigningLog>,
+    schema_version: Option<i32>,
+    rows: Vec<StepRow>,
+    /// The name of the row that is unknown if the rehearsal ends now.
+    current_row: &'static str,
+    /// The ports' refusals up to the end of the last step.
+    refusals: Vec<RefusalSummary>,
+}
+
+/// Rehearses a release that `host` has. If `stop` completes first, the current step is unknown for the reason that it returns.
+pub async fn rehearse(release: &NodeRelease, host: &dyn ReleaseHost, stop: impl Future<Output = String>) -> RehearsalReport {
+    Box::pin(try_rehearse(release, host, stop)).await.unwrap_or_else(|error| {
+        RehearsalReport::new(None, vec![StepRow::new(FIRST_ROW, StepResult::Unknown, &format!("{error:#}"))])
+    })
+}
+
+async fn try_rehearse(
+    release: &NodeRelease,
+    host: &dyn ReleaseHost,
+    stop: impl Future<Output = String>,
+) -> Result<RehearsalReport> {
+    let directory = tempfile::Builder::new().prefix("ollin-rehearsal-").permissions(PermissionsExt::from_mode(0o700)).tempdir();
+    let directory = directory.context("no temporary folder can be created, so set TMPDIR")?;
+    let path = directory.path().to_str().context("TMPDIR is not UTF-8: name another folder")?;
+    let removal = Cleanup::schedule(&ThisMachine, &["rm", "-rf", "--", path])?;
+    let driver = ReleaseDriver::start(release, host).context(release.requirements())?;
+    let mut session = RehearsalSession {
+        driver,
+        log: None,
+        schema_version: None,
+        rows: Vec::new(),
+        current_row: FIRST_ROW,
+        refusals: Vec::new(),
+    };
+    let obstacle = tokio::select! {
+        ended = session.run(release, directory.path()) => ended.err().map(|error| format!("{error:#}")),
+        reason = stop => Some(reason),
+    };
+    session.rows.extend(obstacle.map(|reason| StepRow::new(session.current_row, StepResult::Unknown, &reason)));
+    session.driver.close().await;
+    if let Some(log) = session.log {
+        log.shutdown().await;
+    }
+    removal.run().await;
+    Ok(RehearsalReport::new(session.schema_version, session.rows))
+}
+
+impl RehearsalSession {
+    async fn run(&mut self, release: &NodeRelease, directory: &Path) -> Result<()> {
+        let facts = self.driver.load().await.context(release.requirements())?;
+        let version = *self.schema_version.insert(facts.schema_version);
+        let family =
+            Family::of_schema(version).with_context(|| format!("the schema version is {version}, expected at least 1"))?;
+        self.rows.extend([StepRow::passed(FIRST_ROW), judge_duty_types(&facts), judge_statements(&facts)]);
+        self.current_row = "throw-away replica";
+        let log = self.log.insert(open_log(directory).await?);
+        let replica = ThrowAwayReplica::start(log, directory, family, version).await?;
+        for step in RehearsalStep::all() {
+            self.current_row = step.name();
+            let row = step.judge(family, &self.perform(step, &replica).await?);
+            let is_last = step.is_needed_by_later_steps() && row.result != StepResult::Passed;
+            self.rows.push(row);
+            if is_last {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn perform(&mut self, step: RehearsalStep, replica: &ThrowAwayReplica) -> Result<StepObservation> {
+        let gives_back = step == RehearsalStep::GiveBack;
+        self.driver.relay.routes.clone_from(&replica.addresses);
+        if gives_back {
+            self.driver.relay.routes.remove(&RelayedPort::Signer);
+        }
+        let earlier_chunks = self.driver.relay.signer_chunks;
+        let (request, duty) = request_and_duty(step, replica);
+        let reply = self.driver.call(&request).await;
+        let refusals = self.new_refusals(replica);
+        let error = match reply {
+            Ok(reply) => reply.error,
+            Err(error) if refusals.is_empty() => return Err(error),
+            // A release that crashes after a refusal is judged by that refusal.
+            Err(error) => {
+                self.rows.push(step.judge(replica.family, &StepObservation { refusals, ..StepObservation::default() }));
+                return Err(error);
+            }
+        };
+        let record = || replica.log.drop_in().record(duty.as_ref()?);
+        let is_recorded =
+            || record().is_some_and(|record| if gives_back { record.given_back } else { record.signature.is_some() });
+        if record().is_some() && refusals.is_empty() && (gives_back || error.is_none()) {
+            wait_until(is_recorded).await;
+        }
+        let has_reached_replica = record().is_some() || self.driver.relay.signer_chunks > earlier_chunks;
+        Ok(StepObservation { error, refusals, has_reached_replica, is_recorded: is_recorded() })
+    }
+
+    fn new_refusals(&mut self, replica: &ThrowAwayReplica) -> Vec<RefusalSummary> {
+        let earlier = std::mem::replace(&mut self.refusals, replica.activity.snapshot().refusals);
+        let is_new = |now: &&RefusalSummary| !earlier.iter().any(|then| then.reason == now.reason && then.count == now.count);
+        self.refusals.iter().filter(is_new).cloned().collect()
+    }
+}
+
+/// Returns the request that performs a step, and the duty that the release then claims.
+fn request_and_duty(step: RehearsalStep, replica: &ThrowAwayReplica) -> (DriverRequest<'_>, Option<Duty>) {
+    let slot = CURRENT_SLOT.saturating_add(replica.family.slots_ahead());
+    let sign = |duty_type, primary_type: Option<RollupEip712Type>, slot: Slot| DriverRequest::Sign {
+        duty_type,
+        primary_type: primary_type.map(RollupEip712Type::name),
+        slot: slot.get(),
+    };
+    let claim = |kind: DutyKind, slot| {
+        (
+            sign(kind.official_name(), RollupEip712Type::for_duty(kind), slot),
+            Some(Duty { slot, kind, attester: replica.attester }),
+        )
+    };
+    match step {
+        RehearsalStep::Keystore => (DriverRequest::LoadKeystore(node_setup(replica)), None),
+        RehearsalStep::Start => (DriverRequest::Start, None),
+        RehearsalStep::Duty(kind) => claim(kind, slot),
+        RehearsalStep::AttachedTransactions => (sign(step.name(), Some(RollupEip712Type::SignedTxs), slot), None),
+        RehearsalStep::PeerChallenge => (sign(step.name(), None, slot), None),
+        RehearsalStep::BlobTransaction => (DriverRequest::SignTransaction { to: MULTICALL3 }, None),
+        RehearsalStep::GiveBack => claim(DutyKind::Attestation, slot.saturating_sub(1)),
+        RehearsalStep::Stop => (DriverRequest::Stop, None),
+    }
+}
+
+fn node_setup(replica: &ThrowAwayReplica) -> NodeSetup<'_> {
+    NodeSetup {
+        database: database_name(replica.log.cluster_id()),
+        login: LOGIN,
+        secret: &replica.secret,
+        attester: replica.attester,
+        publisher: replica.publisher,
+        chain_id: CHAIN_ID,
+        rollup: ROLLUP,
+        governance_proposer: GOVERNANCE_PROPOSER,
+        slashing_proposer: SLASHING_PROPOSER,
+        slot_duration: SLOT_DURATION_SECS,
+        signs_rollup_types: replica.family.signs_rollup_types(),
+    }
+}
+
+fn judge_duty_types(facts: &ReleaseFacts) -> StepRow {
+    let unknown = facts.duty_types.iter().filter(|name| RehearsalStep::all().all(|step| step.name() != *name));
+    row_of_faults("kinds of duty", unknown.map(|name| format!("Ollin does not know {name}")))
+}
+
+/// Judges the texts of the statements, because a release may have one that no step makes it send.
+fn judge_statements(facts: &ReleaseFacts) -> StepRow {
+    let statements = ReleaseCheck::of(&facts.schema_source).statements.into_iter();
+    row_of_faults(
+        "statements",
+        statements.filter_map(|statement| Some(format!("{} is not understood: {}", statement.name, statement.fault?))),
+    )
+}
+
+fn row_of_faults(name: &'static str, faults: impl Iterator<Item = String>) -> StepRow {
+    let faults = Vec::from_iter(faults).join("; ");
+    if faults.is_empty() { StepRow::passed(name) } else { StepRow::new(name, StepResult::Failed, &faults) }
+}
