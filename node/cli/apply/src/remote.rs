@@ -22,7 +22,7 @@ use crate::ssh::SshConnection;
 
 const SCRIPT: &str = include_str!("../../../../deploy/init/apply-host");
 /// A command that runs its arguments as root.
-const AS_ROOT: &str = r#"[ "$(id -u)" = 0 ] || set -- sudo -n -H "$@"; exec "$@""#;
+pub(crate) const AS_ROOT: &str = r#"[ "$(id -u)" = 0 ] || set -- sudo -n -H "$@"; exec "$@""#;
 const ACTION_TIMEOUT: Duration = Duration::from_secs(240);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3_600);
 

@@ -71,9 +71,16 @@ impl SshConnection {
         Ok(Self { client, _master: tasks, _socket_folder: folder })
     }
 
+    /// Returns a process that runs a shell command on the host, with pipes for its input and output.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = self.client.shared(&[]);
+        command.arg(line);
+        command
+    }
+
     /// Runs a shell command, and returns its output. Secrets belong in `input`, because others can read a command line.
     pub(crate) async fn run(&self, command: &str, mut input: impl AsyncRead + Unpin, limit: Duration) -> Result<Vec<u8>> {
-        let mut child = self.client.shared(&[]).arg(command).spawn()?;
+        let mut child = self.command(command).spawn()?;
         let mut stdin = child.stdin.take().context("ssh has no input")?;
         // If the command ends early, its own message says more than the broken pipe.
         let send = async move { drop(tokio::io::copy(&mut input, &mut stdin).await) };

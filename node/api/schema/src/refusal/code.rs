@@ -243,7 +243,7 @@ refusal_codes! {
         /// discards it. A replica's file that the folder has changed too is not fetched. Of a node's files, only the companion's
         /// settings can be fetched.
         EditedOnHost = "edited_on_host": Refused, Never;
-        /// A newer copy of the folder has been applied. Use that copy, or `--fetch`, which discards this copy's own changes.
+        /// A newer copy of the folder has been applied. Use that copy, or update this one with `--fetch` or `--fetch-keys`.
         StaleFolder = "stale_folder": Refused, Never;
         /// The hosts have different versions of a file that is fetched. Give them the same file.
         HostsDisagree = "hosts_disagree": Refused, Never;
@@ -262,6 +262,8 @@ refusal_codes! {
         Locked = "locked": Refused, Never;
         /// `cluster migrate` needs `cluster apply` first.
         NotApplied = "not_applied": Refused, Never;
+        /// A node's release has failed its rehearsal, so nothing was locked. Use another release of the node, or a later Ollin.
+        NodeRelease = "node_release": Refused, Never;
     }
     "Recovery and backups" {
         /// Enough voters respond, so the quorum is not lost. Start this replica.

@@ -47,7 +47,8 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     if is_open || state.phase == "imported" {
         errln!("An earlier run has made the import, so this one locks and imports nothing.");
     } else {
-        if folder.is_some() {
+        if let Some(folder) = &folder {
+            ollin_apply::rehearse_nodes(folder.description()).await.map_err(apply_error)?;
             require_prepared_hosts(&arguments.from_postgres).await?;
         }
         import_table(&import_arguments, folder.as_mut()).await?;

@@ -1,0 +1,105 @@
+//! Rehearses the release of each official node on that node's host, against a throw-away replica on this machine.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use ollin_console::errln;
+use ollin_init::Runtime;
+use ollin_init::source::Description;
+use ollin_rehearsal::{NodeRelease, RehearsalReport, ReleaseHost, StepResult, rehearse};
+use ollin_schema::{CommandRefused, RefusalCode};
+use tokio::process::Command;
+
+use crate::remote::AS_ROOT;
+use crate::ssh::SshConnection;
+
+const SCRIPT: &str = include_str!("../../../../deploy/init/find-node-release");
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time allowed for one rehearsal, which competes with the running node.
+const REHEARSAL_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A connection that runs commands as root. It changes no file, so it needs no lock.
+struct NodeHost(SshConnection);
+
+/// Rehearses the release of each node, and prints a warning for each whose result is unknown.
+///
+/// # Errors
+/// A refusal that names the first node whose release fails.
+pub async fn rehearse_nodes(description: &Description) -> Result<()> {
+    for name in description.nodes.keys() {
+        errln!("Rehearsing the release of {name}.");
+        let reason = match rehearse_node(description, name).await {
+            Ok(report) => match report.result {
+                StepResult::Passed | StepResult::Expected => continue,
+                StepResult::Unknown => report.reason(),
+                StepResult::Failed => {
+                    let message = format!(
+                        "the release of {name} would miss duties, so nothing was locked: use a later Ollin, or another release of \
+                         the node ({})",
+                        report.reason()
+                    );
+                    return Err(CommandRefused::new(RefusalCode::NodeRelease, message).into());
+                }
+            },
+            Err(error) => format!("{error:#}"),
+        };
+        errln!(
+            "warning: it is unknown whether the release of {name} works with Ollin ({reason}): run `ollin node check --image` on it"
+        );
+    }
+    Ok(())
+}
+
+async fn rehearse_node(description: &Description, name: &str) -> Result<RehearsalReport> {
+    let node = &description.nodes[name];
+    let destination = node.ssh.as_ref().context("cluster.toml has no `ssh` for it")?;
+    let host = NodeHost(SshConnection::open(destination, "echo ready; cat > /dev/null").await?);
+    let search = match description.runtime {
+        Runtime::Compose => as_root("bash", &["-c", SCRIPT, "find-node-release", "compose", &node.folder, &node.service]),
+        Runtime::Systemd => as_root("bash", &["-c", SCRIPT, "find-node-release", "systemd", name]),
+    };
+    let output = host.0.run(&search?, tokio::io::empty(), SEARCH_TIMEOUT).await?;
+    // The host's shell may print lines at the login.
+    let release = String::from_utf8_lossy(&output).lines().find_map(parse_release).context("its host has named no release")?;
+    let stop = async {
+        tokio::time::sleep(REHEARSAL_TIMEOUT).await;
+        format!("no result within {} s", REHEARSAL_TIMEOUT.as_secs())
+    };
+    Ok(rehearse(&release, &host, stop).await)
+}
+
+impl ReleaseHost for NodeHost {
+    fn command(&self, program: &str, arguments: &[&str]) -> Result<Command> {
+        Ok(self.0.command(&as_root(program, arguments)?))
+    }
+}
+
+fn as_root(program: &str, arguments: &[&str]) -> Result<String> {
+    Ok(shlex::try_join([&["sh", "-c", AS_ROOT, "sh", program], arguments].concat())?)
+}
+
+fn parse_release(line: &str) -> Option<NodeRelease> {
+    match Vec::from_iter(line.split('\t'))[..] {
+        ["image", id] => Some(NodeRelease::Image(id.to_owned())),
+        ["packages", user, group, program, folder] => {
+            // The node's user can change the packages, so they get no more rights than that user has. The end of the connection
+            // would not stop an endless loop.
+            let limit = REHEARSAL_TIMEOUT.as_secs().to_string();
+            let words = [
+                "timeout",
+                &limit,
+                "setpriv",
+                "--reuid",
+                user,
+                "--regid",
+                group,
+                "--clear-groups",
+                "--no-new-privs",
+                "--",
+                program,
+            ];
+            Some(NodeRelease::Packages { folder: folder.to_owned(), node_command: words.map(str::to_owned).into() })
+        }
+        _ => None,
+    }
+}
