@@ -57,13 +57,15 @@ impl SourceFolder {
             versions(".env").into_iter().filter_map(|(id, file)| Some((id, env_file::parse(&String::from_utf8_lossy(&file?)))));
         self.absorb_settings(settings.collect())?;
         let model = self.host_files(self.first_host()?)?;
+        let with_withheld_keys = self.keystores_with_withheld_keys();
         let delivered_keys = self.keys_for_replicas();
         for path in BTreeSet::from_iter(hosts.values().flat_map(BTreeMap::keys)) {
             let versions = versions(path);
-            // The two differ only if `without_publishers` has removed keys.
-            if let Some(delivered) = delivered_keys.get(path).filter(|delivered| self.keystore_at(path) != Some(delivered)) {
+            let delivered = delivered_keys.get(path);
+            let is_unchanged = delivered.is_some() && versions.values().all(|version| version.as_ref() == delivered);
+            if is_unchanged || with_withheld_keys.contains(path) {
                 ensure!(
-                    versions.values().all(|version| version.as_ref() == Some(delivered)),
+                    is_unchanged,
                     "only this folder has the publishers' keys of {path}, and a fetch would remove them: repeat the hosts' \
                      changes here, and apply with `--overwrite`"
                 );
@@ -103,11 +105,6 @@ impl SourceFolder {
         let mut own = differences(&env_file::parse(&text_of(files, "companion/companion.env")), &self.companion_variables()?);
         own.remove("OLLIN_REPLICA_HOSTS");
         self.edit(|document| write_variables(&mut document["nodes"][node]["companion"], &own))
-    }
-
-    /// Returns this folder's keystore that the hosts know by `path`.
-    fn keystore_at(&self, path: &str) -> Option<&Vec<u8>> {
-        self.files.get(&format!("{}/{}", self.description.keys.as_ref()?, path.strip_prefix("keys/")?))
     }
 
     /// Takes a `cluster.json` that lists further replicas. Otherwise the folder's own is at least as new.

@@ -45,6 +45,15 @@ impl SourceFolder {
         self.replica_key_files(&self.keystores().unwrap_or_default(), self.description.runtime.keys_directory())
     }
 
+    /// Returns the replicas' paths of the keystores from which `without_publishers` removes keys.
+    pub(super) fn keystores_with_withheld_keys(&self) -> BTreeSet<String> {
+        let whole = self.keystores().unwrap_or_default();
+        let part = self.part_of_replicas(&whole).documents.into_iter();
+        part.filter(|(path, document)| whole.documents[path] != *document)
+            .map(|(path, _)| format!("keys/{}", file_name(&path)))
+            .collect()
+    }
+
     pub(super) fn keystores(&self) -> Result<KeystoreFolder> {
         let directory = self.root.join(self.description.keys.as_deref().unwrap_or_default());
         Ok(KeystoreFolder::parse(&directory, &self.key_files())?)
