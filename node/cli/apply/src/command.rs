@@ -10,6 +10,7 @@ use ollin_init::source::{DESCRIPTION_FILE, RenderedCluster, SourceFolder, Standi
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;
+use crate::changes::Comparison;
 use crate::execute::StepExecutor;
 use crate::fetch::{Fetch, FetchScope};
 use crate::fleet::{Fleet, POLL_INTERVAL};
@@ -157,12 +158,16 @@ impl ApplyRun<'_> {
         wanted.folder.history.runs.insert(self.id.clone());
         wanted.history.runs.insert(self.id.clone());
         let mut plan = self.plan(&wanted)?;
+        let filter = SecretFilter::of(&rendered);
+        let comparison =
+            Comparison { fleet: &self.fleet, observed: &self.observed, rendered: &rendered, release: release.as_ref() };
+        self.report.changes = comparison.changes(&plan.steps).await;
         self.report.folder_changes.extend(self.folder.unsaved());
         if self.arguments.dry_run {
             self.report.steps = plan.steps;
         } else {
             if !plan.steps.is_empty() {
-                self.ask(&plan).await?;
+                self.ask(&plan, &filter).await?;
                 self.folder.history.runs.insert(self.id.clone());
                 self.folder.history.applied_hashes.clone_from(&wanted.folder.hashes);
                 self.folder.history.is_old_database_closed |=
@@ -176,7 +181,6 @@ impl ApplyRun<'_> {
                 failed
             });
         }
-        let filter = SecretFilter::of(&rendered);
         self.report.findings.errors = plan.findings.errors.iter().map(|error| filter.hide(error)).collect();
         let planner = Planner { wanted: &wanted, observed: &self.observed, consent: &self.arguments.consent };
         self.report.findings.remaining = [plan.findings.remaining, planner.own_keystore_tasks(&self.report.steps)].concat();
@@ -192,8 +196,10 @@ impl ApplyRun<'_> {
         Planner { wanted, observed: &self.observed, consent: &self.arguments.consent }.plan()
     }
 
-    async fn ask(&self, plan: &ApplyPlan) -> Result<()> {
-        errln!("These steps are due:{}", numbered(&plan.steps));
+    async fn ask(&self, plan: &ApplyPlan, filter: &SecretFilter) -> Result<()> {
+        errln!("{}These steps are due:{}", self.report.changes, numbered(&plan.steps));
+        self.report.findings.warnings.iter().chain(&plan.findings.warnings).for_each(|warning| errln!("warning: {warning}"));
+        plan.findings.errors.iter().for_each(|error| errln!("warning: after these steps, {}", filter.hide(error)));
         if self.arguments.consent.start_stopped {
             errln!("warning: if `cluster recover` has given these hosts up, starting them can get your stake slashed.");
         }

@@ -3,7 +3,8 @@
 //! 1. `wanted` derives each host's files from the folder.
 //! 2. `fleet` connects to all hosts with the system's `ssh`, locks them, and observes their files and the replicas' status.
 //! 3. `plan` compares the two without any IO. It refuses, or returns the steps and what remains for the operator.
-//! 4. `execute` performs one step. The hosts are then observed again, so each step rests on their present state.
+//! 4. `changes` works out what those steps mean, for the question to the operator.
+//! 5. `execute` performs one step. The hosts are then observed again, so each step rests on their present state.
 //!
 //! All progress is kept on the hosts, so a run may be interrupted at any point, and the next one continues.
 
@@ -12,6 +13,7 @@
 
 mod admin_port;
 mod arguments;
+mod changes;
 mod command;
 mod companion_files;
 mod execute;

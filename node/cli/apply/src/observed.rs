@@ -42,9 +42,7 @@ pub(crate) struct Installation {
     pub(crate) installed_release: Option<String>,
     pub(crate) running_release: Option<String>,
     /// The version of the installed release, such as `0.6.0`, if it is known.
-    #[expect(dead_code, reason = "the question before a run does not show versions yet")]
     pub(crate) installed_version: Option<String>,
-    #[expect(dead_code, reason = "the question before a run does not show versions yet")]
     pub(crate) running_version: Option<String>,
 }
 

@@ -18,7 +18,6 @@ pub(crate) struct LocalRelease {
     /// The hash by which the hosts report this release too.
     pub(crate) hash: String,
     /// The version, such as `0.6.0`, if it is known.
-    #[expect(dead_code, reason = "the question before a run does not show versions yet")]
     pub(crate) version: Option<String>,
 }
 

@@ -8,6 +8,7 @@ use ollin_init::source::logins::secrets;
 use ollin_text::counted;
 use serde::Serialize;
 
+use crate::changes::Changes;
 use crate::observed::settings_in;
 use crate::plan::{ApplyFindings, ApplyStep};
 
@@ -19,6 +20,8 @@ pub struct ApplyReport {
     pub(crate) dry_run: bool,
     /// The steps that were performed, or in a dry run those that would be.
     pub(crate) steps: Vec<ApplyStep>,
+    /// The meaning of the planned steps.
+    pub(crate) changes: Changes,
     /// The files that this run changes in the operator's folder.
     pub(crate) folder_changes: BTreeSet<String>,
     /// The path in each running node's database URL, if it has one.
@@ -56,7 +59,7 @@ impl fmt::Display for ApplyReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let steps = counted(self.steps.len(), "step");
         match (self.dry_run, self.has_steps()) {
-            (true, true) => write!(f, "A run would take {steps}:{}", numbered(&self.steps))?,
+            (true, true) => write!(f, "{}A run would take {steps}:{}", self.changes, numbered(&self.steps))?,
             (true, false) => write!(f, "A run would change no host.")?,
             (false, true) => write!(f, "Finished {steps}.")?,
             (false, false) if self.findings.errors.is_empty() => write!(f, "No host was changed.")?,
