@@ -17,7 +17,8 @@ pub(crate) fn check_listener(assignment: &Assignment, runtime: Runtime) -> Optio
     let is_published = assignment.nature() == SettingNature::PublishedAddress;
     if ip.is_loopback() {
         let warning = format!("{variable} is {value}, which is on loopback, so no other host can connect: leave it out");
-        return (!is_published).then_some(Objection::Warning(warning));
+        let is_for_other_hosts = !is_published && variable != "OLLIN_ADMIN_LISTEN_ADDRESS";
+        return is_for_other_hosts.then_some(Objection::Warning(warning));
     }
     let given = format!("{} gives {variable} the address {value}", assignment.place());
     Some(if !is_published && runtime == Runtime::Compose {
