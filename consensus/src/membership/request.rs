@@ -244,37 +244,6 @@ pub enum MemberRefusal {
     },
 }
 
-impl MemberRefusal {
-    /// Returns a short machine-readable code for this refusal.
-    pub fn code(&self) -> &'static str {
-        match self {
-            Self::Sealed => "sealed",
-            Self::UnderWay => "under_way",
-            Self::Unknown { .. } => "unknown_replica",
-            Self::Exists { .. } => "exists",
-            Self::Shared { .. } => "shared",
-            Self::Address { .. } => "address",
-            Self::Voter { .. } => "voter",
-            Self::Learner { .. } => "learner",
-            Self::Renewed { .. } => "renewed",
-            Self::Alive { .. } => "alive",
-            Self::Recent { .. } => "recent",
-            Self::Recovering { .. } => "recovering",
-            Self::InDoubt { .. } => "in_doubt",
-            Self::Lags { .. } => "lags",
-            Self::QuorumLost { .. } => "quorum_lost",
-            Self::LastVoter { .. } => "last_voter",
-            Self::Witnesses { .. } => "witnesses",
-            Self::FromWitness { .. } => "witness",
-            Self::Leads { .. } => "leads",
-            Self::Itself { .. } => "itself",
-            Self::NotThere { .. } => "not_there",
-            Self::RunsTwice { .. } => "runs_twice",
-            Self::EarlyLeader { .. } => "early_leader",
-        }
-    }
-}
-
 fn list(names: &[ReplicaId]) -> String {
     if names.is_empty() {
         return "none".to_owned();

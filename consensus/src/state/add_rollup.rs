@@ -52,21 +52,6 @@ pub enum RollupRefusal {
     NoAttesters,
 }
 
-impl RollupRefusal {
-    /// Returns a short machine-readable code for this refusal.
-    pub const fn code(&self) -> &'static str {
-        match self {
-            Self::Rules { .. } => "rules",
-            Self::Sealed => "sealed",
-            Self::Family | Self::Circuits { .. } => "family",
-            Self::NoSchedule => "no_schedule",
-            Self::Served { .. } => "served",
-            Self::TooMany => "too_many",
-            Self::NoAttesters => "no_attesters",
-        }
-    }
-}
-
 impl ReplicatedState {
     pub(crate) fn check_new_rollup(&self, rollup: Address, parameters: &RollupParameters) -> Result<(), RollupRefusal> {
         let first = self.first.view().filter(|_| self.guard().phase() == SetupPhase::Open).ok_or(RollupRefusal::Sealed)?;
@@ -185,9 +170,8 @@ mod tests {
             refusal(&FASTER, fill),
             refusal(&FASTER, |state| *state = two_rollups()),
         ];
-        assert_eq!(
-            refusals.map(|one| one.unwrap().code()),
-            ["sealed", "rules", "no_schedule", "no_attesters", "too_many", "served"]
-        );
+        use RollupRefusal::{NoAttesters, NoSchedule, Rules, Sealed, Served, TooMany};
+        let refusals = refusals.map(Option::unwrap);
+        assert!(matches!(refusals, [Sealed, Rules { .. }, NoSchedule, NoAttesters, TooMany, Served { .. }]), "{refusals:?}");
     }
 }

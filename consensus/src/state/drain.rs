@@ -24,16 +24,6 @@ pub enum DrainRefusal {
     TooMany,
 }
 
-impl DrainRefusal {
-    /// Returns a short machine-readable code for this refusal.
-    pub const fn code(&self) -> &'static str {
-        match self {
-            Self::Rules { .. } => "rules",
-            Self::TooMany => "too_many",
-        }
-    }
-}
-
 impl ReplicatedState {
     pub(crate) fn drained(&self) -> &BTreeSet<NodeId> {
         &self.drained

@@ -185,17 +185,6 @@ impl From<Refusal> for HoldRefusal {
     }
 }
 
-impl DropInRefusal {
-    /// Returns a short machine-readable code for this refusal.
-    pub const fn code(&self) -> &'static str {
-        match self {
-            Self::Rules { .. } => "rules",
-            Self::NoFamily => "no_family",
-            Self::OtherFamily { .. } => "other_family",
-        }
-    }
-}
-
 impl<const MAX: usize> BoundedText<MAX> {
     pub fn as_str(&self) -> &str {
         &self.0

@@ -37,16 +37,6 @@ pub enum VotePolicyRefusal {
     TooManyValidators { count: usize },
 }
 
-impl VotePolicyRefusal {
-    /// Returns the stable code by which programs recognize this refusal.
-    pub const fn code(&self) -> &'static str {
-        match self {
-            Self::Rules { .. } => "rules",
-            Self::TooManyValidators { .. } => "malformed",
-        }
-    }
-}
-
 impl VotePolicy {
     /// Returns this policy, with each field that is not set taken from `fallback`.
     #[must_use]

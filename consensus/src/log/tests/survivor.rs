@@ -12,7 +12,8 @@ use super::*;
 use crate::membership::{Member, MemberKind, MemberRequest};
 use crate::offline::survivor::{OperatorConfirmation, RecoverError, RecoveredCluster, recover_from_survivor, recover_with};
 use crate::primitives::incarnation::RaftId;
-use crate::recovery::RecoveryStatus;
+use crate::recovery::{RecoveryStatus, StartRefusal};
+use crate::store::directory::DirectoryError;
 use crate::transport::{FrameRefusal, FrameRequest, TransportCallError};
 
 fn name(number: u64) -> ReplicaId {
@@ -103,7 +104,7 @@ async fn a_member_of_a_retired_cluster_halts_and_stays_halted_after_a_restart() 
     drop(old);
     cluster.kill(name(1)).await;
     let refused = recover(&cluster, 1, &[2, 3]).await.unwrap_err();
-    assert_eq!(refused.code(), "retired", "{refused}");
+    assert!(matches!(refused, RecoverError::Retired { .. }), "{refused}");
     cluster.kill_all().await;
 }
 
@@ -178,30 +179,31 @@ async fn a_lost_replica_rejoins_a_recovered_cluster_with_the_new_cluster_file() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn survivor_recovery_refuses_a_live_quorum_unconfirmed_losses_and_unusable_stores() {
     let (mut cluster, _) = stopped().await;
-    let code = async |cluster: &Cluster, lost: &[u64]| recover(cluster, 3, lost).await.unwrap_err().code();
     cluster.start(name(3)).await.unwrap();
-    assert_eq!(code(&cluster, &[1, 2]).await, "running");
+    let refused = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
+    assert!(matches!(refused, RecoverError::Open(OpenError::Directory(DirectoryError::InUse { .. }))), "{refused}");
     cluster.kill(name(3)).await;
 
     cluster.start(name(2)).await.unwrap();
-    assert_eq!(code(&cluster, &[1, 2]).await, "quorum_reachable");
+    let refused = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
+    assert!(matches!(refused, RecoverError::QuorumReachable { .. }), "{refused}");
     cluster.kill(name(2)).await;
 
     for lost in [&[][..], &[1], &[1, 2, 3]] {
         let refused = recover(&cluster, 3, lost).await.unwrap_err();
-        assert_eq!(refused.code(), "unconfirmed");
+        assert!(matches!(refused, RecoverError::Unconfirmed { .. }), "{refused}");
         assert!(refused.to_string().contains("with keys") && refused.to_string().contains("--confirm-lost 1,2"), "{refused}");
     }
     cluster.wipe(name(2));
     let refused = recover(&cluster, 2, &[1, 3]).await.unwrap_err();
-    assert_eq!(refused.code(), "empty");
+    assert!(matches!(refused, RecoverError::Empty { .. }), "{refused}");
     assert!(!cluster.config(2).data_directory.exists(), "nothing is made");
 
     cluster.save(name(3));
     let mut copy = cluster.config(3);
     copy.data_directory = cluster.saved(name(3));
     let refused = recover_from_survivor(&copy, &confirmed(&[1, 2]), None).await.unwrap_err();
-    assert_eq!(refused.code(), "copied", "{refused}");
+    assert!(matches!(refused, RecoverError::Start(StartRefusal::Copied { .. })), "{refused}");
     // An older copy of the store is refused too, even when it is restored into the original directory.
     cluster.start(name(1)).await.unwrap();
     cluster.start(name(3)).await.unwrap();
@@ -212,7 +214,11 @@ async fn survivor_recovery_refuses_a_live_quorum_unconfirmed_losses_and_unusable
     cluster.kill(name(1)).await;
     cluster.kill(name(3)).await;
     cluster.restore(name(3));
-    assert_eq!(code(&cluster, &[1, 2]).await, "rolled_back");
+    let refused = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
+    assert!(
+        matches!(refused, RecoverError::Start(StartRefusal::RolledBack { .. } | StartRefusal::Exchanged { .. })),
+        "{refused}"
+    );
     cluster.kill_all().await;
 }
 
@@ -356,7 +362,7 @@ async fn an_interrupted_survivor_recovery_completes_when_it_is_run_again() {
     assert!(second.already);
     assert_eq!((second.cluster_id, second.raft_id), (first.cluster_id, first.raft_id));
     let third = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
-    assert_eq!(third.code(), "alone", "{third}");
+    assert!(matches!(third, RecoverError::Alone { .. }), "{third}");
     cluster.start(name(3)).await.unwrap();
     cluster.kill_all().await;
 }

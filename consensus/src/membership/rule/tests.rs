@@ -368,18 +368,18 @@ fn an_address_change_requires_the_members_only_process_to_answer_at_the_new_addr
     let moved = |address: &str, occupants: &[(&str, u64)]| {
         let occupants = occupants.iter().map(|(address, boot)| ((*address).to_owned(), *boot)).collect();
         let order = MemberRequest::Move { replica: name(4), address: address.to_owned() };
-        plan(&order, &MembershipContext { occupants, ..four() }).map_err(|refusal| refusal.code())
+        plan(&order, &MembershipContext { occupants, ..four() })
     };
     let there = Ok(MembershipPlan::Moved([(RaftId::new(40), Member { address: "new:1".to_owned(), ..member(4) })].into()));
     assert_eq!(moved("new:1", &[("new:1", 7)]), there);
     assert_eq!(moved("new:1", &[("new:1", 7), ("host:7004", 7)]), there, "one host under two names");
-    assert_eq!(moved("new:1", &[("new:1", 7), ("host:7004", 8)]), Err("runs_twice"));
-    assert_eq!(moved("new:1", &[("host:7004", 8)]), Err("not_there"));
-    assert_eq!(moved("host:7002", &[]), Err("shared"));
+    assert!(matches!(moved("new:1", &[("new:1", 7), ("host:7004", 8)]), Err(MemberRefusal::RunsTwice { .. })));
+    assert!(matches!(moved("new:1", &[("host:7004", 8)]), Err(MemberRefusal::NotThere { .. })));
+    assert!(matches!(moved("host:7002", &[]), Err(MemberRefusal::Shared { .. })));
     let mut one_down = MembershipContext { occupants: [("new:1".to_owned(), 7)].into(), ..four() };
     one_down.health.insert(RaftId::new(3), GONE);
     let order = MemberRequest::Move { replica: name(4), address: "new:1".to_owned() };
-    assert_eq!(plan(&order, &one_down).map_err(|refusal| refusal.code()), Err("lags"), "it would miss the move");
-    assert_eq!(moved("new", &[]), Err("address"));
+    assert!(matches!(plan(&order, &one_down), Err(MemberRefusal::Lags { .. })), "it would miss the move");
+    assert!(matches!(moved("new", &[]), Err(MemberRefusal::Address { .. })));
     assert_eq!(moved("host:7004", &[]), Ok(MembershipPlan::Already(RaftId::new(40))));
 }

@@ -12,7 +12,6 @@ use crate::state::EntryApplyError;
 use crate::state::audit::AuditHead;
 use crate::state::audit::file::AuditFault;
 use crate::store::StoreError;
-use crate::store::directory::DirectoryError;
 
 /// An error from recovering a cluster from a surviving replica. See [`super::recover_from_survivor`] for which errors can leave
 /// changes behind.
@@ -162,36 +161,6 @@ pub enum RecoverError {
         #[source]
         source: std::io::Error,
     },
-}
-
-impl RecoverError {
-    /// Returns a short, machine-readable code for this error.
-    pub fn code(&self) -> &'static str {
-        match self {
-            Self::Open(OpenError::Directory(DirectoryError::InUse { .. })) => "running",
-            Self::Open(_) | Self::Listed(_) => "setup",
-            Self::Store(_) | Self::Apply(_) => "store",
-            Self::Halfway { .. } => "halfway",
-            Self::Start(StartRefusal::Copied { .. }) => "copied",
-            Self::Start(_) => "rolled_back",
-            Self::Audit { .. } => "audit",
-            Self::AuditAhead { .. } => "audit_ahead",
-            Self::LostAnswer { .. } => "lost_answer",
-            Self::WentOn { .. } => "went_on",
-            Self::Outdated { .. } => "outdated",
-            Self::Unreadable { .. } => "unreadable",
-            Self::Empty { .. } => "empty",
-            Self::Retired { .. } => "retired",
-            Self::Sealed => "sealed",
-            Self::NoMember { .. } => "no_member",
-            Self::Learner { .. } => "learner",
-            Self::Witness { .. } => "witness",
-            Self::Alone { .. } => "alone",
-            Self::QuorumReachable { .. } => "quorum_reachable",
-            Self::Unconfirmed { .. } => "unconfirmed",
-            Self::ClusterFile { .. } => "cluster_file",
-        }
-    }
 }
 
 impl From<OpenError> for RecoverError {

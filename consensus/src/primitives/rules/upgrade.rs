@@ -78,19 +78,6 @@ pub enum UpgradeRefusal {
     NoMembers { reason: String },
 }
 
-impl UpgradeRefusal {
-    /// Returns a short machine-readable code for this refusal.
-    pub const fn code(&self) -> &'static str {
-        match self {
-            Self::Sealed | Self::NoMembers { .. } => "sealed",
-            Self::UnderWay => "under_way",
-            Self::Unsupported { .. } => "unsupported",
-            Self::Unheard { .. } => "unheard",
-            Self::FromWitness { .. } => "witness",
-        }
-    }
-}
-
 /// Decides whether the rules version can be raised, which requires that every member supports the next version.
 pub(crate) fn plan(now: &UpgradeContext) -> Result<UpgradePlan, UpgradeRefusal> {
     if !now.settled {
