@@ -82,12 +82,23 @@ impl Exchange<'_> {
         if let ResponsePacket::Single(Response { payload: ResponsePayload::Failure(error), .. }) = &mut answer {
             error.message = redact_message(&error.message, url, []).into();
             let rest = error.data.as_ref().and_then(|data| requested_backoff(&serde_json::from_str(data.get()).ok()?));
-            let limits_rate = !self.calls(&WITH_OWN_LIMITS) || error.message.to_lowercase().contains("rate limit");
-            if error.code == 429 || rest.is_some() || (error.code == LIMIT_EXCEEDED && limits_rate) {
+            if rest.is_some() || self.is_rate_limit(error) {
                 return Err(HttpError::RateLimited { code: error.code, said: error.message.to_string(), rest });
             }
         }
         Ok(answer)
+    }
+
+    /// Recognises a limit on the rate of requests. For logs the provider's words are enough, because any other error narrows the
+    /// range and so causes more requests.
+    fn is_rate_limit(&self, error: &ErrorPayload) -> bool {
+        let message = error.message.to_lowercase();
+        let says_so = ["rate limit", "too many requests"].iter().any(|words| message.contains(words));
+        match error.code {
+            429 => true,
+            LIMIT_EXCEEDED => says_so || !self.calls(&WITH_OWN_LIMITS),
+            _ => says_so && self.calls(&[LOGS_METHOD]),
+        }
     }
 
     /// Checks whether the request asks for the logs of more than one block.
