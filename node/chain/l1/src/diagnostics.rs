@@ -1,5 +1,5 @@
-//! Diagnostic requests to a single execution endpoint or beacon node. They need no rollup, never fail over to another endpoint,
-//! and do not work around errors.
+//! Diagnostic requests to a single execution endpoint or beacon node. They need no rollup, and never fail over to another
+//! endpoint.
 
 mod delegation;
 
@@ -19,11 +19,12 @@ use crate::blob_source::SourceFailure;
 use crate::config::BeaconEndpoint;
 use crate::error::L1Error;
 use crate::http::{fetch, http_client, with_timeout};
+pub use crate::log_scan::ScanStep;
 use crate::pool::EndpointPool;
 use crate::reader::{ContractReader, name_call_error};
 use crate::rollup_basics::schedule;
 use crate::trace::trace_requests;
-pub use delegation::Delegation;
+pub use delegation::{DepositEvent, DepositScan, DepositStage};
 
 /// The maximum size in bytes of a beacon node's response to a status request.
 const MAX_BEACON_RESPONSE_BYTES: usize = 16 << 10;

@@ -15,6 +15,7 @@ use crate::blob_source::beacon::{parse_blobs, parse_genesis, parse_sidecars};
 use crate::blob_source::file_store::parse_file;
 use crate::blob_source::parse_blob;
 use crate::contract::{CallResult, IInbox, IRollup, propose_position};
+use crate::diagnostics::DepositEvent;
 use crate::logged_transaction::L1Transaction;
 use crate::logs::LogFields;
 use crate::probe::head_of;
@@ -188,7 +189,7 @@ fn fuzzed_l1_rpc_responses_cause_no_panic() {
             assert!(transaction.input.len() <= bytes.len());
         }
         if let Ok(log) = serde_json::from_slice::<LogFields>(bytes).map(|fields| fields.to_log()) {
-            let _ = (CheckpointProposed::read(&log), MessageSent::read(&log));
+            let _ = (CheckpointProposed::read(&log), MessageSent::read(&log), DepositEvent::read(&log, log.address()));
         }
         if let Ok(receipt) = serde_json::from_slice::<ReceiptFields>(bytes) {
             for log in &receipt.logs {

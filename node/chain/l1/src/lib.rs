@@ -48,6 +48,7 @@ mod fuzz;
 mod governance;
 mod http;
 mod log_limits;
+mod log_scan;
 mod logged_transaction;
 mod logs;
 mod past_slot;

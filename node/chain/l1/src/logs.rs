@@ -15,15 +15,11 @@ use tokio::time::Instant;
 
 use crate::client::L1;
 use crate::endpoint::PoolEndpoint;
-use crate::endpoint_health::{EndpointState, LAST_RESORT_BACKOFF};
+use crate::endpoint_health::EndpointState;
 use crate::error::L1Error;
+use crate::log_scan::LogScan;
 use crate::pool::PoolExhausted;
-use crate::reader::name_call_error;
 
-const CALL: &str = "eth_getLogs";
-/// The number of consecutive successful `eth_getLogs` requests after which the block range per request is doubled, to test
-/// whether the endpoint's limit still applies.
-const WIDEN_AFTER_REQUESTS: u64 = 4;
 /// The number of consecutive L1 blocks without any log after which the check for pruned logs treats the chain as idle. No public
 /// chain has that many such blocks in a row.
 const QUIET_BLOCKS: u64 = 16;
@@ -165,7 +161,7 @@ impl L1 {
         scrutiny: LogCheck,
     ) -> Result<FoundEvents<Log>, L1Error> {
         let one = self.with_only_endpoint(endpoint);
-        let events = one.logs_in_chunks(endpoint, filter, from, to).await?;
+        let events = LogScan::new(&one.inner.reader, endpoint).read_all(filter, from, to).await?;
         // Endpoints prune logs by age, so everything after the first returned log is complete. Only the blocks before it need
         // checking.
         let settled_end = to.saturating_add(1).saturating_sub(UNSETTLED_BLOCKS);
@@ -178,65 +174,6 @@ impl L1 {
             LogCheck::DetectPruningAndLag => !one.keeps_logs(oldest).await? || !one.keeps_logs(newest).await?,
         };
         Ok(FoundEvents { events, is_partial })
-    }
-
-    /// Fetches logs from one endpoint, splitting the range into smaller requests as needed. Any JSON-RPC error halves the
-    /// request's range, because providers use different error codes for their limits and change them.
-    async fn logs_in_chunks(
-        &self,
-        endpoint: &PoolEndpoint,
-        filter: &Filter,
-        mut from: u64,
-        to: u64,
-    ) -> Result<Vec<Log>, L1Error> {
-        let (mut logs, mut span) = (Vec::new(), endpoint.logs.lock().span());
-        let (mut in_a_row, mut was_refused) = (0, false);
-        while from <= to {
-            let (end, asked) = (from.saturating_add(span - 1).min(to), Instant::now());
-            let half = (end - from) / 2 + 1;
-            match self.logs_in_one_request(filter, from, end).await {
-                Ok(more) => {
-                    logs.extend(more);
-                    if end == to {
-                        break;
-                    }
-                    endpoint.logs.lock().learn(span);
-                    (from, in_a_row) = (end + 1, in_a_row + 1);
-                    if in_a_row >= WIDEN_AFTER_REQUESTS && !was_refused {
-                        span = span.saturating_mul(2);
-                    }
-                }
-                Err(L1Error::Rpc { .. }) if from < end => (span, was_refused) = (half, true),
-                // Do not wait for a second timeout. Move on to the next endpoint now, and request a smaller range from this
-                // endpoint next time.
-                Err(error) if asked.elapsed() >= self.inner.config.request_timeout => {
-                    endpoint.logs.lock().learn(half);
-                    return Err(error);
-                }
-                // Provider plans with small ranges also limit requests per second. Pause and continue, because restarting the
-                // range would hit the limit at the same point.
-                Err(L1Error::Unreachable(_)) if in_a_row > 0 => {
-                    in_a_row = 0;
-                    tokio::time::sleep(LAST_RESORT_BACKOFF).await;
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(logs)
-    }
-
-    /// Fetches the logs of `from..=to` in one request. A response with logs of other blocks or addresses is rejected.
-    async fn logs_in_one_request(&self, filter: &Filter, from: u64, to: u64) -> Result<Vec<Log>, L1Error> {
-        let request = self.provider().client().request(CALL, (filter.clone().from_block(from).to_block(to),));
-        let fields: Vec<LogFields> = name_call_error(CALL, request.await)?;
-        let logs = Vec::from_iter(fields.iter().map(LogFields::to_log));
-        let asked = |log: &Log| {
-            log.block_number.is_some_and(|block| (from..=to).contains(&block)) && filter.address.matches(&log.address())
-        };
-        if !logs.iter().all(asked) {
-            return Err(L1Error::Malformed { call: CALL, reason: "logs that were not asked for".to_owned() });
-        }
-        Ok(logs)
     }
 
     /// Checks whether the endpoint still has logs for `blocks`. It finds the first block whose bloom filter shows logs of any
@@ -273,7 +210,7 @@ impl L1 {
     }
 
     async fn has_logs_in_block(&self, block: u64) -> Result<bool, L1Error> {
-        match self.logs_in_one_request(&Filter::new(), block, block).await {
+        match self.inner.reader.logs_in_one_request(&Filter::new(), block, block).await {
             // Some providers reject a filter without an address, so fall back to the block's receipts.
             Err(L1Error::Rpc { .. }) => {
                 let receipts: Result<Vec<ReceiptLogs>, _> =

@@ -133,6 +133,10 @@ impl EndpointPool {
         self.inner.chain_id
     }
 
+    pub(crate) fn request_timeout(&self) -> Duration {
+        self.inner.request_timeout
+    }
+
     pub(crate) fn set_slot_duration(&self, seconds: u64) {
         self.inner.slot_duration.store(seconds, Ordering::Relaxed);
     }

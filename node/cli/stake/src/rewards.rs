@@ -1,34 +1,44 @@
 //! Implements `ollin sequencer rewards`, which compares each delegated attester's `coinbase` with its Split contract.
 
+mod delegation;
+mod json_file;
 mod keystore_text;
+mod pace;
+mod progress;
+mod provider;
 mod report;
 mod scan;
+mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 
 use alloy::primitives::Address;
+use delegation::{Delegation, DepositOutcome};
 use keystore_text::KeystoreTexts;
 use ollin_console::address::AddressArgument;
 use ollin_console::{errln, output};
-use ollin_l1::diagnostics::Delegation;
 use ollin_schema::RefusalCode;
+use provider::{Provider, RememberedProviders};
 pub(crate) use report::RewardsReport;
 use report::{CoinbaseFinding, CoinbaseVerdict};
-use scan::FoundDelegations;
+use target::ScanTarget;
 
 use crate::connection::ConnectionArgs;
 use crate::error::StakeError;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RewardsArgs {
-    /// Your number as a provider in the staking registry
+    /// Your number as a provider in the staking registry; the current folder remembers it
     #[arg(long, value_name = "NUMBER")]
-    provider: u64,
-    /// The wallet that is meant to get all rewards, if you pay your delegators yourself
+    provider: Option<u64>,
+    /// The wallet that is meant to get all rewards, if you pay your delegators yourself; the current folder remembers it
     #[arg(long, value_name = "ADDRESS", value_parser = AddressArgument::non_zero)]
     wallet: Option<AddressArgument>,
+    /// Expect each delegation's Split again, in place of the remembered wallet
+    #[arg(long, conflicts_with = "wallet")]
+    no_wallet: bool,
     /// Correct the keystore's files, and keep a copy of each
     #[arg(long)]
     write: bool,
@@ -47,8 +57,11 @@ pub(crate) async fn run(arguments: &RewardsArgs, connection: &ConnectionArgs) ->
     let connection = connection.with_defaults_of_folder(Path::new("."))?;
     let texts = KeystoreTexts::read(connection.keystore()?)?;
     let coinbases = texts.coinbases()?;
-    let found = scan::find_delegations(arguments, &connection).await?;
-    let mut report = compare(&coinbases, &found, arguments.wallet.map(AddressArgument::get));
+    let remembered = RememberedProviders::read()?;
+    let target = ScanTarget::find(arguments, &connection).await?;
+    let provider = remembered.complete(arguments, target.chain_id)?;
+    let delegations = find_delegations(&target, provider.number).await?;
+    let mut report = compare(&coinbases, delegations, provider, &target);
     let wrong = report.findings.iter().filter(|finding| finding.verdict == CoinbaseVerdict::Wrong);
     let corrected =
         texts.with_coinbases(&wrong.filter_map(|finding| Some((finding.attester, *finding.expected.first()?))).collect())?;
@@ -66,36 +79,73 @@ pub(crate) async fn run(arguments: &RewardsArgs, connection: &ConnectionArgs) ->
         report.copies = corrected.replace(&texts)?;
         report.with_verdict(CoinbaseVerdict::Wrong).for_each(|finding| finding.verdict = CoinbaseVerdict::Corrected);
     }
+    // A mere check replaces no remembered wallet, and adds only one that the keystore already pays.
+    let is_in_use = !remembered.has_wallet_of(provider) && (provider.wallet.is_none() || report.findings.is_empty());
+    if report.delegated > 0 && (arguments.write || is_in_use) {
+        remembered.remember(provider);
+    }
     Ok(report)
 }
 
+async fn find_delegations(target: &ScanTarget, provider: u64) -> Result<BTreeMap<Address, Vec<Delegation>>, StakeError> {
+    let events = scan::read_events(target).await?;
+    let withdrawers = scan::read_withdrawers(target, &events, provider).await?;
+    let delegations = delegation::judge(&events, provider, &withdrawers);
+    if delegations.is_empty() {
+        let message = format!("L1 shows no delegation to provider {provider}: check that number");
+        return Err(StakeError::refused(RefusalCode::NoDelegation, message));
+    }
+    Ok(delegations)
+}
+
 /// Judges each pair of an attester and its coinbase. An attester has several if the keystores of several nodes disagree.
-fn compare(coinbases: &BTreeSet<(Address, Address)>, found: &FoundDelegations, wallet: Option<Address>) -> RewardsReport {
-    let mut delegations = BTreeMap::<Address, Vec<&Delegation>>::new();
-    found.all.iter().for_each(|delegation| delegations.entry(delegation.attester).or_default().push(delegation));
+fn compare(
+    coinbases: &BTreeSet<(Address, Address)>,
+    delegations: BTreeMap<Address, Vec<Delegation>>,
+    provider: Provider,
+    target: &ScanTarget,
+) -> RewardsReport {
     let attesters = BTreeSet::from_iter(coinbases.iter().map(|(attester, _)| *attester));
-    let (delegated, not_in_keystore): (Vec<Address>, _) = delegations.keys().partition(|attester| attesters.contains(*attester));
-    let finding = |&(attester, coinbase): &(Address, Address)| {
-        let own = delegations.get(&attester)?;
-        let expected = BTreeSet::from_iter(own.iter().map(|delegation| wallet.unwrap_or(delegation.split)));
-        let verdict = if expected.len() > 1 {
-            CoinbaseVerdict::SeveralSplits
-        } else if wallet.is_none() && own.iter().any(|delegation| delegation.block > found.settled_block) {
-            CoinbaseVerdict::Recent
-        } else {
-            CoinbaseVerdict::Wrong
-        };
-        (expected != [coinbase].into()).then_some(CoinbaseFinding { attester, coinbase, expected, verdict })
-    };
-    let findings = coinbases.iter().filter_map(finding).collect();
+    let is_rejected = |attester: &&Address| delegations[*attester].iter().all(|one| one.outcome == DepositOutcome::Rejected);
+    let (mut rejected, others): (Vec<Address>, _) = delegations.keys().partition(is_rejected);
+    rejected.retain(|attester| attesters.contains(attester));
+    let (delegated, not_in_keystore): (Vec<Address>, _) = others.into_iter().partition(|attester| attesters.contains(attester));
+    let findings =
+        coinbases.iter().filter_map(|pair| finding(*pair, delegations.get(&pair.0)?, provider.wallet, target.settled_block));
     RewardsReport {
-        block: found.block,
+        block: target.last_block,
+        provider: provider.number,
+        wallet: provider.wallet,
         attesters: attesters.len(),
         delegated: delegated.len(),
+        rejected,
         not_in_keystore,
-        findings,
+        findings: findings.collect(),
         copies: Vec::new(),
+        delegations,
     }
+}
+
+/// Compares an attester's coinbase with its delegations, and returns `None` if the coinbase needs no attention.
+fn finding(
+    (attester, coinbase): (Address, Address),
+    delegations: &[Delegation],
+    wallet: Option<Address>,
+    settled_block: u64,
+) -> Option<CoinbaseFinding> {
+    let possible = Vec::from_iter(delegations.iter().filter(|one| one.outcome != DepositOutcome::Rejected));
+    let expected = BTreeSet::from_iter(possible.iter().map(|one| wallet.unwrap_or(one.split)));
+    let verdict = match possible[..] {
+        _ if wallet == Some(coinbase) => return None,
+        [] if delegations.iter().any(|one| one.split == coinbase) => CoinbaseVerdict::RejectedSplit,
+        [] => return None,
+        [_, _, ..] => CoinbaseVerdict::SeveralSplits,
+        [one] if one.outcome == DepositOutcome::Unclear => CoinbaseVerdict::Unclear,
+        [_] if expected.contains(&coinbase) => return None,
+        [one] if wallet.is_none() && one.block > settled_block => CoinbaseVerdict::Recent,
+        [_] => CoinbaseVerdict::Wrong,
+    };
+    Some(CoinbaseFinding { attester, coinbase, expected, verdict })
 }
 
 fn confirm() -> Result<(), StakeError> {

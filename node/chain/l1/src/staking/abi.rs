@@ -18,6 +18,10 @@ alloy::sol! {
         struct AttesterView { uint8 status; uint256 effectiveBalance; Exit exit; AttesterConfig config; }
         struct DepositArgs { address attester; address withdrawer; G1Point g1; G2Point g2; G1Point proof; bool moveWithLatestRollup; }
 
+        event ValidatorQueued(address indexed attester, address indexed withdrawer);
+        event Deposit(address indexed attester, address indexed withdrawer, G1Point g1, G2Point g2, G1Point proof, uint256 amount);
+        event FailedDeposit(address indexed attester, address indexed withdrawer, G1Point g1, G2Point g2, G1Point proof);
+
         function getAttesterView(address attester) external view returns (AttesterView memory);
         function getActivationThreshold() external view returns (uint256);
         function getEjectionThreshold() external view returns (uint256);

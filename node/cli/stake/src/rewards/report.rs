@@ -1,12 +1,14 @@
 //! The result of `ollin sequencer rewards`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 
 use alloy::primitives::Address;
 use ollin_text::{comma_separated, counted};
 use serde::Serialize;
+
+use super::delegation::Delegation;
 
 /// The exit code of a run after which some coinbase is wrong or uncertain.
 const EXIT_WORK_REMAINS: u8 = 5;
@@ -15,13 +17,19 @@ const EXIT_WORK_REMAINS: u8 = 5;
 pub(crate) struct RewardsReport {
     /// The last L1 block that was searched.
     pub(super) block: u64,
+    pub(super) provider: u64,
+    pub(super) wallet: Option<Address>,
     pub(super) attesters: usize,
     pub(super) delegated: usize,
+    /// The keystore's attesters whose delegations to the provider the rollup has all rejected.
+    pub(super) rejected: Vec<Address>,
     /// The provider's delegated attesters that the keystore does not list.
     pub(super) not_in_keystore: Vec<Address>,
     pub(super) findings: Vec<CoinbaseFinding>,
     /// The copies of the files as they were before `--write`.
     pub(super) copies: Vec<PathBuf>,
+    /// All delegations to the provider, by attester.
+    pub(super) delegations: BTreeMap<Address, Vec<Delegation>>,
 }
 
 #[derive(Serialize)]
@@ -40,11 +48,15 @@ pub(super) enum CoinbaseVerdict {
     SeveralSplits,
     Recent,
     NeedsOwnEntry,
+    Unclear,
+    /// The coinbase is the Split of a rejected deposit, and no other delegation shows the right one.
+    RejectedSplit,
 }
 
 impl RewardsReport {
     pub(crate) fn exit_code(&self) -> u8 {
-        if self.delegated > 0 && self.findings.iter().all(|finding| finding.verdict == CoinbaseVerdict::Corrected) {
+        let has_keys_of_provider = self.delegated > 0 || !self.rejected.is_empty();
+        if has_keys_of_provider && self.findings.iter().all(|finding| finding.verdict == CoinbaseVerdict::Corrected) {
             0
         } else {
             EXIT_WORK_REMAINS
@@ -63,12 +75,19 @@ impl fmt::Display for RewardsReport {
             let remedy = match verdict {
                 CoinbaseVerdict::Corrected => continue,
                 CoinbaseVerdict::Wrong => "--write corrects it",
-                CoinbaseVerdict::SeveralSplits => "find out which of these deposits the rollup has accepted",
+                CoinbaseVerdict::SeveralSplits | CoinbaseVerdict::Unclear => {
+                    "it is unclear which deposit gets this key, so --write leaves it alone. Try again once it has left the queue"
+                }
+                CoinbaseVerdict::RejectedSplit => "this is the Split of a rejected deposit, so enter the right coinbase by hand",
                 CoinbaseVerdict::Recent => "the delegation is not final yet, so try again in 15 minutes",
                 CoinbaseVerdict::NeedsOwnEntry => "give the key an entry of its own, apart from its folder's other keys",
             };
             open += 1;
-            writeln!(f, "{attester} pays {coinbase}, expected {}: {remedy}", comma_separated(expected))?;
+            let expected = if expected.is_empty() { "another address".to_owned() } else { comma_separated(expected) };
+            writeln!(f, "{attester} pays {coinbase}, expected {expected}: {remedy}")?;
+        }
+        if let Some(wallet) = self.wallet {
+            writeln!(f, "Provider {} collects all rewards in the wallet {wallet}.", self.provider)?;
         }
         let attesters = counted(self.attesters, "attester");
         writeln!(
@@ -76,6 +95,13 @@ impl fmt::Display for RewardsReport {
             "Up to L1 block {}: {attesters}, {} delegated, {open} with a wrong or uncertain coinbase.",
             self.block, self.delegated
         )?;
+        if let Some(first) = self.rejected.first() {
+            let attesters = counted(self.rejected.len(), "attester");
+            writeln!(
+                f,
+                "The rollup rejects the delegations of {attesters}, beginning with {first}. --write leaves such keys alone."
+            )?;
+        }
         if let Some(first) = self.not_in_keystore.first() {
             writeln!(
                 f,
