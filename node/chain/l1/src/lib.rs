@@ -41,6 +41,7 @@ mod epoch_duties;
 mod error;
 mod escape_hatch;
 mod exchange;
+mod expected_tip;
 mod follower;
 mod forecast;
 #[cfg(test)]
@@ -83,6 +84,7 @@ pub use discovery::{RelatedContracts, RollupConstants, RollupContracts};
 pub use each_endpoint::EndpointResponse;
 pub use endpoint::{EndpointStatus, HeadTime};
 pub use error::L1Error;
+pub use expected_tip::ExpectedTip;
 pub use follower::{HeadFollower, HeadUpdates, RetryBackoff, SlotTicker};
 pub use forecast::CommitteeForecast;
 pub use governance::GovernanceRules;

@@ -60,11 +60,20 @@ impl L1 {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read. Many endpoints have the state of recent blocks only.
     pub async fn pending_tip(&self, block: B256) -> Result<PendingTip, L1Error> {
+        Ok(self.pending_and_proven_tips(block).await?.0)
+    }
+
+    /// Returns the result of [`Self::pending_tip`] with the last proven checkpoint, which needs no further request.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn pending_and_proven_tips(&self, block: B256) -> Result<(PendingTip, CheckpointNumber), L1Error> {
         const CALL: &str = "Rollup.getTips";
         let tips =
             self.inner.reader.call_at(CALL, self.contracts().rollup, IRollup::getTipsCall {}, BlockId::hash(block)).await?;
         let checkpoint = CheckpointNumber::new(to_u64(CALL, tips.pending)?);
-        Ok(PendingTip { checkpoint, archive: self.archive_at(block, checkpoint).await? })
+        let proven = CheckpointNumber::new(to_u64(CALL, tips.proven)?);
+        Ok((PendingTip { checkpoint, archive: self.archive_at(block, checkpoint).await? }, proven))
     }
 
     /// Checks whether any log of the rollup in the L1 blocks `from..=to` names the archive root of `tip`. This also finds the

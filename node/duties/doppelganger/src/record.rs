@@ -8,7 +8,7 @@ use alloy_primitives::{Address, B256};
 use ollin_l1::{CheckpointProposed, excessive_lag_slots};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
-use ollin_protocol::units::{L1BlockNumber, Slot};
+use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, Slot};
 
 use crate::other_signer::UnprovenAttestation;
 use crate::recent_use::{ObservedAttestation, RecentUse, Uncertainty};
@@ -66,6 +66,16 @@ impl SignerRecord {
 
     pub(crate) fn contains(&self, event: &CheckpointProposed) -> bool {
         self.checkpoints.contains_key(&key(event))
+    }
+
+    /// Returns the checkpoints of the chain that ends with `tip`, newest first. A proposal replaces all earlier ones from its number on.
+    pub(crate) fn chain_up_to(&self, tip: CheckpointNumber) -> impl Iterator<Item = &RecordedCheckpoint> {
+        let mut child = tip.get().saturating_add(1);
+        self.checkpoints.values().rev().filter(move |one| {
+            let is_ancestor = one.event.checkpoint.get() < child;
+            child = child.min(one.event.checkpoint.get());
+            is_ancestor
+        })
     }
 
     pub(crate) fn checkpoints(&self) -> impl Iterator<Item = &RecordedCheckpoint> {
@@ -155,8 +165,6 @@ const fn key(event: &CheckpointProposed) -> CheckpointKey {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use ollin_protocol::units::CheckpointNumber;
-
     use super::*;
 
     const SCHEDULE: Schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };

@@ -2,6 +2,7 @@
 //! automatic admission and the watch for other signers all ask that record.
 
 mod connect;
+mod expected_tip;
 mod follower;
 #[cfg(test)]
 mod mock_chain;
@@ -16,8 +17,9 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use ollin_l1::{CheckpointProposed, L1Block, RollupBasics};
-use ollin_protocol::units::Slot;
+use ollin_l1::{CheckpointProposed, ExpectedTip, L1Block, RollupBasics};
+use ollin_protocol::schedule::Schedule;
+use ollin_protocol::units::{CheckpointNumber, Slot};
 use ollin_schema::view::{SearchProgress, StatusWarning, WarningCode};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -57,6 +59,11 @@ struct RecordState {
     /// The proposals that the latest complete update has found in the pending chain, newest first. The record also keeps
     /// removed ones.
     in_chain: Vec<CheckpointProposed>,
+    /// The last checkpoint of the pending chain at the latest complete update.
+    pending: CheckpointNumber,
+    /// The last proven checkpoint at the latest complete update.
+    proven: CheckpointNumber,
+    committee_size: u64,
     /// False if the rollup's release lacks the functions that the search needs.
     is_searchable: bool,
     /// The number of requests for which the record was brought up to date, or for which that has proved impossible.
@@ -144,12 +151,10 @@ impl SignerSearch {
         state.record.checkpoints().find(|checkpoint| checkpoint.event == *event).map(|checkpoint| checkpoint.slot)
     }
 
-    /// Returns the number of the newest recent checkpoint in the chain whose slot has ended by the Unix time `time`.
-    pub fn last_checkpoint_by(&self, address: Address, time: u64) -> Option<u64> {
+    /// Returns the checkpoint that a rollup's nodes should have at the Unix time `now`, or `None` if the record does not tell.
+    pub fn expected_tip(&self, address: Address, now: u64) -> Option<ExpectedTip> {
         let rollup = self.find(address)?;
-        let state = rollup.state.borrow();
-        let ended = Vec::from_iter(state.record.checkpoints().filter(|one| rollup.l1.schedule().slot_end(one.slot) <= time));
-        state.in_chain.iter().find(|event| ended.iter().rev().any(|one| one.event == **event)).map(|event| event.checkpoint.get())
+        rollup.state.borrow().expected_tip(&rollup.l1.schedule(), now)
     }
 
     /// Returns the checkpoints that a rollup's record has gained since its addition number `after`, in the order of their addition.
@@ -201,15 +206,24 @@ impl SignerSearch {
     }
 }
 
-impl SearchedRollup {
-    fn new(l1: RollupBasics) -> Self {
-        let state = RecordState {
-            record: SignerRecord::new(l1.schedule()),
+impl RecordState {
+    fn new(schedule: Schedule) -> Self {
+        Self {
+            record: SignerRecord::new(schedule),
             in_chain: Vec::new(),
+            pending: CheckpointNumber::new(0),
+            proven: CheckpointNumber::new(0),
+            committee_size: 0,
             is_searchable: true,
             answered: 0,
             progress: None,
-        };
+        }
+    }
+}
+
+impl SearchedRollup {
+    fn new(l1: RollupBasics) -> Self {
+        let state = RecordState::new(l1.schedule());
         Self {
             l1,
             started_at: ollin_clock::now().as_secs(),

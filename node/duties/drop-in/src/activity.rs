@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_consensus::{LoginName, NodeId};
+use ollin_l1::ExpectedTip;
 use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;
 
@@ -37,7 +38,7 @@ pub struct PortActivity {
     pub(crate) events: Arc<Mutex<NodeEvents>>,
     pub(crate) heard: Arc<Mutex<HeardNodes>>,
     pub(crate) abilities: Arc<Mutex<NodeAbilities>>,
-    pub(crate) l1_checkpoints: Arc<Mutex<BTreeMap<Address, u64>>>,
+    pub(crate) l1_checkpoints: Arc<Mutex<BTreeMap<Address, ExpectedTip>>>,
 }
 
 /// A point-in-time copy of the [`PortActivity`] at the database and signer ports.
@@ -241,8 +242,8 @@ impl PortActivity {
         }
     }
 
-    /// Sets the number of the newest checkpoint that each rollup's nodes have had time to read from L1.
-    pub fn set_l1_checkpoints(&self, by_rollup: BTreeMap<Address, u64>) {
+    /// Sets the checkpoint that each rollup's nodes should have.
+    pub fn set_l1_checkpoints(&self, by_rollup: BTreeMap<Address, ExpectedTip>) {
         *self.l1_checkpoints.lock() = by_rollup;
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use ollin_drop_in::{NodeLiveness, PortActivitySnapshot, UnservedAttesters};
+use ollin_l1::ExpectedTip;
 use ollin_leader_policy::ChainHandles;
 use ollin_schema::view::{AttestersWithoutNode, ClusterStatus, KnownNode, NextDuties, StatusWarning, WarningCode};
 use ollin_text::{comma_separated, counted_as};
@@ -12,14 +13,12 @@ use crate::stake::Stakes;
 
 /// The maximum number of silent nodes that the warning names.
 const MAX_NAMED: usize = 8;
-/// The time that a node gets to read a checkpoint, and its companion to report that.
-const READING_TIME_S: u64 = 20;
 
-/// Returns the number of the newest checkpoint that each rollup's nodes should have.
-pub(crate) fn l1_checkpoints(chain: &ChainHandles) -> BTreeMap<Address, u64> {
-    let time = ollin_clock::now().as_secs().saturating_sub(READING_TIME_S);
+/// Returns the checkpoint that each rollup's nodes should have.
+pub(crate) fn l1_checkpoints(chain: &ChainHandles) -> BTreeMap<Address, ExpectedTip> {
+    let now = ollin_clock::now().as_secs();
     let rollups = chain.rollups.all().into_iter().map(|served| served.l1.rollup().address);
-    rollups.filter_map(|rollup| Some((rollup, chain.signers.last_checkpoint_by(rollup, time)?))).collect()
+    rollups.filter_map(|rollup| Some((rollup, chain.signers.expected_tip(rollup, now)?))).collect()
 }
 
 /// Adds the nodes, the attesters without a live node, and the warning of silent nodes that are not drained.

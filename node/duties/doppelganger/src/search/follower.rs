@@ -161,7 +161,7 @@ impl RecordFollower {
         let since = if covered_since == since.saturating_add(schedule.slot_duration) { covered_since } else { since };
         self.rollup.state.send_modify(|state| state.record.forget_before(since));
 
-        let tip = l1.pending_tip(head.hash).await?;
+        let (tip, proven) = l1.pending_and_proven_tips(head.hash).await?;
         let changes = self.read_changes(&l1, since, (head, tip)).await?;
         let in_chain = proposals_after_last_removal(&changes.events);
         self.read_signers(&l1, self.unread(changes.events, requested.count)).await?;
@@ -174,6 +174,9 @@ impl RecordFollower {
         self.rollup.state.send_modify(|state| {
             state.record.cover(since..head.timestamp.max(since.saturating_add(1)));
             state.in_chain = in_chain;
+            state.pending = tip.checkpoint;
+            state.proven = proven;
+            state.committee_size = l1.constants().target_committee_size;
         });
         let is_outdated = self.search.now().is_some_and(|now| lag(&schedule, head.timestamp, now).is_some());
         Ok(if is_outdated { UpdateOutcome::Outdated } else { UpdateOutcome::Complete })

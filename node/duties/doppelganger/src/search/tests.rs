@@ -79,6 +79,30 @@ impl SearchFixture {
 }
 
 #[tokio::test]
+async fn no_node_is_expected_to_have_checkpoints_that_were_invalidated_or_lack_attestations() {
+    let proposals = [7, 6, 5, 4].map(|age| (age, ProposedByStranger));
+    let fixture = SearchFixture::start([chain(&proposals)]).await;
+    let address = fixture.rollup.rollup().address;
+    let newest = || fixture.search.expected_tip(address, fixture.search.now().unwrap()).map(|expected| expected.newest);
+    for _ in 0..4 {
+        fixture.advance(&[&[]]);
+        fixture.verdicts(RECENT_SLOTS).await;
+        assert_eq!(newest(), Some(4), "the rollup stands still");
+    }
+
+    fixture.search.find(address).unwrap().state.send_modify(|state| {
+        for RecordedCheckpoint { event, slot, .. } in Vec::from_iter(state.record.checkpoints().skip(2).cloned()) {
+            state.record.add(event, slot, crate::CheckpointSigners::Known(Vec::new()));
+        }
+    });
+    assert_eq!(newest(), Some(2));
+
+    fixture.advance(&[&[Invalidated; 3], &[ProposedByStranger]]);
+    fixture.verdicts(RECENT_SLOTS).await;
+    assert_eq!(newest(), Some(1), "the new checkpoint 2 is not due yet, and the old one is gone");
+}
+
+#[tokio::test]
 async fn the_search_needs_only_the_blocks_and_logs_of_the_recent_slots() {
     let mut pruned = chain(&[(500, ProposedByStranger), (128, ProposedByKnownKey), (3, ProposedByStranger)]);
     pruned.first_block = pruned.head - 131 * BLOCKS_PER_SLOT;

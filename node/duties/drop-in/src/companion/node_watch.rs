@@ -3,8 +3,10 @@
 //! Source: npm @aztec/stdlib 4.1.2, `src/interfaces/{aztec-node,p2p}.ts`. Version 5 adds the namespace `aztec_` and the method
 //! `getSyncedL1Timestamp`.
 
+mod state_lag;
+
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use reqwest::{Client, Url};
@@ -15,7 +17,8 @@ use tokio_util::sync::CancellationToken;
 use super::CompanionState;
 use super::database_connection::DatabaseConnection;
 use super::path_check::simple_query;
-use crate::node_report::NodeReport;
+use crate::node_report::{NodeReport, NodeSync};
+use state_lag::{BlockNumbers, StateLag};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The pause before a fault is checked once more. One failure may be a lost packet or a busy moment.
@@ -33,6 +36,7 @@ struct NodeWatch {
     url: Url,
     has_answered: bool,
     needs_peers: bool,
+    state_lag: StateLag,
 }
 
 enum NodeCallError {
@@ -72,7 +76,7 @@ impl NodeWatch {
     fn new(url: Url) -> Option<Self> {
         let client = ollin_http::direct_client().timeout(REQUEST_TIMEOUT).build();
         let client = client.inspect_err(|error| tracing::warn!(%error, "the node cannot be asked whether it can work")).ok()?;
-        Some(Self { client, url, has_answered: false, needs_peers: false })
+        Some(Self { client, url, has_answered: false, needs_peers: false, state_lag: StateLag::default() })
     }
 
     /// Returns the node's state, or `None` if it has never answered.
@@ -93,10 +97,17 @@ impl NodeWatch {
         };
         let rollup = info["l1ContractAddresses"]["rollupAddress"].as_str().and_then(|address| address.parse().ok());
         let mut report = NodeReport { rollup, ..NodeReport::default() };
-        let (synced, peers) = tokio::join!(self.call("node", "getSyncedL1Timestamp"), self.call("p2p", "getPeers"));
+        let (synced, peers, blocks) =
+            tokio::join!(self.call("node", "getSyncedL1Timestamp"), self.call("p2p", "getPeers"), self.block_numbers());
         // `getCurrentMinFees` would show a lost L1 sooner. But one failed read makes it, and `sendTx`, fail until a node of 4.1.2 restarts.
         report.checkpoint = self.call("node", "getCheckpointNumber").await.ok().as_ref().and_then(number);
-        report.l1_time = synced.ok().as_ref().and_then(number);
+        report.sync = synced.ok().as_ref().and_then(number).map(NodeSync::L1Time);
+        if let Some(blocks) = blocks {
+            self.state_lag.record(Instant::now(), blocks);
+            if self.state_lag.is_stuck() {
+                report.sync = Some(NodeSync::StuckState);
+            }
+        }
         let is_public = number(&info["l1ChainId"]).is_some_and(|id| PUBLIC_CHAINS.contains(&id));
         // A node without an ENR has p2p switched off, which only a private network allows.
         report.peers =
@@ -104,6 +115,11 @@ impl NodeWatch {
         self.has_answered = true;
         self.needs_peers |= report.peers > Some(0) || is_public;
         NodeReport { needs_peers: self.needs_peers, ..report }
+    }
+
+    async fn block_numbers(&self) -> Option<BlockNumbers> {
+        let (archive, state) = tokio::join!(self.call("node", "getBlockNumber"), self.call("node", "getWorldStateSyncStatus"));
+        Some(BlockNumbers { archive: number(&archive.ok()?)?, state: number(&state.ok()?["latestBlockNumber"])? })
     }
 
     /// Calls a method in its `namespace` of version 4, and then in the one that replaces it.
@@ -162,12 +178,28 @@ mod tests {
             node_with(json!({ "aztec_getNodeInfo": info, "aztec_getSyncedL1Timestamp": "17", "aztec_getPeers": [] })).await;
         let expected = NodeReport {
             rollup: Some(Address::ZERO),
-            l1_time: Some(17),
+            sync: Some(NodeSync::L1Time(17)),
             peers: Some(0),
             needs_peers: true,
             ..NodeReport::default()
         };
         assert_eq!(node.ask().await, expected);
+    }
+
+    #[tokio::test]
+    async fn a_stuck_world_state_is_reported_in_both_namespaces_although_the_l1_time_advances() {
+        for namespace in ["node", "aztec"] {
+            let methods = [
+                ("getNodeInfo", json!({})),
+                ("getSyncedL1Timestamp", json!("17")),
+                ("getBlockNumber", json!(9)),
+                ("getWorldStateSyncStatus", json!({ "latestBlockNumber": 5 })),
+            ];
+            let mut node =
+                node_with(Value::from_iter(methods.map(|(name, result)| (format!("{namespace}_{name}"), result)))).await;
+            node.state_lag.record(Instant::now() - state_lag::MAX_STATE_LAG, BlockNumbers { archive: 6, state: 5 });
+            assert_eq!(node.ask().await.sync, Some(NodeSync::StuckState));
+        }
     }
 
     #[tokio::test]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::{LoginName, RulesVersion};
+use ollin_l1::ExpectedTip;
 use ollin_link::{Audience, Service};
 use serde::{Deserialize, Serialize};
 
@@ -57,7 +58,7 @@ impl NodeAbilities {
         nodes: &mut [NodeLiveness],
         now: Duration,
         max_l1_lag: Duration,
-        checkpoints: &BTreeMap<Address, u64>,
+        checkpoints: &BTreeMap<Address, ExpectedTip>,
     ) {
         let recent = |known: &NodeAbility| known.report.filter(|(at, _)| now.saturating_sub(*at) < REPORT_LIFETIME);
         let all = Vec::from_iter(self.0.values().filter_map(recent).map(|(_, report)| report));
@@ -69,7 +70,7 @@ impl NodeAbilities {
                 report.problem(
                     &all,
                     at.saturating_sub(max_l1_lag).as_secs(),
-                    report.rollup.and_then(|rollup| checkpoints.get(&rollup).copied()),
+                    report.rollup.and_then(|rollup| checkpoints.get(&rollup)),
                 )
             });
         }
@@ -105,6 +106,7 @@ impl SharedRecord for NodeAbilities {
 mod tests {
     use super::*;
     use crate::NodeProblem;
+    use crate::node_report::NodeSync;
 
     #[test]
     fn a_rollup_counts_until_the_next_start_and_a_report_for_a_minute() {
@@ -117,7 +119,7 @@ mod tests {
         };
         let mut abilities = NodeAbilities::default();
         abilities.record_rollup(login(), Address::ZERO, at(100));
-        abilities.record_report(login(), NodeReport { l1_time: Some(1), ..NodeReport::default() }, at(100));
+        abilities.record_report(login(), NodeReport { sync: Some(NodeSync::L1Time(1)), ..NodeReport::default() }, at(100));
         assert_eq!([159, 160].map(|now| describe(&abilities, now)), [(1, Some(NodeProblem::LacksL1)), (1, None)]);
         let other_replicas = abilities.clone();
         abilities.record_start(login(), at(200));
