@@ -247,12 +247,18 @@ impl PortActivity {
         *self.l1_checkpoints.lock() = by_rollup;
     }
 
-    /// Checks whether the node with this login can work, while `rollup` has other live nodes and none of them can.
+    /// Checks whether the node with this login can work, while `rollup` has other live nodes and none of them can. A report alone may
+    /// be wrong, so the signing log must have put those nodes on standby too.
     pub(crate) fn is_only_working_node(&self, login: &LoginName, rollup: Address) -> bool {
         let table = self.table.lock();
         let live =
             table.liveness.iter().filter(|node| node.is_alive && (node.rollups.is_empty() || node.rollups.contains(&rollup)));
-        live.clone().count() > 1 && live.filter(|node| node.problem.is_none()).map(|node| node.login.as_ref()).eq([Some(login)])
+        let (own, others): (Vec<_>, Vec<_>) = live.partition(|node| node.login.as_ref() == Some(login));
+        let is_unable = |node: &&NodeLiveness| {
+            let reason = table.standby.get(&node.id.to_string()).copied().flatten();
+            node.problem.is_some() && reason.is_some_and(StandbyReason::is_shown_by_log)
+        };
+        own.iter().any(|node| node.problem.is_none()) && !others.is_empty() && others.iter().all(is_unable)
     }
 
     pub(crate) fn problem_of(&self, login: &LoginName) -> Option<crate::NodeProblem> {

@@ -125,6 +125,13 @@ impl<H: DutyHistory> StandbyCheck<'_, H> {
 }
 
 impl StandbyReason {
+    pub(crate) const fn is_shown_by_log(self) -> bool {
+        match self {
+            Self::Drained | Self::NotAttesting(_) | Self::UnfinishedSlot(_) | Self::OutdatedParent(_) => true,
+            Self::CannotWork(_) => false,
+        }
+    }
+
     /// Returns the code under which the status and the metrics show this reason.
     pub const fn code(self) -> &'static str {
         match self {

@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use reqwest::{Client, Url};
+use reqwest::{Client, Response, StatusCode, Url};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -41,6 +41,8 @@ struct NodeWatch {
 
 enum NodeCallError {
     UnknownMethod,
+    /// The port limits the rate of requests, which says nothing about the node.
+    RateLimited,
     Failed,
 }
 
@@ -92,7 +94,7 @@ impl NodeWatch {
     async fn ask(&mut self) -> NodeReport {
         let info = match self.call("node", "getNodeInfo").await {
             Ok(info) => info,
-            Err(NodeCallError::UnknownMethod) => return NodeReport::default(),
+            Err(NodeCallError::UnknownMethod | NodeCallError::RateLimited) => return NodeReport::default(),
             Err(NodeCallError::Failed) => return NodeReport { has_stopped_answering: true, ..NodeReport::default() },
         };
         let rollup = info["l1ContractAddresses"]["rollupAddress"].as_str().and_then(|address| address.parse().ok());
@@ -125,7 +127,7 @@ impl NodeWatch {
     /// Calls a method in its `namespace` of version 4, and then in the one that replaces it.
     async fn call(&self, namespace: &str, method: &str) -> Result<Value, NodeCallError> {
         for namespace in [namespace, "aztec"] {
-            let response = self.post(&format!("{namespace}_{method}")).await.ok_or(NodeCallError::Failed)?;
+            let response = self.post(&format!("{namespace}_{method}")).await?;
             match response.get("error").filter(|error| !error.is_null()) {
                 None => return Ok(response["result"].clone()),
                 Some(error) if error["code"] == METHOD_NOT_FOUND => {}
@@ -135,17 +137,24 @@ impl NodeWatch {
         Err(NodeCallError::UnknownMethod)
     }
 
-    async fn post(&self, method: &str) -> Option<Value> {
+    async fn post(&self, method: &str) -> Result<Value, NodeCallError> {
         let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": [] });
-        let mut response = self.client.post(self.url.clone()).json(&request).send().await.ok()?;
-        let mut body = Vec::new();
-        while body.len() <= MAX_RESPONSE_BYTES
-            && let Some(chunk) = response.chunk().await.ok()?
-        {
-            body.extend_from_slice(&chunk);
+        let response = self.client.post(self.url.clone()).json(&request).send().await.map_err(|_| NodeCallError::Failed)?;
+        if response.status() == StatusCode::TOO_MANY_REQUESTS {
+            return Err(NodeCallError::RateLimited);
         }
-        serde_json::from_slice(&body).ok()
+        read_json(response).await.ok_or(NodeCallError::Failed)
     }
+}
+
+async fn read_json(mut response: Response) -> Option<Value> {
+    let mut body = Vec::new();
+    while body.len() <= MAX_RESPONSE_BYTES
+        && let Some(chunk) = response.chunk().await.ok()?
+    {
+        body.extend_from_slice(&chunk);
+    }
+    serde_json::from_slice(&body).ok()
 }
 
 /// Reads a number, which the node writes as a string if it is a `bigint`.
@@ -199,6 +208,14 @@ mod tests {
                 node_with(Value::from_iter(methods.map(|(name, result)| (format!("{namespace}_{name}"), result)))).await;
             node.state_lag.record(Instant::now() - state_lag::MAX_STATE_LAG, BlockNumbers { archive: 6, state: 5 });
             assert_eq!(node.ask().await.sync, Some(NodeSync::StuckState));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_port_that_limits_the_rate_of_requests_has_not_stopped_answering() {
+        for (status, has_stopped) in [(429, false), (502, true)] {
+            let url = serve(move |_| std::future::ready((status, json!({ "error": "refused" })))).await;
+            assert_eq!(NodeWatch::new(url).unwrap().ask().await.has_stopped_answering, has_stopped, "{status}");
         }
     }
 

@@ -11,6 +11,7 @@ use super::sightings::MAX_NODES;
 use super::*;
 use crate::exchange::SharedRecord;
 use crate::node_events::NodeEvents;
+use crate::{NodeLiveness, NodeProblem, PortActivity};
 
 const SCHEDULE: Schedule = Schedule { genesis_time: 0, slot_duration: 20, epoch_duration: 32, ethereum_slot_duration: 4 };
 const ROLLUP: Address = Address::repeat_byte(1);
@@ -230,4 +231,24 @@ fn fuzzed_sightings_never_exceed_the_limit_of_nodes() {
         sightings.merge(received);
         assert_eq!(sightings.nodes().count(), MAX_NODES);
     });
+}
+
+#[test]
+fn a_report_about_one_node_ends_the_delay_of_another_only_if_the_log_confirms_it() {
+    let live = |name, problem| {
+        let NodeIdentity { id, login } = node(name);
+        NodeLiveness { id, login, heard_at: 0, period_s: 144, is_alive: true, rollups: BTreeSet::new(), peers: None, problem }
+    };
+    let unfinished = StandbyReason::UnfinishedSlot(Slot::new(1));
+    let one_waits = |problem_of_two, reason_of_two| {
+        let activity = PortActivity::default();
+        activity.set_liveness(vec![live("one", None), live("two", problem_of_two)], None);
+        activity.set_standby([("one".to_owned(), Some(unfinished)), ("two".to_owned(), Some(reason_of_two))].into());
+        !activity.is_only_working_node(&node("one").login.unwrap(), ROLLUP)
+    };
+    for problem in [NodeProblem::NotAnswering, NodeProblem::LacksL1, NodeProblem::StuckState, NodeProblem::NoPeers] {
+        assert!(one_waits(Some(problem), StandbyReason::CannotWork(problem)), "{problem}");
+        assert!(!one_waits(Some(problem), unfinished), "{problem}");
+    }
+    assert!(one_waits(None, unfinished), "the log shows the same about both");
 }
