@@ -12,6 +12,8 @@
 //!    `ollin-chaos`.
 //! 5. The [`report`] module prints the results.
 //!
+//! The commands that change hosts over SSH are tested on [`machines`] instead.
+//!
 //! The harness never reads the signing log, and never just waits for time to pass. Every wait is for a condition and has a
 //! deadline (see [`wait::until`]).
 //!
@@ -38,6 +40,7 @@ pub mod judge;
 pub mod l1_proxy;
 pub mod log_collector;
 pub mod long_chain;
+pub mod machines;
 pub mod network;
 pub mod official;
 pub mod peering;

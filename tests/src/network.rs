@@ -33,7 +33,7 @@ const NAMESPACE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const SNAPSHOT_EVERY: u64 = 100;
 
 /// The harness's IP address on the bridge.
-const HARNESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
+pub(crate) const HARNESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
 /// The IP address of the development L1 and its proxies. It differs from the harness's address, so that the harness can still
 /// query a replica that is cut off from L1.
 pub const L1: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 253);
@@ -253,7 +253,8 @@ fn ip(words: &[&str]) -> Result<()> {
     run(Command::new(which("ip")?).args(words))
 }
 
-fn run(command: &mut Command) -> Result<()> {
+/// Runs a short command, and fails with its error output unless it succeeds.
+pub(crate) fn run(command: &mut Command) -> Result<()> {
     let output = command.output().with_context(|| format!("{command:?}"))?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{command:?}: {}", said.trim());

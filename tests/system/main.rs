@@ -4,6 +4,7 @@
 
 mod catalogue;
 mod command;
+mod machines;
 mod process;
 mod scenario;
 
@@ -44,9 +45,9 @@ impl SystemTest {
     }
 }
 
-/// Gives each line of the catalogue its code. Fails if a scenario or a drill has no line, because it would never run.
+/// Gives each line of the catalogue its code. Fails if a scenario, a drill or a case has no line, because it would never run.
 fn all_tests(options: ScenarioOptions) -> Result<Vec<SystemTest>> {
-    let mut by_name = BTreeMap::from_iter(scenario::all(options).chain(command::single_drills(options)));
+    let mut by_name = BTreeMap::from_iter(scenario::all(options).chain(command::single_drills(options)).chain(machines::all()));
     let mut tests = Vec::new();
     for entry in catalogue::entries()? {
         let command = entry.command.map(|line| command::start(line.replace("SEED", &options.seed.to_string())));

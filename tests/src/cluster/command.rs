@@ -125,6 +125,14 @@ impl CommandOutput {
         ensure!(self.code == Some(0), "a command ended with {:?}: {}", self.code, self.text);
         Ok(self)
     }
+
+    /// Fails unless the output has each of `words`. It ignores the case, in which two spellings of an address may differ.
+    pub fn ensure_mentions(&self, words: &[&str]) -> Result<()> {
+        for word in words {
+            ensure!(self.text.to_lowercase().contains(&word.to_lowercase()), "the output lacks `{word}`: {}", self.text);
+        }
+        Ok(())
+    }
 }
 
 /// Runs an `ollin` command that needs neither settings nor the admin key. Its output also goes to a new file in `directory`.

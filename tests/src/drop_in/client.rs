@@ -51,7 +51,7 @@ pub struct SignerClient {
 }
 
 /// The result of an official node's attempt to sign a duty.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum SigningOutcome {
     /// The node has the attester's signature and may send it.
     Signed,

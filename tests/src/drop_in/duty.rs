@@ -10,12 +10,13 @@ use ollin_dev_l1::{DevAccount, DevL1Info};
 use ollin_guard::DutyKind;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::{BlockIndex, Slot};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::rpc::Rpc;
 
 /// A duty together with the payload that a test signs for it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TestDuty {
     pub attester: DevAccount,
     pub slot: u64,
@@ -24,7 +25,7 @@ pub struct TestDuty {
     pub payload: B256,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TestDutyKind {
     /// The duty is a block proposal, with the block's index in its checkpoint.
     Block(u16),
@@ -39,7 +40,7 @@ pub enum TestDutyKind {
 }
 
 /// The L1 chain id and the contract addresses that appear in EIP-712 typed data.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct TypedDataContracts {
     pub chain_id: u64,
     pub address: Address,

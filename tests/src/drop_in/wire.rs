@@ -19,9 +19,9 @@ use crate::test_chain::STEP_TIMEOUT;
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 const PROTOCOL_3: [u8; 4] = [0, 3, 0, 0];
 
-trait PgStream: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug {}
+trait PgStream: AsyncRead + AsyncWrite + Unpin + Send + Sync + std::fmt::Debug {}
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> PgStream for S {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + Sync + std::fmt::Debug> PgStream for S {}
 
 #[derive(Debug)]
 pub struct PgTestClient(Box<dyn PgStream>);

@@ -1,0 +1,26 @@
+//! The cases in which a setting needs the restart of a replica or a companion.
+
+use anyhow::{Result, ensure};
+
+use crate::machines::OperatorSite;
+
+const SETTINGS: &str = "/etc/ollin/ollin.env";
+
+/// Gives all replicas a port that the SSH server has. The setting passes every check, but no replica can start with it.
+pub(super) async fn rollback(site: &OperatorSite) -> Result<()> {
+    let settings = || site.hosts.iter().map(|host| host.read(SETTINGS)).collect::<Result<Vec<_>>>();
+    let settings_before = settings()?;
+    let processes_before = site.replica_processes().await?;
+    let description = site.folder.read("cluster.toml")?;
+    for id in 1..=3 {
+        site.folder.set(&format!("hosts.{id}.settings.AZTEC_PORT"), "22")?;
+    }
+    site.while_signing(site.folder.apply_fails("--timeout 3")).await?;
+
+    ensure!(settings()? == settings_before, "the previous settings were not restored");
+    let processes = site.replica_processes().await?;
+    let restarted = processes.iter().zip(&processes_before).filter(|(now, before)| now != before).count();
+    ensure!(restarted == 1, "{restarted} replicas were restarted");
+    site.folder.write("cluster.toml", description)?;
+    site.wait_for_replicas().await
+}

@@ -1,0 +1,108 @@
+//! A copy of the operator's folder, and the commands that run in it.
+
+use std::rc::Rc;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+use toml_edit::{DocumentMut, Item, Table};
+
+use super::machine::Machine;
+use crate::cluster::CommandOutput;
+
+/// The exit code of a command that has succeeded, and leaves a task such as a node's restart to the operator.
+const WORK_REMAINS: i32 = 5;
+
+/// A folder on the operator's machine. Its commands have no terminal, and are printed with their output.
+#[derive(Debug)]
+pub struct ClusterFolder {
+    pub desk: Rc<Machine>,
+    path: String,
+}
+
+impl ClusterFolder {
+    pub(super) async fn create(desk: Rc<Machine>, name: &str) -> Result<Self> {
+        let path = format!("/root/{name}");
+        desk.run(&format!("mkdir -m 700 {path}")).await?;
+        Ok(Self { desk, path })
+    }
+
+    /// Copies the folder, as a backup or a second administrator does.
+    pub async fn copy(&self, name: &str) -> Result<Self> {
+        let copy = Self::create(self.desk.clone(), name).await?;
+        self.run(&format!("cp -a . {}", copy.path)).await?;
+        Ok(copy)
+    }
+
+    /// Runs a shell command that may fail.
+    pub async fn try_run(&self, command: &str) -> Result<CommandOutput> {
+        println!("{}$ {command}", self.path);
+        let started = Instant::now();
+        let output = self.desk.try_run(&format!("cd {}; {command}", self.path)).await?;
+        let code = output.code.context("a signal has ended the command")?;
+        println!("{}(exit code {code} after {:.1} s)", output.text, started.elapsed().as_secs_f64());
+        Ok(output)
+    }
+
+    /// Runs a shell command that must succeed. It may leave a task to the operator.
+    pub async fn run(&self, command: &str) -> Result<CommandOutput> {
+        let output = self.try_run(command).await?;
+        ensure!(matches!(output.code, Some(0 | WORK_REMAINS)), "`{command}` has failed: {}", output.text);
+        Ok(output)
+    }
+
+    /// Runs `ollin cluster apply --yes` with further flags, which must succeed.
+    pub async fn apply(&self, flags: &str) -> Result<CommandOutput> {
+        self.run(&format!("ollin cluster apply --yes {flags}")).await
+    }
+
+    /// Runs `ollin cluster apply --yes` with further flags, of which a step must fail.
+    pub async fn apply_fails(&self, flags: &str) -> Result<CommandOutput> {
+        let output = self.try_run(&format!("ollin cluster apply --yes {flags}")).await?;
+        ensure!(output.code == Some(1), "no step has failed: {}", output.text);
+        Ok(output)
+    }
+
+    /// Runs `ollin cluster apply --yes` with further flags, which must be refused with the error `code`.
+    pub async fn apply_is_refused(&self, flags: &str, code: &str) -> Result<CommandOutput> {
+        let output = self.try_run(&format!("ollin cluster apply --yes --json {flags}")).await?;
+        ensure!(output.json["error"]["code"] == code, "the run is not refused with `{code}`: {}", output.text);
+        Ok(output)
+    }
+
+    /// Fails if a further run would take a step, or leave a task to the operator.
+    pub async fn ensure_applied(&self) -> Result<()> {
+        let output = self.apply("--dry-run --json").await?;
+        ensure!(output.code == Some(0) && output.json["steps"] == json!([]), "the hosts are not up to date: {}", output.text);
+        Ok(())
+    }
+
+    pub fn read(&self, name: &str) -> Result<String> {
+        self.desk.read(&format!("{}/{name}", self.path))
+    }
+
+    pub fn write(&self, name: &str, contents: impl ToString) -> Result<()> {
+        self.desk.write(&format!("{}/{name}", self.path), contents)
+    }
+
+    /// Sets a field of `cluster.toml`, such as `hosts.2.settings.LOG_JSON`.
+    pub fn set(&self, field: &str, value: &str) -> Result<()> {
+        self.edit(field, |table, name| table[name] = toml_edit::value(value))
+    }
+
+    /// Removes a field or a table from `cluster.toml`.
+    pub fn remove(&self, field: &str) -> Result<()> {
+        self.edit(field, |table, name| drop(table.remove(name)))
+    }
+
+    fn edit(&self, field: &str, change: impl FnOnce(&mut Table, &str)) -> Result<()> {
+        let mut document: DocumentMut = self.read("cluster.toml")?.parse()?;
+        let mut parents = field.split('.');
+        let name = parents.next_back().unwrap_or(field);
+        let table = parents.try_fold(document.as_table_mut(), |table, name| {
+            table.entry(name).or_insert(Item::Table(Table::new())).as_table_mut()
+        });
+        change(table.with_context(|| format!("{field} is in no table"))?, name);
+        self.write("cluster.toml", document)
+    }
+}

@@ -1,0 +1,101 @@
+//! Installs and controls the program `test-node` on a machine.
+
+use std::fs::{self, File};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use ollin_dev_l1::DevAccount;
+use serde_json::{Value, json};
+
+use super::machine::Machine;
+use super::node_keystore::LoadedKeystore;
+use crate::child::tail;
+use crate::clock::SlotClock;
+use crate::drop_in::TestDutyKind::{Attestation, GovernanceVote, SlashingVote};
+use crate::drop_in::{SIGNATURES_FILE, SigningOutcome, TestDuty};
+use crate::test_chain::{STEP_TIMEOUT, TestChain};
+use crate::wait::until;
+
+/// The port at which a test node takes the harness's requests.
+pub const CONTROL_PORT: u16 = 7999;
+/// The folder with the keystores that a node has before the move.
+pub(super) const OWN_KEYS: &str = "/srv/aztec/keys";
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(250);
+const VARIABLES: &str = "/srv/aztec/.env";
+const SIGNATURES: &str = "/srv/aztec/signatures.jsonl";
+
+/// A test node that runs as the service `aztec`, with a user of its own. A change of its files takes effect at its next start.
+#[derive(Debug)]
+pub struct HostedNode {
+    pub machine: Rc<Machine>,
+    clock: SlotClock,
+    http: reqwest::Client,
+}
+
+impl HostedNode {
+    /// Installs a node without a database and without keys, and does not start it.
+    pub async fn install(machine: Rc<Machine>, chain: &TestChain) -> Result<Self> {
+        machine.write("/etc/systemd/system/aztec.service", include_str!("aztec.service"))?;
+        machine.write(VARIABLES, format!("TEST_ROLLUP='{}'\nTEST_SIGNATURES_FILE={SIGNATURES}\n", json!(chain.rollup)))?;
+        // All nodes append to the one file that the oracles read.
+        let signatures = chain.directory.join(SIGNATURES_FILE);
+        File::options().create(true).append(true).open(&signatures)?;
+        fs::hard_link(signatures, machine.path(SIGNATURES))?;
+        machine
+            .run(&format!("chown aztec {SIGNATURES}; install -d -o aztec -g aztec /etc/ollin-node; systemctl enable aztec"))
+            .await?;
+        let http = reqwest::Client::builder().no_proxy().pool_max_idle_per_host(0).timeout(STEP_TIMEOUT).build()?;
+        Ok(Self { machine, clock: chain.clock, http })
+    }
+
+    /// Sets a variable in the node's own file, which Ollin's file overrides.
+    pub fn set_variable(&self, name: &str, value: &str) -> Result<()> {
+        self.machine.write(VARIABLES, format!("{}{name}={value}\n", self.machine.read(VARIABLES)?))
+    }
+
+    /// Writes a file into the folder of keystores that the node has before the move.
+    pub fn write_keystore(&self, name: &str, keystore: &Value) -> Result<()> {
+        self.machine.write(&format!("{OWN_KEYS}/{name}"), keystore)
+    }
+
+    /// Starts or restarts the node, and returns what it has loaded.
+    pub async fn restart(&self) -> Result<LoadedKeystore> {
+        self.machine.run("systemctl restart aztec").await?;
+        let started = until(format!("the start of the node on {}", self.machine.name), STEP_TIMEOUT, || async {
+            self.keystore().await.ok()
+        });
+        started.await.with_context(|| tail(&self.machine.path("/var/log/aztec.log"), 5))
+    }
+
+    /// Returns what the node has loaded at its start.
+    pub async fn keystore(&self) -> Result<LoadedKeystore> {
+        Ok(self.http.get(self.url("keystore")).send().await?.json().await?)
+    }
+
+    /// Lets the node try a duty once.
+    pub async fn sign(&self, duty: &TestDuty) -> Result<SigningOutcome> {
+        let answer: Result<SigningOutcome, String> = self.http.post(self.url("sign")).json(duty).send().await?.json().await?;
+        answer.map_err(|error| anyhow!("the node on {}: {error}", self.machine.name))
+    }
+
+    /// Waits until this node obtains a new signature of `attester`, and returns its duty. Each duty is signed once, so the node
+    /// tries several kinds before it has to wait for the next slot.
+    pub async fn wait_for_signature(&self, attester: &DevAccount) -> Result<TestDuty> {
+        let deadline = Instant::now() + STEP_TIMEOUT;
+        loop {
+            for kind in [Attestation, GovernanceVote, SlashingVote] {
+                let duty = TestDuty::new(attester, self.clock.slot_now() + 1, kind);
+                match self.sign(&duty).await {
+                    Ok(SigningOutcome::Signed) => return Ok(duty),
+                    other => ensure!(Instant::now() < deadline, "the node on {} signs nothing: {other:?}", self.machine.name),
+                }
+            }
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+    }
+
+    fn url(&self, path: &str) -> String {
+        format!("http://{}:{CONTROL_PORT}/{path}", self.machine.address)
+    }
+}

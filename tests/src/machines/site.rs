@@ -1,0 +1,240 @@
+//! All machines of one operator, and the steps of `docs/official-nodes.md`.
+
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::rc::Rc;
+
+use alloy::primitives::Address;
+use anyhow::{Context, Result, ensure};
+use futures::future::{join_all, try_join_all};
+use nix::sys::stat::{Mode, umask};
+use ollin_dev_l1::{DevAccount, Options, RollupProfile};
+use ollin_protocol::official::Family;
+use ollin_test_servers::{PostgresServer, TcpProxy};
+use serde_json::{Value, json};
+
+use super::folder::ClusterFolder;
+use super::hosted_node::{HostedNode, OWN_KEYS, RETRY_BACKOFF};
+use super::machine::Machine;
+use super::node_keystore::LoadedKeystore;
+use super::shared_files::SharedFiles;
+use crate::cluster::CommandOutput;
+use crate::drop_in::{NodeAccess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, keystore, statement};
+use crate::network::{HARNESS, L1, VirtualNetwork};
+use crate::test_chain::TestChain;
+
+/// The rollup of every site. It has the shortest slots, because a move pauses the signing for three of them.
+pub const ROLLUP: RollupProfile = RollupProfile::Demo;
+/// The coinbase with which the nodes begin.
+pub(super) const COINBASE: Address = Address::repeat_byte(0x11);
+
+/// An operator's machines, nodes and old database, and their L1.
+#[derive(Debug)]
+pub struct OperatorSite {
+    /// The hosts of the replicas.
+    pub hosts: Vec<Rc<Machine>>,
+    /// The nodes, beginning with `node-1`. The first two share the first two hosts.
+    pub nodes: Vec<HostedNode>,
+    /// The current copy of the operator's folder.
+    pub folder: ClusterFolder,
+    /// The attester that all nodes have from the start.
+    pub attester: DevAccount,
+    /// The path of the package that a new machine gets.
+    pub package: String,
+    pub shared: SharedFiles,
+    pub network: VirtualNetwork,
+    pub chain: TestChain,
+    pub postgres: PostgresServer,
+    /// The nodes' old database, as the machines reach it.
+    pub database: NodeAccess,
+    _database_proxy: TcpProxy,
+}
+
+impl OperatorSite {
+    /// Starts three hosts and the operator's machine with the program `ollin`, and two nodes that use PostgreSQL.
+    pub async fn start(ollin: &Path, directory: &Path) -> Result<Self> {
+        // The machines' other users must be able to read the files that the harness writes.
+        umask(Mode::S_IWGRP | Mode::S_IWOTH);
+        fs::create_dir_all(directory)?;
+        let mut network = VirtualNetwork::start(directory)?;
+        let shared = SharedFiles::mount(directory.join("shared"))?;
+        let package = shared.package("ollin", fs::read(ollin)?)?;
+        let desk = Machine::start("desk.test", &mut network, &shared, directory).await?;
+        desk.run(&format!("dpkg --install {package}")).await?;
+        let folder = ClusterFolder::create(desk.into(), "cluster").await?;
+
+        let postgres = PostgresServer::start()?;
+        let chain =
+            TestChain::start_with(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(ROLLUP) }, directory).await?;
+        chain.register_cluster(directory);
+        let _database_proxy =
+            TcpProxy::start_at((HARNESS, postgres.port()).into(), (Ipv4Addr::LOCALHOST, postgres.port()).into())?;
+        let database = NodeAccess { hosts: vec![HARNESS], ..NodeAccess::create_database(&postgres, "aztec")? };
+        SignerClient::new(database.clone(), Family::V5, chain.rollup)?.query(&statement::schema(Family::V5), &[]).await?;
+
+        let mut site = Self {
+            hosts: Vec::new(),
+            nodes: Vec::new(),
+            folder,
+            attester: attester(0),
+            package,
+            shared,
+            network,
+            chain,
+            postgres,
+            database,
+            _database_proxy,
+        };
+        for name in ["one.test", "two.test", "three.test"] {
+            let host = site.start_machine(name).await?;
+            site.hosts.push(host);
+        }
+        for index in 0..2 {
+            site.add_old_node(site.hosts[index].clone()).await?;
+        }
+        Ok(site)
+    }
+
+    /// Starts a further machine, and installs Ollin's package on it.
+    pub async fn start_machine(&mut self, name: &'static str) -> Result<Rc<Machine>> {
+        let machine = Machine::start(name, &mut self.network, &self.shared, &self.chain.directory).await?;
+        machine.run(&format!("dpkg --install {}", self.package)).await?;
+        Ok(machine.into())
+    }
+
+    /// Starts a node that holds the attester's key and a publisher of its own, and signs through PostgreSQL.
+    pub async fn add_old_node(&mut self, machine: Rc<Machine>) -> Result<()> {
+        let number = self.nodes.len() + 1;
+        let node = HostedNode::install(machine, &self.chain).await?;
+        node.set_variable("KEY_STORE_DIRECTORY", OWN_KEYS)?;
+        node.set_variable("VALIDATOR_HA_SIGNING_ENABLED", "true")?;
+        node.set_variable("VALIDATOR_HA_NODE_ID", &format!("node-{number}"))?;
+        node.set_variable("VALIDATOR_HA_DATABASE_URL", &self.database.url())?;
+        node.write_keystore("key1.json", &old_keystore(&self.attester, number))?;
+        node.restart().await?;
+        self.nodes.push(node);
+        Ok(())
+    }
+
+    /// Copies the nodes' keystores into the folder `old-keys`.
+    pub async fn collect_keystores(&self) -> Result<()> {
+        for host in self.nodes.iter().map(|node| node.machine.name) {
+            let copy = format!("ssh {host} 'cd {OWN_KEYS} && tar -c *' | tar -C old-keys -x --transform 's/^/{host}-/'");
+            self.folder.run(&format!("mkdir -p old-keys; {copy}")).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs `ollin cluster init` on the keystores in `old-keys`, with further flags.
+    pub async fn init(&self, flags: &str) -> Result<CommandOutput> {
+        let hosts = Vec::from_iter(self.hosts.iter().map(|host| host.name)).join(",");
+        let node_hosts = Vec::from_iter(self.nodes.iter().map(|node| node.machine.name)).join(",");
+        let l1 = self.chain.l1_info();
+        let port = l1.rpc_url.port().context("L1's URL has no port")?;
+        let command = format!(
+            "ollin cluster init --use signing --systemd --hosts {hosts} --node-hosts {node_hosts} --keystore old-keys \
+             --l1-rpc-urls http://{L1}:{port} --registry-contract-address {} --set ETHEREUM_SLOT_DURATION={} {flags}",
+            l1.registry, l1.ethereum_slot_duration,
+        );
+        self.folder.run(&command).await
+    }
+
+    /// Returns the command that moves the nodes from their old database.
+    pub fn migrate_command(&self) -> String {
+        format!("ollin cluster migrate --family 5/6 --from-postgres {}", self.database.url())
+    }
+
+    /// Follows the whole set-up, and waits until every node signs through Ollin.
+    pub async fn move_to_ollin(&self) -> Result<()> {
+        self.collect_keystores().await?;
+        self.init("").await?;
+        self.finish_move().await
+    }
+
+    /// Takes the steps of the set-up that follow `ollin cluster init`.
+    pub async fn finish_move(&self) -> Result<()> {
+        self.wait_for_signatures(&self.attester).await?;
+        self.folder.apply("").await?;
+        self.folder.run(&self.migrate_command()).await?;
+        self.restart_nodes().await?;
+        self.wait_for_signatures(&self.attester).await
+    }
+
+    /// Restarts all nodes, and returns what each has loaded.
+    pub async fn restart_nodes(&self) -> Result<Vec<LoadedKeystore>> {
+        try_join_all(self.nodes.iter().map(HostedNode::restart)).await
+    }
+
+    /// Waits until every node has obtained a new signature of `attester`.
+    pub async fn wait_for_signatures(&self, attester: &DevAccount) -> Result<()> {
+        for node in &self.nodes {
+            node.wait_for_signature(attester).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until every replica can sign.
+    pub async fn wait_for_replicas(&self) -> Result<()> {
+        for host in &self.hosts {
+            self.folder.run(&format!("ollin status --wait --via {} > /dev/null", host.id)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the process of each replica, by which a test sees whether it was restarted.
+    pub async fn replica_processes(&self) -> Result<Vec<u32>> {
+        try_join_all(self.hosts.iter().map(|host| host.process_of("ollin"))).await
+    }
+
+    /// Returns the process of each node's companion.
+    pub async fn companion_processes(&self) -> Result<Vec<u32>> {
+        try_join_all(self.nodes.iter().map(|node| node.machine.process_of("ollin-companion"))).await
+    }
+
+    /// Runs `work` while the nodes compete for an attestation in every slot. Fails if a slot ends without one.
+    pub async fn while_signing<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let mut slot = self.chain.clock.slot_now() + 1;
+        let attest = async {
+            loop {
+                self.attest(slot).await?;
+                self.chain.wait_for_slot(slot).await?;
+                slot += 1;
+            }
+        };
+        let result = tokio::select! {
+            result = work => result,
+            missed = attest => missed,
+        }?;
+        self.attest(slot).await?;
+        Ok(result)
+    }
+
+    async fn attest(&self, slot: u64) -> Result<()> {
+        let duty = TestDuty::new(&self.attester, slot, TestDutyKind::Attestation);
+        let is_signed = |outcome: &SigningOutcome| {
+            matches!(outcome, SigningOutcome::Signed | SigningOutcome::AlreadySigned(_)) && outcome.refusal().is_none()
+        };
+        loop {
+            let outcomes = join_all(self.nodes.iter().map(|node| node.sign(&duty))).await;
+            if outcomes.iter().flatten().any(is_signed) {
+                return Ok(());
+            }
+            ensure!(self.chain.clock.slot_now() <= slot, "no node has attested in slot {slot}: {outcomes:?}");
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+    }
+}
+
+/// Returns a keystore with the key of `attester` and the publisher of the node with this number.
+pub(super) fn old_keystore(attester: &DevAccount, node: usize) -> Value {
+    let mut keystore = keystore(std::slice::from_ref(attester));
+    keystore["validators"][0]["publisher"] = json!([publisher_of(node).private_key]);
+    keystore["validators"][0]["coinbase"] = json!(COINBASE);
+    keystore
+}
+
+/// Returns the publisher that the node with this number has before the move.
+pub(super) fn publisher_of(node: usize) -> DevAccount {
+    attester(100 + node)
+}

@@ -1,0 +1,42 @@
+//! Makes a test of each case on an operator's machines, and one of all cases that begin after the move.
+
+use anyhow::{Context, Result, ensure};
+use ollin_tests::machines::ROLLUP;
+use ollin_tests::machines::case::{self, CASES, CaseStart, MachineCase};
+use ollin_tests::program::cache_directory;
+use tokio::process::Command;
+
+use crate::TestStart;
+
+/// The variable that names the test's directory for the process in the new namespaces.
+const DIRECTORY_VARIABLE: &str = "OLLIN_TEST_MACHINES";
+
+pub(crate) fn all() -> impl Iterator<Item = (String, TestStart)> {
+    let after_the_move = Vec::from_iter(CASES.iter().filter(|case| case.start == CaseStart::Moved));
+    CASES.iter().map(|case| (case.name, vec![case])).chain([("all-changes", after_the_move)]).map(|(name, cases)| {
+        let start: TestStart = Box::new(move || Box::pin(run(name, cases)));
+        (format!("machines::{name}"), start)
+    })
+}
+
+async fn run(name: &str, cases: Vec<&MachineCase>) -> Result<()> {
+    match std::env::var_os(DIRECTORY_VARIABLE) {
+        Some(directory) => case::run(&cases, directory.as_ref()).await,
+        None => repeat_in_namespaces(name).await,
+    }
+}
+
+/// Runs this test again in namespaces of its own, so that none of its processes, mounts and network devices outlives it.
+async fn repeat_in_namespaces(name: &str) -> Result<()> {
+    ensure!(nix::unistd::geteuid().is_root(), "the test machines have several users, so run this test as root");
+    // The new network namespace cannot download the development L1.
+    ollin_dev_l1::prepare(ROLLUP).await.context("the development L1")?;
+    let directory = cache_directory()?.join(format!("scenarios/machines-{name}-{:08x}", rand::random::<u32>()));
+    println!("the machines' files and logs are in {}, and are kept if the test fails", directory.display());
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig", "KILL", "unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child"]);
+    command.arg(std::env::current_exe()?).args(["--include-ignored", "--quiet", &format!("machines::{name}::")]);
+    let status = command.env(DIRECTORY_VARIABLE, &directory).status().await.context("setpriv (util-linux)")?;
+    ensure!(status.success(), "the test ended with {status}");
+    std::fs::remove_dir_all(&directory).with_context(|| format!("removing {}", directory.display()))
+}
