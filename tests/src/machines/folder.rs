@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Instant;
 
+use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use toml_edit::{DocumentMut, Item, Table};
@@ -83,6 +84,11 @@ impl ClusterFolder {
 
     pub fn write(&self, name: &str, contents: impl ToString) -> Result<()> {
         self.desk.write(&format!("{}/{name}", self.path), contents)
+    }
+
+    /// Replaces an address, such as a coinbase, in all keystores. Fails if none has it.
+    pub async fn replace_in_keys(&self, old: Address, new: Address) -> Result<()> {
+        self.run(&format!("grep -q -i {old} keys/*.json; sed -i s/{old}/{new}/gI keys/*.json")).await.map(drop)
     }
 
     /// Sets a field of `cluster.toml`, such as `hosts.2.settings.LOG_JSON`.

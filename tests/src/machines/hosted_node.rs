@@ -19,8 +19,8 @@ use crate::wait::until;
 
 /// The port at which a test node takes the harness's requests.
 pub const CONTROL_PORT: u16 = 7999;
-/// The folder with the keystores that a node has before the move.
-pub(super) const OWN_KEYS: &str = "/srv/aztec/keys";
+/// The folder with the keystores that a node has before the move. A container from Aztec's guide has the same path.
+pub(super) const OWN_KEYS: &str = "/var/lib/keystore";
 pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 const VARIABLES: &str = "/srv/aztec/.env";
 const SIGNATURES: &str = "/srv/aztec/signatures.jsonl";

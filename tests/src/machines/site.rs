@@ -1,5 +1,6 @@
 //! All machines of one operator, and the steps of `docs/official-nodes.md`.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -117,11 +118,10 @@ impl OperatorSite {
         Ok(())
     }
 
-    /// Copies the nodes' keystores into the folder `old-keys`.
+    /// Copies each node's folder of keystores to `old-keys/HOST`.
     pub async fn collect_keystores(&self) -> Result<()> {
         for host in self.nodes.iter().map(|node| node.machine.name) {
-            let copy = format!("ssh {host} 'cd {OWN_KEYS} && tar -c *' | tar -C old-keys -x --transform 's/^/{host}-/'");
-            self.folder.run(&format!("mkdir -p old-keys; {copy}")).await?;
+            self.folder.run(&format!("mkdir -p old-keys; scp -r {host}:{OWN_KEYS} old-keys/{host}")).await?;
         }
         Ok(())
     }
@@ -164,6 +164,14 @@ impl OperatorSite {
     /// Restarts all nodes, and returns what each has loaded.
     pub async fn restart_nodes(&self) -> Result<Vec<LoadedKeystore>> {
         try_join_all(self.nodes.iter().map(HostedNode::restart)).await
+    }
+
+    /// Returns the coinbase with which the nodes run the first attester. Fails if they disagree.
+    pub async fn coinbase(&self) -> Result<Address> {
+        let keystores = try_join_all(self.nodes.iter().map(HostedNode::keystore)).await?;
+        let mut coinbases = BTreeSet::from_iter(keystores.iter().map(|loaded| loaded.attesters[&self.attester.address].coinbase));
+        ensure!(coinbases.len() == 1, "the nodes have the coinbases {coinbases:?}");
+        coinbases.pop_first().context("there is no node")
     }
 
     /// Waits until every node has obtained a new signature of `attester`.

@@ -6,7 +6,7 @@ mod round_trip;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use ollin_schema::view::ProtectionName;
 
 use self::leader_change::LeaderChange;
@@ -15,7 +15,7 @@ pub(super) use self::round_trip::run_round_trip;
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
 use super::members::{COMMAND_TIMEOUT, status};
-use crate::program::program;
+use crate::program::{earlier_program, program};
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
@@ -49,11 +49,6 @@ fn fifth_release() -> Result<PathBuf> {
 
 pub(super) fn previous_release() -> Result<PathBuf> {
     earlier_program("OLLIN_PREVIOUS_RELEASE", "a4973f7b")
-}
-
-fn earlier_program(variable: &str, commit: &str) -> Result<PathBuf> {
-    let named = std::env::var_os(variable).map(PathBuf::from);
-    named.with_context(|| format!("set {variable} to what `deploy/setup/earlier-release {commit}` prints"))
 }
 
 /// Upgrades a cluster of the first release.

@@ -1,4 +1,4 @@
-//! The cases in which a setting needs the restart of a replica or a companion.
+//! The case in which a setting needs the restart of the replicas.
 
 use anyhow::{Result, ensure};
 

@@ -1,0 +1,78 @@
+//! The case in which this release takes over a folder and hosts of release 0.6.0.
+
+use anyhow::{Result, ensure};
+use futures::future::try_join_all;
+
+use super::release;
+use crate::child::{Child, tail};
+use crate::drop_in::attester;
+use crate::machines::hosted_node::OWN_KEYS;
+use crate::machines::site::old_keystore;
+use crate::machines::{HostedNode, LoadedKeystore, OperatorSite};
+use crate::program::program;
+use crate::test_chain::STEP_TIMEOUT;
+use crate::wait::until;
+
+const NODE_KEYS: &str = "/etc/ollin-node/ollin-keys";
+
+/// Moves nodes with three keystores each, and upgrades first the operator's machine and then the hosts.
+pub(super) async fn take_over(site: &mut OperatorSite) -> Result<()> {
+    move_with_three_keystores(site).await?;
+    site.package = site.shared.package("current", std::fs::read(program("ollin")?)?)?;
+    site.folder.desk.run(&format!("dpkg --install {}", site.package)).await?;
+
+    let processes = site.replica_processes().await?;
+    let watchers = try_join_all(site.nodes.iter().map(watch_keystores)).await?;
+    site.while_signing(site.folder.apply("")).await?;
+    ensure!(site.replica_processes().await? == processes, "a replica was restarted, although no setting has changed");
+    for (node, watcher) in site.nodes.iter().zip(watchers) {
+        let before = node.keystore().await?;
+        ensure!(before.attesters.len() == 3, "the move has lost an attester");
+        ensure!(keystore_names(node).await? == ["keystore.json"], "{} has other files than its keystore", node.machine.name);
+        ensure!(site.while_signing(node.restart()).await? == before, "the keystore on {} has another meaning", node.machine.name);
+        ensure_always_loaded(&watcher, &before)?;
+    }
+    release::roll_out(site).await?;
+    site.wait_for_signatures(&attester(2)).await
+}
+
+/// Follows the set-up of 0.6.0, which takes all nodes' keystores from one folder.
+async fn move_with_three_keystores(site: &OperatorSite) -> Result<()> {
+    for (number, node) in (1..).zip(&site.nodes) {
+        node.write_keystore("key2.json", &old_keystore(&attester(1), number))?;
+        node.write_keystore("key3.json", &old_keystore(&attester(2), number))?;
+        for name in ["key1.json", "key2.json", "key3.json"] {
+            site.folder
+                .write(&format!("old-keys/{}-{name}", node.machine.name), node.machine.read(&format!("{OWN_KEYS}/{name}"))?)?;
+        }
+    }
+    site.restart_nodes().await?;
+    site.init("").await?;
+    site.finish_move().await?;
+    ensure!(keystore_names(&site.nodes[0]).await?.len() > 1, "the earlier release has written only one keystore");
+    Ok(())
+}
+
+async fn keystore_names(node: &HostedNode) -> Result<Vec<String>> {
+    Ok(node.machine.run(&format!("ls -A {NODE_KEYS}")).await?.lines().map(str::to_owned).collect())
+}
+
+/// Starts to record each state of a node's keystores, as the node's user sees it. The high priority keeps a busy machine from
+/// hiding a short state.
+async fn watch_keystores(node: &HostedNode) -> Result<Child> {
+    let as_node = "nice -n -10 setpriv --reuid aztec --regid aztec --clear-groups --pdeathsig KILL";
+    let watcher = node.machine.spawn(&format!("{as_node} /mnt/test-node --watch {NODE_KEYS}"))?;
+    until("the first state of the keystores", STEP_TIMEOUT, || async { (!watcher.tail(1).is_empty()).then_some(()) }).await?;
+    Ok(watcher)
+}
+
+fn ensure_always_loaded(watcher: &Child, expected: &LoadedKeystore) -> Result<()> {
+    let states = tail(watcher.log(), usize::MAX);
+    println!("a node's keystores have had {} states", states.lines().count());
+    ensure!(states.lines().count() > 1, "no change of the keystores was seen");
+    for state in states.lines() {
+        let loaded: Result<LoadedKeystore, String> = serde_json::from_str(state)?;
+        ensure!(loaded.as_ref() == Ok(expected), "a node that started during the change would have found {state}");
+    }
+    Ok(())
+}

@@ -1,0 +1,39 @@
+//! The cases about what `ollin cluster apply` tells the operator.
+
+use alloy::primitives::Address;
+use anyhow::{Result, ensure};
+
+use crate::machines::OperatorSite;
+
+/// Changes a coinbase, and runs `apply` without a terminal before it agrees.
+pub(super) async fn changed_coinbase(site: &OperatorSite) -> Result<()> {
+    let old = site.coinbase().await?;
+    let new = Address::repeat_byte(0x22);
+    site.folder.replace_in_keys(old, new).await?;
+
+    let asked = site.folder.try_run("ollin cluster apply").await?;
+    ensure!(asked.code == Some(3), "a run without consent is not refused");
+    asked.ensure_mentions(&["coinbase", &old.to_string(), &new.to_string(), &site.attester.address.to_string()])?;
+    site.restart_nodes().await?;
+    ensure!(site.coinbase().await? == old, "the coinbase has changed without consent");
+
+    let applied = site.folder.apply("--json").await?;
+    let changes = applied.json["changes"].to_string();
+    ensure!(changes.contains(&old.to_string()) && changes.contains(&new.to_string()), "`changes` lacks a coinbase");
+    let key = format!("{:x}", site.attester.private_key);
+    ensure!(!asked.text.contains(&key) && !applied.text.contains(&key), "a private key was printed");
+    site.restart_nodes().await?;
+    ensure!(site.coinbase().await? == new, "the nodes have not got the coinbase");
+    Ok(())
+}
+
+/// Deletes the tables of a node that keeps running.
+pub(super) async fn unlisted_node(site: &OperatorSite) -> Result<()> {
+    let folder = site.folder.copy("without-a-node").await?;
+    folder.remove("nodes.node-2")?;
+    folder.run("sed -i /node-2/d publishers.txt").await?;
+    let planned = folder.try_run("ollin cluster apply --dry-run --json").await?.json;
+    let findings = ["error", "errors", "remaining", "warnings"].map(|field| planned[field].to_string());
+    ensure!(findings.concat().contains("node-2"), "the running node is not named");
+    Ok(())
+}
