@@ -12,6 +12,8 @@ use crate::file::inspect::is_encrypted_key;
 /// The subfolder of a folder of keystores that takes the files which they refer to. The official loader would refuse those files
 /// beside the keystores.
 pub const REFERENCED_FOLDER: &str = "encrypted";
+/// The number of hex digits in the name of a relocated file.
+const NAME_DIGITS: usize = 32;
 
 /// The files that keystores refer to, by their paths as the keystores have them.
 #[derive(Clone, Default)]
@@ -66,7 +68,7 @@ impl KeystoreFolder {
             for_each_path(document, &mut |path, kind| {
                 let Some(contents) = old.contents.get(path) else { return };
                 let extension = if kind == ReferenceKind::Certificate { "certificate" } else { "json" };
-                let name = format!("{REFERENCED_FOLDER}/{:.32}.{extension}", hex::encode(keccak256(contents)));
+                let name = format!("{REFERENCED_FOLDER}/{:.NAME_DIGITS$}.{extension}", hex::encode(keccak256(contents)));
                 *path = format!("{directory}/{name}");
                 self.referenced.contents.insert(path.clone(), contents.clone());
                 files.insert(name, contents.clone());
@@ -92,8 +94,10 @@ impl ReferencedFiles {
 impl FileSearch<'_> {
     pub(super) fn find_all<'a>(&self, documents: impl Iterator<Item = &'a KeystoreDocument>) -> ReferencedFiles {
         let mut found = ReferencedFiles::default();
-        for (path, kind) in BTreeMap::from_iter(documents.flat_map(references)) {
-            for place in self.places(Path::new(&path), kind) {
+        let all = BTreeMap::from_iter(documents.flat_map(references));
+        let ambiguous = ambiguous_endings(all.keys());
+        for (path, kind) in all {
+            for place in self.places(&path, kind, &ambiguous) {
                 // A keystore may have the same name as the key file that it refers to.
                 if let Some(contents) =
                     self.read(&place).filter(|file| kind == ReferenceKind::Certificate || is_encrypted_key(file))
@@ -114,15 +118,15 @@ impl FileSearch<'_> {
 
     /// Returns the places that `path` may stand for, the likeliest first. A node's container has the directory at another path, so
     /// `/var/lib/keystore/a/b.json` may be the directory's `a/b.json`.
-    fn places(&self, path: &Path, kind: ReferenceKind) -> Vec<PathBuf> {
-        let names = Vec::from_iter(path.components().filter(|part| matches!(part, Component::Normal(_))));
-        let mut places = Vec::from_iter((0..names.len()).map(|start| self.directory.join(PathBuf::from_iter(&names[start..]))));
-        let by_name_alone = places.pop();
+    fn places(&self, path: &str, kind: ReferenceKind, ambiguous: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
+        let usable = endings(path).into_iter().filter(|ending| !ambiguous.contains(ending));
+        let (with_folder, name): (Vec<_>, Vec<_>) = usable.partition(|ending| ending.components().count() > 1);
+        let mut places = Vec::from_iter(with_folder.iter().map(|ending| self.directory.join(ending)));
         if kind != ReferenceKind::Certificate || !self.may_come_from_host {
-            places.push(path.to_owned());
+            places.push(path.into());
         }
-        places.extend(by_name_alone);
-        places.extend(names.last().map(|name| self.directory.join(REFERENCED_FOLDER).join(name)));
+        places
+            .extend(name.iter().flat_map(|name| [self.directory.join(name), self.directory.join(REFERENCED_FOLDER).join(name)]));
         places
     }
 
@@ -143,6 +147,28 @@ impl FileSearch<'_> {
         files.retain(|name, contents| !name.starts_with('.') || is_encrypted_key(contents));
         files.values().any(|contents| is_encrypted_key(contents)).then_some(files)
     }
+}
+
+/// Returns the relative paths with which `path` ends, the longest first.
+fn endings(path: &str) -> Vec<PathBuf> {
+    let names = Vec::from_iter(Path::new(path).components().filter(|part| matches!(part, Component::Normal(_))));
+    (0..names.len()).map(|start| PathBuf::from_iter(&names[start..])).collect()
+}
+
+/// Returns the endings that two paths have below different folders. A file with such a name could be mistaken for another key.
+fn ambiguous_endings<'a>(paths: impl Iterator<Item = &'a String>) -> BTreeSet<PathBuf> {
+    let mut whole_paths = BTreeMap::<PathBuf, BTreeSet<PathBuf>>::new();
+    // A relocated file has the same name below every host's folder, because that name is its hash.
+    let is_relocated = |path: &Path| {
+        path.parent().is_some_and(|folder| folder.ends_with(REFERENCED_FOLDER))
+            && path.file_stem().is_some_and(|stem| stem.len() == NAME_DIGITS)
+    };
+    for endings in paths.filter(|path| !is_relocated(Path::new(path))).map(|path| endings(path)) {
+        for ending in endings.iter().skip(1) {
+            whole_paths.entry(ending.clone()).or_default().insert(endings[0].clone());
+        }
+    }
+    whole_paths.into_iter().filter(|(_, paths)| paths.len() > 1).map(|(ending, _)| ending).collect()
 }
 
 fn references(document: &KeystoreDocument) -> Vec<(String, ReferenceKind)> {

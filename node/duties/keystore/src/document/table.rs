@@ -198,7 +198,10 @@ impl<'a> AccountReader<'a> {
     fn address_in_file(&self, place: &FieldLocation, path: &str, password: Option<&str>) -> Result<Address, KeystoreError> {
         let found = format!("is {}", secret::hide(path));
         let Some(contents) = self.folder.referenced.contents.get(path) else {
-            let remedy = format!("copy it into {}", place.path().with_file_name(REFERENCED_FOLDER).display());
+            let remedy = format!(
+                "copy it into {}, or with its own folder beside the keystore if several key files have its name",
+                place.path().with_file_name(REFERENCED_FOLDER).display()
+            );
             return Err(place.fault(found + ", which cannot be read as a key file", "a JSON V3 key file", remedy).into());
         };
         Ok(inspect::key_file_address(contents, password.unwrap_or_default()).map_err(|rule| place.fault(found, rule, ""))?)

@@ -118,3 +118,9 @@ fn the_keys_of_one_mnemonic_get_different_coinbases_and_stay_the_same_keys() {
     let expected = attesters.iter().map(|attester| (*attester, new.get(attester).copied().unwrap_or(old)));
     assert_eq!(original.with_coinbases(&new).unwrap().coinbases().unwrap(), expected.collect());
 }
+
+#[test]
+fn one_file_is_not_taken_for_two_keys_whose_paths_end_alike() {
+    let attesters = ["/a/sub/key.json", "/b/sub/key.json"].map(|path| json!({ "path": path, "password": "test" }));
+    assert_eq!(folder("keys", &keystore(&json!({ "attester": attesters }))).missing_files().len(), 2);
+}
