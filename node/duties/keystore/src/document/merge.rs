@@ -6,8 +6,17 @@
 use std::collections::BTreeMap;
 
 use super::table::add_new;
-use super::{Accounts, KeystoreDocument, KeystoreFolder, TableAccount, TableEntry, Validator, ValidatorFields};
+use super::{Account, Accounts, KeystoreDocument, KeystoreFolder, TableAccount, TableEntry, Validator, ValidatorFields};
 use crate::fault::{FieldLocation, KeystoreError};
+
+/// An entry's publishers or funding accounts during the merge.
+#[derive(Clone)]
+struct SenderList {
+    known: Vec<TableAccount>,
+    /// The accounts whose key files are missing, so that their addresses are unknown.
+    unopened: Vec<Account>,
+    has_grown: bool,
+}
 
 impl KeystoreFolder {
     /// Puts the files of several nodes into one folder, in which each entry still means the same. The referenced files move below
@@ -32,31 +41,56 @@ impl KeystoreFolder {
     /// Removes each attester and prover that an earlier file has too. Returns whether an attester was removed.
     ///
     /// # Errors
-    /// If two files give one attester a different coinbase, fee recipient or remote signer.
+    /// If two files give one attester a different coinbase, fee recipient or remote signer, or if they have different provers.
     pub fn remove_repetitions(&mut self) -> Result<bool, KeystoreError> {
-        let original = self.table()?.entries;
-        let mut merged = original.clone();
+        let entries = self.table()?.entries;
+        let validators = self.documents.values().flat_map(|document| &document.validators);
+        let original =
+            Vec::from_iter(entries.iter().zip(validators).map(|(entry, validator)| self.senders_of(entry, &validator.fields)));
+        let mut senders = original.clone();
+        let mut kept = vec![Vec::new(); entries.len()];
         let mut firsts = BTreeMap::new();
         let mut has_removed = false;
-        for (position, entry) in original.iter().enumerate() {
-            merged[position].attesters.clear();
+        for (position, entry) in entries.iter().enumerate() {
             for attester in &entry.attesters {
                 let (first, first_key) = *firsts.entry(attester.address).or_insert((position, attester));
                 // A repetition within one file is a mistake, which the loader reports.
-                if original[first].file == entry.file {
-                    merged[position].attesters.push(attester.clone());
+                if entries[first].file == entry.file {
+                    kept[position].push(attester.account.clone());
                     continue;
                 }
-                require_agreement((first_key, &original[first]), (attester, entry))?;
-                add_new(&mut merged[first].publishers, &entry.publishers);
-                add_new(&mut merged[first].funders, &entry.funders);
+                require_agreement((first_key, &entries[first]), (attester, entry))?;
+                senders[first].iter_mut().zip(&original[position]).for_each(|(list, further)| list.add(further));
                 has_removed = true;
             }
         }
-        let validators = self.documents.values_mut().flat_map(|document| &mut document.validators);
-        validators.zip(original.iter().zip(&merged)).for_each(|(validator, (old, new))| write_changes(validator, old, new));
+        for (position, validator) in self.documents.values_mut().flat_map(|document| &mut document.validators).enumerate() {
+            if kept[position].len() != entries[position].attesters.len() {
+                validator.attester = Accounts::List(kept[position].clone());
+            }
+            let [publishers, funders] = &senders[position];
+            publishers.write_to(&mut validator.fields.publisher);
+            funders.write_to(&mut validator.fields.funding_account);
+        }
         self.remove_leftovers();
-        Ok(has_removed)
+        self.require_one_prover().map(|()| has_removed)
+    }
+
+    /// Returns an entry's publishers and its funding accounts.
+    fn senders_of(&self, entry: &TableEntry, fields: &ValidatorFields) -> [SenderList; 2] {
+        [(&entry.publishers, &fields.publisher), (&entry.funders, &fields.funding_account)].map(|(known, field)| SenderList {
+            known: known.clone(),
+            unopened: field.iter().flat_map(Accounts::items).filter(|account| self.referenced.lacks(account)).cloned().collect(),
+            has_grown: false,
+        })
+    }
+
+    fn require_one_prover(&self) -> Result<(), KeystoreError> {
+        let mut files = self.documents.iter().filter(|(_, document)| document.prover.is_some()).map(|(path, _)| path);
+        let (Some(first), Some(second)) = (files.next(), files.next()) else { return Ok(()) };
+        let found = format!("differs from that in {}", first.display());
+        let remedy = "run the other prover as a node of its own, and take it out of this copy";
+        Err(FieldLocation::file(second).key("prover").fault(found, "one prover in all files", remedy).into())
     }
 
     /// Removes the entries without attesters, the repeated provers, and then the files that say nothing.
@@ -90,6 +124,23 @@ impl KeystoreFolder {
     }
 }
 
+impl SenderList {
+    fn add(&mut self, further: &Self) {
+        let count = self.known.len();
+        add_new(&mut self.known, &further.known);
+        let new = Vec::from_iter(further.unopened.iter().filter(|account| !self.unopened.contains(account)).cloned());
+        self.has_grown |= self.known.len() > count || !new.is_empty();
+        self.unopened.extend(new);
+    }
+
+    /// Writes a list that has grown. Any other field keeps its form, such as that of a mnemonic.
+    fn write_to(&self, field: &mut Option<Accounts>) {
+        if self.has_grown {
+            *field = Some(Accounts::List(self.known.iter().map(|key| &key.account).chain(&self.unopened).cloned().collect()));
+        }
+    }
+}
+
 fn require_agreement(
     (first_key, first): (&TableAccount, &TableEntry),
     (key, entry): (&TableAccount, &TableEntry),
@@ -106,18 +157,4 @@ fn require_agreement(
     };
     let found = format!("and {} give the attester {} different values of `{field}`", first.file.display(), key.address);
     Err(FieldLocation::file(&entry.file).fault(found, "one value", "write the right one in both").into())
-}
-
-/// Writes the lists of accounts that have changed. The others keep their form, such as that of a mnemonic.
-fn write_changes(validator: &mut Validator, old: &TableEntry, new: &TableEntry) {
-    let list = |keys: &[TableAccount]| Accounts::List(keys.iter().map(|key| key.account.clone()).collect());
-    if new.attesters.len() != old.attesters.len() {
-        validator.attester = list(&new.attesters);
-    }
-    if new.publishers.len() != old.publishers.len() {
-        validator.fields.publisher = Some(list(&new.publishers));
-    }
-    if new.funders.len() != old.funders.len() {
-        validator.fields.funding_account = Some(list(&new.funders));
-    }
 }

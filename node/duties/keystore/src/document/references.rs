@@ -79,6 +79,11 @@ impl KeystoreFolder {
 }
 
 impl ReferencedFiles {
+    /// Checks whether `account` names a key file or a directory that was not found.
+    pub(super) fn lacks(&self, account: &Account) -> bool {
+        matches!(account, Account::Encrypted { path, .. } if !self.contents.contains_key(path) && !self.directories.contains_key(path))
+    }
+
     /// Returns one account for each key file if `account` names a directory, and else that account.
     pub(super) fn split_directory(&self, account: &Account) -> Vec<Account> {
         if let Account::Encrypted { path, password } = account.eth()

@@ -172,11 +172,8 @@ impl<'a> AccountReader<'a> {
         field: Option<&Accounts>,
         signer: Option<&SignerField>,
     ) -> Result<Vec<TableAccount>, KeystoreError> {
-        let referenced = &self.folder.referenced;
-        let accounts = field.into_iter().flat_map(Accounts::items).flat_map(|account| referenced.split_directory(account));
-        let is_missing =
-            |account: &Account| matches!(account, Account::Encrypted { path, .. } if !referenced.contents.contains_key(path));
-        self.all(place, &Vec::from_iter(accounts.filter(|account| !is_missing(account))), signer)
+        let present = field.into_iter().flat_map(Accounts::items).filter(|account| !self.folder.referenced.lacks(account));
+        self.all(place, &Vec::from_iter(present.cloned()), signer)
     }
 
     fn open(&self, place: &FieldLocation, account: &Account) -> Result<Vec<TableAccount>, KeystoreError> {

@@ -124,3 +124,14 @@ fn one_file_is_not_taken_for_two_keys_whose_paths_end_alike() {
     let attesters = ["/a/sub/key.json", "/b/sub/key.json"].map(|path| json!({ "path": path, "password": "test" }));
     assert_eq!(folder("keys", &keystore(&json!({ "attester": attesters }))).missing_files().len(), 2);
 }
+
+#[test]
+fn a_merge_keeps_a_publisher_whose_key_file_is_missing() {
+    let node = |name, publisher| folder(name, &keystore(&json!({ "attester": key(1), "publisher": publisher })));
+    for name in ["before", "later"] {
+        let nodes = vec![node(name, json!({ "path": "/absent.json", "password": "x" })), node("known", json!(key(2)))];
+        let mut merged = KeystoreFolder::join(nodes, "keys");
+        merged.remove_repetitions().unwrap();
+        assert_eq!((merged.missing_files().len(), merged.table().unwrap().publishers().count()), (1, 1), "{name}");
+    }
+}
