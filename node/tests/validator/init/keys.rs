@@ -144,3 +144,13 @@ async fn an_unknown_node_in_the_file_of_publishers_is_refused() {
     shell.write("publishers.txt", shell.read("publishers.txt").replace("node-2", "node2"));
     shell.refused(APPLY, "folder").await.assert_contains("names node2, expected one of node-1, node-2");
 }
+
+#[tokio::test]
+async fn a_range_of_publishers_that_release_0_6_listed_by_its_first_address_stays_with_its_node() {
+    let range = json!({ "mnemonic": PHRASE, "addressCount": 2 });
+    let shell = with_old_keys(|node| keystore(key(node), if node == 1 { range.clone() } else { json!(key(22)) }, json!({})));
+    init(&shell, " --without-publishers").await.assert_exit(0);
+    shell.write("publishers.txt", format!("node-1 {}\nnode-2 {}\n", OF_PHRASE[0], address(22)));
+    shell.run(APPLY).await.assert_exit(0);
+    assert!(shell.read("publishers.txt").contains(&format!("node-1 {}", OF_PHRASE[1])));
+}

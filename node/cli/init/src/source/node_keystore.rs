@@ -142,6 +142,14 @@ impl<'a> KeystoreRecipient<'a> {
 
 /// Gives each publisher without an owner to the node that has the fewest in that entry, and then the fewest accounts at all.
 pub(super) fn distribute_publishers(keys: &FolderKeys, recipients: &[KeystoreRecipient<'_>], owners: &mut AccountOwners) {
+    // Release 0.6.0 gave a node a mnemonic's whole range if the replicas did not hold it, and listed only its first address.
+    if recipients.iter().all(|recipient| keys.table.publishers().any(|key| recipient.owns(key, owners))) {
+        for key in keys.table.publishers().filter(|key| !keys.senders.contains(&key.address)) {
+            if let Some(owner) = owners.get(&key.first_of_range).cloned() {
+                owners.entry(key.address).or_insert(owner);
+            }
+        }
+    }
     for entry in &keys.table.entries {
         for new in &entry.publishers {
             if owners.contains_key(&new.address) {

@@ -11,7 +11,8 @@ use ollin_text::comma_separated;
 use super::keys::file_name;
 use super::{PUBLISHERS_FILE, RenderedCluster, SourceFolder, UNFUNDED_FILE};
 
-const HEADER: &str = "# The node that pays with each account. Two nodes must not share one, because each chooses its own nonces.";
+const HEADER: &str =
+    "# The node that pays with each account. Two nodes must not share a publisher, because each chooses its own nonces.";
 
 /// The node that uses each account.
 pub(super) type AccountOwners = BTreeMap<Address, String>;
@@ -54,8 +55,7 @@ impl SourceFolder {
         self.files.remove(UNFUNDED_FILE);
     }
 
-    /// Gives each node the accounts in its own earlier files, which `nodes` names. A publisher of several nodes goes to the one that
-    /// has the fewest. Any other account of several nodes gets no owner, and so stays with all of them.
+    /// Gives each node the accounts in its own earlier files, which `nodes` names. An account of several nodes gets no owner here.
     pub(super) fn assign_old_accounts(&mut self, tables: &[KeystoreTable], nodes: &BTreeMap<PathBuf, String>) {
         let mut users = BTreeMap::<Address, BTreeSet<&String>>::new();
         let mut note = |file: &PathBuf, keys: &[TableAccount]| {

@@ -46,6 +46,8 @@ pub struct TableAccount {
     pub address: Address,
     /// The key in a form that may stand in any list of any file. It is no mnemonic or directory, and names its remote signer.
     pub account: Account,
+    /// The address of the first key that was written together with this one, as a range of a mnemonic.
+    pub first_of_range: Address,
 }
 
 /// The state of one pass over a folder's accounts.
@@ -138,7 +140,7 @@ impl TableAccount {
     }
 
     fn of_key(key: &crate::key::Key) -> Self {
-        Self { address: key.address(), account: Account::PrivateKey(key.to_hex()) }
+        Self { address: key.address(), account: Account::PrivateKey(key.to_hex()), first_of_range: key.address() }
     }
 }
 
@@ -182,14 +184,17 @@ impl<'a> AccountReader<'a> {
             Account::Encrypted { path, password } => self.address_in_file(&place.key("path"), path, password.as_deref())?,
             Account::PrivateKey(_) | Account::Mnemonic(_) => {
                 let keys = inspect::derive_keys(place, &serde_json::json!(account).to_string())?;
-                return Ok(keys.iter().map(TableAccount::of_key).collect());
+                return Ok(keys
+                    .iter()
+                    .map(|key| TableAccount { first_of_range: keys[0].address(), ..TableAccount::of_key(key) })
+                    .collect());
             }
             Account::WithBls { eth, .. } => {
                 let keys = self.open(&place.key("eth"), eth)?.into_iter();
                 return Ok(keys.map(|key| TableAccount { account: account.with_eth(key.account), ..key }).collect());
             }
         };
-        Ok(vec![TableAccount { address, account: account.clone() }])
+        Ok(vec![TableAccount { address, account: account.clone(), first_of_range: address }])
     }
 
     fn address_in_file(&self, place: &FieldLocation, path: &str, password: Option<&str>) -> Result<Address, KeystoreError> {
