@@ -19,7 +19,7 @@ use crate::runtime::Runtime;
 /// The port on which replicas reach each other, unless a host names another one.
 pub(crate) const DEFAULT_CLUSTER_PORT: u16 = 7000;
 /// The smallest cluster that survives the loss of a host.
-const MIN_HOSTS: usize = 3;
+pub(crate) const MIN_HOSTS: usize = 3;
 const DEFAULT_NODES: [&str; 2] = ["node-1", "node-2"];
 
 /// The arguments of `ollin cluster init`.

@@ -65,9 +65,11 @@ pub async fn extend(arguments: &ExtendArgs) -> Result<ExtendReport> {
     let root = &arguments.out;
     let is_described = root.join(DESCRIPTION_FILE).exists();
     let is_kept_by_hand = !SourceFolder::has_been_applied(root);
-    let mut folder =
-        if is_described { SourceFolder::open(root) } else { SourceFolder::from_generated_without_compose_files(root) }?;
+    let mut folder = if is_described { SourceFolder::open(root) } else { SourceFolder::from_generated_for_extension(root) }?;
     ensure!(is_described || !arguments.new_secret, "this folder is of an earlier release: run `ollin cluster apply` first");
+    if is_kept_by_hand {
+        folder.fall_back_on_generated_keys()?;
+    }
     let before = folder.render().await?;
     let mut report = edit(&mut folder, arguments)?;
     if is_kept_by_hand {

@@ -100,8 +100,8 @@ async fn a_move_names_the_settings_and_the_lists_that_may_have_an_old_address() 
     let printed = shell.run("cluster extend --host 10.0.1.2 --moves 2").await.assert_exit(0);
     printed
         .assert_contains("OLLIN_LISTEN_ADDRESS is 10.0.0.2")
-        .assert_contains("node-1/companion/replica-hosts has edits")
-        .assert_omits("node-2/companion/replica-hosts has edits");
+        .assert_contains("node-1/companion/replica-hosts differs")
+        .assert_omits("node-2/companion/replica-hosts differs");
 }
 
 #[tokio::test]
@@ -162,4 +162,18 @@ async fn a_new_host_follows_the_description_if_the_generated_folders_are_outdate
     (1..=4).for_each(|id| std::fs::remove_dir_all(shell.path(&format!("host-{id}"))).unwrap());
     shell.run("cluster extend --host five.example").await.assert_exit(0);
     assert_eq!(shell.read("host-5/keys/keystore.json"), shell.read("keystore.json"));
+}
+
+#[tokio::test]
+async fn a_replaced_host_stays_out_of_the_lists_of_a_folder_without_its_description_or_its_keys() {
+    let remove_keys: fn(&OperatorShell) = |shell| std::fs::remove_dir_all(shell.path("keys")).unwrap();
+    for prepare in [remove_keys, remove_description] {
+        let shell = initialized().await;
+        prepare(&shell);
+        for flags in ["--host four.example --replaces 2", "--host five.example"] {
+            shell.run(&format!("cluster extend {flags}")).await.assert_exit(0);
+        }
+        assert_eq!(shell.read("node-1/companion/replica-hosts"), "one.example\n[fd00::3]\nfour.example\nfive.example\n");
+        assert!(shell.read("host-5/keys/keystore.json") == shell.read("keystore.json") && !shell.path("keys").exists());
+    }
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use ollin_consensus::{ClusterFile, MemberKind};
+use ollin_drop_in::CompanionConfig;
 use ollin_keystore::document::KeystoreFolder;
 use toml_edit::{Item, value};
 
@@ -13,8 +14,8 @@ use super::checks::COMPANION_SETTINGS;
 use super::description::first_description;
 use super::old_keys::free_name_for_keys;
 use super::render::SERVICE_FILES;
-use super::{CLUSTER_FILE, FileChanges, Files, SourceFolder, disk};
-use crate::arguments::{ClusterUse, Host};
+use super::{CLUSTER_FILE, FileChanges, Files, SourceFolder, Standing, disk};
+use crate::arguments::{ClusterUse, Host, MIN_HOSTS};
 use crate::runtime::Runtime;
 
 impl SourceFolder {
@@ -55,9 +56,17 @@ impl SourceFolder {
     }
 
     /// Describes such a folder for `ollin cluster extend`, which gives a new host this release's Compose file.
-    pub(crate) fn from_generated_without_compose_files(root: &Path) -> Result<Self> {
+    pub(crate) fn from_generated_for_extension(root: &Path) -> Result<Self> {
         let mut folder = Self::from_generated(root)?;
         folder.files.retain(|path, _| !path.ends_with("/docker-compose.yml"));
+        // Only the companions' lists show which hosts an earlier command has replaced.
+        let list_of = |node| ollin_text::read(&root.join(node).join("companion").join(CompanionConfig::HOSTS_FILE_NAME)).ok();
+        let lists = Vec::from_iter(folder.description.nodes.keys().filter_map(list_of)).join("\n");
+        let is_listed = |id: &u64| folder.address(*id).is_ok_and(|host| lists.lines().any(|line| line.trim() == host.name));
+        let (listed, replaced): (Vec<_>, Vec<_>) = folder.hosts_in_use().into_iter().partition(is_listed);
+        if listed.len() >= MIN_HOSTS {
+            replaced.into_iter().try_for_each(|id| folder.set_standing(id, Standing::Removed))?;
+        }
         Ok(folder)
     }
 

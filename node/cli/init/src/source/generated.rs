@@ -34,6 +34,9 @@ impl SourceFolder {
             }
         }
         for path in self.underived_files(rendered)?.keys() {
+            if path.starts_with("host-") && generated.is_edited(path) {
+                generated.warnings.push(format!("{path} is not in the description, so it has moved to the folder .replaced"));
+            }
             generated.write(path, None)?;
         }
         generated.finish()

@@ -10,6 +10,19 @@ use super::{Files, RenderedCluster, SourceFolder, disk, env_file, text_of};
 use crate::settings::belongs_to_one_host;
 
 impl SourceFolder {
+    /// Takes the keys of a generated folder, in memory, if the operator has moved the description's own away.
+    pub(crate) fn fall_back_on_generated_keys(&mut self) -> Result<()> {
+        let Some(keys) = self.description.keys.clone() else { return Ok(()) };
+        // With `without_publishers`, the hosts' folders lack keys that the nodes need.
+        if self.files_in(&keys).next().is_none() && !self.description.without_publishers {
+            for (path, contents) in disk::read_keys(&self.root.join(format!("host-{}", self.first_host()?)), "keys")? {
+                self.saved.insert(path.replacen("keys", &keys, 1), contents.clone());
+                self.files.insert(path.replacen("keys", &keys, 1), contents);
+            }
+        }
+        Ok(())
+    }
+
     /// Makes the change from `before` to `after` in the generated files, and returns the warnings.
     pub(crate) fn write_extension(
         &self,
@@ -20,6 +33,14 @@ impl SourceFolder {
         let old = &before.folder_files;
         let mut generated = GeneratedFiles::of(self);
         generated.recognise(old);
+        let is_behind = |(path, file): &(&String, &Vec<u8>)| {
+            !is_hosts_list(path) && !generated.is_edited(path) && generated.read(path).as_ref() != Some(file)
+        };
+        if let Some((path, _)) = old.iter().find(is_behind) {
+            generated.warnings.push(format!(
+                "generated files such as {path} have also got the description's earlier changes: deliver those too"
+            ));
+        }
         let present = BTreeSet::from_iter(disk::entry_names(&self.root)?);
         let outdated = self.underived_files(after)?;
         for (path, new) in &after.folder_files {
@@ -88,7 +109,12 @@ impl SourceFolder {
                     let text = env_file::with_changes(&text_of(of_new, path), &derived, &wanted)?;
                     generated.write_edited(&format!("{new}/{path}"), Some(&text.into_bytes()))?;
                 }
-                _ => generated.write_edited(&format!("{new}/{path}"), edited.get(path))?,
+                _ => {
+                    generated
+                        .warnings
+                        .push(format!("{model}/{path} differs from the description, and {new} follows {model}: check it"));
+                    generated.write_edited(&format!("{new}/{path}"), edited.get(path))?;
+                }
             }
         }
         Ok(())
@@ -106,7 +132,7 @@ impl GeneratedFiles<'_> {
             Some("pem" | "json") if path.contains("/cluster/") => return self.write(path, Some(versions[1])),
             Some(_) => return self.write_unless_edited(path, versions[1]),
             None => {
-                self.warnings.push(format!("{path} has edits of yours, and has got only this change: check it"));
+                self.warnings.push(format!("{path} differs from the description, and its other lines were kept: check them"));
                 let has = |text: &str, line: &str| text.lines().any(|other| other.trim() == line.trim());
                 let kept = edited.lines().filter(|line| has(&new, line) || !has(&old, line));
                 let added = new.lines().filter(|line| !has(&old, line) && !has(&edited, line));
