@@ -16,7 +16,9 @@ impl AdminClient {
     /// Begins, ends or shows a node's drain, without waiting for the node's slots.
     pub async fn set_drain(&self, node: &str, action: NodeDrainAction) -> Result<NodeDrainState, AdminError> {
         let request = NodeDrainRequest { node: node.to_owned(), action };
-        self.command("/nodes/drain", &request, Retries::new(Repetition::Harmless)).await
+        // A change that has succeeded can be refused the second time, because the node's name may no longer be known.
+        let repetition = if action == NodeDrainAction::Show { Repetition::Harmless } else { Repetition::Harmful };
+        self.command("/nodes/drain", &request, Retries::new(repetition)).await
     }
 
     /// Waits until the slots of a drained node have ended.

@@ -48,7 +48,8 @@ async fn only_a_harmless_command_is_repeated_after_an_unknown_outcome() {
     assert_eq!(code_of(client().await.raise_rules().await), RefusalCode::Unknown);
     assert_eq!(code_of(client().await.create(&CreateRequest::default()).await), RefusalCode::Unknown);
     assert_eq!(code_of(client().await.change_leadership(LeadershipRequest::Transfer { to: None }).await), RefusalCode::Unknown);
-    assert!(client().await.set_drain("a", NodeDrainAction::Drain).await.unwrap().drained);
+    assert_eq!(code_of(client().await.set_drain("a", NodeDrainAction::Undo).await), RefusalCode::Unknown);
+    assert!(client().await.set_drain("a", NodeDrainAction::Show).await.unwrap().drained);
 }
 
 #[tokio::test]
