@@ -153,7 +153,10 @@ impl SourceFolder {
     fn is_copied(&self, path: &str) -> bool {
         let (folder, name) = path.rsplit_once('/').unwrap_or_default();
         let is_plain = !["", ".", ".."].contains(&name) && !name.contains(char::is_control);
-        let is_of_host = |id| folder == format!("only-host-{id}") || folder == format!("certificates/replica-{id}");
+        // A replica's folder of certificates has copies of these two, which no host gets.
+        let is_own_certificate =
+            |id| folder == format!("certificates/replica-{id}") && !["ca.pem", "cluster.json"].contains(&name);
+        let is_of_host = |id| folder == format!("only-host-{id}") || is_own_certificate(id);
         let is_delivered = is_plain && (folder == ALL_HOSTS || self.hosts_in_use().into_iter().any(is_of_host));
         is_delivered || is_required(path) || path == PUBLISHERS_FILE
     }

@@ -60,6 +60,11 @@ fn no_revoked_secret_comes_back() {
 }
 
 #[test]
+fn a_copy_is_complete_without_the_files_that_reach_no_host() {
+    assert!(fetched(&[], &[("certificates/replica-1/cluster.json", "outdated")]).0.unsaved().is_empty());
+}
+
+#[test]
 fn a_file_that_no_host_has_stays_outdated() {
     let mut copy = folder_with(&[]);
     let newer = folder_with(&[(SECRETS_FILE, "a 1\n")]).as_applied().unwrap();
