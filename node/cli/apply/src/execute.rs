@@ -104,7 +104,9 @@ impl StepExecutor<'_> {
             if before > ReplicaHealth::Failing {
                 return Err(self.restore(id, error).await);
             }
-            outcome = Err(error);
+            // The previous files may be what had stopped the replica, so they stay replaced. A companion may share its release.
+            let is_restored = self.fleet.host(&name)?.call(HostAction::RestoreRelease).await?.has(HostFlag::ReleaseRestored);
+            outcome = Err(if is_restored { anyhow!("{error:#}. Its previous release is installed again") } else { error });
         }
         self.send(HostAction::Confirm, (&name, FileScope::All), &BTreeSet::new()).await.and(outcome)
     }

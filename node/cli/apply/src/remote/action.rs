@@ -22,6 +22,7 @@ pub(crate) enum HostAction<'a> {
     Restart { health_before: ReplicaHealth, usage: ClusterUse },
     Confirm,
     Restore,
+    RestoreRelease,
     StartCompanion { awaits_replica: bool, timeout: Duration },
     RevertCompanion,
     MarkDrained,
@@ -49,6 +50,7 @@ impl HostAction<'_> {
             }
             Self::Confirm => &["confirm"],
             Self::Restore => &["restore"],
+            Self::RestoreRelease => &["restore_release"],
             Self::StartCompanion { awaits_replica, timeout } => {
                 &["start_companion", if awaits_replica { "serving" } else { "answering" }, &timeout.as_secs().to_string()]
             }
