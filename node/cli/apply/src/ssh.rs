@@ -156,7 +156,9 @@ async fn read_all(pipe: Option<impl AsyncRead + Unpin>) -> Result<Vec<u8>> {
 /// Joins the last lines of a host's output into one that cannot control the terminal.
 pub(crate) fn last_lines(output: &[u8]) -> String {
     let text = String::from_utf8_lossy(output);
-    let lines = Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty()));
+    let mut lines = Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty()));
+    // A service that keeps restarting repeats its error.
+    lines.dedup();
     let joined = lines[lines.len().saturating_sub(QUOTED_LINES)..].join(" | ").replace(char::is_control, " ");
     if joined.is_empty() { "the connection ended without a message".to_owned() } else { joined }
 }
