@@ -141,7 +141,9 @@ fn as_text(recovered: &RecoveredCluster, arguments: &RecoverArgs) -> String {
     text += &format!(
         "start it: it closes the slots that have begun, and signs the next ones, alone. {file} has the new cluster's id:\n"
     );
-    text += "copy it to where ca-key.pem is and to every other host, and add two replicas (`ollin cluster add`, `promote`)\n";
+    text += "in the cluster's folder, `ollin cluster apply --accept recovered` starts it and takes that id. Without a folder,\n";
+    text +=
+        "copy the file to where ca-key.pem is and to every other host, and add two replicas (`ollin cluster add`, `promote`)\n";
     text += "keep the lost replicas down: until they contact a member of the new cluster, they cannot detect that their cluster was retired\n";
     text
 }

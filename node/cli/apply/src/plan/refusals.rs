@@ -43,7 +43,10 @@ impl Observed {
                 .map(|other| format!("cluster {other}"));
             let number = settings_in(&replica.host.files).remove("OLLIN_REPLICA_ID").filter(|other| *other != id.to_string());
             require_none(RefusalCode::OtherCluster, ids.chain(number.map(|other| format!("replica {other}"))), |other| {
-                format!("the host of replica {id} in cluster {cluster_id} has the files of {other}: correct its `ssh`")
+                format!(
+                    "the host of replica {id} in cluster {cluster_id} has the files of {other}: correct its `ssh`, or after \
+                     `cluster recover` add `--accept recovered`"
+                )
             })?;
         }
         self.require_retired_replicas_stopped(history)?;
@@ -51,7 +54,10 @@ impl Observed {
             node.host.files.contains_key(COMPANION_SETTINGS) && !own_ids.iter().any(|id| node.has_companion_of(id))
         });
         require_none(RefusalCode::OtherCluster, nodes.map(|(name, _)| name), |names| {
-            format!("the companion of {names} belongs to another cluster: check `ssh` and `folder` in cluster.toml")
+            format!(
+                "the companion of {names} belongs to another cluster: check `ssh` and `folder` in cluster.toml, or after \
+                 `cluster recover` add `--accept recovered`"
+            )
         })
     }
 

@@ -80,15 +80,15 @@ impl SourceFolder {
         Ok(())
     }
 
-    /// Takes the id that `ollin cluster recover` has given to the cluster at `survivor`. All other hosts must join anew.
+    /// Takes the id that `ollin cluster recover` has given to the cluster `retired` at `survivor`. The others must join anew.
     ///
     /// # Errors
     /// If `cluster_id` is invalid.
-    pub fn absorb_recovery(&mut self, survivor: u64, cluster_id: &str) -> Result<()> {
-        let retired = std::mem::replace(&mut self.cluster.cluster_id, cluster_id.to_owned());
+    pub fn absorb_recovery(&mut self, survivor: u64, retired: &str, cluster_id: &str) -> Result<()> {
+        let listed = std::mem::replace(&mut self.cluster.cluster_id, cluster_id.to_owned());
         self.cluster.cluster_id_bytes()?;
-        self.files.insert(CLUSTER_FILE.to_owned(), self.text(CLUSTER_FILE).replace(&retired, cluster_id).into_bytes());
-        self.history.retired_clusters.insert(retired);
+        self.files.insert(CLUSTER_FILE.to_owned(), self.text(CLUSTER_FILE).replace(&listed, cluster_id).into_bytes());
+        self.history.retired_clusters.insert(retired.to_owned());
         for id in self.hosts_in_use() {
             if self.description.hosts[&id].standing == Standing::Member {
                 self.set_standing(id, Standing::Joining)?;

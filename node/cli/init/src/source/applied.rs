@@ -19,6 +19,7 @@ const RECORDED_FILES: [&str; 2] = [DESCRIPTION_FILE, PUBLISHERS_FILE];
 /// The folder as a run has applied it. It is stored as JSON, and later releases must be able to read it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedFolder {
+    pub cluster_id: String,
     /// The texts of `cluster.toml` and `publishers.txt`.
     pub texts: BTreeMap<String, String>,
     /// The hashes of all files, by which the others are found on the hosts. The keys count as the replicas get them.
@@ -52,6 +53,7 @@ impl SourceFolder {
         let files = self.files.iter().filter(|(path, _)| self.is_copied(path)).chain(&keys);
         let text = |path: &str| Some((path.to_owned(), String::from_utf8_lossy(self.files.get(path)?).into_owned()));
         Ok(AppliedFolder {
+            cluster_id: self.cluster.cluster_id.clone(),
             texts: RECORDED_FILES.into_iter().filter_map(text).collect(),
             hashes: files.map(|(path, file)| (path.clone(), sha256(file))).collect(),
             history: ApplyHistory { applied_hashes: BTreeMap::new(), fetched: BTreeMap::new(), ..self.history.clone() },
