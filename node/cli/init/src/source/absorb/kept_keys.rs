@@ -1,71 +1,106 @@
 //! Keeps a fetch from removing a key, of which the folder may have the only copy.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
-use anyhow::{Result, ensure};
-use serde_json::Value;
+use alloy_primitives::Address;
+use anyhow::{Context, Result, anyhow};
+use ollin_keystore::document::{Account, KeystoreFolder};
+use ollin_text::comma_separated;
 
 use crate::source::{Files, SourceFolder, sha256};
+
+/// One thing that a folder of keystores holds.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum HeldKey {
+    /// An account, wherever its key is.
+    Listed(Address),
+    /// An account whose key is in the folder.
+    Secret(Address),
+    /// An attester's BLS key, with its text unless it is encrypted.
+    Bls(Address, Option<String>),
+    /// The hash of a file that is no keystore, such as an encrypted key.
+    File(String),
+}
 
 impl SourceFolder {
     /// Checks that the unsaved changes leave every key in the folder of keys.
     ///
     /// # Errors
-    /// If a file would be replaced that has a key which no file has afterwards.
+    /// If a replaced file has a key which no file has afterwards, or if that cannot be ruled out.
     pub fn require_kept_keys(&self) -> Result<()> {
         let Some(folder) = &self.description.keys else { return Ok(()) };
-        require_kept(&format!("{folder}/"), &self.saved, &self.files)
+        let prefix = format!("{folder}/");
+        let [before, after] = [&self.saved, &self.files].map(|files| {
+            Files::from_iter(files.iter().filter_map(|(path, file)| Some((path.strip_prefix(&prefix)?.to_owned(), file.clone()))))
+        });
+        let replaced = Vec::from_iter(before.keys().filter(|name| before.get(*name) != after.get(*name)));
+        if replaced.is_empty() {
+            return Ok(());
+        }
+        require_kept(&self.root.join(folder), &before, &after).with_context(|| {
+            format!(
+                "nothing was fetched, because a key could be lost. Move {} out of {folder}, fetch again, and add the keys that you \
+                 still need",
+                comma_separated(replaced)
+            )
+        })
     }
 }
 
-fn require_kept(prefix: &str, before: &Files, after: &Files) -> Result<()> {
-    let kept = after.iter().filter(|(path, _)| path.starts_with(prefix)).flat_map(|(_, file)| secrets_in(file)).collect();
-    for (path, file) in before.iter().filter(|(path, _)| path.starts_with(prefix)) {
-        ensure!(
-            secrets_in(file).is_subset(&kept),
-            "{path} has a key that the hosts' version lacks, so nothing was fetched: move the file out of {prefix}, fetch again, \
-             and add the keys that you still need"
-        );
-    }
-    Ok(())
+fn require_kept(directory: &Path, before: &Files, after: &Files) -> Result<()> {
+    let lost = held_keys(directory, before)?.difference(&held_keys(directory, after)?).next().map(|key| match key {
+        HeldKey::Listed(address) | HeldKey::Secret(address) => format!("the key of {address}"),
+        HeldKey::Bls(address, _) => format!("the BLS key of {address}"),
+        HeldKey::File(hash) => format!("the file with SHA-256 {hash:.8}"),
+    });
+    lost.map_or(Ok(()), |key| Err(anyhow!("the hosts lack {key}")))
 }
 
-/// Returns the keys, addresses of keys, mnemonics and passwords in a keystore, also in unknown fields. Any other file counts as
-/// one secret, because it may be an encrypted key or a keystore with a typing error.
-fn secrets_in(file: &[u8]) -> BTreeSet<String> {
-    let parsed = ollin_text::decode(file).ok().and_then(|text| serde_json::from_str::<Value>(text).ok());
-    let Some(keystore) = parsed.filter(|value| value.get("schemaVersion").is_some()) else { return [sha256(file)].into() };
-    let mut secrets = BTreeSet::new();
-    let mut pending = vec![("", &keystore)];
-    while let Some(field) = pending.pop() {
-        match field {
-            ("coinbase" | "feeRecipient", _) => {}
-            ("mnemonic" | "password", Value::String(text)) => drop(secrets.insert(text.clone())),
-            (_, Value::String(text)) if text.starts_with("0x") => drop(secrets.insert(text.to_lowercase())),
-            (name, Value::Array(items)) => pending.extend(items.iter().map(|item| (name, item))),
-            (_, Value::Object(fields)) => pending.extend(fields.iter().map(|(name, value)| (name.as_str(), value))),
-            _ => {}
+fn held_keys(directory: &Path, files: &Files) -> Result<BTreeSet<HeldKey>> {
+    let keystores = KeystoreFolder::parse(directory, files)?;
+    let table = keystores.table()?;
+    let others = files.iter().filter(|(name, _)| !keystores.documents.contains_key(&directory.join(name)));
+    let mut held = BTreeSet::from_iter(others.map(|(_, file)| HeldKey::File(sha256(file))));
+    let top_level = table.files.values().flat_map(|file| [&file.default_publishers, &file.slashers, &file.provers]).flatten();
+    for key in table.attesters().map(|(attester, _)| attester).chain(table.publishers()).chain(table.funders()).chain(top_level) {
+        held.insert(HeldKey::Listed(key.address));
+        if !matches!(key.account.eth(), Account::Address(_) | Account::Remote { .. }) {
+            held.insert(HeldKey::Secret(key.address));
+        }
+        if let Account::WithBls { bls: Some(bls), .. } = &key.account {
+            let text = if let Account::PrivateKey(text) = &**bls { Some(text.to_lowercase()) } else { None };
+            held.insert(HeldKey::Bls(key.address, text));
         }
     }
-    secrets
+    Ok(held)
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
+    fn keystore(attester: &Value) -> Files {
+        let entry = json!({ "attester": attester, "feeRecipient": format!("0x{:064x}", 0) });
+        [("a.json".to_owned(), json!({ "schemaVersion": 1, "validators": [entry] }).to_string().into_bytes())].into()
+    }
+
     #[test]
-    fn a_fetch_may_change_a_coinbase_or_add_a_key_but_loses_no_kind_of_key() {
-        let files = |file: Value| Files::from([("keys/a.json".to_owned(), file.to_string().into_bytes())]);
-        let keystore = |entry: Value| files(json!({ "schemaVersion": 1, "validators": [entry] }));
-        let fetched = keystore(json!({ "attester": ["0xa", "0xb"], "coinbase": "0x1" }));
-        let is_kept = |before| require_kept("keys/", &before, &fetched).is_ok();
-        assert!(is_kept(keystore(json!({ "attester": "0xA", "coinbase": "0x2" }))));
-        assert!(!is_kept(keystore(json!({ "attester": ["0xa", "0xc"] }))), "a further attester");
-        assert!(!is_kept(keystore(json!({ "attester": { "eth": "0xa", "bls": "0xc" } }))), "a BLS key");
-        assert!(!is_kept(keystore(json!({ "attester": "0xa", "publisher": { "mnemonic": "test" } }))), "a mnemonic");
-        assert!(!is_kept(files(json!({ "crypto": {} }))), "an encrypted key");
+    fn a_fetch_may_add_each_kind_of_key_and_loses_none() {
+        let [first, second] = [1, 2].map(|number| json!(format!("0x{number:064x}")));
+        let mnemonic = |count: u8| keystore(&json!({ "mnemonic": "test ".repeat(11) + "junk", "addressCount": count }));
+        let mut with_file = keystore(&first);
+        with_file.insert("encrypted/a.json".to_owned(), "key".into());
+        for (kind, fewer, more) in [
+            ("an attester", keystore(&first), keystore(&json!([first, second]))),
+            ("a BLS key", keystore(&first), keystore(&json!({ "eth": first, "bls": second }))),
+            ("an account of a mnemonic", mnemonic(1), mnemonic(2)),
+            ("a key file", keystore(&first), with_file),
+        ] {
+            require_kept(Path::new("keys"), &fewer, &more).expect(kind);
+            assert!(require_kept(Path::new("keys"), &more, &fewer).is_err(), "{kind}");
+        }
     }
 }
