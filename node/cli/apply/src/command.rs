@@ -154,7 +154,7 @@ impl ApplyRun<'_> {
                 .warnings
                 .push(format!("Docker on this machine has no image {image}, so the hosts must have or pull it"));
         }
-        let mut wanted = Wanted::new(&self.folder, rendered.clone(), release.as_ref().map(|release| release.hash.clone()))?;
+        let mut wanted = Wanted::new(&self.folder, rendered.clone(), release.as_ref().map(|release| release.hash.clone()));
         wanted.folder.history.runs.insert(self.id.clone());
         wanted.history.runs.insert(self.id.clone());
         let mut plan = self.plan(&wanted)?;

@@ -1,8 +1,8 @@
 //! The files on a node's host that its companion reads only when it starts.
 
+pub(crate) use ollin_init::source::COMPANION_SETTINGS;
 use ollin_init::source::{Files, OVERRIDE_FILE, env_file, text_of};
 
-pub(crate) const COMPANION_SETTINGS: &str = "companion/companion.env";
 pub(crate) const COMPANION_AUTHORITY: &str = "companion/ca.pem";
 
 pub(crate) fn companion_setting(files: &Files, name: &str) -> Option<String> {

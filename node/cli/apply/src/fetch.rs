@@ -16,9 +16,9 @@ use crate::observed::{HostName, Installation, Observed};
 use crate::plan::{AcceptWord, ApplyFindings, Consent, first_few};
 use crate::record::{is_keystore, with_hashed_keys};
 
-const UNDESCRIBED: &str = "this copy is outdated, and no replica that was read has the description of the newest one, which 0.6.0 \
-    did not record. Apply the newest copy while all hosts can be reached. If it is lost, add its hosts, nodes and publishers.txt \
-    here, and fetch with `--accept folder-complete`";
+const UNDESCRIBED: &str = "this copy is outdated, and no replica that was read has the description of the newest one. Fetch while \
+    all hosts can be reached. If 0.6.0 has applied that copy, apply it once with this release. If it is lost, add its hosts, \
+    nodes and publishers.txt here, and fetch with `--accept folder-complete`";
 
 /// One fetch. It changes the folder only in memory.
 pub(crate) struct Fetch<'a> {
@@ -85,11 +85,11 @@ impl<'a> Fetch<'a> {
             *observed = self.fleet.observe().await;
             self.findings.warnings.extend(self.folder.copy_applied(newer, files_by_hash(observed))?);
         }
-        self.outdated = self.folder.outdated_files(newer)?;
+        self.outdated = self.folder.outdated_files(newer);
         if self.scope == FetchScope::WithKeys {
             self.copy_keys(newer, observed).await?;
         }
-        let own = self.folder.as_applied()?.hashes.into_keys();
+        let own = self.folder.as_applied().hashes.into_keys();
         let only_here = BTreeSet::from_iter(own.filter(|path| is_keystore(path) && !newer.hashes.contains_key(path)));
         if !only_here.is_empty() {
             let paths = first_few(&only_here);
@@ -105,7 +105,7 @@ impl<'a> Fetch<'a> {
 
     /// Takes each outdated keystore from a replica that has its applied version.
     async fn copy_keys(&mut self, newer: &AppliedFolder, observed: &Observed) -> Result<()> {
-        let own = self.folder.as_applied()?.hashes;
+        let own = self.folder.as_applied().hashes;
         for (id, replica) in &observed.replicas {
             if !self.outdated.iter().any(|path| is_keystore(path)) {
                 break;
@@ -119,10 +119,10 @@ impl<'a> Fetch<'a> {
     }
 
     async fn take_edits(&mut self, observed: &mut Observed, edited: EditedFiles) -> Result<()> {
-        let before = self.folder.as_applied()?.hashes;
+        let before = self.folder.as_applied().hashes;
         self.take_replicas_edits(observed, edited).await?;
         self.take_companions_edits(observed, edited)?;
-        let after = self.folder.as_applied()?.hashes;
+        let after = self.folder.as_applied().hashes;
         // A file that was edited on every host has no applied version left, and needs none.
         self.outdated.retain(|path| before.get(path) == after.get(path));
         if edited == EditedFiles::All && !self.folder.history.runs.is_empty() {

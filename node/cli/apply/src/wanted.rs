@@ -24,20 +24,20 @@ pub(crate) struct Wanted {
 }
 
 impl Wanted {
-    pub(crate) fn new(folder: &SourceFolder, mut rendered: RenderedCluster, release: Option<String>) -> anyhow::Result<Self> {
+    pub(crate) fn new(folder: &SourceFolder, mut rendered: RenderedCluster, release: Option<String>) -> Self {
         rendered.folder_files.clear();
         for files in rendered.replicas.values_mut().chain(rendered.nodes.values_mut().map(|node| &mut node.signing_files)) {
             *files = with_hashed_keys(files);
         }
-        Ok(Self {
+        Self {
             cluster_id: folder.cluster().cluster_id.clone(),
             description: folder.description().clone(),
             addresses: folder.cluster().replicas.iter().map(|replica| (replica.id.get(), replica.address.clone())).collect(),
             history: folder.history.clone(),
             rendered,
             release,
-            folder: folder.as_applied()?,
-        })
+            folder: folder.as_applied(),
+        }
     }
 
     /// Returns a host's `record` with this folder as the applied one.

@@ -30,6 +30,7 @@ use std::path::{Path, PathBuf};
 pub use absorb::{FileChanges, must_be_equal};
 use anyhow::{Context, Result, ensure};
 pub use applied::{AppliedFolder, FetchedEdits};
+pub use checks::COMPANION_SETTINGS;
 pub use description::{DESCRIPTION_FILE, Description, HostDescription, NodeDescription, Standing};
 pub use node_files::{NODE_KEYS, OVERRIDE_FILE, RenderedNode, is_generated_override, node_variables};
 use ollin_consensus::ClusterFile;

@@ -45,19 +45,16 @@ impl AppliedFolder {
 
 impl SourceFolder {
     /// Describes this folder for the replicas' records.
-    ///
-    /// # Errors
-    /// If the keys are invalid.
-    pub fn as_applied(&self) -> Result<AppliedFolder> {
+    pub fn as_applied(&self) -> AppliedFolder {
         let keys = self.keys_for_replicas();
         let files = self.files.iter().filter(|(path, _)| self.is_copied(path)).chain(&keys);
         let text = |path: &str| Some((path.to_owned(), String::from_utf8_lossy(self.files.get(path)?).into_owned()));
-        Ok(AppliedFolder {
+        AppliedFolder {
             cluster_id: self.cluster.cluster_id.clone(),
             texts: RECORDED_FILES.into_iter().filter_map(text).collect(),
             hashes: files.map(|(path, file)| (path.clone(), sha256(file))).collect(),
             history: ApplyHistory { applied_hashes: BTreeMap::new(), fetched: BTreeMap::new(), ..self.history.clone() },
-        })
+        }
     }
 
     /// Takes the files of a newer copy, except for keys, as far as `on_hosts` has them under their hashes. A file that only this
@@ -91,15 +88,12 @@ impl SourceFolder {
     }
 
     /// Returns the files, keys included, that a newer copy has changed, and whose new version this one lacks.
-    ///
-    /// # Errors
-    /// If the keys are invalid.
-    pub fn outdated_files(&self, newer: &AppliedFolder) -> Result<BTreeSet<String>> {
-        let own = self.as_applied()?.hashes;
+    pub fn outdated_files(&self, newer: &AppliedFolder) -> BTreeSet<String> {
+        let own = self.as_applied().hashes;
         let mut hashes = newer.hashes.clone();
         hashes.retain(|path, hash| ![own.get(path), self.history.applied_hashes.get(path)].contains(&Some(hash)));
         hashes.retain(|path, _| self.is_copied(path) || (path.starts_with("keys/") && self.description.keys.is_some()));
-        Ok(hashes.into_keys().collect())
+        hashes.into_keys().collect()
     }
 
     /// Returns a warning about replacing the file `path`, unless its `own_hash` is that of the applied version.
@@ -143,11 +137,9 @@ impl SourceFolder {
     /// Reads a folder of keys that only the newer description names, so that no key in it is overwritten unseen.
     fn read_unlisted_keys(&mut self) -> Result<()> {
         let Some(keys) = self.description.keys.clone().filter(|keys| self.files_in(keys).next().is_none()) else { return Ok(()) };
-        for folder in [format!("{keys}/encrypted"), keys] {
-            let files = disk::read_folder(&self.root, &folder)?;
-            self.saved.extend(files.clone());
-            self.files.extend(files);
-        }
+        let files = disk::read_keys(&self.root, &keys)?;
+        self.saved.extend(files.clone());
+        self.files.extend(files);
         Ok(())
     }
 

@@ -11,7 +11,7 @@ use crate::assignment::Assignment;
 use crate::runtime::Runtime;
 use crate::settings::{self, Objection};
 
-pub(super) const COMPANION_SETTINGS: &str = "companion/companion.env";
+pub const COMPANION_SETTINGS: &str = "companion/companion.env";
 
 impl SourceFolder {
     /// Notes the files that a replica's host has. Without this call, its generated folder stands for them.

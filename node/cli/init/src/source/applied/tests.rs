@@ -20,7 +20,7 @@ fn folder_with(changes: &[(&str, &str)]) -> SourceFolder {
         disk::replace(&root.path().join(path), Some(&text.into())).unwrap();
     }
     let mut folder = SourceFolder::open(root.path()).unwrap();
-    folder.history.applied_hashes = folder.as_applied().unwrap().hashes;
+    folder.history.applied_hashes = folder.as_applied().hashes;
     folder.files.extend(changes.iter().map(|(path, text)| ((*path).to_owned(), (*text).into())));
     folder
 }
@@ -30,8 +30,8 @@ fn fetched(own: &[(&str, &str)], applied: &[(&str, &str)]) -> (SourceFolder, Vec
     let mut copy = folder_with(own);
     let newer = folder_with(applied);
     let on_hosts = newer.host_files(1).unwrap().into_values().map(|file| (sha256(&file), file));
-    let warnings = copy.copy_applied(&newer.as_applied().unwrap(), on_hosts.collect()).unwrap();
-    assert!(copy.outdated_files(&newer.as_applied().unwrap()).unwrap().is_empty());
+    let warnings = copy.copy_applied(&newer.as_applied(), on_hosts.collect()).unwrap();
+    assert!(copy.outdated_files(&newer.as_applied()).is_empty());
     (copy, warnings)
 }
 
@@ -67,15 +67,15 @@ fn a_copy_is_complete_without_the_files_that_reach_no_host() {
 #[test]
 fn a_file_that_no_host_has_stays_outdated() {
     let mut copy = folder_with(&[]);
-    let newer = folder_with(&[(SECRETS_FILE, "a 1\n")]).as_applied().unwrap();
+    let newer = folder_with(&[(SECRETS_FILE, "a 1\n")]).as_applied();
     copy.copy_applied(&newer, Files::new()).unwrap();
-    assert_eq!(Vec::from_iter(copy.outdated_files(&newer).unwrap()), [SECRETS_FILE]);
+    assert_eq!(Vec::from_iter(copy.outdated_files(&newer)), [SECRETS_FILE]);
 }
 
 #[test]
 fn a_record_has_no_key_of_the_authority_and_can_name_no_other_place() {
     let mut copy = folder_with(&[]);
-    let mut newer = copy.as_applied().unwrap();
+    let mut newer = copy.as_applied();
     assert!(!json!(newer).to_string().contains("ca-key"));
     let paths = ["../x", "/x", "all-hosts/../x", "all-hosts/..", "certificates/ca-key.pem", "start-hosts", "keys/a.json"];
     newer.hashes.extend(paths.map(|path| (path.to_owned(), sha256(DESCRIPTION))));
