@@ -169,7 +169,6 @@ impl ApplyRun<'_> {
             if !plan.steps.is_empty() {
                 self.ask(&plan, &filter).await?;
                 self.folder.history.runs.insert(self.id.clone());
-                self.folder.history.applied_hashes.clone_from(&wanted.folder.hashes);
                 self.folder.history.is_old_database_closed |=
                     self.observed.cluster.is_some() && self.arguments.consent.accept.contains(&AcceptWord::OldNodesStopped);
             }
@@ -186,6 +185,11 @@ impl ApplyRun<'_> {
         self.report.findings.remaining = [plan.findings.remaining, planner.own_keystore_tasks(&self.report.steps)].concat();
         self.report.findings.warnings.extend(plan.findings.warnings);
         if !self.arguments.dry_run {
+            // Changes that have reached no record are still this copy's own.
+            let digest = Some(wanted.folder.digest());
+            if self.observed.hosts().any(|(_, host)| host.record.folder_digest == digest) {
+                self.folder.history.applied_hashes = wanted.folder.hashes;
+            }
             self.folder.clear_funding_requests();
             self.folder.save()?;
         }
