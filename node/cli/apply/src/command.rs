@@ -207,7 +207,7 @@ impl ApplyRun<'_> {
         if self.arguments.consent.start_stopped {
             errln!("warning: if `cluster recover` has given these hosts up, starting them can get your stake slashed.");
         }
-        if self.arguments.yes {
+        if self.arguments.yes || plan.steps.iter().all(ApplyStep::only_records) {
             return Ok(());
         }
         ensure!(

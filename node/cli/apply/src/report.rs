@@ -50,15 +50,16 @@ impl ApplyReport {
         self.findings.remaining.push(task);
     }
 
+    /// Checks whether there are steps that change more than a host's record.
     pub fn has_steps(&self) -> bool {
-        !self.steps.is_empty()
+        !self.steps.iter().all(ApplyStep::only_records)
     }
 }
 
 impl fmt::Display for ApplyReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let steps = counted(self.steps.len(), "step");
-        match (self.dry_run, self.has_steps()) {
+        match (self.dry_run, !self.steps.is_empty()) {
             (true, true) => write!(f, "{}A run would take {steps}:{}", self.changes, numbered(&self.steps))?,
             (true, false) => write!(f, "A run would change no host.")?,
             (false, true) => write!(f, "Finished {steps}.")?,

@@ -117,6 +117,11 @@ impl ApplyStep {
         }
     }
 
+    /// Checks whether the step changes nothing but a host's record.
+    pub(crate) fn only_records(&self) -> bool {
+        matches!(self, Self::Deliver { files, .. } if files.is_empty())
+    }
+
     /// Returns the host on which this step works.
     pub(crate) fn host(&self) -> Option<HostName> {
         match self {
