@@ -49,7 +49,10 @@ impl Planner<'_> {
         let node = &self.observed.nodes[name];
         let host = HostName::Node(name.clone());
         let files = self.companion_changes(name);
-        if self.doubtful_companion(name).is_some() {
+        // On a new port, the companion would be out of reach for a node that cannot get its files.
+        let would_cut_node_off = self.changes_companion_ports(name) && self.unmet_condition(name).is_some();
+        let is_in_use = node.has_working_companion() && self.uses_cluster(node);
+        if self.blocking_node(name).is_some() || (is_in_use && would_cut_node_off) {
             None
         } else if self.lacks_release(&host) && (node.host.installed_release.is_none() || self.replicas_run_release()) {
             Some(ApplyStep::SendRelease { host })
@@ -68,7 +71,7 @@ impl Planner<'_> {
     }
 
     /// Returns another node whose companion may have failed with a change that is due at `name` too, and cannot be tried there.
-    pub(super) fn doubtful_companion(self, name: &String) -> Option<HostName> {
+    pub(super) fn blocking_node(self, name: &String) -> Option<HostName> {
         let failed =
             self.nodes().filter(|(_, node)| !node.has_working_companion()).map(|(other, _)| HostName::Node(other.clone()));
         let unknown = self.observed.unreachable.keys().filter(|host| matches!(host, HostName::Node(_))).cloned();

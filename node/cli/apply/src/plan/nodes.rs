@@ -26,7 +26,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns a condition that must hold before a node gets its settings and its keystore, and that does not hold yet.
-    fn unmet_condition(self, name: &String) -> Option<&'static str> {
+    pub(super) fn unmet_condition(self, name: &String) -> Option<&'static str> {
         let wanted = &self.wanted.rendered.nodes[name];
         let node = &self.observed.nodes[name];
         let Some(cluster) = &self.observed.cluster else { return Some("the cluster is created and has a quorum") };
@@ -40,8 +40,6 @@ impl<'a> Planner<'a> {
             Some("no node can sign without Ollin. If that is so, apply with `--accept old-nodes-stopped`")
         } else if leaves_valid_login && !self.all_replicas_have(|path| path == "cluster/secrets") {
             Some("all replicas have its new secret")
-        } else if self.changes_companion_ports(name) {
-            Some("its companion has its new ports")
         } else if wanted.lacks_publisher {
             Some("it has a publisher of its own. Apply with `--make-publishers`, or give it one in publishers.txt")
         } else if !wanted.attesters.is_subset(&cluster.bound) {
@@ -67,7 +65,11 @@ impl<'a> Planner<'a> {
     }
 
     pub(super) fn scope_of(self, name: &String) -> FileScope {
-        if self.unmet_condition(name).is_some() { FileScope::CompanionOnly } else { FileScope::All }
+        if self.unmet_condition(name).is_some() || self.changes_companion_ports(name) {
+            FileScope::CompanionOnly
+        } else {
+            FileScope::All
+        }
     }
 
     pub(super) fn deliver_to_node(self) -> Option<ApplyStep> {
@@ -106,10 +108,11 @@ impl<'a> Planner<'a> {
             if self.observed.is_new() && !self.wanted.rendered.nodes[name].lacks_publisher {
                 continue;
             }
-            if let Some(other) = self.doubtful_companion(name) {
-                findings
-                    .remaining
-                    .push(format!("the companion of {name} is changed only once that of {other} works: apply again then"));
+            if let Some(other) = self.blocking_node(name) {
+                findings.remaining.push(format!(
+                    "the companion of {name} is changed only once that of {other} works: repair it, or remove its `ssh` from \
+                     cluster.toml, and apply again"
+                ));
             }
             findings.remaining.extend(self.operator_task(name, node));
             if self.observed.cluster.is_some() && node.variables.is_some() && !self.uses_cluster(node) {

@@ -10,7 +10,7 @@ use ollin_text::comma_separated;
 
 use super::step::first_few;
 use super::{AcceptWord, Planner};
-use crate::companion_files::COMPANION_SETTINGS;
+use crate::companion_files::{COMPANION_SETTINGS, companion_setting};
 use crate::health::ReplicaHealth;
 use crate::observed::{HostName, Observed, ObservedReplica, settings_in};
 use crate::record::is_keystore;
@@ -103,6 +103,7 @@ impl Planner<'_> {
             self.check_new_keys(id, replica)?;
         }
         self.check_node_keystores()?;
+        self.check_signer_ports()?;
         let mut removed = BTreeSet::from_iter(self.replicas().flat_map(|(id, replica)| self.removed_in_use(id, replica)));
         removed.extend(self.publishers_taken_from_nodes());
         require_none(RefusalCode::InUse, &removed, |_| {
@@ -237,6 +238,21 @@ impl Planner<'_> {
                 )
             },
         )
+    }
+
+    /// Refuses to move a companion's signer port while a keystore that the operator writes may name the old one.
+    fn check_signer_ports(self) -> Result<(), CommandRefused> {
+        let port = |files| companion_setting(files, "OLLIN_SIGNER_PORT");
+        let cut_off = self.nodes().filter(|(name, node)| {
+            let wanted = &self.wanted.rendered.nodes[*name];
+            let is_in_use = node.has_working_companion() && self.uses_cluster(node);
+            is_in_use && wanted.attesters.is_empty() && port(&node.host.files) != port(&wanted.companion_files)
+        });
+        require_none(RefusalCode::ByHand, cut_off.map(|(name, _)| name), |names| {
+            format!(
+                "another OLLIN_SIGNER_PORT would cut {names} off: stop that node first, and change the port in its own keystore too"
+            )
+        })
     }
 
     /// Returns the publishers that a node would lose, and that the operator has not named.

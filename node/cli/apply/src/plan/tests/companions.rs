@@ -2,6 +2,7 @@
 
 use super::model::HostsModel;
 use crate::observed::HostName;
+use crate::plan::{AcceptWord, Planner};
 
 fn with_setting(setting: &str) -> HostsModel {
     let mut model = HostsModel::signing();
@@ -42,7 +43,8 @@ fn the_last_working_companion_gets_secrets_but_no_settings() {
 fn a_node_gets_no_files_until_its_companion_has_started_on_a_new_port() {
     let mut model = with_setting("OLLIN_SIGNER_PORT=1");
     model.folder.keys += 1;
-    model.consent.accept.push(crate::plan::AcceptWord::Unheard);
+    assert!(node_steps(&model).is_empty(), "the ports stay while the nodes cannot get their files");
+    model.consent.accept.push(AcceptWord::Unheard);
     assert_eq!(node_steps(&model)[1..3], ["a: drain it, and restart its companion", "a: update ollin-keys/k.json"]);
 }
 
@@ -57,4 +59,13 @@ fn no_companion_gets_a_release_that_the_replicas_could_not_try() {
 #[test]
 fn a_new_host_gets_the_package_before_the_files_that_its_user_owns() {
     assert_eq!(node_steps(&HostsModel::empty()).iter().find(|step| step.starts_with("b:")).unwrap(), "b: send the release");
+}
+
+#[test]
+fn the_signer_port_of_a_running_node_with_its_own_keystore_stays() {
+    let model = with_setting("OLLIN_SIGNER_PORT=1");
+    let mut wanted = model.folder.wanted();
+    wanted.rendered.nodes.get_mut("a").unwrap().attesters.clear();
+    let refusal = Planner { wanted: &wanted, observed: &model.observe(), consent: &model.consent }.plan().unwrap_err();
+    assert!(refusal.message.contains("would cut a off"));
 }
