@@ -52,7 +52,7 @@ impl Planner<'_> {
         // On a new port, the companion would be out of reach for a node that cannot get its files.
         let would_cut_node_off = self.changes_companion_ports(name) && self.unmet_condition(name).is_some();
         let is_in_use = node.has_working_companion() && self.uses_cluster(node);
-        if self.blocking_node(name).is_some() || (is_in_use && would_cut_node_off) {
+        if self.blocking_node(name).is_some() || (is_in_use && (would_cut_node_off || self.awaits_tried_image(name))) {
             None
         } else if self.lacks_release(&host) && (node.host.installed_release.is_none() || self.replicas_run_release()) {
             Some(ApplyStep::SendRelease { host })
@@ -63,6 +63,15 @@ impl Planner<'_> {
         } else {
             (node.companion_needs_restart() && self.can_spare(name)).then(|| ApplyStep::RestartCompanion { node: name.clone() })
         }
+    }
+
+    /// Checks whether the node is to get an image under a new name that the replicas have not tried. If its override has other
+    /// changes too, such as a new login, those must not wait.
+    fn awaits_tried_image(self, name: &String) -> bool {
+        let present = &self.observed.nodes[name].host.files;
+        let wanted = &self.wanted.rendered.nodes[name].signing_files;
+        let Some((old, new)) = image_line(present).zip(image_line(wanted)).filter(|(old, new)| old != new) else { return false };
+        !self.replicas_run_release() && text_of(present, OVERRIDE_FILE).replace(&old, &new) == text_of(wanted, OVERRIDE_FILE)
     }
 
     /// Checks whether the replicas have accepted the release. On a shared host, a companion's release is the replica's too.

@@ -1,5 +1,7 @@
 //! Checks that a change which may be faulty reaches one companion at a time.
 
+use ollin_init::source::OVERRIDE_FILE;
+
 use super::model::HostsModel;
 use crate::observed::HostName;
 use crate::plan::{AcceptWord, Planner};
@@ -68,4 +70,27 @@ fn the_signer_port_of_a_running_node_with_its_own_keystore_stays() {
     wanted.rendered.nodes.get_mut("a").unwrap().attesters.clear();
     let refusal = Planner { wanted: &wanted, observed: &model.observe(), consent: &model.consent }.plan().unwrap_err();
     assert!(refusal.message.contains("would cut a off"));
+}
+
+#[test]
+fn a_companion_gets_an_image_under_a_new_name_after_the_replicas_and_before_its_override() {
+    let file = |image| {
+        format!("# This file is generated from cluster.toml. Edit that file, and run `ollin cluster apply`.\n    image: {image}")
+    };
+    let mut model = HostsModel::signing();
+    model.folder.release += 1;
+    let host = &mut model.hosts.nodes.get_mut("b").unwrap().host;
+    host.installed_release = None;
+    host.files.insert(OVERRIDE_FILE.to_owned(), file("old").into());
+    let mut wanted = model.folder.wanted();
+    let node = wanted.rendered.nodes.get_mut("b").unwrap();
+    node.companion_files.insert(OVERRIDE_FILE.to_owned(), file("new").into());
+    node.signing_files.insert(OVERRIDE_FILE.to_owned(), file("new").into());
+    let steps = |model: &HostsModel| {
+        let plan = Planner { wanted: &wanted, observed: &model.observe(), consent: &model.consent }.plan().unwrap();
+        Vec::from_iter(plan.steps.iter().filter_map(|step| step.to_string().strip_prefix("b: ").map(str::to_owned)))
+    };
+    assert_eq!(steps(&model), ["send the release", "update docker-compose.override.yml", "drain it, and restart its companion"]);
+    model.hosts.unreachable.insert(HostName::Replica(3), "down".to_owned());
+    assert!(steps(&model).is_empty());
 }
