@@ -22,8 +22,13 @@ impl StepExecutor<'_> {
         match self.restore_companion(node).await {
             Ok(false) => Err(error),
             Ok(true) => {
-                let failures = self.revert_untried_releases(node).await;
-                bail!("{error:#}. It runs with its previous files and release again{failures}")
+                let restored = if self.may_revert_release(&name) { "files and release" } else { "files" };
+                let remarks = if self.observed.host(&name).runs_old_release() {
+                    self.revert_untried_releases(node).await
+                } else {
+                    String::new()
+                };
+                bail!("{error:#}. It runs with its previous {restored} again{remarks}")
             }
             Err(second) => bail!("{error:#}. Going back to its previous files and release has failed too ({second:#})"),
         }
@@ -39,8 +44,8 @@ impl StepExecutor<'_> {
     /// Starts a companion with its previous files and release. Returns false if those are the present ones.
     async fn restore_companion(&self, node: &str) -> Result<bool> {
         let name = HostName::Node(node.to_owned());
-        let previous = self.fleet.host(&name)?.call(HostAction::RevertCompanion).await?;
-        let had_other_release = previous.has(HostFlag::ReleaseRestored);
+        let previous = self.fleet.host(&name)?.call(HostAction::ReadPrevious).await?;
+        let had_other_release = self.revert_release(&name).await?;
         let files = reverted_files(&self.observed.host(&name).files, previous.files);
         if files.is_empty() && !had_other_release {
             return Ok(false);
@@ -63,21 +68,31 @@ impl StepExecutor<'_> {
         self.fleet.host(&name)?.send(action, &changes, &records).await.map(drop)
     }
 
-    /// Takes this run's release from the other companions that have not started with it, and describes any failure to do so.
-    ///
-    /// A companion on a shared host has got the release together with the replica. The release of an earlier run stays, because the
-    /// rules may have been raised since, and that replica could then not start with the previous one.
+    /// Takes the release from the other companions that have not started with it, and returns the end of the error message.
     async fn revert_untried_releases(&self, failed: &str) -> String {
-        let mut failures = String::new();
+        let mut remarks = String::new();
         for (other, _) in self.observed.nodes.iter().filter(|(name, node)| *name != failed && node.host.runs_old_release()) {
-            let name = HostName::Node(other.clone());
-            let is_same_machine = |host| self.wanted.destination(host) == self.wanted.destination(&name);
-            if self.finished.iter().any(|step| matches!(step, ApplyStep::SendRelease { host } if is_same_machine(host)))
-                && let Err(error) = async { self.fleet.host(&name)?.call(HostAction::RevertCompanion).await }.await
-            {
-                failures += &format!(", but {other} still has the new release ({error:#})");
+            if let Err(error) = self.revert_release(&HostName::Node(other.clone())).await {
+                remarks += &format!(", but {other} still has the new release ({error:#})");
             }
         }
-        failures
+        remarks
+            + ". Do not raise the rules until a run has succeeded, because a replica on a shared host starts with its companion's release"
+    }
+
+    /// Returns true if the companion's previous release was installed again.
+    async fn revert_release(&self, name: &HostName) -> Result<bool> {
+        Ok(self.may_revert_release(name)
+            && self.fleet.host(name)?.call(HostAction::RevertCompanion).await?.has(HostFlag::ReleaseRestored))
+    }
+
+    /// Checks that no replica can depend on the companion's release. The rules may have been raised since an earlier run has
+    /// upgraded a replica on the same machine, which could then not start with the previous release.
+    fn may_revert_release(&self, name: &HostName) -> bool {
+        let destination = self.wanted.destination(name);
+        let is_restarted = |id| self.finished.contains(&ApplyStep::Confirm { replica: id });
+        let is_upgraded_now =
+            |id| is_restarted(id) && self.finished.contains(&ApplyStep::SendRelease { host: HostName::Replica(id) });
+        self.wanted.description.hosts.iter().all(|(id, host)| Some(&host.ssh) != destination || is_upgraded_now(*id))
     }
 }

@@ -25,6 +25,7 @@ pub(crate) enum HostAction<'a> {
     RestoreRelease,
     StartCompanion { awaits_replica: bool, timeout: Duration },
     RevertCompanion,
+    ReadPrevious,
     MarkDrained,
     UnmarkDrained,
 }
@@ -55,6 +56,7 @@ impl HostAction<'_> {
                 &["start_companion", if awaits_replica { "serving" } else { "answering" }, &timeout.as_secs().to_string()]
             }
             Self::RevertCompanion => &["revert_companion"],
+            Self::ReadPrevious => &["read_previous"],
             Self::MarkDrained => &["mark_drained"],
             Self::UnmarkDrained => &["unmark_drained"],
         };
