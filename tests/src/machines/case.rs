@@ -6,6 +6,7 @@
 mod companion;
 mod earlier_folder;
 mod fetch;
+mod node_release;
 mod question;
 mod recovery;
 mod release;

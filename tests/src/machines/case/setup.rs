@@ -20,6 +20,7 @@ pub(super) async fn plain_move(site: &OperatorSite) -> Result<()> {
     site.init("").await?;
     let before = site.restart_nodes().await?;
     site.while_signing(site.folder.apply("")).await?;
+    super::node_release::unknown_duty_stops_the_move(site).await?;
     site.folder.run(&format!("{} --dry-run", site.migrate_command())).await?;
     ensure!(site.restart_nodes().await? == before, "a node has got Ollin's keystore before the move");
     let last = site.nodes[0].wait_for_signature(&site.attester).await?;

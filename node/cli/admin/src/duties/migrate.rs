@@ -24,6 +24,7 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     let mut folder = uses_folder(admin.admin_url.as_ref()).then(|| SourceFolder::open(Path::new("."))).transpose()?;
     let import_arguments = import_arguments(arguments, folder.as_ref())?;
     if arguments.dry_run {
+        rehearse_nodes(folder.as_ref()).await?;
         return import(&import_arguments).await;
     }
     let list = DutiesRequest::List { attester: None, slot: None, limit: 1, rollup: None };
@@ -47,8 +48,8 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     if is_open || state.phase == "imported" {
         errln!("An earlier run has made the import, so this one locks and imports nothing.");
     } else {
-        if let Some(folder) = &folder {
-            ollin_apply::rehearse_nodes(folder.description()).await.map_err(apply_error)?;
+        rehearse_nodes(folder.as_ref()).await?;
+        if folder.is_some() {
             require_prepared_hosts(&arguments.from_postgres).await?;
         }
         import_table(&import_arguments, folder.as_mut()).await?;
@@ -95,6 +96,12 @@ fn import_arguments(arguments: &MigrateArgs, folder: Option<&SourceFolder>) -> a
         accept: arguments.accept.clone(),
         admin: arguments.admin.clone(),
     })
+}
+
+/// Rehearses the nodes' releases, unless an earlier run may have locked the table. Any delay would then cost duties.
+async fn rehearse_nodes(folder: Option<&SourceFolder>) -> Result<(), CliError> {
+    let Some(folder) = folder.filter(|folder| !folder.history.has_begun_migration) else { return Ok(()) };
+    ollin_apply::rehearse_nodes(folder.description()).await.map_err(apply_error)
 }
 
 /// Refuses unless the nodes can get their settings right after the creation, because they sign nothing until then.
