@@ -15,10 +15,15 @@ const READING_TIME_S: u64 = 20;
 impl RecordState {
     pub(super) fn expected_tip(&self, schedule: &Schedule, now: u64) -> Option<ExpectedTip> {
         let is_due = |checkpoint: &RecordedCheckpoint| schedule.slot_end(checkpoint.slot) <= now.saturating_sub(READING_TIME_S);
-        let newest = self
-            .record
-            .chain_up_to(self.pending)
-            .find(|checkpoint| is_due(checkpoint) && self.has_enough_attestations(checkpoint))?;
+        let quorum = if self.committee_size == 0 { 0 } else { required_signatures(self.committee_size.try_into().ok()?) };
+        // Nodes skip a checkpoint without a quorum, and all that build on it. One without any known signature may be valid, because
+        // its attestations may be hidden, and the escape hatch needs none.
+        let is_invalid = |one: &&RecordedCheckpoint| one.event.checkpoint > self.proven && (1..quorum).contains(&signatures(one));
+        let first_invalid = self.record.chain_up_to(self.pending).filter(is_invalid).map(|one| one.event.checkpoint).min();
+        let is_valid = |one: &RecordedCheckpoint| {
+            signatures(one) >= quorum && first_invalid.is_none_or(|first| one.event.checkpoint < first)
+        };
+        let newest = self.record.chain_up_to(self.pending).find(|one| is_due(one) && is_valid(one))?;
         // A prune becomes due only when an epoch begins, and any proposal in that epoch carries it out. A node looks ahead to the
         // slot that is being built.
         let slot_being_built = schedule.slot_of_next_block(now)?.saturating_add(1);
@@ -29,14 +34,13 @@ impl RecordState {
         let after_prune = may_be_pruned.then_some(proven..=proven.saturating_add(unseen_slots));
         Some(ExpectedTip { newest: newest.event.checkpoint.get(), after_prune })
     }
+}
 
-    /// Checks whether more than two thirds of a committee are known to have signed. Nodes skip a checkpoint with fewer signatures.
-    fn has_enough_attestations(&self, checkpoint: &RecordedCheckpoint) -> bool {
-        let signatures = match &checkpoint.signers {
-            CheckpointSigners::Known(attestations) => attestations.len(),
-            CheckpointSigners::Hidden { .. } => 0,
-        };
-        self.committee_size == 0 || usize::try_from(self.committee_size).is_ok_and(|size| signatures >= required_signatures(size))
+/// Counts a checkpoint's known signatures. The record has each of them once for every possible root.
+fn signatures(checkpoint: &RecordedCheckpoint) -> usize {
+    match &checkpoint.signers {
+        CheckpointSigners::Known(all) => all.iter().filter(|one| one.evidence.root == all[0].evidence.root).count(),
+        CheckpointSigners::Hidden { .. } => 0,
     }
 }
 

@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 use super::mock_chain::MockEvent::{Invalidated, ProposedByKnownKey, ProposedByStranger};
 use super::mock_chain::{BLOCKS_PER_SLOT, MockChain, MockEvent, RECORDED, SCHEDULE, endpoint, serve};
 use super::*;
+use crate::record::CheckpointSigners;
 
 const IDLE_KEY: Address = Address::repeat_byte(1);
 
@@ -90,12 +91,16 @@ async fn no_node_is_expected_to_have_checkpoints_that_were_invalidated_or_lack_a
         assert_eq!(newest(), Some(4), "the rollup stands still");
     }
 
+    // With a committee of two, checkpoint 3 lacks a signature, and checkpoint 4 builds on it.
     fixture.search.find(address).unwrap().state.send_modify(|state| {
-        for RecordedCheckpoint { event, slot, .. } in Vec::from_iter(state.record.checkpoints().skip(2).cloned()) {
-            state.record.add(event, slot, crate::CheckpointSigners::Known(Vec::new()));
+        state.committee_size = 2;
+        for RecordedCheckpoint { event, slot, signers, .. } in Vec::from_iter(state.record.checkpoints().cloned()) {
+            let CheckpointSigners::Known(one_signature) = signers else { panic!("the attestations are in the calldata") };
+            let signatures = if event.checkpoint.get() == 3 { 1 } else { 2 };
+            state.record.add(event, slot, CheckpointSigners::Known(vec![one_signature; signatures].concat()));
         }
+        assert_eq!(state.expected_tip(&SCHEDULE, fixture.search.now().unwrap()).unwrap().newest, 2);
     });
-    assert_eq!(newest(), Some(2));
 
     fixture.advance(&[&[Invalidated; 3], &[ProposedByStranger]]);
     fixture.verdicts(RECENT_SLOTS).await;
