@@ -37,6 +37,8 @@ struct NodeWatch {
     has_answered: bool,
     needs_peers: bool,
     state_lag: StateLag,
+    /// The newest block that the world state has last reported.
+    state_block: Option<u64>,
 }
 
 enum NodeCallError {
@@ -78,7 +80,7 @@ impl NodeWatch {
     fn new(url: Url) -> Option<Self> {
         let client = ollin_http::direct_client().timeout(REQUEST_TIMEOUT).build();
         let client = client.inspect_err(|error| tracing::warn!(%error, "the node cannot be asked whether it can work")).ok()?;
-        Some(Self { client, url, has_answered: false, needs_peers: false, state_lag: StateLag::default() })
+        Some(Self { client, url, has_answered: false, needs_peers: false, state_lag: StateLag::default(), state_block: None })
     }
 
     /// Returns the node's state, or `None` if it has never answered.
@@ -105,6 +107,7 @@ impl NodeWatch {
         report.checkpoint = self.call("node", "getCheckpointNumber").await.ok().as_ref().and_then(number);
         report.sync = synced.ok().as_ref().and_then(number).map(NodeSync::L1Time);
         if let Some(blocks) = blocks {
+            self.state_block = Some(blocks.state);
             self.state_lag.record(Instant::now(), blocks);
             if self.state_lag.is_stuck() {
                 report.sync = Some(NodeSync::StuckState);
@@ -121,7 +124,13 @@ impl NodeWatch {
 
     async fn block_numbers(&self) -> Option<BlockNumbers> {
         let (archive, state) = tokio::join!(self.call("node", "getBlockNumber"), self.call("node", "getWorldStateSyncStatus"));
-        Some(BlockNumbers { archive: number(&archive.ok()?)?, state: number(&state.ok()?["latestBlockNumber"])? })
+        let state = match state {
+            Ok(status) => number(&status["latestBlockNumber"]),
+            // A world state that hangs cannot tell its status either.
+            Err(NodeCallError::Failed) => self.state_block,
+            Err(NodeCallError::UnknownMethod | NodeCallError::RateLimited) => None,
+        };
+        Some(BlockNumbers { archive: number(&archive.ok()?)?, state: state? })
     }
 
     /// Calls a method in its `namespace` of version 4, and then in the one that replaces it.
@@ -217,6 +226,21 @@ mod tests {
             let url = serve(move |_| std::future::ready((status, json!({ "error": "refused" })))).await;
             assert_eq!(NodeWatch::new(url).unwrap().ask().await.has_stopped_answering, has_stopped, "{status}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_world_state_that_has_stopped_answering_stays_at_its_last_block() {
+        let failing = serve(|request| {
+            let fails = request["method"] == "node_getWorldStateSyncStatus";
+            std::future::ready((200, if fails { json!({ "error": { "code": -32_000 } }) } else { json!({ "result": 9 }) }))
+        });
+        let status = json!({ "latestBlockNumber": 5 });
+        let mut node =
+            node_with(json!({ "node_getNodeInfo": {}, "node_getBlockNumber": 5, "node_getWorldStateSyncStatus": status })).await;
+        node.ask().await;
+        node.url = failing.await;
+        assert!(matches!(node.block_numbers().await, Some(BlockNumbers { archive: 9, state: 5 })));
+        assert!(NodeWatch::new(node.url).unwrap().block_numbers().await.is_none(), "a proxy may block the method");
     }
 
     #[tokio::test]
