@@ -139,11 +139,17 @@ impl ExecutionEndpoint {
 
     /// Checks whether the endpoint of a public chain has pruned the logs of `block`. It then shows no log of any contract in three
     /// blocks from there on, or refuses the request.
-    pub async fn lacks_logs_near(&self, block: u64, contract: Address) -> bool {
-        if let Ok(logs) = self.reader.logs_in_one_request(&Filter::new(), block, block.saturating_add(2)).await {
-            return logs.is_empty();
+    ///
+    /// # Errors
+    /// [`L1Error`] if the endpoint does not answer.
+    pub async fn lacks_logs_near(&self, block: u64, contract: Address) -> Result<bool, L1Error> {
+        match self.reader.logs_in_one_request(&Filter::new(), block, block.saturating_add(2)).await {
+            // Some providers refuse every filter without an address.
+            Err(L1Error::Rpc { .. }) => match self.count_logs(contract, block..=block).await {
+                Err(L1Error::Rpc { .. }) => Ok(true),
+                count => count.map(|_| false),
+            },
+            logs => Ok(logs?.is_empty()),
         }
-        // Some providers refuse every filter without an address.
-        matches!(self.count_logs(contract, block..=block).await, Err(L1Error::Rpc { .. }))
     }
 }

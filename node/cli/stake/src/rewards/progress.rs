@@ -45,14 +45,14 @@ impl ScanProgress {
         progress.rewind_to(target.settled_block.saturating_add(1).max(first_block));
         if progress.agreed_before < progress.next_block && progress.endpoints_hash != endpoints_hash {
             let block = progress.agreed_before;
-            match target.endpoint_without_logs_of(block).await {
+            match target.endpoint_without_logs_of(block).await? {
                 None => progress.rewind_to(block),
                 Some(endpoint) => {
                     errln!("warning: {} cannot confirm what a single endpoint has shown from block {block} on", endpoint.name);
                 }
             }
         }
-        if let Some(endpoint) = target.endpoint_without_logs_of(progress.next_block).await {
+        if let Some(endpoint) = target.endpoint_without_logs_of(progress.next_block).await? {
             let message = format!(
                 "{} has no logs of block {} any more: scan once with endpoints that keep all logs",
                 endpoint.name, progress.next_block

@@ -70,15 +70,15 @@ impl ScanTarget {
     }
 
     /// Returns an endpoint that has pruned the logs of `block`. Only a public chain has enough logs to tell that.
-    pub(super) async fn endpoint_without_logs_of(&self, block: u64) -> Option<&ExecutionEndpoint> {
+    pub(super) async fn endpoint_without_logs_of(&self, block: u64) -> Result<Option<&ExecutionEndpoint>, StakeError> {
         if self.is_public_chain && block > 0 {
             for endpoint in &self.endpoints {
-                if endpoint.lacks_logs_near(block, self.staking_registry).await {
-                    return Some(endpoint);
+                if endpoint.lacks_logs_near(block, self.staking_registry).await? {
+                    return Ok(Some(endpoint));
                 }
             }
         }
-        None
+        Ok(None)
     }
 }
 
