@@ -176,7 +176,7 @@ async fn a_scan_file_of_0_6_0_opens_and_its_rejected_delegation_does_not_count()
 async fn the_folder_remembers_each_providers_wallet_for_one_chain() {
     let shell = on(&shell_with(&[("plain", split("plain", 0)), ("other_provider_first", WALLET)]), Replay::mainnet()).await;
     shell.refused("sequencer rewards --provider 9 --write --yes", "no_delegation").await;
-    shell.run(&format!("{CHECK} --wallet {WALLET}")).await.assert_exit(5);
+    shell.run(&format!("{CHECK} --wallet {WALLET}")).await.assert_exit(5).assert_contains("not remembered");
     shell.refused("sequencer rewards", "setting").await;
 
     shell.run(&format!("{WRITE} --wallet {WALLET}")).await.assert_exit(0);
@@ -199,4 +199,12 @@ async fn the_folder_remembers_each_providers_wallet_for_one_chain() {
     shell.run(CHECK).await.assert_exit(0).assert_omits("the wallet");
     shell.write(".ollin-provider", "{");
     shell.refused(WRITE, "folder").await;
+}
+
+#[tokio::test]
+async fn a_check_remembers_a_wallet_that_a_delegated_key_already_pays() {
+    let shell = on(&shell_with(&[("plain", WALLET), ("exiting", attester("exiting"))]), Replay::mainnet()).await;
+    shell.run(&format!("{CHECK} --wallet {WALLET}")).await.assert_exit(5);
+    shell.run(WRITE).await.assert_exit(0);
+    assert_eq!(coinbases(&shell), [WALLET; 2]);
 }

@@ -79,10 +79,14 @@ pub(crate) async fn run(arguments: &RewardsArgs, connection: &ConnectionArgs) ->
         report.copies = corrected.replace(&texts)?;
         report.with_verdict(CoinbaseVerdict::Wrong).for_each(|finding| finding.verdict = CoinbaseVerdict::Corrected);
     }
-    // A mere check replaces no remembered wallet, and adds only one that the keystore already pays.
-    let is_in_use = !remembered.has_wallet_of(provider) && (provider.wallet.is_none() || report.findings.is_empty());
+    // A mere check replaces no remembered wallet, and adds only one that some delegated key already pays.
+    let mut delegated = report.delegations.keys().filter(|attester| !report.rejected.contains(attester));
+    let is_paid = |wallet| delegated.any(|attester| coinbases.contains(&(*attester, wallet)));
+    let is_in_use = remembered.wallet_of(provider).is_none() && provider.wallet.is_none_or(is_paid);
     if report.delegated > 0 && (arguments.write || is_in_use) {
         remembered.remember(provider);
+    } else if remembered.wallet_of(provider) != provider.wallet {
+        errln!("warning: the folder has not remembered this choice of a wallet, so repeat the flag with --write");
     }
     Ok(report)
 }

@@ -53,8 +53,8 @@ impl RememberedProviders {
         Ok(Provider { chain_id, number, wallet: arguments.wallet.map(|wallet| wallet.get()).or(remembered) })
     }
 
-    pub(super) fn has_wallet_of(&self, provider: Provider) -> bool {
-        self.wallet(provider.chain_id, provider.number).is_some()
+    pub(super) fn wallet_of(&self, provider: Provider) -> Option<Address> {
+        self.wallet(provider.chain_id, provider.number)
     }
 
     pub(super) fn remember(mut self, Provider { chain_id, number, wallet }: Provider) {

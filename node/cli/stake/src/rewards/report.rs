@@ -76,7 +76,7 @@ impl fmt::Display for RewardsReport {
                 CoinbaseVerdict::Corrected => continue,
                 CoinbaseVerdict::Wrong => "--write corrects it",
                 CoinbaseVerdict::SeveralSplits | CoinbaseVerdict::Unclear => {
-                    "it is unclear which deposit gets this key, so --write leaves it alone. Try again once it has left the queue"
+                    "it is unclear which deposit gets this key, so --write leaves it alone. Try again later or with other endpoints"
                 }
                 CoinbaseVerdict::RejectedSplit => "this is the Split of a rejected deposit, so enter the right coinbase by hand",
                 CoinbaseVerdict::Recent => "the delegation is not final yet, so try again in 15 minutes",
