@@ -150,6 +150,7 @@ groups:
           description: &node_problems >-
             {{ range printf "count by (problem) (ollin_official_node_problem{cluster=%q})" $labels.cluster | query | sortByLabel "problem" }}
             {{- if eq .Labels.problem "behind_l1" }}A node does not follow L1.
+            {{ else if eq .Labels.problem "stuck_state" }}A node's world state is stuck.
             {{ else if eq .Labels.problem "no_peers" }}A node has no peers.
             {{ else if eq .Labels.problem "not_answering" }}A node's public port does not answer.
             {{ else if eq .Labels.problem "other_rollup" }}No node runs on a rollup where these attesters have stake or duties.

@@ -85,7 +85,7 @@ pub struct KnownNode {
     /// The reason why the node cannot work although it is alive, with the remedy.
     #[serde(default)]
     pub problem: Option<String>,
-    /// The machine-readable code of that reason: `not_answering`, `behind_l1` or `no_peers`.
+    /// The machine-readable code of that reason: `not_answering`, `behind_l1`, `stuck_state` or `no_peers`.
     #[serde(default)]
     pub problem_code: Option<String>,
 }

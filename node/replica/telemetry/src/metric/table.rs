@@ -164,8 +164,8 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     gauge(
         "ollin_official_node_problem{problem}",
-        "1 while some node has this problem: `silent`, `not_answering`, `behind_l1` or `no_peers`. With `other_rollup`, no \
-         node runs on a rollup that needs one.",
+        "1 while some node has this problem: `silent`, `not_answering`, `behind_l1`, `stuck_state` or `no_peers`. With \
+         `other_rollup`, no node runs on a rollup that needs one.",
     ),
     gauge("ollin_official_node_alive{node}", "At `/metrics/attesters`: 1 while the node is alive."),
     gauge(
