@@ -132,6 +132,9 @@ async function startSigner() {
   const { createHASigner } = await load('validator-ha-signer/dest/factory.js');
   const { HAKeyStore } = await load('validator-client/dest/key_store/ha_key_store.js');
   const { NodeKeystoreAdapter } = await load('validator-client/dest/key_store/node_keystore_adapter.js');
+  // An exception after the first statement counts as a failure, so whatever this script may get wrong comes before it.
+  if (!HAKeyStore?.prototype.start || !HAKeyStore.prototype.stop) throw new Error('the release has no HAKeyStore with start and stop');
+  const keys = NodeKeystoreAdapter.fromKeyStoreManager(keystore);
   const rollupAddress = await loadRollupAddress();
   const { signer } = await createHASigner({
     ...getConfigEnvVars(),
@@ -140,7 +143,7 @@ async function startSigner() {
     aztecSlotDuration: setup.slotDuration,
     cleanupOldDutiesAfterHours: 24,
   });
-  protectedKeys = new HAKeyStore(NodeKeystoreAdapter.fromKeyStoreManager(keystore), signer);
+  protectedKeys = new HAKeyStore(keys, signer);
   await protectedKeys.start();
 }
 

@@ -1,6 +1,6 @@
 //! Connects the release's clients to the replica's two ports, and to nothing else.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use alloy_primitives::Bytes;
@@ -19,8 +19,8 @@ const READ_BYTES: usize = 16 << 10;
 pub(crate) struct PortRelay {
     /// The ports that can be reached now. A connection that sends to any other is closed.
     pub(crate) routes: BTreeMap<RelayedPort, SocketAddr>,
-    /// The number of chunks with bytes that were passed to the signer port.
-    pub(crate) signer_chunks: u64,
+    /// The ports to which a client has sent bytes.
+    pub(crate) reached: BTreeSet<RelayedPort>,
     writers: BTreeMap<ConnectionId, OwnedWriteHalf>,
     reads: JoinSet<(Chunk, OwnedReadHalf)>,
 }
@@ -56,7 +56,7 @@ impl PortRelay {
             Some(writer) => writer,
             None => self.connect(connection, *address).await?,
         };
-        self.signer_chunks += u64::from(connection.port == RelayedPort::Signer);
+        self.reached.insert(connection.port);
         // If the port has closed the connection, the read reports that after the port's last bytes.
         drop(writer.write_all(&bytes).await);
         self.writers.insert(connection, writer);

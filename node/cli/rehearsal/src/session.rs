@@ -98,7 +98,7 @@ impl RehearsalSession {
         if gives_back {
             self.driver.relay.routes.remove(&RelayedPort::Signer);
         }
-        let earlier_chunks = self.driver.relay.signer_chunks;
+        self.driver.relay.reached.clear();
         let (request, duty) = request_and_duty(step, replica);
         let reply = self.driver.call(&request).await;
         let refusals = self.new_refusals(replica);
@@ -117,7 +117,9 @@ impl RehearsalSession {
         if record().is_some() && refusals.is_empty() && (gives_back || error.is_none()) {
             wait_until(is_recorded).await;
         }
-        let has_reached_replica = record().is_some() || self.driver.relay.signer_chunks > earlier_chunks;
+        // After the start, bytes at the database port may belong to a cleanup in the background.
+        let port = if step == RehearsalStep::Start { RelayedPort::Database } else { RelayedPort::Signer };
+        let has_reached_replica = record().is_some() || self.driver.relay.reached.contains(&port);
         Ok(StepObservation { error, refusals, has_reached_replica, is_recorded: is_recorded() })
     }
 
@@ -177,7 +179,11 @@ fn judge_duty_types(facts: &ReleaseFacts) -> StepRow {
 
 /// Judges the texts of the statements, because a release may have one that no step makes it send.
 fn judge_statements(facts: &ReleaseFacts) -> StepRow {
-    let statements = ReleaseCheck::of(&facts.schema_source).statements.into_iter();
+    let check = ReleaseCheck::of(&facts.schema_source);
+    if !check.supported && check.statements.iter().all(|statement| statement.fault.is_none()) {
+        return StepRow::new("statements", StepResult::Unknown, &check.faults.join("; "));
+    }
+    let statements = check.statements.into_iter();
     row_of_faults(
         "statements",
         statements.filter_map(|statement| Some(format!("{} is not understood: {}", statement.name, statement.fault?))),

@@ -31,7 +31,7 @@ pub(crate) struct StepObservation {
     /// The message of the exception with which the release's call has ended.
     pub(crate) error: Option<String>,
     pub(crate) refusals: Vec<RefusalSummary>,
-    /// True if the release has claimed the step's duty, or has called the signer port.
+    /// True if the release has claimed the step's duty, has called the signer port, or has used the database port to start.
     pub(crate) has_reached_replica: bool,
     /// True if the signing log has the duty's signature or, for [`RehearsalStep::GiveBack`], its return.
     pub(crate) is_recorded: bool,
