@@ -5,7 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use ollin_console::errln;
 use ollin_init::Runtime;
-use ollin_init::source::Description;
+use ollin_init::source::{Description, SourceFolder};
+use ollin_protocol::official::Family;
 use ollin_rehearsal::{NodeRelease, RehearsalReport, ReleaseHost, StepResult, rehearse};
 use ollin_schema::{CommandRefused, RefusalCode};
 use tokio::process::Command;
@@ -24,11 +25,16 @@ struct NodeHost(SshConnection);
 /// Rehearses the release of each node, and prints a warning for each whose result is unknown.
 ///
 /// # Errors
-/// A refusal that names the first node whose release fails.
-pub async fn rehearse_nodes(description: &Description) -> Result<()> {
+/// A refusal that names the first node whose release fails, or would not start on a cluster of `family` with this folder.
+pub async fn rehearse_nodes(folder: &SourceFolder, family: Family) -> Result<()> {
+    let description = folder.description();
     for name in description.nodes.keys() {
         errln!("Rehearsing the release of {name}.");
-        let reason = match rehearse_node(description, name).await {
+        let report = rehearse_node(description, name).await;
+        if let Some(version) = report.as_ref().ok().and_then(|report| report.schema_version) {
+            require_schema(folder, family, name, version)?;
+        }
+        let reason = match report {
             Ok(report) => match report.result {
                 StepResult::Passed | StepResult::Expected => continue,
                 StepResult::Unknown => report.reason(),
@@ -48,6 +54,21 @@ pub async fn rehearse_nodes(description: &Description) -> Result<()> {
         );
     }
     Ok(())
+}
+
+/// Refuses unless the cluster will state the schema `version` that a node needs. The throw-away replica states any.
+fn require_schema(folder: &SourceFolder, family: Family, name: &str, version: i32) -> Result<()> {
+    let login = folder.description().nodes[name].login.as_deref().unwrap_or(name);
+    let differs = |stated: &Option<i32>| stated.unwrap_or(family.schema_version()) != version;
+    let remedy = if Family::of_schema(version) != Some(family) {
+        format!("the table belongs to nodes of {family}, so give the node such a release")
+    } else if family.has_later_schemas() && folder.schema_versions(login)?.iter().any(differs) {
+        format!("write the line `{login} {version}` into all-hosts/schemas, and run `ollin cluster apply`")
+    } else {
+        return Ok(());
+    };
+    let message = format!("the release of {name} needs schema {version} and would not start, so nothing was locked: {remedy}");
+    Err(CommandRefused::new(RefusalCode::NodeRelease, message).into())
 }
 
 async fn rehearse_node(description: &Description, name: &str) -> Result<RehearsalReport> {

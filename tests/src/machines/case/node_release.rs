@@ -6,12 +6,11 @@ use crate::machines::OperatorSite;
 
 const PACKAGE: &str = "/srv/release/node_modules/@aztec-labs/validator-ha-signer";
 
-/// Runs a process for node-2 from a release with a new kind of duty, which must stop the move and its dry run. The release of
+/// Runs a process for node-2 from a release with a new kind of duty or another schema, which must stop the move. The release of
 /// node-1 is not found, which is only a warning.
 pub(super) async fn unknown_duty_stops_the_move(site: &OperatorSite) -> Result<()> {
     let machine = &site.nodes[1].machine;
     machine.write(&format!("{PACKAGE}/package.json"), r#"{"type": "module"}"#)?;
-    machine.write(&format!("{PACKAGE}/dest/db/schema.js"), "export const SCHEMA_VERSION = 2;")?;
     // The name shows whose rights the release's code gets.
     machine.write(&format!("{PACKAGE}/dest/types.js"), "export const DutyType = [`DUTY_OF_USER_${process.getuid()}`];")?;
     machine.write("/srv/release/main.js", "console.log(process.pid); setTimeout(() => {}, 600_000);")?;
@@ -23,9 +22,13 @@ pub(super) async fn unknown_duty_stops_the_move(site: &OperatorSite) -> Result<(
     let process: u32 = machine.run(start).await?.trim().parse().context("Node.js has not started")?;
     let duty = format!("DUTY_OF_USER_{}", machine.run("id -u aztec").await?.trim());
 
-    for flags in ["--dry-run", ""] {
+    for (schema, flags, reason) in
+        [(1, "", "nodes of 5/6"), (3, "", "`node-2 3`"), (2, "--dry-run", duty.as_str()), (2, "", duty.as_str())]
+    {
+        machine.write(&format!("{PACKAGE}/dest/db/schema.js"), format!("export const SCHEMA_VERSION = {schema};"))?;
+        machine.run("chmod -R a+rX /srv/release").await?;
         let refused = site.folder.try_run(&format!("{} {flags}", site.migrate_command())).await?;
-        refused.ensure_mentions(&["unknown whether the release of node-1", "node_release", &duty])?;
+        refused.ensure_mentions(&["unknown whether the release of node-1", "node_release", reason])?;
         ensure!(refused.code == Some(3), "the exit code is not that of a refusal");
     }
     machine.run(&format!("kill {process}; rm -r /srv/release")).await?;

@@ -13,6 +13,8 @@ use ollin_schema::{ClusterCreated, CreateRequest, DutiesRequest, DutiesResponse,
 use ollin_text::counted;
 use serde_json::json;
 
+use super::connection::with_client;
+use super::postgres::LiveTable;
 use super::{LockedTable, import, import_options, keystore_attesters, send_request, take_over_table};
 use crate::cli::duties::{ImportArgs, MigrateArgs};
 use crate::http::{connect, request_creation, uses_folder};
@@ -24,7 +26,7 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     let mut folder = uses_folder(admin.admin_url.as_ref()).then(|| SourceFolder::open(Path::new("."))).transpose()?;
     let import_arguments = import_arguments(arguments, folder.as_ref())?;
     if arguments.dry_run {
-        rehearse_nodes(folder.as_ref()).await?;
+        rehearse_nodes(folder.as_ref(), &arguments.from_postgres).await?;
         return import(&import_arguments).await;
     }
     let list = DutiesRequest::List { attester: None, slot: None, limit: 1, rollup: None };
@@ -48,7 +50,7 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     if is_open || state.phase == "imported" {
         errln!("An earlier run has made the import, so this one locks and imports nothing.");
     } else {
-        rehearse_nodes(folder.as_ref()).await?;
+        rehearse_nodes(folder.as_ref(), &arguments.from_postgres).await?;
         if folder.is_some() {
             require_prepared_hosts(&arguments.from_postgres).await?;
         }
@@ -99,9 +101,10 @@ fn import_arguments(arguments: &MigrateArgs, folder: Option<&SourceFolder>) -> a
 }
 
 /// Rehearses the nodes' releases, unless an earlier run may have locked the table. Any delay would then cost duties.
-async fn rehearse_nodes(folder: Option<&SourceFolder>) -> Result<(), CliError> {
+async fn rehearse_nodes(folder: Option<&SourceFolder>, url: &str) -> Result<(), CliError> {
     let Some(folder) = folder.filter(|folder| !folder.history.has_begun_migration) else { return Ok(()) };
-    ollin_apply::rehearse_nodes(folder.description()).await.map_err(apply_error)
+    let family = with_client(url, async |client| Ok(LiveTable::open(client).await?.schema.family)).await?;
+    ollin_apply::rehearse_nodes(folder, family).await.map_err(apply_error)
 }
 
 /// Refuses unless the nodes can get their settings right after the creation, because they sign nothing until then.

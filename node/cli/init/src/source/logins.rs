@@ -44,6 +44,21 @@ fn entries(text: &str) -> impl Iterator<Item = (String, Vec<&str>)> {
 }
 
 impl SourceFolder {
+    /// Returns the schema version that each replica's files give to `login`, or `None` where no line applies.
+    ///
+    /// # Errors
+    /// If a replica's files cannot be derived.
+    pub fn schema_versions(&self, login: &str) -> Result<Vec<Option<i32>>> {
+        let mut versions = Vec::new();
+        for id in self.hosts_in_use() {
+            let host = self.host_files(id)?;
+            let text = text_of(&host, path_in(&host, "OLLIN_PORTS_SCHEMA_FILE").as_deref().unwrap_or("cluster/schemas"));
+            let lines: BTreeMap<_, _> = entries(&text).collect();
+            versions.push(lines.get(login).or(lines.get("*")).and_then(|words| words.first()?.parse::<i32>().ok()));
+        }
+        Ok(versions)
+    }
+
     pub(super) fn has_login(&self, name: &str) -> bool {
         entries(&self.text(SECRETS_FILE)).any(|(login, _)| login == name)
     }
