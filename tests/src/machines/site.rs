@@ -190,6 +190,17 @@ impl OperatorSite {
         Ok(())
     }
 
+    /// Puts an earlier `cluster.toml` back after a failed run, and applies it. The hosts have undone that run themselves, so only
+    /// their record of the description may change.
+    pub async fn revert_description(&self, description: &str) -> Result<()> {
+        self.folder.write("cluster.toml", description)?;
+        self.wait_for_replicas().await?;
+        let steps = self.folder.apply("--json").await?.json["steps"].take();
+        let only_records = |step: &Value| step["action"] == "deliver" && step["files"] == json!([]);
+        ensure!(steps.as_array().is_some_and(|steps| steps.iter().all(only_records)), "the failed run was not undone: {steps}");
+        Ok(())
+    }
+
     /// Returns the process of each replica, by which a test sees whether it was restarted.
     pub async fn replica_processes(&self) -> Result<Vec<u32>> {
         try_join_all(self.hosts.iter().map(|host| host.process_of("ollin"))).await

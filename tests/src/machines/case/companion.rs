@@ -22,7 +22,8 @@ pub(super) async fn bad_settings(site: &OperatorSite) -> Result<()> {
     site.while_signing(site.folder.apply_fails("--timeout 3")).await?;
     ensure!(settings()? == settings_before, "a companion would fail at its next start");
     ensure!(site.companion_processes().await?[1] == processes_before[1], "the second companion was restarted too");
-    site.folder.write("cluster.toml", description)
+    site.wait_for_signatures(&site.attester).await?;
+    site.revert_description(&description).await
 }
 
 /// Lets a companion log only warnings, so that its log does not show that it has reached a replica.

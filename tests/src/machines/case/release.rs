@@ -13,21 +13,23 @@ const FAILING_PROGRAM: &str = "#!/bin/sh\ncase $* in --version | *--print-config
 /// Names a package whose program refuses the settings, and then reboots a host.
 pub(super) async fn refused(site: &OperatorSite) -> Result<()> {
     let processes = site.replica_processes().await?;
+    let description = site.folder.read("cluster.toml")?;
     site.folder.set("release", &site.shared.package("refusing", REFUSING_PROGRAM)?)?;
     site.folder.apply_fails("").await?.ensure_mentions(&[env!("CARGO_PKG_VERSION"), "0.0.1", "older"])?;
     ensure!(site.replica_processes().await? == processes, "a replica was stopped");
-    site.folder.remove("release")?;
     site.hosts[0].power_off().await?;
     site.hosts[0].power_on().await?;
-    ensure_everywhere(site).await
+    ensure_everywhere(site).await?;
+    site.revert_description(&description).await
 }
 
 /// Names a package whose program does not start.
 pub(super) async fn failing(site: &OperatorSite) -> Result<()> {
+    let description = site.folder.read("cluster.toml")?;
     site.folder.set("release", &site.shared.package("failing", FAILING_PROGRAM)?)?;
     site.while_signing(site.folder.apply_fails("--timeout 3")).await?;
-    site.folder.remove("release")?;
-    ensure_everywhere(site).await
+    ensure_everywhere(site).await?;
+    site.revert_description(&description).await
 }
 
 /// Names a package whose program has one more byte, and applies once.

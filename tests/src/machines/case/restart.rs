@@ -21,6 +21,5 @@ pub(super) async fn rollback(site: &OperatorSite) -> Result<()> {
     let processes = site.replica_processes().await?;
     let restarted = processes.iter().zip(&processes_before).filter(|(now, before)| now != before).count();
     ensure!(restarted == 1, "{restarted} replicas were restarted");
-    site.folder.write("cluster.toml", description)?;
-    site.wait_for_replicas().await
+    site.revert_description(&description).await
 }
