@@ -268,7 +268,7 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
             .filter_map(|node| Some((node.login.clone()?, node.rollups.iter().copied().collect())))
             .collect(),
         drained_nodes: nodes.drained.iter().cloned().collect(),
-        has_version_4_nodes: nodes.family.is_some_and(Family::exits_on_closed_connection),
+        nodes_exit_without_companion: nodes.family.is_some_and(Family::exits_on_closed_connection),
         can_raise_rules: status
             .members
             .iter()

@@ -116,7 +116,7 @@ pub(crate) struct ObservedCluster {
     pub(crate) rollups_of_logins: BTreeMap<String, BTreeSet<Address>>,
     pub(crate) drained_nodes: BTreeSet<String>,
     /// True for nodes of 4.x, which crash when their companion restarts.
-    pub(crate) has_version_4_nodes: bool,
+    pub(crate) nodes_exit_without_companion: bool,
     pub(crate) can_raise_rules: bool,
 }
 

@@ -96,7 +96,9 @@ impl Planner<'_> {
 
     /// Checks whether the node survives its companion's restart, and whether other nodes sign for all its attesters meanwhile.
     fn can_spare(self, name: &String) -> bool {
-        let Some(cluster) = self.observed.cluster.as_ref().filter(|cluster| !cluster.has_version_4_nodes) else { return false };
+        let Some(cluster) = self.observed.cluster.as_ref().filter(|cluster| !cluster.nodes_exit_without_companion) else {
+            return false;
+        };
         let allowed = self.wanted.rendered.replicas.values().next().and_then(login_keys);
         let attesters_of = |name: &String| {
             let RenderedNode { login, attesters, .. } = &self.wanted.rendered.nodes[name];

@@ -135,7 +135,7 @@ fn without_an_import_the_nodes_get_their_settings_only_at_the_operators_word() {
 #[test]
 fn a_node_of_version_4_and_an_override_of_the_operator_are_left_to_the_operator() {
     let mut model = HostsModel::signing();
-    model.log().has_version_4_nodes = true;
+    model.log().nodes_exit_without_companion = true;
     model.hosts.nodes.get_mut("b").unwrap().host.files.insert("docker-compose.override.yml".to_owned(), "own".into());
     model.consent.overwrite = true;
     model.folder.release += 1;

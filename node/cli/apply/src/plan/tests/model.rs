@@ -243,7 +243,7 @@ impl HostsModel {
             ApplyStep::RestartCompanion { node } => {
                 let (name, other) = self.hosts.nodes.iter().find(|(name, _)| *name != node).unwrap();
                 assert!(other.host.is_running && other.variables.is_some() && !log.drained_nodes.contains(name));
-                assert!(!log.has_version_4_nodes);
+                assert!(!log.nodes_exit_without_companion);
             }
             ApplyStep::StartCompanion { node } => {
                 assert!(!self.hosts.nodes[node].host.is_running || self.hosts.nodes[node].variables.is_none())
