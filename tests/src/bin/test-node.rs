@@ -21,7 +21,7 @@ use serde_json::json;
 use tokio::net::TcpListener;
 
 /// The time between two deletions of stuck duties, by which the replicas know that an idle node is alive.
-const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(1);
+const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(2);
 const STUCK_AGE_MS: &str = "144000";
 /// The pause between two readings of a watched folder. It is shorter than the start of any program that changes a file.
 const WATCH_INTERVAL: Duration = Duration::from_micros(200);
@@ -72,10 +72,11 @@ impl RunningNode {
         self.client(signer)?.sign(&duty).await
     }
 
+    /// Deletes the stuck duties again and again. No connection stays open, because a companion that stops would wait for it.
     async fn keep_cleaning_up(&self) -> Result<()> {
-        let mut client = self.client(None)?;
+        let parameters = [self.id.clone(), STUCK_AGE_MS.to_owned()];
         loop {
-            if let Err(error) = client.query(statement::DELETE_STUCK, &[self.id.clone(), STUCK_AGE_MS.to_owned()]).await {
+            if let Err(error) = self.client(None)?.query(statement::DELETE_STUCK, &parameters).await {
                 eprintln!("the clean-up has failed: {error:#}");
             }
             tokio::time::sleep(CLEAN_UP_INTERVAL).await;
