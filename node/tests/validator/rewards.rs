@@ -208,3 +208,11 @@ async fn a_check_remembers_a_wallet_that_a_delegated_key_already_pays() {
     shell.run(WRITE).await.assert_exit(0);
     assert_eq!(coinbases(&shell), [WALLET; 2]);
 }
+
+#[tokio::test]
+async fn a_check_remembers_no_wallet_while_another_key_pays_its_split() {
+    let shell = on(&shell_with(&[("plain", split("plain", 0)), ("exiting", WALLET)]), Replay::mainnet()).await;
+    shell.run(&format!("{CHECK} --wallet {WALLET}")).await.assert_exit(5).assert_contains("not remembered");
+    shell.run(WRITE).await.assert_exit(0);
+    assert_eq!(coinbases(&shell), [split("plain", 0), split("exiting", 0)]);
+}

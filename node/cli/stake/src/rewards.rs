@@ -79,9 +79,12 @@ pub(crate) async fn run(arguments: &RewardsArgs, connection: &ConnectionArgs) ->
         report.copies = corrected.replace(&texts)?;
         report.with_verdict(CoinbaseVerdict::Wrong).for_each(|finding| finding.verdict = CoinbaseVerdict::Corrected);
     }
-    // A mere check replaces no remembered wallet, and adds only one that some delegated key already pays.
+    // A mere check replaces no remembered wallet, and adds one only if the delegated keys pay it in place of their Splits.
     let mut delegated = report.delegations.keys().filter(|attester| !report.rejected.contains(attester));
-    let is_paid = |wallet| delegated.any(|attester| coinbases.contains(&(*attester, wallet)));
+    let pays_split =
+        |(attester, own): (&Address, &Vec<Delegation>)| own.iter().any(|one| coinbases.contains(&(*attester, one.split)));
+    let has_splits = report.delegations.iter().any(pays_split);
+    let is_paid = |wallet| !has_splits && delegated.any(|attester| coinbases.contains(&(*attester, wallet)));
     let is_in_use = remembered.wallet_of(provider).is_none() && provider.wallet.is_none_or(is_paid);
     if report.delegated > 0 && (arguments.write || is_in_use) {
         remembered.remember(provider);
