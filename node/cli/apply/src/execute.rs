@@ -105,10 +105,23 @@ impl StepExecutor<'_> {
                 return Err(self.restore(id, error).await);
             }
             // The previous files may be what had stopped the replica, so they stay replaced. A companion may share its release.
-            let is_restored = self.fleet.host(&name)?.call(HostAction::RestoreRelease).await?.has(HostFlag::ReleaseRestored);
+            let is_restored = !self.is_release_in_use_elsewhere(id)
+                && self.fleet.host(&name)?.call(HostAction::RestoreRelease).await?.has(HostFlag::ReleaseRestored);
             outcome = Err(if is_restored { anyhow!("{error:#}. Its previous release is installed again") } else { error });
         }
         self.send(HostAction::Confirm, (&name, FileScope::All), &BTreeSet::new()).await.and(outcome)
+    }
+
+    /// Checks whether another replica votes with the release that is installed at replica `id`. That release is then not at fault,
+    /// and the rules may already be too new for the previous one.
+    fn is_release_in_use_elsewhere(&self, id: u64) -> bool {
+        let release = &self.observed.replicas[&id].host.installed_release;
+        let mut voting = self
+            .observed
+            .replicas
+            .iter()
+            .filter(|(other, replica)| **other != id && replica.health >= Some(ReplicaHealth::Voting));
+        voting.any(|(_, replica)| replica.host.installed_release == *release && !replica.host.runs_old_release())
     }
 
     /// Undoes a failed restart, and returns `error` with the result.
