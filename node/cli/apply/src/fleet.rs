@@ -204,6 +204,7 @@ fn installation_of(report: HostReport) -> Result<Installation> {
             .context("its record of the last run is damaged: delete the file .ollin-*/record there")?
             .unwrap_or_default(),
         is_running: report.has(HostFlag::Running),
+        machine: known(HostFact::Machine),
         installed_release: known(HostFact::InstalledRelease),
         installed_version: report.fact(HostFact::InstalledVersion).and_then(printed_version),
         running_release: known(HostFact::RunningRelease),

@@ -39,6 +39,8 @@ pub(crate) struct Installation {
     pub(crate) record: AppliedRecord,
     pub(crate) is_running: bool,
     /// The hash of the release with which the service would start.
+    /// A text that is equal for all installations on one machine, by whatever name `ssh` reaches it.
+    pub(crate) machine: Option<String>,
     pub(crate) installed_release: Option<String>,
     pub(crate) running_release: Option<String>,
     /// The version of the installed release, such as `0.6.0`, if it is known.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use ollin_init::source::{AppliedFolder, ApplyHistory, Description, Files, RenderedCluster, SourceFolder, Standing};
 
-use crate::observed::HostName;
+use crate::observed::{HostName, Observed};
 use crate::record::{AppliedRecord, with_hashed_keys};
 
 #[derive(Clone)]
@@ -50,8 +50,14 @@ impl Wanted {
         self.description.hosts[&id].standing == Standing::Joining
     }
 
+    /// Checks whether two hosts are known to be on one machine, where they share the installed release.
+    pub(crate) fn share_machine(&self, observed: &Observed, names: [&HostName; 2]) -> bool {
+        let [left, right] = names.map(|name| observed.hosts().find(|(other, _)| other == name)?.1.machine.as_ref());
+        (left.is_some() && left == right) || self.destination(names[0]) == self.destination(names[1])
+    }
+
     /// Returns the `ssh` of a host.
-    pub(crate) fn destination(&self, name: &HostName) -> Option<&String> {
+    fn destination(&self, name: &HostName) -> Option<&String> {
         match name {
             HostName::Replica(id) => Some(&self.description.hosts[id].ssh),
             HostName::Node(node) => self.description.nodes[node].ssh.as_ref(),

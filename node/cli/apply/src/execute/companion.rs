@@ -89,10 +89,10 @@ impl StepExecutor<'_> {
     /// Checks that no replica can depend on the companion's release. The rules may have been raised since an earlier run has
     /// upgraded a replica on the same machine, which could then not start with the previous release.
     fn may_revert_release(&self, name: &HostName) -> bool {
-        let destination = self.wanted.destination(name);
+        let is_neighbour = |id| self.wanted.share_machine(self.observed, [name, &HostName::Replica(id)]);
         let is_restarted = |id| self.finished.contains(&ApplyStep::Confirm { replica: id });
         let is_upgraded_now =
             |id| is_restarted(id) && self.finished.contains(&ApplyStep::SendRelease { host: HostName::Replica(id) });
-        self.wanted.description.hosts.iter().all(|(id, host)| Some(&host.ssh) != destination || is_upgraded_now(*id))
+        self.wanted.description.hosts.keys().all(|id| !is_neighbour(*id) || is_upgraded_now(*id))
     }
 }

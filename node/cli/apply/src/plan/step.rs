@@ -60,9 +60,7 @@ impl ApplyStep {
     pub(super) fn predict(&self, wanted: &Wanted, state: &mut Observed) {
         match self {
             Self::SendRelease { host } => {
-                // A replica and a companion on one machine share the installed release.
-                let neighbours =
-                    state.hosts().map(|(name, _)| name).filter(|name| wanted.destination(name) == wanted.destination(host));
+                let neighbours = state.hosts().map(|(name, _)| name).filter(|name| wanted.share_machine(state, [name, host]));
                 for name in Vec::from_iter(neighbours) {
                     state.host_mut(&name).installed_release.clone_from(&wanted.release);
                 }
