@@ -185,15 +185,20 @@ impl ApplyRun<'_> {
         self.report.findings.remaining = [plan.findings.remaining, planner.own_keystore_tasks(&self.report.steps)].concat();
         self.report.findings.warnings.extend(plan.findings.warnings);
         if !self.arguments.dry_run {
-            // Changes that have reached no record are still this copy's own.
-            let digest = Some(wanted.folder.digest());
-            if self.observed.hosts().any(|(_, host)| host.record.folder_digest == digest) {
-                self.folder.history.applied_hashes = wanted.folder.hashes;
-            }
+            self.note_applied(&wanted)?;
             self.folder.clear_funding_requests();
             self.folder.save()?;
         }
         Ok(())
+    }
+
+    /// Counts the folder's changes as applied once a host's record has them. Until then, a fetch takes them for this copy's own.
+    fn note_applied(&mut self, wanted: &Wanted) -> Result<()> {
+        let digest = Some(wanted.folder.digest());
+        if self.observed.hosts().any(|(_, host)| host.record.folder_digest == digest) {
+            self.folder.history.applied_hashes.clone_from(&wanted.folder.hashes);
+        }
+        self.folder.save()
     }
 
     fn plan(&self, wanted: &Wanted) -> Result<ApplyPlan, CommandRefused> {
@@ -275,6 +280,7 @@ impl ApplyRun<'_> {
         let started = Instant::now();
         loop {
             self.observed = self.fleet.observe().await;
+            self.note_applied(wanted)?;
             let plan = self.plan(wanted)?;
             let is_at_replica =
                 |step: &ApplyStep| matches!(step.host(), Some(HostName::Replica(id)) if self.observed.replicas.contains_key(&id));
