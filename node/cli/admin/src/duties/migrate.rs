@@ -100,10 +100,17 @@ fn import_arguments(arguments: &MigrateArgs, folder: Option<&SourceFolder>) -> a
     })
 }
 
-/// Rehearses the nodes' releases, unless an earlier run may have locked the table. Any delay would then cost duties.
+/// Rehearses the nodes' releases, unless an earlier run has locked the table. Any delay would then cost duties.
 async fn rehearse_nodes(folder: Option<&SourceFolder>, url: &str) -> Result<(), CliError> {
-    let Some(folder) = folder.filter(|folder| !folder.history.has_begun_migration) else { return Ok(()) };
-    let family = with_client(url, async |client| Ok(LiveTable::open(client).await?.schema.family)).await?;
+    let Some(folder) = folder else { return Ok(()) };
+    let (family, has_writers) = with_client(url, async |client| {
+        let table = LiveTable::open(client).await?;
+        Ok((table.schema.family, table.has_writers().await?))
+    })
+    .await?;
+    if folder.history.has_begun_migration && !has_writers {
+        return Ok(());
+    }
     ollin_apply::rehearse_nodes(folder, family).await.map_err(apply_error)
 }
 
