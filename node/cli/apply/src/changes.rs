@@ -10,6 +10,7 @@ use std::path::Path;
 use alloy_primitives::{Address, B256};
 use anyhow::Result;
 use futures::future::join_all;
+use ollin_console::secret::hide_keys;
 use ollin_init::source::logins::secrets;
 use ollin_init::source::{Files, RenderedCluster, env_file, node_variables, text_of};
 use ollin_keystore::document::{KeystoreFolder, KeystoreTable};
@@ -20,6 +21,7 @@ use crate::observed::{HostName, Installation, Observed, settings_in};
 use crate::plan::ApplyStep;
 use crate::record::is_keystore;
 use crate::release::LocalRelease;
+use crate::ssh::last_lines;
 use crate::wanted::{FileScope, files_for};
 
 /// The changes of a run, each with the hosts that get it.
@@ -31,7 +33,9 @@ pub(crate) struct Changes(BTreeMap<Change, BTreeSet<HostName>>);
 #[serde(tag = "change", rename_all = "snake_case")]
 enum Change {
     /// The host's present keystores cannot be read, so it is unknown what their replacement changes.
-    UnknownKeys,
+    UnknownKeys {
+        reason: String,
+    },
     AttesterRemoved {
         attester: Address,
     },
@@ -125,9 +129,10 @@ impl Comparison<'_> {
         let changed_in = |files: &Files| files.clone().into_iter().filter(|(path, _)| paths.contains(path)).collect();
         let mut changes = setting_changes(&changed_in(old), &changed_in(&new));
         if paths.iter().any(|path| is_keystore(path)) {
+            let unknown = |error| vec![Change::UnknownKeys { reason: hide_keys(&last_lines(format!("{error:#}").as_bytes())) }];
             let has_keys = old.keys().any(|path| is_keystore(path));
             let present = if has_keys { self.fleet.read_keystores(name).await } else { Ok(Files::new()) };
-            changes.extend(present.and_then(|present| key_changes(name, &present, &new)).unwrap_or(vec![Change::UnknownKeys]));
+            changes.extend(present.and_then(|present| key_changes(name, &present, &new)).unwrap_or_else(unknown));
         }
         changes
     }

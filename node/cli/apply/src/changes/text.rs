@@ -43,7 +43,7 @@ fn write_group(f: &mut fmt::Formatter<'_>, hosts: &BTreeSet<HostName>, changes: 
 impl Change {
     const fn title(&self) -> &'static str {
         match self {
-            Self::UnknownKeys => "unknown change",
+            Self::UnknownKeys { .. } => "unknown change",
             Self::AttesterRemoved { .. } => "removed attester",
             Self::AttesterAdded { .. } => "new attester",
             Self::Coinbase { .. } => "changed coinbase",
@@ -65,7 +65,9 @@ impl Change {
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::UnknownKeys => f.write_str("the present keystores cannot be read, so any attester or coinbase may change"),
+            Self::UnknownKeys { reason } => {
+                write!(f, "any attester or coinbase may change, because the present ones are unknown: {reason}")
+            }
             Self::AttesterAdded { attester, coinbase } => write!(f, "{attester}, whose rewards go to {coinbase}"),
             Self::Coinbase { attester, old, new } => write!(f, "the rewards of {attester} go to {new} instead of {old}"),
             Self::FeeRecipient { attester, old, new } => write!(f, "{attester} has {new} instead of {old}"),
