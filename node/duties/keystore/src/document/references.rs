@@ -124,7 +124,9 @@ impl FileSearch<'_> {
     /// Returns the places that `path` may stand for, the likeliest first. A node's container has the directory at another path, so
     /// `/var/lib/keystore/a/b.json` may be the directory's `a/b.json`.
     fn places(&self, path: &str, kind: ReferenceKind, ambiguous: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
-        let usable = endings(path).into_iter().filter(|ending| !ambiguous.contains(ending));
+        let mut endings = endings(path).into_iter();
+        let whole = endings.next();
+        let usable = whole.into_iter().chain(endings.filter(|ending| !ambiguous.contains(ending)));
         let (with_folder, name): (Vec<_>, Vec<_>) = usable.partition(|ending| ending.components().count() > 1);
         let mut places = Vec::from_iter(with_folder.iter().map(|ending| self.directory.join(ending)));
         if kind != ReferenceKind::Certificate || !self.may_come_from_host {
@@ -160,7 +162,7 @@ fn endings(path: &str) -> Vec<PathBuf> {
     (0..names.len()).map(|start| PathBuf::from_iter(&names[start..])).collect()
 }
 
-/// Returns the endings that two paths have below different folders. A file with such a name could be mistaken for another key.
+/// Returns the endings that several different paths have. A file with such a name could be mistaken for another key.
 fn ambiguous_endings<'a>(paths: impl Iterator<Item = &'a String>) -> BTreeSet<PathBuf> {
     let mut whole_paths = BTreeMap::<PathBuf, BTreeSet<PathBuf>>::new();
     // A relocated file has the same name below every host's folder, because that name is its hash.
@@ -169,7 +171,7 @@ fn ambiguous_endings<'a>(paths: impl Iterator<Item = &'a String>) -> BTreeSet<Pa
             && path.file_stem().is_some_and(|stem| stem.len() == NAME_DIGITS)
     };
     for endings in paths.filter(|path| !is_relocated(Path::new(path))).map(|path| endings(path)) {
-        for ending in endings.iter().skip(1) {
+        for ending in &endings {
             whole_paths.entry(ending.clone()).or_default().insert(endings[0].clone());
         }
     }

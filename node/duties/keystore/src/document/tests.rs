@@ -121,8 +121,11 @@ fn the_keys_of_one_mnemonic_get_different_coinbases_and_stay_the_same_keys() {
 
 #[test]
 fn one_file_is_not_taken_for_two_keys_whose_paths_end_alike() {
-    let attesters = ["/a/sub/key.json", "/b/sub/key.json"].map(|path| json!({ "path": path, "password": "test" }));
-    assert_eq!(folder("keys", &keystore(&json!({ "attester": attesters }))).missing_files().len(), 2);
+    let attesters = ["/sub/key.json", "/old/sub/key.json"].map(|path| json!({ "path": path, "password": "test" }));
+    assert_eq!(
+        folder("keys", &keystore(&json!({ "attester": attesters }))).missing_files(),
+        ["/old/sub/key.json".to_owned()].into()
+    );
 }
 
 #[test]
