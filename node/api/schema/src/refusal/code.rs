@@ -253,8 +253,8 @@ refusal_codes! {
         Released = "released": Refused, Never;
         /// A member is missing in `cluster.toml`. List it, or remove the member first.
         UnlistedMember = "unlisted_member": Refused, Never;
-        /// A replica's certificate, data folder, admin key or ports for nodes would change. Change that on the hosts, and then
-        /// `--fetch`.
+        /// A replica's certificate, data folder, admin key or ports for nodes would change, or a companion's port that a
+        /// node's own keystore names. Make that change by hand, as the message says.
         ByHand = "by_hand": Refused, Never;
         /// A host has another cluster's or replica's files. Correct its `ssh`, or finish the [recovery](recover.md).
         OtherCluster = "other_cluster": Refused, Never;
@@ -262,7 +262,8 @@ refusal_codes! {
         Locked = "locked": Refused, Never;
         /// `cluster migrate` needs `cluster apply` first.
         NotApplied = "not_applied": Refused, Never;
-        /// A node's release has failed its rehearsal, so nothing was locked. Use another release of the node, or a later Ollin.
+        /// A node's release has failed its rehearsal, or does not fit the table or `all-hosts/schemas`. Nothing was locked, and
+        /// the message has the remedy.
         NodeRelease = "node_release": Refused, Never;
     }
     "Recovery and backups" {
