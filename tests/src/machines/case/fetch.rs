@@ -65,7 +65,7 @@ async fn add_third_node(site: &mut OperatorSite) -> Result<()> {
     ensure!(refused.code == Some(3), "a run without consent is not refused");
     let printed = (refused.text + &site.folder.apply("--make-publishers").await?.text).to_lowercase();
     for publisher in node.restart().await?.publishers() {
-        let is_request = |line: &str| line.contains("fund") && line.contains(&format!("{publisher:#x}"));
+        let is_request = |line: &str| line.contains("ether") && line.contains(&format!("{publisher:#x}"));
         ensure!(printed.lines().any(is_request), "no run has asked to fund {publisher}");
     }
     site.nodes.push(node);
