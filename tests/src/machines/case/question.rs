@@ -27,13 +27,14 @@ pub(super) async fn changed_coinbase(site: &OperatorSite) -> Result<()> {
     Ok(())
 }
 
-/// Deletes the tables of a node that keeps running.
+/// Deletes the tables of a node that keeps running, and then the line of its publisher.
 pub(super) async fn unlisted_node(site: &OperatorSite) -> Result<()> {
     let folder = site.folder.copy("without-a-node").await?;
     folder.remove("nodes.node-2")?;
-    folder.run("sed -i /node-2/d publishers.txt").await?;
     let planned = folder.try_run("ollin cluster apply --dry-run --json").await?.json;
-    let findings = ["error", "errors", "remaining", "warnings"].map(|field| planned[field].to_string());
-    ensure!(findings.concat().contains("node-2"), "the running node is not named");
+    ensure!(planned["warnings"].to_string().contains("live node node-2"), "the running node is not named");
+    folder.run("sed -i /node-2/d publishers.txt").await?;
+    let refused = folder.try_run("ollin cluster apply --dry-run --json").await?.json;
+    ensure!(refused["error"]["code"] == "in_use", "its publisher would go to another node");
     Ok(())
 }

@@ -126,18 +126,26 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Names the valid logins that are in use, and that belong to no node of the folder.
-    fn unlisted_nodes_warning(self) -> Option<String> {
-        let valid = secrets(self.wanted.rendered.replicas.values().next()?);
+    /// Returns the valid logins that are in use, and that belong to no node of the folder.
+    pub(super) fn unlisted_logins(self) -> BTreeSet<&'a String> {
+        let valid = self.wanted.rendered.replicas.values().next().map(secrets).unwrap_or_default();
         let nodes = self.wanted.description.nodes.iter();
         let listed = BTreeSet::from_iter(
             nodes.flat_map(|(name, node)| node.replaced_login.iter().chain([node.login.as_ref().unwrap_or(name)])),
         );
-        let heard = self.observed.cluster.as_ref()?.heard_logins.iter();
-        let unlisted = BTreeSet::from_iter(heard.filter(|login| valid.contains_key(*login) && !listed.contains(login)));
-        (!unlisted.is_empty()).then(|| format!(
-            "cluster.toml lacks the live node {}, which gets no change of keys or coinbases: list it, or remove its login from \
-                 all-hosts/secrets", first_few(&unlisted)))
+        let heard = self.observed.cluster.iter().flat_map(|cluster| &cluster.heard_logins);
+        heard.filter(|login| valid.contains_key(*login) && !listed.contains(login)).collect()
+    }
+
+    fn unlisted_nodes_warning(self) -> Option<String> {
+        let unlisted = self.unlisted_logins();
+        (!unlisted.is_empty()).then(|| {
+            format!(
+                "cluster.toml lacks the live node {}, which gets no change of keys or coinbases: list it, or remove its \
+                 login from all-hosts/secrets",
+                first_few(&unlisted)
+            )
+        })
     }
 
     /// Names the attesters in use that the login keys give to no node.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use ollin_init::source::logins::{login_keys, secrets};
-use ollin_init::source::{ApplyHistory, OVERRIDE_FILE};
+use ollin_init::source::{AppliedFolder, ApplyHistory, OVERRIDE_FILE};
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
@@ -103,6 +103,7 @@ impl Planner<'_> {
             self.check_new_keys(id, replica)?;
         }
         self.check_node_keystores()?;
+        self.check_publishers_of_unlisted_nodes()?;
         self.check_signer_ports()?;
         let mut removed = BTreeSet::from_iter(self.replicas().flat_map(|(id, replica)| self.removed_in_use(id, replica)));
         removed.extend(self.publishers_taken_from_nodes());
@@ -251,6 +252,24 @@ impl Planner<'_> {
         require_none(RefusalCode::ByHand, cut_off.map(|(name, _)| name), |names| {
             format!(
                 "another OLLIN_SIGNER_PORT would cut {names} off: stop that node first, and change the port in its own keystore too"
+            )
+        })
+    }
+
+    /// Refuses to give away the publisher of a node that was deleted from the folder and still runs. Both would choose its nonces.
+    fn check_publishers_of_unlisted_nodes(self) -> Result<(), CommandRefused> {
+        let logins = self.unlisted_logins();
+        let applied = self.replicas().filter_map(|(_, replica)| replica.host.record.folder.as_ref());
+        let taken = applied.flat_map(AppliedFolder::account_owners).filter(|(address, node)| {
+            // A replaced login is the node's name with a suffix.
+            let is_live = logins.iter().any(|login| format!("{login}-").starts_with(&format!("{node}-")));
+            let is_given_away = self.wanted.rendered.nodes.values().any(|other| other.publishers.contains(address));
+            is_live && is_given_away && !self.wanted.description.nodes.contains_key(node)
+        });
+        require_none(RefusalCode::InUse, taken.map(|(address, node)| format!("`{node} {address}`")), |lines| {
+            format!(
+                "two live nodes would pay with one publisher: keep {lines} in publishers.txt until that node's login is \
+                 removed from all-hosts/secrets"
             )
         })
     }

@@ -9,7 +9,7 @@ use ollin_keystore::document::{Accounts, KeystoreTable, TableAccount};
 use ollin_text::comma_separated;
 
 use super::keys::file_name;
-use super::{PUBLISHERS_FILE, RenderedCluster, SourceFolder, UNFUNDED_FILE};
+use super::{AppliedFolder, PUBLISHERS_FILE, RenderedCluster, SourceFolder, UNFUNDED_FILE};
 
 const HEADER: &str =
     "# The node that pays with each account. Two nodes must not share a publisher, because each chooses its own nonces.";
@@ -94,11 +94,8 @@ impl SourceFolder {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let parsed = line
-                .split_once(char::is_whitespace)
-                .and_then(|(node, address)| Some((node, address.trim().parse::<Address>().ok()?)));
-            let (node, address) =
-                parsed.with_context(|| format!("correct line {number} of {PUBLISHERS_FILE}: expected `NODE ADDRESS`"))?;
+            let (node, address) = parse_line(line)
+                .with_context(|| format!("correct line {number} of {PUBLISHERS_FILE}: expected `NODE ADDRESS`"))?;
             // A node that was taken out of cluster.toml may still run, so its accounts stay reserved.
             let was_listed = self.has_login(node) || self.root.join(node).join("companion").is_dir();
             ensure!(
@@ -125,4 +122,17 @@ impl RenderedCluster {
             .map(|name| format!("{name} has no publisher of its own: `ollin cluster apply --make-publishers` makes one"))
             .collect()
     }
+}
+
+impl AppliedFolder {
+    /// Returns the node that has got each account.
+    pub fn account_owners(&self) -> BTreeMap<Address, String> {
+        let lines = self.texts.get(PUBLISHERS_FILE).into_iter().flat_map(|text| text.lines());
+        lines.filter_map(parse_line).map(|(node, address)| (address, node.to_owned())).collect()
+    }
+}
+
+fn parse_line(line: &str) -> Option<(&str, Address)> {
+    let (node, address) = line.trim().split_once(char::is_whitespace)?;
+    Some((node, address.trim().parse().ok()?))
 }
