@@ -28,7 +28,7 @@ use crate::wanted::{FileScope, files_for};
 #[derive(Debug, Default)]
 pub(crate) struct Changes(BTreeMap<Change, BTreeSet<HostName>>);
 
-/// One effect of a run. No variant holds a secret, or a setting's value.
+/// A change that a run of `apply` makes. No variant holds a secret, or a setting's value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "change", rename_all = "snake_case")]
 enum Change {

@@ -20,7 +20,7 @@ const UNDESCRIBED: &str = "this copy is outdated, and no replica that was read h
     all hosts can be reached. If 0.6.0 has applied that copy, apply it once with this release. If it is lost, add its hosts, \
     nodes and publishers.txt here, and fetch with `--accept folder-complete`";
 
-/// One fetch. It changes the folder only in memory.
+/// The state of a fetch from the hosts. It changes the folder only in memory.
 pub(crate) struct Fetch<'a> {
     folder: &'a mut SourceFolder,
     fleet: &'a mut Fleet,

@@ -21,7 +21,7 @@ pub use references::REFERENCED_FOLDER;
 use serde::{Deserialize, Serialize};
 pub use table::{FileAccounts, KeystoreTable, TableAccount, TableEntry};
 
-/// One keystore file.
+/// The content of a keystore file.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KeystoreDocument {

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::health::ReplicaHealth;
 
-/// One call of the script. The script's function of the same name describes it.
+/// A call of the script that runs on a host. The script's function of the same name describes it.
 #[derive(Clone, Copy)]
 pub(crate) enum HostAction<'a> {
     Lock,
