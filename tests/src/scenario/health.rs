@@ -41,13 +41,18 @@ async fn wait_for_warning(replica: &ReplicaProcess, code: &str, words: &str) -> 
 async fn check_missed(replicas: &[ReplicaProcess], reason: &str, outcome: &mut ScenarioOutcome) -> Result<()> {
     for replica in replicas {
         let message = wait_for_warning(replica, "missed_duties", reason).await?;
-        let metrics = replica.public().text("/metrics").await?;
-        let is_measured = series(&metrics, "ollin_duties_missed_in_a_row")
-            .any(|(labels, slots)| labels.contains(reason) && slots >= 3.0)
-            && series(&metrics, "ollin_health").any(|(_, health)| health == 1.0);
-        let (exit, text) = ollin_status(replica).await?;
-        let is_shown = exit == Some(1) && text.contains("degraded") && text.contains(reason);
-        outcome.check(format!("status and metrics of replica {}: {message}", replica.id()), is_shown && is_measured);
+        // An election on a busy machine lowers the health for a moment, so a single reading proves nothing.
+        let shows_it = || async {
+            let metrics = replica.public().text("/metrics").await.ok()?;
+            series(&metrics, "ollin_duties_missed_in_a_row").find(|(labels, slots)| labels.contains(reason) && *slots >= 3.0)?;
+            series(&metrics, "ollin_health").find(|(_, health)| *health == 1.0)?;
+            let (exit, text) = ollin_status(replica).await.ok()?;
+            (exit == Some(1) && text.contains("degraded") && text.contains(reason)).then_some(())
+        };
+        let what = format!("status and metrics of replica {}", replica.id());
+        let is_shown = until_every(POLL_INTERVAL, &what, WARNING_TIMEOUT, shows_it).await.is_ok();
+        let seen = if is_shown { message } else { ollin_status(replica).await?.1 };
+        outcome.check(format!("{what}: {seen}"), is_shown);
     }
     Ok(())
 }
