@@ -19,6 +19,8 @@ pub(crate) mod monitoring;
 mod new_cluster;
 mod node_files;
 mod node_keystore;
+mod node_layout;
+mod node_override;
 pub(crate) mod old_keys;
 mod publishers;
 mod render;
@@ -32,7 +34,9 @@ use anyhow::{Context, Result, ensure};
 pub use applied::{AppliedFolder, FetchedEdits};
 pub use checks::COMPANION_SETTINGS;
 pub use description::{DESCRIPTION_FILE, Description, HostDescription, NodeDescription, Standing};
-pub use node_files::{NODE_KEYS, OVERRIDE_FILE, RenderedNode, is_generated_override, node_variables};
+pub use node_files::{NODE_KEYS, OVERRIDE_FILE, RenderedNode};
+pub use node_layout::NodeNetwork;
+pub use node_override::{is_generated_override, node_variables};
 use ollin_consensus::ClusterFile;
 pub use render::RenderedCluster;
 use serde::{Deserialize, Serialize};
@@ -68,6 +72,8 @@ pub struct SourceFolder {
     copied_from: BTreeMap<String, PathBuf>,
     /// The files of settings that the hosts were seen to have, by their paths among the generated files.
     applied_settings: BTreeMap<String, String>,
+    /// The variables that each node has from an earlier cluster's files. It keeps them until it is moved to this one.
+    inherited_variables: BTreeMap<String, env_file::EnvVariables>,
 }
 
 /// The facts that `ollin cluster apply` keeps in the folder.
@@ -152,6 +158,7 @@ impl SourceFolder {
             origin: SettingOrigin::Description,
             copied_from: BTreeMap::new(),
             applied_settings: BTreeMap::new(),
+            inherited_variables: BTreeMap::new(),
         })
     }
 

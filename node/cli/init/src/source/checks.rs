@@ -4,9 +4,10 @@ use std::path::Path;
 
 use anyhow::{Result, bail};
 use ollin_config::{SettingNature, is_local_host};
+use ollin_drop_in::database_name;
 
 use super::env_file::{self, EnvVariables};
-use super::{Files, SourceFolder, disk, text_of};
+use super::{Files, SourceFolder, disk, node_variables, text_of};
 use crate::assignment::Assignment;
 use crate::runtime::Runtime;
 use crate::settings::{self, Objection};
@@ -22,6 +23,10 @@ impl SourceFolder {
     /// Notes the files that a node's host has. Without this call, its generated folder stands for them.
     pub fn note_node_files(&mut self, name: &str, files: &Files) {
         self.applied_settings.insert(format!("{name}/{COMPANION_SETTINGS}"), text_of(files, COMPANION_SETTINGS));
+        let variables = node_variables(files);
+        let database = format!("/{}", database_name(&self.cluster.cluster_id));
+        let is_moved = variables.get("VALIDATOR_HA_DATABASE_URL").is_some_and(|url| url.ends_with(&database));
+        self.inherited_variables.insert(name.to_owned(), if is_moved { EnvVariables::new() } else { variables });
     }
 
     /// Returns the variables that a host has now, in the file that is generated as `path`. A new host has none.

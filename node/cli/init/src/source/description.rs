@@ -1,14 +1,15 @@
 //! The file `cluster.toml`, which names the hosts, the nodes, the release and the settings.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU8;
 
 use anyhow::{Result, anyhow, ensure};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use toml_edit::{DocumentMut, Item, Table, value};
 
-use super::SourceFolder;
 use super::env_file::EnvVariables;
+use super::{NodeNetwork, SourceFolder};
 use crate::arguments::{ClusterUse, parse_node_name};
 use crate::runtime::Runtime;
 
@@ -16,7 +17,8 @@ pub const DESCRIPTION_FILE: &str = "cluster.toml";
 pub(super) const DEFAULT_IMAGE: &str = "ollin:latest";
 const TEMPLATE: &str = include_str!("../../../../../deploy/init/cluster.toml");
 /// The name that Aztec's guide gives to a node's folder and to its Compose service.
-const GUIDE_NAME: &str = "aztec-sequencer";
+pub(super) const GUIDE_NAME: &str = "aztec-sequencer";
+pub(super) const GUIDE_PORT: u16 = 8080;
 
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -70,8 +72,17 @@ pub struct NodeDescription {
     /// The folder of the node's Compose file.
     #[serde(default = "guide_name")]
     pub folder: String,
+    /// The node's Compose service, or its systemd unit.
     #[serde(default = "guide_name")]
     pub service: String,
+    /// The node's network under Compose. Without it, the node is on `aztec` or `default`.
+    pub network: Option<NodeNetwork>,
+    /// The node's public port.
+    #[serde(default = "guide_port")]
+    pub port: u16,
+    /// The node's number among those of its host, from which its companion gets other names and ports.
+    #[serde(default = "first_instance")]
+    pub instance: NonZeroU8,
     /// The node's login, if that differs from its name.
     pub login: Option<String>,
     /// The earlier login, which stays valid until the node uses the new one.
@@ -83,17 +94,6 @@ pub struct NodeDescription {
     pub settings: EnvVariables,
     #[serde(default, deserialize_with = "variables")]
     pub companion: EnvVariables,
-}
-
-impl NodeDescription {
-    /// Returns the companion's own settings. A node URL that is still the default follows the name of the node's service.
-    pub(super) fn companion_settings(&self) -> EnvVariables {
-        let mut settings = self.companion.clone();
-        if let Some(url) = settings.get_mut("OLLIN_NODE_URL").filter(|url| **url == node_url(GUIDE_NAME)) {
-            *url = node_url(&self.service);
-        }
-        settings
-    }
 }
 
 impl Description {
@@ -150,8 +150,7 @@ impl SourceFolder {
 
     /// Lets a new node's companion ask the node's public port, which is expected where Aztec's guide has it.
     pub(super) fn set_default_node_url(&mut self, node: &str) -> Result<()> {
-        let host = if self.description.runtime == Runtime::Compose { GUIDE_NAME } else { "127.0.0.1" };
-        let variables = [("OLLIN_NODE_URL".to_owned(), node_url(host))].into();
+        let variables = [("OLLIN_NODE_URL".to_owned(), self.description.default_node_url())].into();
         self.edit(|document| write_variables(&mut document["nodes"][node]["companion"], &variables))
     }
 
@@ -196,8 +195,16 @@ pub(super) fn write_variables(item: &mut Item, variables: &EnvVariables) {
     }
 }
 
-fn node_url(host: &str) -> String {
-    format!("http://{host}:8080")
+pub(super) fn node_url(host: &str, port: u16) -> String {
+    format!("http://{host}:{port}")
+}
+
+const fn guide_port() -> u16 {
+    GUIDE_PORT
+}
+
+const fn first_instance() -> NonZeroU8 {
+    NonZeroU8::MIN
 }
 
 fn guide_name() -> String {

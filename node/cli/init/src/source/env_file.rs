@@ -20,11 +20,16 @@ pub type EnvVariables = BTreeMap<String, String>;
 
 /// Returns the last value of each variable, and leaves out those without an effect.
 pub fn parse(text: &str) -> EnvVariables {
-    let assignments = text.lines().filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
-    let assignments = assignments.filter(|(name, _)| is_name(name.trim()));
-    let mut variables = EnvVariables::from_iter(assignments.map(|(name, value)| (name.trim().to_owned(), value_in(value))));
+    let mut variables = parse_all(text);
     variables.retain(|name, value| has_effect(name, value));
     variables
+}
+
+/// Returns the last value of each variable, even if it is empty.
+pub(super) fn parse_all(text: &str) -> EnvVariables {
+    let assignments = text.lines().filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
+    let assignments = assignments.filter(|(name, _)| is_name(name.trim()));
+    assignments.map(|(name, value)| (name.trim().to_owned(), value_in(value))).collect()
 }
 
 /// Checks whether a variable matters. An empty one counts as unset, but an empty path of the keystore turns the keystore off.

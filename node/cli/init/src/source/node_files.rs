@@ -5,17 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use anyhow::{Context, Result, bail};
 use ollin_drop_in::{CompanionConfig, database_name, signer_token};
-use serde_json::json;
 
-use super::description::DEFAULT_IMAGE;
 use super::env_file::{self, EnvVariables};
 use super::keys::{FolderKeys, missing_file_message};
 use super::node_keystore::{KeystoreRecipient, distribute_funders, distribute_publishers};
 use super::render::GENERATED_NOTICE;
-use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins, text_of};
+use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
 use crate::fee_ceilings::fee_ceilings_gwei;
 use crate::runtime::Runtime;
-use crate::templates::COMPOSE_COMPANION;
 
 pub const OVERRIDE_FILE: &str = "docker-compose.override.yml";
 /// The folder of a node's generated keystore.
@@ -35,25 +32,6 @@ pub struct RenderedNode {
     pub attesters: BTreeSet<Address>,
     pub publishers: BTreeSet<Address>,
     pub lacks_publisher: bool,
-}
-
-/// Checks whether a Compose override beside a node was written by `ollin cluster init` or `ollin cluster apply`.
-pub fn is_generated_override(contents: &[u8]) -> bool {
-    contents == COMPOSE_COMPANION.as_bytes() || contents.starts_with(GENERATED_NOTICE.as_bytes())
-}
-
-/// Returns the variables that the generated files on a node's host give to the node.
-pub fn node_variables(files: &Files) -> EnvVariables {
-    let mut variables = env_file::parse(&text_of(files, "node.env"));
-    let text = text_of(files, OVERRIDE_FILE);
-    // Only the node's own service has its name in quotes, and its variables follow the line `environment`.
-    let block = text.lines().skip_while(|line| !line.starts_with("  \"")).skip(2).map_while(|line| line.strip_prefix("      "));
-    let assignment = |line: &str| {
-        let (name, value) = line.split_once(": ")?;
-        Some((name.to_owned(), serde_json::from_str::<String>(value).ok()?.replace("$$", "$")))
-    };
-    variables.extend(block.filter_map(assignment));
-    variables
 }
 
 impl SourceFolder {
@@ -79,11 +57,12 @@ impl SourceFolder {
             }
             let mut node = self.render_companion(name, login, &secrets)?;
             rendered.warnings.extend(self.validate_companion(name, &node.companion_files)?);
+            rendered.warnings.extend(self.description.host_conflict(name));
             let gets_keystore = !keys.attesters.is_empty() && !described.own_keystore;
             if gets_keystore && let Some(signer_url) = node.signer_url.clone() {
                 let allowed = login_keys.as_ref().map(|allowed| allowed.get(login).cloned().unwrap_or_default());
                 recipients.push(KeystoreRecipient { keys, name, ssh: described.ssh.as_deref(), allowed, signer_url });
-                node.environment.insert("KEY_STORE_DIRECTORY".to_owned(), format!("/etc/ollin-node/{NODE_KEYS}"));
+                node.environment.insert("KEY_STORE_DIRECTORY".to_owned(), described.keys_directory(self.description.runtime));
             }
             if !keys.senders.is_empty() {
                 let names = ["L1_GAS_PRICE_MAX", "L1_BLOB_FEE_PER_GAS_MAX"].map(str::to_owned);
@@ -91,7 +70,7 @@ impl SourceFolder {
             }
             node.environment.extend(described.settings.clone());
             node.environment.retain(|_, value| !value.is_empty());
-            self.add_service_files(&described.service, &mut node)?;
+            self.add_service_files(name, &mut node)?;
             rendered.nodes.insert(name.clone(), node);
         }
         if recipients.is_empty() { Ok(()) } else { self.add_keystores(keys, &recipients, rendered) }
@@ -142,7 +121,7 @@ impl SourceFolder {
     fn render_companion(&self, name: &str, login: &String, secrets: &BTreeMap<String, String>) -> Result<RenderedNode> {
         let described = &self.description.nodes[name];
         let mut variables = self.companion_variables()?;
-        variables.extend(described.companion_settings());
+        variables.extend(self.description.companion_settings(name));
         let logins = [login].into_iter().chain(&described.replaced_login);
         let files = [
             ("companion.env", [GENERATED_NOTICE, &env_file::format(&variables)?].concat()),
@@ -150,7 +129,7 @@ impl SourceFolder {
             ("secret", logins.filter_map(|login| Some(format!("{login} {}\n", secrets.get(login)?))).collect()),
             (CompanionConfig::HOSTS_FILE_NAME, variables["OLLIN_REPLICA_HOSTS"].replace(',', "\n") + "\n"),
         ];
-        let host = if self.description.runtime == Runtime::Systemd { "127.0.0.1" } else { "ollin-companion" };
+        let host = self.description.companion_host(name);
         let address =
             |port: &str, default: u16| format!("{host}:{}", variables.get(port).cloned().unwrap_or(default.to_string()));
         let secret = &secrets[login];
@@ -176,25 +155,15 @@ impl SourceFolder {
     }
 
     /// Adds the files through which Compose or systemd starts the companion, and gives the node its variables.
-    fn add_service_files(&self, service: &str, node: &mut RenderedNode) -> Result<()> {
-        let variables = env_file::format(&node.environment)?;
-        if self.description.runtime == Runtime::Systemd {
-            node.signing_files.insert("node.env".to_owned(), [GENERATED_NOTICE, &variables].concat().into_bytes());
-            return Ok(());
+    fn add_service_files(&self, name: &str, node: &mut RenderedNode) -> Result<()> {
+        node.signing_files.extend(self.files_without_companion(name, &node.environment)?);
+        if self.description.runtime == Runtime::Compose {
+            // Without its inherited variables, a node that has come back from another cluster could sign without a database.
+            let inherited = self.inherited_variables.get(name).cloned().unwrap_or_default();
+            for (files, environment) in [(&mut node.companion_files, &inherited), (&mut node.signing_files, &node.environment)] {
+                files.insert(OVERRIDE_FILE.to_owned(), self.description.override_with_companion(name, environment));
+            }
         }
-        let (_, companion) = COMPOSE_COMPANION.split_once("\nservices:\n").expect("the companion's Compose file has services");
-        let companion = companion.replace(&format!("${{OLLIN_IMAGE:-{DEFAULT_IMAGE}}}"), self.description.image());
-        // Compose prefers `environment` in the node's own file to any `env_file`.
-        let mut own = format!("  {}:\n    environment:\n", json!(service));
-        own.extend(node.environment.iter().map(|(name, value)| format!("      {name}: {}\n", json!(value.replace('$', "$$")))));
-        own.extend(
-            node.environment
-                .get("KEY_STORE_DIRECTORY")
-                .map(|path| format!("    volumes: [{}]\n", json!(format!("./{NODE_KEYS}:{path}:ro")))),
-        );
-        let file = |own: &str| format!("{GENERATED_NOTICE}\nservices:\n{own}{companion}").into_bytes();
-        node.companion_files.insert(OVERRIDE_FILE.to_owned(), file(""));
-        node.signing_files.insert(OVERRIDE_FILE.to_owned(), file(&own));
         Ok(())
     }
 }
