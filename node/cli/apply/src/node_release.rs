@@ -14,7 +14,13 @@ use tokio::process::Command;
 use crate::remote::AS_ROOT;
 use crate::ssh::SshConnection;
 
-const SCRIPT: &str = include_str!("../../../../deploy/init/find-node-release");
+const SCRIPT: &str = concat!(
+    include_str!("../../../../deploy/init/host/process"),
+    include_str!("../../../../deploy/init/host/node"),
+    include_str!("../../../../deploy/init/host/node-compose"),
+    include_str!("../../../../deploy/init/host/node-systemd"),
+    include_str!("../../../../deploy/init/find-node-release"),
+);
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time allowed for one rehearsal, which competes with the running node.
 const REHEARSAL_TIMEOUT: Duration = Duration::from_secs(120);

@@ -20,7 +20,14 @@ use crate::observed::HostName;
 use crate::record::is_keystore;
 use crate::ssh::SshConnection;
 
-const SCRIPT: &str = include_str!("../../../../deploy/init/apply-host");
+const SCRIPT: &str = concat!(
+    include_str!("../../../../deploy/init/host/process"),
+    include_str!("../../../../deploy/init/host/node"),
+    include_str!("../../../../deploy/init/host/node-compose"),
+    include_str!("../../../../deploy/init/host/node-systemd"),
+    include_str!("../../../../deploy/init/host/retire"),
+    include_str!("../../../../deploy/init/apply-host"),
+);
 /// A command that runs its arguments as root.
 pub(crate) const AS_ROOT: &str = r#"[ "$(id -u)" = 0 ] || set -- sudo -n -H "$@"; exec "$@""#;
 const ACTION_TIMEOUT: Duration = Duration::from_secs(240);

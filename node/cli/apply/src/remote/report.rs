@@ -31,6 +31,22 @@ pub(crate) enum HostFact {
     NodeVariables,
     RawKeys,
     Log,
+    /// The name of a `NodePresence`.
+    Presence,
+    StopCommand,
+    RestartCommand,
+    /// The way in which a node is started, as the folder's `note_node_layout` takes it.
+    Layout,
+    /// The reasons why a node would not take Ollin's files, one on each line.
+    Obstacles,
+    /// The output of `ollin node probe`.
+    Probe,
+    /// The companion's answer to `/check`, or to `/status` if it is of release 0.6.0.
+    Companion,
+    /// The output of `ollin doctor --json`.
+    Doctor,
+    /// The folders in which a retired service's keys and data remain.
+    Kept,
 }
 
 /// A condition that the script reports if it holds.

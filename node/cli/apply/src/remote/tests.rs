@@ -32,7 +32,7 @@ fn a_file_is_written_before_those_that_refer_to_it_and_removed_after_them() {
 /// Runs the script for a node in `folder`, and returns its report if it succeeds. It is killed when it has used up `renames`.
 fn run_script(folder: &Path, action: HostAction<'_>, input: &str, renames: usize) -> Option<HostReport> {
     let prelude = format!(
-        r#"sync() {{ :; }}; counter=$PWD/renames; : > "$counter"
+        r#"sync() {{ :; }}; docker() {{ :; }}; docker-compose() {{ :; }}; counter=$PWD/renames; : > "$counter"
         mv() {{ echo >> "$counter"; [ "$(wc -l < "$counter")" -le {renames} ] || kill -KILL $$ $BASHPID; command mv "$@"; }}
         "#
     );
