@@ -1,5 +1,6 @@
 //! The stand-in for an official node of version 5 on a test machine. Like a real node, it reads its variables and its keystores only
 //! at its start, and exits unless its database and its signer answer. It then signs the duties that the harness posts to it.
+//! With high-availability signing off, it signs whatever it is given.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -22,6 +23,7 @@ use tokio::net::TcpListener;
 
 /// The time between two deletions of stuck duties, by which the replicas know that an idle node is alive.
 const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(2);
+const DEFAULT_DATABASE_PORT: u16 = 5432;
 const STUCK_AGE_MS: &str = "144000";
 /// The pause between two readings of a watched folder. It is shorter than the start of any program that changes a file.
 const WATCH_INTERVAL: Duration = Duration::from_micros(200);
@@ -35,17 +37,18 @@ struct Arguments {
 
 struct RunningNode {
     id: String,
-    database: NodeAccess,
+    /// The URL of the shared database, or `None` if the node signs alone.
+    database: Option<Url>,
     rollup: TypedDataContracts,
     keystore: LoadedKeystore,
 }
 
 impl RunningNode {
     async fn start() -> Result<Self> {
-        ensure!(variable("VALIDATOR_HA_SIGNING_ENABLED")? == "true", "the test node signs only through a database");
+        let has_database = variable("VALIDATOR_HA_SIGNING_ENABLED").is_ok_and(|value| value == "true");
         let node = Self {
-            id: variable("VALIDATOR_HA_NODE_ID")?,
-            database: database_at(&variable("VALIDATOR_HA_DATABASE_URL")?.parse()?)?,
+            id: if has_database { variable("VALIDATOR_HA_NODE_ID")? } else { "alone".to_owned() },
+            database: if has_database { Some(variable("VALIDATOR_HA_DATABASE_URL")?.parse()?) } else { None },
             rollup: serde_json::from_str(&variable("TEST_ROLLUP")?)?,
             keystore: KeystoreFiles::read(variable("KEY_STORE_DIRECTORY")?.as_ref())?.load()?,
         };
@@ -56,7 +59,9 @@ impl RunningNode {
                 ensure!(listed.contains(address), "the signer lacks the attester {address}");
             }
         }
-        node.client(None)?.start().await?;
+        if has_database {
+            node.client(None)?.start().await?;
+        }
         Ok(node)
     }
 
@@ -69,7 +74,8 @@ impl RunningNode {
             KeySource::Encrypted => bail!("the test node decrypts no key file"),
         };
         duty.attester.private_key = key;
-        self.client(signer)?.sign(&duty).await
+        let mut client = self.client(signer)?;
+        if self.database.is_some() { client.sign(&duty).await } else { client.sign_alone(&duty).await }
     }
 
     /// Deletes the stuck duties again and again. No connection stays open, because a companion that stops would wait for it.
@@ -85,11 +91,10 @@ impl RunningNode {
 
     fn client(&self, signer_url: Option<&str>) -> Result<SignerClient> {
         let signer = signer_url.map(Url::parse).transpose()?;
-        let access = NodeAccess { signer_port: signer.as_ref().and_then(Url::port), ..self.database.clone() };
+        let access = access_to(self.database.as_ref(), signer.as_ref())?;
         let mut client = SignerClient::new(access, Family::V5, self.rollup)?;
         client.node_id.clone_from(&self.id);
         if let Some(url) = signer {
-            ensure!(hosts_of(&url)? == self.database.hosts, "the test node needs its signer on the host of its database");
             client.signer_path = url.path().trim_start_matches('/').to_owned();
         }
         Ok(client)
@@ -107,7 +112,7 @@ async fn main() -> Result<()> {
     let server = axum::serve(TcpListener::bind((Ipv4Addr::UNSPECIFIED, CONTROL_PORT)).await?, routes.with_state(node.clone()));
     tokio::select! {
         ended = server => Ok(ended?),
-        ended = node.keep_cleaning_up() => ended,
+        ended = node.keep_cleaning_up(), if node.database.is_some() => ended,
     }
 }
 
@@ -135,14 +140,16 @@ fn variable(name: &str) -> Result<String> {
     std::env::var(name).with_context(|| format!("reading {name}"))
 }
 
-fn database_at(url: &Url) -> Result<NodeAccess> {
+fn access_to(database: Option<&Url>, signer: Option<&Url>) -> Result<NodeAccess> {
+    let mut hosts = database.into_iter().chain(signer).map(hosts_of).collect::<Result<BTreeSet<_>>>()?;
+    ensure!(hosts.len() <= 1, "the test node needs its signer on the host of its database");
     Ok(NodeAccess {
-        hosts: hosts_of(url)?,
-        database_port: url.port().context("the database's URL has no port")?,
-        signer_port: None,
-        user: url.username().to_owned(),
-        secret: url.password().unwrap_or_default().to_owned(),
-        database: url.path().trim_start_matches('/').to_owned(),
+        hosts: hosts.pop_first().unwrap_or_default(),
+        database_port: database.and_then(Url::port).unwrap_or(DEFAULT_DATABASE_PORT),
+        signer_port: signer.and_then(Url::port),
+        user: database.map_or("", Url::username).to_owned(),
+        secret: database.and_then(Url::password).unwrap_or_default().to_owned(),
+        database: database.map_or("", Url::path).trim_start_matches('/').to_owned(),
         authority: None,
         client_name: "",
         signatures_file: Some(variable("TEST_SIGNATURES_FILE")?.into()),

@@ -145,6 +145,12 @@ impl SignerClient {
         Ok(SigningOutcome::Signed)
     }
 
+    /// Signs a duty without any database, as a node does whose high-availability signing is off.
+    pub async fn sign_alone(&self, duty: &TestDuty) -> Result<SigningOutcome> {
+        self.record_for_oracles(duty, &self.signature(duty).await?)?;
+        Ok(SigningOutcome::Signed)
+    }
+
     fn record_for_oracles(&self, duty: &TestDuty, signature: &str) -> Result<()> {
         let Some(path) = &self.access.signatures_file else { return Ok(()) };
         let recorded = RecordedSignature {
