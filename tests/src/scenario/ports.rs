@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use ollin_protocol::official::Family;
+use serde_json::json;
 
 use self::probe::PortProbe;
 use super::metrics::series;
@@ -23,9 +24,10 @@ use crate::clock::now_ms;
 use crate::cluster::TestCluster;
 use crate::drop_in::manual::ManualSection;
 use crate::drop_in::wire::PgTestClient;
-use crate::drop_in::{NodeAccess, TestDuty, TestDutyKind, attester, new_lock_token};
+use crate::drop_in::{NodeAccess, SignerClient, TestDuty, TestDutyKind, attester, new_lock_token};
 use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
+use crate::wait::until;
 
 const PROTECTION_SETTINGS: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICATE", "OLLIN_PORTS_KEY"];
 
@@ -42,7 +44,7 @@ pub(super) async fn run_scenario(site: &TestChain, earlier_release: Option<PathB
     earlier.replica_mut(1).set_env("OLLIN_NEXT_RULES", "true");
     PROTECTION_SETTINGS.into_iter().for_each(|name| later.replica_mut(connections::UNSECURED_REPLICA).unset_env(name));
     tokio::try_join!(earlier.start(), later.start())?;
-    before_creation(&earlier, &mut outcome).await?;
+    before_creation(site, &earlier, &mut outcome).await?;
     // Attester 2 has a key but is not bound to the cluster. Attester 3 is bound but has no key.
     let bound = [0, 1, 3, 4].map(attester);
     let floors = tokio::try_join!(earlier.create(Family::V4, &bound), later.create(Family::V5, &bound))?;
@@ -125,10 +127,20 @@ async fn unprotected_start(cluster: &TestCluster, outcome: &mut ScenarioOutcome)
     Ok(())
 }
 
-async fn before_creation(cluster: &TestCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let fault =
-        PgTestClient::open(&cluster.access("node-1", &[1, 2, 3])).await.err().map(|fault| fault.to_string()).unwrap_or_default();
-    outcome.check(format!("a node that starts before `create`: {fault}"), fault.contains("Connection refused"));
+/// Checks that the way to a replica can be tried before the creation, and that nothing is granted or signed (safety rule R9).
+async fn before_creation(site: &TestChain, cluster: &TestCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let mut node = SignerClient::new(cluster.access("node-1", &[1]), Family::V4, site.rollup)?;
+    let list = || async { node.call("eth_accounts", json!([])).await.ok() };
+    let accounts = until("the accounts before `create`", STEP_TIMEOUT, list).await?.to_string();
+    outcome.check("a replica lists its attesters before `create`", accounts.contains(&format!("{:#x}", attester(0).address)));
+    let duty = TestDuty::new(&attester(0), site.clock.slot_now(), TestDutyKind::Attestation);
+    let claim = node.insert(&duty, &new_lock_token()).await.map(drop);
+    for (what, result) in
+        [("a claim", claim), ("a start", node.start().await), ("a signature", node.signature(&duty).await.map(drop))]
+    {
+        let fault = result.err().map(|fault| format!("{fault:#}")).unwrap_or_default();
+        outcome.check(format!("{what} before `create`: {fault}"), fault.contains("not created"));
+    }
     Ok(())
 }
 

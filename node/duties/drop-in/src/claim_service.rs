@@ -136,6 +136,17 @@ impl ClaimService {
         if self.stop.is_cancelled() || (self.context.draining)() { Err(ReplicaUnavailable::Draining) } else { Ok(()) }
     }
 
+    /// Checks whether this replica belongs to a cluster that is not created yet. A replica that is about to join a running cluster
+    /// has a sealed log too, but it is no voter, and the other members have entries.
+    pub(crate) fn awaits_creation(&self) -> bool {
+        if self.drop_in.ready() != Err(NotReadyReason::Sealed) || self.stop.is_cancelled() {
+            return false;
+        }
+        let view = self.context.log.view();
+        let is_voter = view.members.iter().any(|member| member.voter && member.raft_id == view.raft_id);
+        is_voter || view.members.iter().all(|member| member.stored.is_none())
+    }
+
     /// See [`ReplicaAvailability::can_finish`].
     pub(crate) fn can_finish(&self) -> Result<(), ReplicaUnavailable> {
         self.availability.can_finish()

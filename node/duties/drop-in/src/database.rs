@@ -22,10 +22,12 @@ mod wire;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use ollin_consensus::NotReadyReason;
 use pgwire::messages::PgWireFrontendMessage as Frontend;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::activity::PortActivity;
+use crate::claim_service::{ReplicaUnavailable, RequestError};
 use crate::client_kind::ClientKind;
 use crate::listener::{AcceptedConnection, AccessControl};
 use crate::node_report::NodeReport;
@@ -165,6 +167,12 @@ async fn answer_statements(
                 } else {
                     execution.await
                 }
+            }
+            // A cluster that is not created has no family. The companions probe it anyway, which is not counted as a refusal.
+            Err(SqlError::DropIn(_)) if service.claims.drop_in.ready() == Err(NotReadyReason::Sealed) => {
+                let unavailable = RequestError::from(ReplicaUnavailable::from(NotReadyReason::Sealed));
+                session.conclude(Err(unavailable.into()), &mut wire.outbox);
+                continue;
             }
             Err(error) => Err(error),
         };

@@ -5,7 +5,7 @@
 //!
 //! A node signs one duty in these steps:
 //!
-//! 1. [`Ports`] accepts the node's connection. The ports are open only while this replica can serve.
+//! 1. [`Ports`] accepts the node's connection. A replica that cannot serve its cluster closes the ports.
 //! 2. `database` checks the node's secret and parses its `INSERT`, which names the duty and the message hash.
 //! 3. The [`ClaimService`] claims the duty in the signing log. If the claim is granted, the node gets a row
 //!    with `is_new` set, which permits it to sign.

@@ -1,4 +1,7 @@
 //! Runs the database and signer ports, and keeps them open only while this replica can serve requests.
+//!
+//! They also listen before the cluster's creation, so that the way to them can be tried. They then accept logins and list the
+//! attesters, but grant and sign nothing (safety rule R9).
 
 use std::net::{SocketAddr, TcpListener};
 use std::pin::pin;
@@ -140,6 +143,10 @@ impl Ports {
                 self.database.open().await.err().map(|error| error.to_string())
             }
             Ok(()) => self.database.open().await.and(self.signer.open().await).err().map(|error| error.to_string()),
+            Err(unavailable) if service.claims.awaits_creation() => {
+                let opened = self.database.open().await.and(self.signer.open().await);
+                Some(opened.map_or_else(|error| error.to_string(), |()| unavailable.to_string()))
+            }
             Err(unavailable) => {
                 // Accept the connections in the kernel's backlog first. Closing the sockets would reset them, and a node does not
                 // retry an `UPDATE` or a signer call.

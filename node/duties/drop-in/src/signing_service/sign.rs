@@ -87,11 +87,14 @@ impl SignRequestError {
 }
 
 impl SigningService {
-    /// Returns the drop-in attesters whose keys this replica holds.
+    /// Returns the drop-in attesters whose keys this replica holds, or before the creation all those of its keystore.
     ///
     /// Released attesters stay in the list, because a node refuses to start if an attester in its keystore is missing from the
     /// signer.
     pub(crate) fn accounts(&self) -> Vec<Address> {
+        if self.claims.awaits_creation() {
+            return self.parts.keystore.iter().flat_map(|keystore| keystore.attesters()).map(|entry| entry.address).collect();
+        }
         let drop_in = self.log.attesters().into_iter().filter(|(_, attester_entry)| attester_entry.usage == Usage::DropIn);
         drop_in.map(|(address, _)| address).filter(|address| self.keystore(*address).is_ok()).collect()
     }
