@@ -56,6 +56,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::FutureExt;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::interval;
 use tokio_util::sync::CancellationToken;
@@ -102,6 +103,8 @@ struct CompanionState {
     last_use: LastUse,
     signed_nonces: SignedNonces,
     render_metrics: RenderMetrics,
+    /// The single permit for `/check`, which needs no secret and must not use up the replicas' connections.
+    check_turn: Semaphore,
     stop: CancellationToken,
 }
 
@@ -121,6 +124,7 @@ impl Companion {
             last_use: LastUse::default(),
             signed_nonces: SignedNonces::default(),
             render_metrics,
+            check_turn: Semaphore::new(1),
             stop: CancellationToken::new(),
         };
         let listen = async |setting, port: Option<u16>| {

@@ -22,6 +22,12 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// The length of the JSON-RPC id, which the signer port repeats in its response.
 const ID_BYTES: usize = 10_000;
 
+/// The reason for each of a replica's ports why a new connection to it does not work.
+pub(super) struct PortFailures {
+    pub(super) database: Option<ForwardFailure>,
+    pub(super) signer: Option<ForwardFailure>,
+}
+
 impl ReplicaClient {
     pub(super) async fn check_path_forever(&self, secrets: &Secrets) -> Infallible {
         loop {
@@ -39,28 +45,35 @@ impl ReplicaClient {
         }
     }
 
-    /// Returns the message for a port that fails the check.
+    /// Returns the message for a port whose new connections break. The health probes report all other faults.
     pub(super) async fn check_path(&self, login: &Login) -> Option<String> {
-        let call = json!({"jsonrpc": "2.0", "id": "0".repeat(ID_BYTES), "method": "eth_accounts", "params": ["probe"]});
-        match self.check_port::<DatabaseConnection>(login, large_query()).await {
-            None if self.endpoint.signer_port.is_some() => {
-                self.check_port::<SignerConnection>(login, call.to_string().into()).await
-            }
-            error => error,
-        }
+        let PortFailures { database, signer } = self.try_ports(login).await;
+        [(DatabaseConnection::PORT, database), (SignerConnection::PORT, signer)].into_iter().find_map(|(port, failure)| {
+            let ForwardFailure::Connection(reason) = failure? else { return None };
+            Some(format!(
+                "a new connection with large packets to the {port} port fails ({reason}): if the replica runs, check the firewall and \
+                 the MTU"
+            ))
+        })
     }
 
-    async fn check_port<C: ReplicaConnection>(&self, login: &Login, request: Bytes) -> Option<String> {
+    /// Logs in at each port on a new connection. A replica that then asks to try another one has been reached.
+    pub(super) async fn try_ports(&self, login: &Login) -> PortFailures {
+        let call = json!({"jsonrpc": "2.0", "id": "0".repeat(ID_BYTES), "method": "eth_accounts", "params": ["probe"]});
+        let database = self.try_port::<DatabaseConnection>(self.endpoint.database_port, login, large_query());
+        let signer =
+            async { self.try_port::<SignerConnection>(self.endpoint.signer_port?, login, call.to_string().into()).await };
+        let (database, signer) = tokio::join!(database, signer);
+        PortFailures { database, signer }
+    }
+
+    async fn try_port<C: ReplicaConnection>(&self, port: u16, login: &Login, request: Bytes) -> Option<ForwardFailure> {
         let exchange = async { C::open(&self.endpoint, login).await?.exchange(request).await };
-        let reason = match timeout(RESPONSE_TIMEOUT, exchange).await {
-            Ok(Ok(_) | Err(ForwardFailure::AskElsewhere(_) | ForwardFailure::Misconfigured(_))) => return None,
-            Ok(Err(ForwardFailure::Connection(reason))) => reason,
-            Err(_) => format!("no answer within {} s", RESPONSE_TIMEOUT.as_secs()),
-        };
-        Some(format!(
-            "a new connection with large packets to the {} port fails ({reason}): if the replica runs, check the firewall and the MTU",
-            C::PORT
-        ))
+        match timeout(RESPONSE_TIMEOUT, exchange).await {
+            Ok(Ok(_) | Err(ForwardFailure::AskElsewhere(_))) => None,
+            Ok(Err(failure)) => Some(failure),
+            Err(_) => Some(ForwardFailure::broken(format!("no answer within {} s at port {port}", RESPONSE_TIMEOUT.as_secs()))),
+        }
     }
 }
 

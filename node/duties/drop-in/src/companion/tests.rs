@@ -80,6 +80,7 @@ impl CompanionFixture {
         let secrets = NamedTempFile::new().unwrap();
         std::fs::write(secrets.path(), format!("node-1 {SECRET}")).unwrap();
         let shared = Arc::new(CompanionState {
+            check_turn: tokio::sync::Semaphore::new(1),
             access: Arc::new(AccessControl {
                 tls: None,
                 secrets: Some(Secrets::open(secrets.path(), 1).unwrap()),
