@@ -45,12 +45,16 @@ pub(super) mod tests {
         "name",
         "network",
         "node check image",
+        "node_url",
         "pkcs11_token",
         "reason",
         "registry_address",
         "remove",
         "rollup_version",
         "ssh_user",
+        "to_node",
+        "to_postgres",
+        "vouch_for",
     ];
     /// The paths that their commands never create. An entry without a command applies to all commands.
     const INPUTS: &[&str] = &[

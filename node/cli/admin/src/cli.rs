@@ -82,7 +82,7 @@ pub enum ClusterCommand {
     Init(ollin_init::InitArgs),
     /// Bring the hosts in line with the folder of `cluster init`, over SSH and while the cluster keeps signing
     Apply(ollin_apply::ApplyArgs),
-    /// Move official nodes from PostgreSQL: lock and import their table, and create the cluster
+    /// Move official nodes to Ollin: check them, lock and import their table if they have one, and create the cluster
     Migrate(duties::MigrateArgs),
     /// Add a host or an official node to the folder of `cluster init`, or change a host's address, and print the remaining steps
     Extend(ollin_init::ExtendArgs),

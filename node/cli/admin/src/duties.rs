@@ -16,6 +16,7 @@ mod dry_run;
 mod given_up;
 pub(crate) mod migrate;
 mod missed;
+pub(crate) mod node_probe;
 mod official;
 mod offline;
 mod postgres;
@@ -48,7 +49,7 @@ use crate::http::{connect, fetch_status, with_search_progress};
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 use crate::status_text::render_next_duties;
 use official::{OfficialDutyTable, OfficialTableError};
-use postgres::{RollupChoice, TableTakeover};
+use postgres::{ProvenTable, RollupChoice, TableTakeover};
 use source::DutySource;
 use text::text;
 use verify::verify;
@@ -158,7 +159,7 @@ async fn import(arguments: &ImportArgs) -> Result<ExitCode, CliError> {
     }
     let text = match file {
         Some(file) => read_interchange(file)?,
-        None => take_over_table(arguments, &keystore, || Ok(())).await?.file,
+        None => take_over_table(checked_table(arguments, &keystore).await?, None).await?.file,
     };
     if let Some(out) = &arguments.out {
         return write_interchange(out, &text, admin);
@@ -196,18 +197,19 @@ struct LockedTable {
     file: String,
     /// True if nobody could write to the table even before, as may be the case in a copy of the nodes' database.
     was_locked: bool,
-    may_be_copy: bool,
 }
 
-/// Revokes all write privileges on the official nodes' PostgreSQL table `validator_duties`, so that those nodes can no longer
-/// sign. Returns the table's contents, with the attesters in `keystore`, as the text of an interchange file.
-///
-/// The privileges stay revoked even if a later step fails. In that case the operator can run the command again.
-async fn take_over_table(
-    arguments: &ImportArgs,
-    keystore: &BTreeSet<Address>,
-    before_lock: impl FnOnce() -> anyhow::Result<()>,
-) -> Result<LockedTable, CliError> {
+/// A table whose import has been tried, and that may therefore be locked.
+struct CheckedTable<'a> {
+    url: &'a str,
+    chain_id: u64,
+    rollup: RollupChoice,
+    keystore: &'a BTreeSet<Address>,
+    is_drop_in: bool,
+}
+
+/// Tries the import of the table with the attesters in `keystore`, and changes nothing.
+async fn checked_table<'a>(arguments: &'a ImportArgs, keystore: &'a BTreeSet<Address>) -> Result<CheckedTable<'a>, CliError> {
     let (Some(url), Some(chain_id)) = (&arguments.from_postgres, arguments.l1_chain_id) else {
         return Err(anyhow!("expected an interchange file, or --from-postgres with --l1-chain-id").into());
     };
@@ -218,11 +220,19 @@ async fn take_over_table(
     table.add_attesters(keystore);
     let rehearsed = validate_import(arguments, &table, chain_id, schema_version).await;
     rehearsed.map_err(|refusal| refusal.with_advice("Nothing was changed in the database"))?;
-    before_lock()?;
-    let TableTakeover { mut table, writers, doubts, may_be_copy } = postgres::take_over(url, choose(table.rollup)).await?;
+    Ok(CheckedTable { url, chain_id, rollup: choose(table.rollup), keystore, is_drop_in: arguments.drop_in })
+}
+
+/// Revokes all write privileges on the official nodes' PostgreSQL table `validator_duties`, so that those nodes can no longer
+/// sign. Returns the table's contents, with the keystore's attesters, as the text of an interchange file.
+///
+/// The privileges stay revoked even if a later step fails. In that case the operator can run the command again.
+async fn take_over_table(checked: CheckedTable<'_>, proven: Option<ProvenTable<'_>>) -> Result<LockedTable, CliError> {
+    let CheckedTable { url, chain_id, rollup, keystore, is_drop_in } = checked;
+    let TableTakeover { mut table, writers, doubts } = postgres::take_over(url, rollup, proven).await?;
     let (with_rows, without_rows) = (table.stop_lines.len(), table.add_attesters(keystore));
     let was_locked = writers.is_empty();
-    if was_locked {
+    if was_locked && proven.is_none() {
         errln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not continue");
     }
     let writers = if writers.is_empty() { "nobody had any".to_owned() } else { writers.join(", ") };
@@ -232,16 +242,18 @@ async fn take_over_table(
     for doubt in &doubts {
         errln!("ollin: warning: {doubt}");
     }
-    errln!(
-        "ollin: the import cannot tell the nodes' database from a restored backup or a promoted standby of it. Check that every \
+    if proven.is_none() {
+        errln!(
+            "ollin: the import cannot tell the nodes' database from a restored backup or a promoted standby of it. Check that every \
          node's VALIDATOR_HA_DATABASE_URL leads to this database"
-    );
+        );
+    }
     let (file, unproven) = table
         .to_interchange(chain_id)
         .map_err(|fault| invalid_table_refusal(fault).with_advice("Their write privileges stay revoked"))?;
     if !keystore.is_empty() {
         errln!("ollin: the table names {}, and the keystore {without_rows} more", counted(with_rows, "attester"));
-    } else if arguments.drop_in {
+    } else if is_drop_in {
         let listed: Vec<_> = file.attesters().keys().map(ToString::to_string).collect();
         errln!(
             "ollin: the table names {}. Version 6 keeps rows for a day only: any other attester of the nodes signs nothing until \
@@ -256,10 +268,10 @@ async fn take_over_table(
             file.stop_line()
         );
     }
-    Ok(LockedTable { file: file.to_json(), was_locked, may_be_copy })
+    Ok(LockedTable { file: file.to_json(), was_locked })
 }
 
-/// Checks that `table` can be imported. A refusal must be found now, because the real import permanently locks the official
+/// Checks that `table` can be imported. A refusal must be found now, because the real import locks the official
 /// nodes out of their PostgreSQL table.
 async fn validate_import(
     arguments: &ImportArgs,

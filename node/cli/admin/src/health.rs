@@ -25,9 +25,7 @@ impl ClusterHealth {
         // A halted replica may have no log. It then reports the phase `sealed` even if the cluster exists, so the phase is
         // ignored.
         if status.phase == "sealed" && status.halted.is_none() {
-            return Self::Degraded(and_warnings(
-                "the cluster is not created yet: `ollin cluster create`, once, on one replica".to_owned(),
-            ));
+            return Self::Degraded(and_warnings(not_created_message(status.replica.signs_only).to_owned()));
         }
         if let Some(loss) = status.quorum_loss() {
             return Self::NoQuorum(and_warnings(format!("{loss}. Start the replicas that are down, or run `ollin doctor`")));
@@ -61,6 +59,15 @@ impl ClusterHealth {
             Self::Healthy => &[],
             Self::Degraded(reasons) | Self::NoQuorum(reasons) => reasons,
         }
+    }
+}
+
+/// Names the command that creates the cluster, for a replica that only signs for official nodes or for one that builds blocks.
+pub const fn not_created_message(signs_only: bool) -> &'static str {
+    if signs_only {
+        "the cluster is not created yet: run `ollin cluster migrate`, which moves the official nodes to it"
+    } else {
+        "the cluster is not created yet: run `ollin cluster create` once, on one replica"
     }
 }
 

@@ -3,6 +3,7 @@
 mod restart_wait;
 mod search_progress;
 mod target;
+mod unconnected;
 
 use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
@@ -12,6 +13,7 @@ use anyhow::Context;
 use ollin_client::AdminClient;
 use ollin_console::address::AddressList;
 use ollin_console::{errln, out, outln, output, secret};
+use ollin_init::source::SourceFolder;
 use ollin_schema::view::ClusterStatus;
 use ollin_schema::{ClusterCreated, CompanionSetup, CreateRequest};
 
@@ -79,7 +81,11 @@ pub(crate) async fn fetch_status(admin: &AdminAccess) -> anyhow::Result<ClusterS
 }
 
 async fn fetch(port: &TargetPort) -> anyhow::Result<ClusterStatus> {
-    port.client().await?.status().await
+    let mut status = port.client().await?.status().await?;
+    if port.is_through_folder() {
+        unconnected::add_warnings(&mut status, SourceFolder::open(".".as_ref())?.description());
+    }
+    Ok(status)
 }
 
 fn format_status(status: &ClusterStatus, arguments: &ClusterStatusArgs) -> anyhow::Result<String> {

@@ -1,18 +1,19 @@
-//! Runs `ollin cluster init`, `extend` and `apply`, and prints their results.
+//! Runs the commands that make, apply and examine a cluster's folder, and prints their results.
 
 use std::fmt::Display;
 use std::process::ExitCode;
 
-use ollin_apply::ApplyArgs;
+use ollin_apply::{ApplyArgs};
 use ollin_console::outln;
 use ollin_init::{ExtendArgs, InitArgs};
-use ollin_schema::{CommandRefused, RefusalCode};
+use ollin_schema::RefusalCode;
 use serde::Serialize;
 
 use crate::refusal::{CliError, exit};
 
 pub(crate) async fn run(arguments: &InitArgs) -> ExitCode {
-    print(ollin_init::run(arguments).await, arguments.json)
+    let written = async { ollin_init::run(arguments, ollin_apply::read_nodes(arguments).await?).await };
+    print(written.await, arguments.json)
 }
 
 pub(crate) async fn extend(arguments: &ExtendArgs) -> ExitCode {
@@ -20,20 +21,17 @@ pub(crate) async fn extend(arguments: &ExtendArgs) -> ExitCode {
 }
 
 pub(crate) async fn apply(arguments: &ApplyArgs) -> ExitCode {
-    let printed = ollin_apply::run(arguments).await.map(|report| {
-        outln!("{}", if arguments.json { serde_json::json!(report).to_string() } else { report.to_string() });
-        ExitCode::from(report.exit_code())
-    });
-    exit(arguments.json, printed.map_err(apply_error))
+    let printed = ollin_apply::run(arguments).await.inspect(|report| print_report(report, arguments.json));
+    exit(arguments.json, printed.map(|report| report.exit_code().into()).map_err(CliError::from))
 }
 
-pub(crate) fn apply_error(error: anyhow::Error) -> CliError {
-    error.downcast::<CommandRefused>().map_or_else(CliError::from, CliError::from)
+pub(crate) fn print_report(report: &(impl Display + Serialize), json: bool) {
+    outln!("{}", if json { serde_json::json!(report).to_string() } else { report.to_string() }.trim_end());
 }
 
 fn print(result: anyhow::Result<impl Display + Serialize>, json: bool) -> ExitCode {
     let printed = result.map(|report| {
-        outln!("{}", if json { serde_json::json!(report).to_string() } else { report.to_string() });
+        print_report(&report, json);
         ExitCode::SUCCESS
     });
     exit(json, printed.map_err(|error| CliError::new(RefusalCode::Init, format!("{error:#}"))))

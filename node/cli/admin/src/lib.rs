@@ -36,7 +36,7 @@ use std::process::ExitCode;
 use cli::ClusterCommand;
 pub use cli::OperatorCommand;
 use cli::node::NodeCommand;
-pub use health::ClusterHealth;
+pub use health::{ClusterHealth, not_created_message};
 
 impl OperatorCommand {
     /// Runs the command, prints its result and returns its exit code.
@@ -58,6 +58,7 @@ impl OperatorCommand {
             Self::Rollup(command) => rollup::run(command).await,
             Self::Node(NodeCommand::Drain(arguments)) => node_drain::run(arguments).await,
             Self::Node(NodeCommand::Check(arguments)) => node_check::check(arguments).await,
+            Self::Node(NodeCommand::Probe) => refusal::exit(false, duties::node_probe::run().await.map_err(Into::into)),
             Self::Archive(command) => archive::run(command),
             Self::Cluster(ClusterCommand::Init(arguments)) => init::run(arguments).await,
             Self::Cluster(ClusterCommand::Apply(arguments)) => Box::pin(init::apply(arguments)).await,

@@ -97,7 +97,11 @@ impl From<AddressMistake> for CliError {
 
 impl From<anyhow::Error> for CliError {
     /// Converts a general failure, such as an unreachable replica or an unreadable file, into an error with the code `failed`.
+    /// A refusal keeps its own code.
     fn from(error: anyhow::Error) -> Self {
+        if let Some(refusal) = error.downcast_ref::<CommandRefused>() {
+            return refusal.clone().into();
+        }
         let advice = Restriction::of_error(error.as_ref()).map(|restriction| format!("; {restriction}")).unwrap_or_default();
         Self::new(RefusalCode::Failed, format!("{error:#}{advice}"))
     }

@@ -78,7 +78,7 @@ impl AdminTunnel {
 
     async fn connect(folder: &SourceFolder, id: u64) -> Result<Self> {
         let remote = admin_address(folder.description().runtime, &folder.host_variables(id)?);
-        let ssh = SshConnection::open(&folder.description().hosts[&id].ssh, "echo ready; cat > /dev/null").await?;
+        let ssh = SshConnection::open(&folder.description().hosts[&id].ssh).await?;
         Ok(Self { port: AdminPort::open(&ssh, remote, folder.root()).await?, _ssh: ssh })
     }
 

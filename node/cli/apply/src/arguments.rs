@@ -1,5 +1,7 @@
 //! The command line of `ollin cluster apply`.
 
+use std::time::Duration;
+
 use clap::Args;
 use ollin_console::path::PathArgument;
 
@@ -39,12 +41,20 @@ pub struct ApplyArgs {
     /// Print the result, or the error, as one JSON object
     #[arg(long)]
     pub json: bool,
+    /// True if the operator has ordered the move, so that the nodes' first files need no question.
+    #[arg(skip)]
+    pub(crate) finishes_move: bool,
 }
 
 impl ApplyArgs {
+    /// Makes the run ask before any step other than giving a node its first files.
     #[must_use]
-    pub fn with_question(self) -> Self {
-        Self { yes: false, ..self }
+    pub fn asking_beyond_the_move(self) -> Self {
+        Self { yes: false, finishes_move: true, ..self }
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout.into())
     }
 
     #[must_use]
@@ -65,6 +75,7 @@ impl ApplyArgs {
             make_publishers: false,
             timeout: DEFAULT_TIMEOUT_S,
             json: false,
+            finishes_move: false,
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Leads one run from the folder to the report.
 
-use std::io::{IsTerminal, stdin};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -11,23 +10,23 @@ use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;
 use crate::changes::Comparison;
-use crate::execute::StepExecutor;
+use crate::execute::{AccessLost, StepExecutor};
 use crate::fetch::{Fetch, FetchScope};
-use crate::fleet::{Fleet, POLL_INTERVAL};
-use crate::observed::{HostName, Observed};
+use crate::fleet::POLL_INTERVAL;
+use crate::observed::HostName;
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner};
+use crate::record::new_run_id;
 use crate::recovery::{follow_recovery, is_recorded_as_retired};
 use crate::release::LocalRelease;
 use crate::report::{ApplyReport, SecretFilter, numbered};
+use crate::session::{FolderSession, confirm, invalid_folder};
 use crate::wanted::Wanted;
 
 /// A run of `cluster apply`, from the moment at which it holds the hosts' locks.
 struct ApplyRun<'a> {
     arguments: &'a ApplyArgs,
     id: String,
-    folder: SourceFolder,
-    fleet: Fleet,
-    observed: Observed,
+    session: &'a mut FolderSession,
     report: ApplyReport,
 }
 
@@ -59,60 +58,62 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
         report.findings.warnings.extend(folder.write_generated(&rendered)?);
         return Ok(report);
     }
-    errln!("Reading the hosts.");
-    let mut fleet = Fleet::lock(&folder).await?;
-    let observed = fleet.observe().await;
-    let running = observed.nodes.iter().filter(|(_, node)| node.variables.is_some());
-    report.node_databases =
-        running.map(|(name, node)| (name.clone(), node.database_url().map(|url| url.path().to_owned()))).collect();
-    let mut run = ApplyRun { arguments, id: format!("{:016x}", rand::random::<u64>()), folder, fleet, observed, report };
-    let only_fetches = arguments.fetch || arguments.fetch_keys;
-    if is_recorded_as_retired(&run.observed, &run.folder.cluster().cluster_id) {
-        ensure!(
-            only_fetches,
-            CommandRefused::new(RefusalCode::StaleFolder, "this copy is from before `cluster recover`: update it with --fetch")
-        );
-    } else {
-        follow_recovery(&mut run.folder, &run.observed, &arguments.consent).map_err(invalid_folder)?;
-        run.observed.require_cluster(&run.folder.cluster().cluster_id, &run.folder.history)?;
-    }
-    // In an outdated copy, a fetch would take these changes for the operator's own.
-    if !only_fetches || run.folder.history.runs.is_empty() {
-        run.update_members_and_logins()?;
-    }
-    // The hosts of an earlier release's folder have been edited by hand.
-    if only_fetches || !is_described {
-        run.fetch().await?;
-    }
-    if !only_fetches {
-        run.apply().await?;
-    }
-    Ok(run.report)
+    FolderSession::lock(folder).await?.apply(arguments).await
 }
 
-fn invalid_folder(error: anyhow::Error) -> anyhow::Error {
-    if error.is::<CommandRefused>() { error } else { CommandRefused::new(RefusalCode::Folder, format!("{error:#}")).into() }
+impl FolderSession {
+    /// Brings the hosts in line with the folder, or fetches from them.
+    ///
+    /// # Errors
+    /// As for [`run`].
+    pub async fn apply(&mut self, arguments: &ApplyArgs) -> Result<ApplyReport> {
+        self.require_no_way_back()?;
+        let is_described = self.folder.root().join(DESCRIPTION_FILE).exists();
+        let only_fetches = arguments.fetch || arguments.fetch_keys;
+        if is_recorded_as_retired(&self.observed, self.cluster_id()) {
+            let message = "this copy is from before `cluster recover`: update it with --fetch";
+            ensure!(only_fetches, CommandRefused::new(RefusalCode::StaleFolder, message));
+        } else {
+            follow_recovery(&mut self.folder, &self.observed, &arguments.consent).map_err(invalid_folder)?;
+            self.observed.require_cluster(self.cluster_id(), &self.folder.history)?;
+        }
+        let report = ApplyReport { dry_run: arguments.dry_run, ..ApplyReport::default() };
+        let mut run = ApplyRun { arguments, id: new_run_id(), session: self, report };
+        // In an outdated copy, a fetch would take these changes for the operator's own.
+        if !only_fetches || run.session.folder.history.runs.is_empty() {
+            run.update_members_and_logins()?;
+        }
+        // The hosts of an earlier release's folder have been edited by hand.
+        if only_fetches || !is_described {
+            run.fetch().await?;
+        }
+        if !only_fetches {
+            run.apply().await?;
+        }
+        Ok(run.report)
+    }
 }
 
 impl ApplyRun<'_> {
     /// Changes the folder in memory for the members that have joined or left, and for the nodes that use their new login.
     fn update_members_and_logins(&mut self) -> Result<()> {
-        let Some(cluster) = &self.observed.cluster else { return Ok(()) };
-        let description = self.folder.description().clone();
+        let Some(cluster) = &self.session.observed.cluster else { return Ok(()) };
+        let description = self.session.folder.description().clone();
         for (id, host) in &description.hosts {
             let is_replacing = host.replaces.is_some_and(|old| cluster.members.contains_key(&old));
             let is_replaced = description.hosts.values().any(|other| other.replaces == Some(*id));
             match (host.standing, cluster.members.contains_key(id)) {
-                (Standing::Member, false) => self.folder.set_standing(*id, Standing::Removed)?,
-                (Standing::Joining, false) if is_replaced => self.folder.set_standing(*id, Standing::Removed)?,
+                (Standing::Member, false) => self.session.folder.set_standing(*id, Standing::Removed)?,
+                (Standing::Joining, false) if is_replaced => self.session.folder.set_standing(*id, Standing::Removed)?,
                 (Standing::Joining | Standing::Removed, true) if !is_replacing => {
-                    self.folder.set_standing(*id, Standing::Member)?
+                    self.session.folder.set_standing(*id, Standing::Member)?
                 }
                 (Standing::Joining | Standing::Member | Standing::Removed, _) => {}
             }
         }
         for (name, node) in &description.nodes {
-            let in_use = self.observed.nodes.get(name).and_then(|node| node.login_at(&self.folder.cluster().cluster_id));
+            let in_use =
+                self.session.observed.nodes.get(name).and_then(|node| node.login_at(&self.session.folder.cluster().cluster_id));
             if node.login.as_ref().is_some_and(|login| in_use.as_ref() == Some(login) || cluster.live_logins.contains(login)) {
                 // A keystore that the operator writes may still have the old secret's signer token.
                 let is_generated = description.keys.is_some() && !node.own_keystore;
@@ -122,7 +123,7 @@ impl ApplyRun<'_> {
                         .findings
                         .warnings
                         .push(format!("once the keystore of {name} has the new token, apply with `--remove {old}`")),
-                    None => self.folder.retire_replaced_login(name)?,
+                    None => self.session.folder.retire_replaced_login(name)?,
                 }
             }
         }
@@ -131,49 +132,52 @@ impl ApplyRun<'_> {
 
     async fn fetch(&mut self) -> Result<()> {
         let scope = if self.arguments.fetch_keys { FetchScope::WithKeys } else { FetchScope::WithoutKeys };
-        let fetch = Fetch::new(&mut self.folder, &mut self.fleet, scope);
-        self.report.findings = fetch.run(&mut self.observed, &self.arguments.consent).await.map_err(invalid_folder)?;
-        self.report.folder_changes = self.folder.unsaved();
+        let fetch = Fetch::new(&mut self.session.folder, &mut self.session.fleet, scope);
+        self.report.findings = fetch.run(&mut self.session.observed, &self.arguments.consent).await.map_err(invalid_folder)?;
+        self.report.folder_changes = self.session.folder.unsaved();
         if self.arguments.dry_run {
             return Ok(());
         }
-        self.folder.history.runs.insert(self.id.clone());
-        self.folder.save()
+        self.session.folder.history.runs.insert(self.id.clone());
+        self.session.folder.save()
     }
 
     async fn apply(&mut self) -> Result<()> {
-        self.observed.replicas.iter().for_each(|(id, replica)| self.folder.note_replica_files(*id, &replica.host.files));
-        self.observed.nodes.iter().for_each(|(name, node)| self.folder.note_node_files(name, &node.host.files));
-        self.report.findings.warnings.extend(self.folder.funding_requests());
-        let rendered = self.folder.render().await.map_err(invalid_folder)?;
-        let release = LocalRelease::find(&self.folder).await.map_err(invalid_folder)?;
-        if release.is_none() && self.folder.description().release.is_some() {
-            let image = self.folder.description().image();
+        self.report.findings.warnings.extend(self.session.folder.funding_requests());
+        let rendered = self.session.render().await?;
+        let release = LocalRelease::find(&self.session.folder).await.map_err(invalid_folder)?;
+        if release.is_none() && self.session.folder.description().release.is_some() {
+            let image = self.session.folder.description().image();
             self.report
                 .findings
                 .warnings
                 .push(format!("Docker on this machine has no image {image}, so the hosts must have or pull it"));
         }
-        let mut wanted = Wanted::new(&self.folder, rendered.clone(), release.as_ref().map(|release| release.hash.clone()));
+        let mut wanted =
+            Wanted::new(&self.session.folder, rendered.clone(), release.as_ref().map(|release| release.hash.clone()));
         wanted.folder.history.runs.insert(self.id.clone());
         wanted.history.runs.insert(self.id.clone());
         let mut plan = self.plan(&wanted)?;
         let filter = SecretFilter::of(&rendered);
-        let comparison =
-            Comparison { fleet: &self.fleet, observed: &self.observed, rendered: &rendered, release: release.as_ref() };
+        let comparison = Comparison {
+            fleet: &self.session.fleet,
+            observed: &self.session.observed,
+            rendered: &rendered,
+            release: release.as_ref(),
+        };
         self.report.changes = comparison.changes(&plan.steps).await;
-        self.report.folder_changes.extend(self.folder.unsaved());
+        self.report.folder_changes.extend(self.session.folder.unsaved().into_iter().filter(|name| !name.starts_with('.')));
         if self.arguments.dry_run {
             self.report.steps = plan.steps;
         } else {
             if !plan.steps.is_empty() {
                 self.ask(&plan, &filter).await?;
-                self.folder.history.runs.insert(self.id.clone());
-                self.folder.history.is_old_database_closed |=
-                    self.observed.cluster.is_some() && self.arguments.consent.accept.contains(&AcceptWord::OldNodesStopped);
+                self.session.folder.history.runs.insert(self.id.clone());
+                self.session.folder.history.is_old_database_closed |= self.session.observed.cluster.is_some()
+                    && self.arguments.consent.accept.contains(&AcceptWord::OldNodesStopped);
             }
-            self.folder.save()?;
-            self.report.findings.warnings.extend(self.folder.write_generated(&rendered)?);
+            self.session.folder.save()?;
+            self.report.findings.warnings.extend(self.session.folder.write_generated(&rendered)?);
             plan = self.perform(plan, (&wanted, &rendered), release.as_ref()).await.unwrap_or_else(|error| {
                 let mut failed = ApplyPlan::default();
                 failed.findings.errors.push(format!("{error:#}"));
@@ -181,13 +185,13 @@ impl ApplyRun<'_> {
             });
         }
         self.report.findings.errors = plan.findings.errors.iter().map(|error| filter.hide(error)).collect();
-        let planner = Planner { wanted: &wanted, observed: &self.observed, consent: &self.arguments.consent };
+        let planner = Planner { wanted: &wanted, observed: &self.session.observed, consent: &self.arguments.consent };
         self.report.findings.remaining = [plan.findings.remaining, planner.own_keystore_tasks(&self.report.steps)].concat();
         self.report.findings.warnings.extend(plan.findings.warnings);
         if !self.arguments.dry_run {
             self.note_applied(&wanted)?;
-            self.folder.clear_funding_requests();
-            self.folder.save()?;
+            self.session.folder.clear_funding_requests();
+            self.session.folder.save()?;
         }
         Ok(())
     }
@@ -195,14 +199,14 @@ impl ApplyRun<'_> {
     /// Counts the folder's changes as applied once a host's record has them. Until then, a fetch takes them for this copy's own.
     fn note_applied(&mut self, wanted: &Wanted) -> Result<()> {
         let digest = Some(wanted.folder.digest());
-        if self.observed.hosts().any(|(_, host)| host.record.folder_digest == digest) {
-            self.folder.history.applied_hashes.clone_from(&wanted.folder.hashes);
+        if self.session.observed.hosts().any(|(_, host)| host.record.folder_digest == digest) {
+            self.session.folder.history.applied_hashes.clone_from(&wanted.folder.hashes);
         }
-        self.folder.save()
+        self.session.folder.save()
     }
 
     fn plan(&self, wanted: &Wanted) -> Result<ApplyPlan, CommandRefused> {
-        Planner { wanted, observed: &self.observed, consent: &self.arguments.consent }.plan()
+        Planner { wanted, observed: &self.session.observed, consent: &self.arguments.consent }.plan()
     }
 
     async fn ask(&self, plan: &ApplyPlan, filter: &SecretFilter) -> Result<()> {
@@ -212,20 +216,14 @@ impl ApplyRun<'_> {
         if self.arguments.consent.start_stopped {
             errln!("warning: if `cluster recover` has given these hosts up, starting them can get your stake slashed.");
         }
-        if self.arguments.yes || plan.steps.iter().all(ApplyStep::only_records) {
+        let moves_node = |step: &ApplyStep| {
+            matches!(step, ApplyStep::Deliver { host: HostName::Node(name), .. }
+                if self.arguments.finishes_move && !self.session.observed.nodes[name].has_files_of(self.session.cluster_id()))
+        };
+        if self.arguments.yes || plan.steps.iter().all(|step| step.only_records() || moves_node(step)) {
             return Ok(());
         }
-        ensure!(
-            stdin().is_terminal(),
-            CommandRefused::new(RefusalCode::Unconfirmed, "there is no terminal to ask at: add --yes")
-        );
-        errln!("Go on? [y/N]");
-        let answer = tokio::task::spawn_blocking(|| stdin().lines().next().transpose()).await??.unwrap_or_default();
-        ensure!(
-            ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()),
-            CommandRefused::new(RefusalCode::Unconfirmed, "no host was changed")
-        );
-        Ok(())
+        confirm(if self.arguments.finishes_move { "--yes to `ollin cluster apply`" } else { "--yes" }).await
     }
 
     /// Performs the approved steps, each at most once and only if the hosts' present state still calls for it.
@@ -240,7 +238,7 @@ impl ApplyRun<'_> {
         }
         let mut approved = plan.steps;
         let total = approved.len();
-        let timeout = Duration::from_secs(self.arguments.timeout.into());
+        let timeout = self.arguments.timeout();
         loop {
             // The first observation is outdated only if the operator has been asked meanwhile.
             let is_fresh = self.arguments.yes && approved.len() == total;
@@ -253,10 +251,10 @@ impl ApplyRun<'_> {
             approved.remove(position);
             errln!("[{}/{total}] {step}", total - approved.len());
             let executor = StepExecutor {
-                fleet: &self.fleet,
+                fleet: &self.session.fleet,
                 wanted,
                 rendered,
-                observed: &self.observed,
+                observed: &self.session.observed,
                 release,
                 run: &self.id,
                 finished: &self.report.steps,
@@ -267,9 +265,10 @@ impl ApplyRun<'_> {
                 continue;
             };
             // One host's full disk must neither keep a revoked secret alive at the others, nor keep them from starting.
-            let concerns_one_host = matches!(step, ApplyStep::Deliver { .. } | ApplyStep::StartCompanion { .. });
-            match step.host().filter(|host| concerns_one_host || !self.observed.host(host).is_running) {
-                Some(host) => self.fleet.give_up(host, format!("{error:#}")),
+            let concerns_one_host =
+                matches!(step, ApplyStep::Deliver { .. } | ApplyStep::StartCompanion { .. }) && !error.is::<AccessLost>();
+            match step.host().filter(|host| concerns_one_host || !self.session.observed.host(host).is_running) {
+                Some(host) => self.session.fleet.give_up(host, format!("{error:#}")),
                 None => return Err(error.context(format!("the step \"{step}\" failed"))),
             }
         }
@@ -279,11 +278,10 @@ impl ApplyRun<'_> {
     async fn plan_again(&mut self, wanted: &Wanted, approved: &[ApplyStep], timeout: Duration) -> Result<ApplyPlan> {
         let started = Instant::now();
         loop {
-            self.observed = self.fleet.observe().await;
+            self.session.observe_again().await;
             self.note_applied(wanted)?;
             let plan = self.plan(wanted)?;
-            let is_at_replica =
-                |step: &ApplyStep| matches!(step.host(), Some(HostName::Replica(id)) if self.observed.replicas.contains_key(&id));
+            let is_at_replica = |step: &ApplyStep| matches!(step.host(), Some(HostName::Replica(id)) if self.session.observed.replicas.contains_key(&id));
             let awaits_restart = approved.iter().any(|step| is_at_replica(step) && matches!(step, ApplyStep::Restart { .. }));
             if !awaits_restart
                 || plan.steps.iter().any(is_at_replica)

@@ -1,9 +1,12 @@
-//! The files on a node's host that its companion reads only when it starts.
+//! The files of a node's companion.
 
 pub(crate) use ollin_init::source::COMPANION_SETTINGS;
 use ollin_init::source::{Files, OVERRIDE_FILE, env_file, text_of};
 
 pub(crate) const COMPANION_AUTHORITY: &str = "companion/ca.pem";
+/// The list of replicas. A running companion reads it again, as it does its secret.
+pub(crate) const COMPANION_HOSTS: &str = "companion/replica-hosts";
+pub(crate) const COMPANION_SECRET: &str = "companion/secret";
 
 pub(crate) fn companion_setting(files: &Files, name: &str) -> Option<String> {
     env_file::parse(&text_of(files, COMPANION_SETTINGS)).remove(name)

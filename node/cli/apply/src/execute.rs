@@ -1,10 +1,12 @@
 //! Performs one step.
 
+mod access;
 mod companion;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+pub(crate) use access::AccessLost;
 use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow, ensure};
 use ollin_console::errln;
@@ -12,12 +14,12 @@ use ollin_init::source::{Files, RenderedCluster};
 use ollin_init::{ClusterUse, OLLIN_SCRIPT};
 use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, NodeDrainAction};
 
-use crate::admin_port::AdminPort;
+use crate::companion_files::COMPANION_HOSTS;
 use crate::fleet::{Fleet, POLL_INTERVAL};
 use crate::health::{ReplicaHealth, fault};
 use crate::observed::{HostName, Observed};
 use crate::plan::{ApplyStep, records_for};
-use crate::record::AppliedRecord;
+use crate::record::{AppliedRecord, ReachedHosts};
 use crate::release::LocalRelease;
 use crate::remote::{HostAction, HostFact, HostFlag};
 use crate::report::SecretFilter;
@@ -49,7 +51,8 @@ impl StepExecutor<'_> {
             }
             ApplyStep::Deliver { host: host @ HostName::Node(name), files, scope } => {
                 let node_service = Some(self.wanted.description.nodes[name].service.as_str());
-                self.send(HostAction::Deliver { node_service }, (host, *scope), files).await
+                let delivery = self.send(HostAction::Deliver { node_service }, (host, *scope), files);
+                if files.contains(COMPANION_HOSTS) { self.try_hosts_list(name, delivery).await } else { delivery.await }
             }
             ApplyStep::Start { replica, files } | ApplyStep::Restart { replica, files, .. } => {
                 self.restart(*replica, files).await
@@ -65,7 +68,16 @@ impl StepExecutor<'_> {
     async fn send(&self, action: HostAction<'_>, (name, scope): (&HostName, FileScope), paths: &BTreeSet<String>) -> Result<()> {
         let mut files = files_for(self.rendered, name, scope);
         let changes = paths.iter().map(|path| (path.clone(), files.remove(path))).collect();
-        let mut facts = record_files(records_for(self.wanted, (name, scope), paths, self.observed.host(name)), self.run)?;
+        let [mut during, mut after] = records_for(self.wanted, (name, scope), paths, self.observed.host(name));
+        if let (HostAction::Restart { .. }, HostName::Replica(id)) = (action, name)
+            && self.observed.replicas[id].pending.is_none()
+        {
+            during.reached_before =
+                if self.observed.host(name).is_running { self.reached_hosts().await } else { ReachedHosts::new() };
+        } else if matches!(action, HostAction::Confirm) {
+            after.reached_before.clear();
+        }
+        let mut facts = record_files([during, after], self.run)?;
         facts.insert("ollin".to_owned(), OLLIN_SCRIPT.into());
         self.fleet.host(name)?.send(action, &changes, &facts).await.map(drop)
     }
@@ -96,7 +108,7 @@ impl StepExecutor<'_> {
             .wait(self.timeout, async || {
                 let status = port.status().await?;
                 ensure!(ReplicaHealth::of(&status) >= required, fault(&status));
-                Ok(())
+                if is_moving { Ok(()) } else { self.require_reached(&self.observed.host(&name).record.reached_before).await }
             })
             .await;
         if let Err(error) = outcome {
@@ -136,7 +148,7 @@ impl StepExecutor<'_> {
     }
 
     async fn with_log(&self, name: &HostName, error: anyhow::Error) -> anyhow::Error {
-        let report = async { self.fleet.host(name)?.call(HostAction::LastLog).await }.await.unwrap_or_default();
+        let report = async { self.fleet.host(name)?.call(HostAction::Log { lines: 6 }).await }.await.unwrap_or_default();
         match report.fact(HostFact::Log).filter(|log| !log.is_empty()) {
             Some(log) => anyhow!("{error:#} (its log ends with: {})", last_lines(log.as_bytes())),
             None => error,
@@ -150,7 +162,7 @@ impl StepExecutor<'_> {
             request.drop_in = Some(DropInRequest::default());
             request.accept = vec!["unheard".to_owned()];
         }
-        self.cluster_port().await?.duties(&DutiesRequest::AddAttesters(request)).await?;
+        self.fleet.cluster_port(self.observed).await?.duties(&DutiesRequest::AddAttesters(request)).await?;
         for (id, replica) in self.observed.replicas.iter().filter(|(_, replica)| replica.health >= Some(ReplicaHealth::Serving)) {
             let port = self.fleet.admin_port(*id, &replica.host.files).await?;
             self.wait(self.timeout, async || {
@@ -173,7 +185,7 @@ impl StepExecutor<'_> {
             self.fleet.host(&HostName::Node(node.to_owned()))?.call(HostAction::MarkDrained).await?;
         }
         let restart = async {
-            let port = self.cluster_port().await?;
+            let port = self.fleet.cluster_port(self.observed).await?;
             port.set_drain(node, NodeDrainAction::DrainUnseen).await?;
             port.wait_until_drained(node).await?;
             self.start_companion(node).await
@@ -183,13 +195,8 @@ impl StepExecutor<'_> {
     }
 
     async fn end_drain(&self, node: &str) -> Result<()> {
-        self.cluster_port().await?.set_drain(node, NodeDrainAction::Undo).await?;
+        self.fleet.cluster_port(self.observed).await?.set_drain(node, NodeDrainAction::Undo).await?;
         self.fleet.host(&HostName::Node(node.to_owned()))?.call(HostAction::UnmarkDrained).await.map(drop)
-    }
-
-    async fn cluster_port(&self) -> Result<AdminPort> {
-        let id = self.observed.cluster.as_ref().context("the cluster has no quorum")?.source_replica;
-        self.fleet.admin_port(id, &self.observed.replicas.get(&id).context("a host runs another replica")?.host.files).await
     }
 
     /// Repeats `check` until it passes, and meanwhile prints why it does not.
@@ -209,7 +216,7 @@ impl StepExecutor<'_> {
 }
 
 /// Returns the files from which the host's script takes its record during and after a change.
-fn record_files(records: [AppliedRecord; 2], run: &str) -> Result<Files> {
+pub(crate) fn record_files(records: [AppliedRecord; 2], run: &str) -> Result<Files> {
     let file =
         |(name, record): (&str, _)| Ok((name.to_owned(), serde_json::to_vec(&AppliedRecord { run: run.to_owned(), ..record })?));
     ["record-during", "record-after"].into_iter().zip(records).map(file).collect()

@@ -19,7 +19,7 @@ use crate::observed::{
     HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica, PendingRestart, settings_in,
 };
 use crate::release::printed_version;
-use crate::remote::{HostAction, HostFact, HostFlag, HostReport, RemoteHost};
+use crate::remote::{HostAction, HostFact, HostFlag, HostReport, HostUse, RemoteHost};
 use crate::ssh::HostBusy;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -36,15 +36,16 @@ pub(crate) struct Fleet {
 }
 
 impl Fleet {
-    /// Logs in to the hosts and locks them. That happens in turn, because `ssh` may ask the operator about each.
-    pub(crate) async fn lock(folder: &SourceFolder) -> Result<Self, CommandRefused> {
+    /// Logs in to the hosts. That happens in turn, because `ssh` may ask the operator about each.
+    pub(crate) async fn connect(folder: &SourceFolder, usage: HostUse) -> Result<Self, CommandRefused> {
         let description = folder.description();
-        let replicas = description.hosts.iter().map(|(id, host)| (HostName::Replica(*id), &host.ssh));
-        let nodes = description.nodes.iter().filter_map(|(name, node)| Some((HostName::Node(name.clone()), node.ssh.as_ref()?)));
+        if let Some(conflict) = description.nodes.keys().find_map(|name| description.host_conflict(name)) {
+            return Err(CommandRefused::new(RefusalCode::Folder, conflict));
+        }
         let mut hosts = BTreeMap::new();
         let mut unreachable = BTreeMap::new();
-        for (name, destination) in replicas.chain(nodes) {
-            match RemoteHost::lock(description, &name, destination).await {
+        for (name, destination) in HostName::with_ssh(description) {
+            match RemoteHost::connect(description, &name, destination, usage).await {
                 Ok(host) => drop(hosts.insert(name, host)),
                 Err(error) if error.is::<HostBusy>() => return Err(CommandRefused::new(RefusalCode::Locked, error.to_string())),
                 Err(error) => {
@@ -64,7 +65,7 @@ impl Fleet {
     /// Leaves all hosts, and locks those that a changed `folder` lists.
     pub(crate) async fn lock_again(&mut self, folder: &SourceFolder) -> Result<()> {
         self.hosts.clear();
-        *self = Self::lock(folder).await?;
+        *self = Self::connect(folder, HostUse::Change).await?;
         Ok(())
     }
 
@@ -87,6 +88,26 @@ impl Fleet {
     pub(crate) async fn admin_port(&self, id: u64, files: &Files) -> Result<AdminPort> {
         let address = admin_address(self.description.runtime, &settings_in(files));
         AdminPort::open(&self.host(&HostName::Replica(id))?.ssh, address, &self.root).await
+    }
+
+    /// Opens the admin port of the replica that has given the view of the cluster.
+    pub(crate) async fn cluster_port(&self, observed: &Observed) -> Result<AdminPort> {
+        let id = observed.cluster.as_ref().context("the cluster has no quorum")?.source_replica;
+        self.admin_port(id, &observed.replicas.get(&id).context("a host runs another replica")?.host.files).await
+    }
+
+    pub(crate) fn service_of(&self, node: &str) -> &str {
+        &self.description.nodes[node].service
+    }
+
+    pub(crate) fn data_directory(&self, id: u64) -> &str {
+        let default = if self.description.runtime == Runtime::Compose { "data" } else { "/var/lib/ollin" };
+        self.named_data_directory(id).map_or(default, String::as_str)
+    }
+
+    fn named_data_directory(&self, id: u64) -> Option<&String> {
+        let Description { hosts, settings, .. } = &self.description;
+        hosts[&id].settings.get("DATA_DIRECTORY").or(settings.get("DATA_DIRECTORY")).filter(|path| !path.is_empty())
     }
 
     pub(crate) async fn observe(&mut self) -> Observed {
@@ -133,22 +154,23 @@ impl Fleet {
             .into_iter()
             .max_by_key(|(status, _)| (status.term, status.leader == Some(status.replica.id), status.log.applied));
         observed.cluster = newest.map(|(status, attesters)| cluster_of(&status, &attesters));
+        if observed.cluster.as_ref().is_some_and(|cluster| cluster.nodes_exit_without_companion) {
+            self.find_cut_off_nodes(&mut observed).await;
+        }
         Observed { unreachable: self.unreachable.clone(), ..observed }
     }
 
     /// Returns a replica's state, and its view of the cluster if it is part of a quorum.
     async fn observe_replica(&self, id: u64) -> Result<(ObservedReplica, Option<(ClusterStatus, Vec<AttesterSummary>)>)> {
-        let Description { runtime, hosts, settings, .. } = &self.description;
-        let default = if *runtime == Runtime::Compose { "data" } else { "/var/lib/ollin" };
-        let data = hosts[&id].settings.get("DATA_DIRECTORY").or(settings.get("DATA_DIRECTORY")).filter(|path| !path.is_empty());
+        let runtime = &self.description.runtime;
         let remote = self.host(&HostName::Replica(id))?;
-        let data_directory = data.map_or(default, String::as_str);
+        let data_directory = self.data_directory(id);
         let mut replica = replica_of(remote.call(HostAction::ObserveReplica { data_directory }).await?)?;
         // The script has looked where the folder says. A host that names another place may have its data there.
         let own = settings_in(&replica.host.files)
             .remove("DATA_DIRECTORY")
             .filter(|path| !env_file::is_default(*runtime, "DATA_DIRECTORY", path));
-        replica.has_data |= replica.host.has_replica() && own.as_ref() != data;
+        replica.has_data |= replica.host.has_replica() && own.as_ref() != self.named_data_directory(id);
         if !replica.host.is_running {
             return Ok((replica, None));
         }
@@ -180,10 +202,26 @@ impl Fleet {
         Ok((replica, Some((status, attesters))))
     }
 
-    async fn observe_node(&self, name: &String) -> Result<ObservedNode> {
-        let service = &self.description.nodes[name].service;
-        let report = self.host(&HostName::Node(name.clone()))?.call(HostAction::ObserveNode { service, name }).await?;
+    /// Asks the companions whether they reach a replica. Only that shows a bad setting where no step may restart a companion.
+    async fn find_cut_off_nodes(&self, observed: &mut Observed) {
+        let ask = async |(name, node): (&String, &mut ObservedNode)| {
+            node.is_cut_off =
+                self.companion_view(name).await.is_ok_and(|view| view.unwrap_or_default().reached_hosts().is_empty());
+        };
+        join_all(observed.nodes.iter_mut().map(|node| ask(node))).await;
+    }
+
+    pub(crate) async fn observe_node(&self, name: &str) -> Result<ObservedNode> {
+        let service = self.service_of(name);
+        let report = self.host(&HostName::Node(name.to_owned()))?.call(HostAction::ObserveNode { service, name }).await?;
+        let line =
+            |fact| report.fact(fact).map(|text| text.trim().replace(char::is_control, " ")).filter(|text| !text.is_empty());
         Ok(ObservedNode {
+            presence: line(HostFact::Presence).and_then(|name| serde_json::from_value(name.into()).ok()).unwrap_or_default(),
+            stop_command: line(HostFact::StopCommand),
+            restart_command: line(HostFact::RestartCommand),
+            layout: report.fact(HostFact::Layout).map(str::to_owned),
+            is_cut_off: false,
             variables: report.fact(HostFact::NodeVariables).map(env_file::parse),
             has_outdated_settings: report.has(HostFlag::NodeOutdated),
             has_outdated_keys: report.has(HostFlag::KeysOutdated),
@@ -257,6 +295,8 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
         source_replica: status.replica.id.get(),
         members: members.collect(),
         bound: addresses(|_| true),
+        drop_in: addresses(|attester| attester.drop_in),
+        family: nodes.family,
         released: addresses(|attester| attester.released.is_some()),
         frozen: addresses(|attester| attester.frozen.is_some()),
         publishers: status.publishers.iter().map(|publisher| publisher.address).collect(),

@@ -32,12 +32,14 @@ struct NodeHost(SshConnection);
 ///
 /// # Errors
 /// A refusal that names the first node whose release fails, or would not start on a cluster of `family` with this folder.
-pub async fn rehearse_nodes(folder: &SourceFolder, family: Family) -> Result<()> {
+pub(crate) async fn rehearse_nodes(folder: &SourceFolder, family: Option<Family>) -> Result<()> {
     let description = folder.description();
     for name in description.nodes.keys() {
         errln!("Rehearsing the release of {name}.");
         let report = rehearse_node(description, name).await;
-        if let Some(version) = report.as_ref().ok().and_then(|report| report.schema_version) {
+        if let Some(version) = report.as_ref().ok().and_then(|report| report.schema_version)
+            && let Some(family) = family.or(Family::of_schema(version))
+        {
             require_schema(folder, family, name, version)?;
         }
         let reason = match report {
@@ -46,7 +48,7 @@ pub async fn rehearse_nodes(folder: &SourceFolder, family: Family) -> Result<()>
                 StepResult::Unknown => report.reason(),
                 StepResult::Failed => {
                     let message = format!(
-                        "the release of {name} would miss duties, so nothing was locked: use a later Ollin, or another release of \
+                        "the release of {name} would miss duties: use a later Ollin, or another release of \
                          the node ({})",
                         report.reason()
                     );
@@ -67,20 +69,20 @@ fn require_schema(folder: &SourceFolder, family: Family, name: &str, version: i3
     let login = folder.description().nodes[name].login.as_deref().unwrap_or(name);
     let differs = |stated: &Option<i32>| stated.unwrap_or(family.schema_version()) != version;
     let remedy = if Family::of_schema(version) != Some(family) {
-        format!("the table belongs to nodes of {family}, so give the node such a release")
+        format!("the move is for nodes of {family}, so give the node such a release")
     } else if family.has_later_schemas() && folder.schema_versions(login)?.iter().any(differs) {
         format!("write the line `{login} {version}` into all-hosts/schemas, and run `ollin cluster apply`")
     } else {
         return Ok(());
     };
-    let message = format!("the release of {name} needs schema {version} and would not start, so nothing was locked: {remedy}");
+    let message = format!("the release of {name} needs schema {version} and would not start: {remedy}");
     Err(CommandRefused::new(RefusalCode::NodeRelease, message).into())
 }
 
 async fn rehearse_node(description: &Description, name: &str) -> Result<RehearsalReport> {
     let node = &description.nodes[name];
     let destination = node.ssh.as_ref().context("cluster.toml has no `ssh` for it")?;
-    let host = NodeHost(SshConnection::open(destination, "echo ready; cat > /dev/null").await?);
+    let host = NodeHost(SshConnection::open(destination).await?);
     let search = match description.runtime {
         Runtime::Compose => as_root("bash", &["-c", SCRIPT, "find-node-release", "compose", &node.folder, &node.service]),
         Runtime::Systemd => as_root("bash", &["-c", SCRIPT, "find-node-release", "systemd", name]),

@@ -6,8 +6,9 @@ use std::fmt;
 use alloy_primitives::Address;
 use ollin_client::NeededKey;
 use ollin_init::source::env_file::{self, EnvVariables};
-use ollin_init::source::{ApplyHistory, FetchedEdits, Files, text_of};
-use serde::Serialize;
+use ollin_init::source::{ApplyHistory, Description, FetchedEdits, Files, node_variables, text_of};
+use ollin_protocol::official::Family;
+use serde::{Deserialize, Serialize};
 
 use crate::companion_files::COMPANION_SETTINGS;
 use crate::health::ReplicaHealth;
@@ -38,9 +39,9 @@ pub(crate) struct Installation {
     pub(crate) files: Files,
     pub(crate) record: AppliedRecord,
     pub(crate) is_running: bool,
-    /// The hash of the release with which the service would start.
     /// A text that is equal for all installations on one machine, by whatever name `ssh` reaches it.
     pub(crate) machine: Option<String>,
+    /// The hash of the release with which the service would start.
     pub(crate) installed_release: Option<String>,
     pub(crate) running_release: Option<String>,
     /// The version of the installed release, such as `0.6.0`, if it is known.
@@ -85,6 +86,13 @@ pub(crate) struct ObservedNode {
     pub(crate) host: Installation,
     /// The signing variables of the node's process, or `None` if it does not run.
     pub(crate) variables: Option<EnvVariables>,
+    pub(crate) presence: NodePresence,
+    /// The command for the node's host after which the node is [`NodePresence::Stopped`].
+    pub(crate) stop_command: Option<String>,
+    pub(crate) restart_command: Option<String>,
+    pub(crate) layout: Option<String>,
+    /// True if the companion of a node of 4.x reaches no replica.
+    pub(crate) is_cut_off: bool,
     pub(crate) has_outdated_settings: bool,
     pub(crate) has_outdated_keys: bool,
     pub(crate) has_outdated_companion: bool,
@@ -96,6 +104,18 @@ pub(crate) struct ObservedNode {
     pub(crate) raw_keys: BTreeSet<String>,
 }
 
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum NodePresence {
+    Running,
+    /// The node does not run now, but a restart or a boot can bring it back.
+    Dormant,
+    /// An earlier run has seen the node, and now its container is removed or its unit is disabled.
+    Stopped,
+    #[default]
+    Unknown,
+}
+
 #[derive(Clone, Default)]
 pub(crate) struct ObservedCluster {
     /// The replica that has given this view.
@@ -103,6 +123,8 @@ pub(crate) struct ObservedCluster {
     pub(crate) members: BTreeMap<u64, ObservedMember>,
     /// All attesters that have ever been bound.
     pub(crate) bound: BTreeSet<Address>,
+    pub(crate) drop_in: BTreeSet<Address>,
+    pub(crate) family: Option<Family>,
     pub(crate) released: BTreeSet<Address>,
     pub(crate) frozen: BTreeSet<Address>,
     pub(crate) publishers: BTreeSet<Address>,
@@ -210,6 +232,41 @@ impl ObservedNode {
         self.variables.as_ref()?.get("VALIDATOR_HA_DATABASE_URL")?.parse().ok()
     }
 
+    /// Returns the URL of the database through which the running node signs. A URL has no effect while HA is off.
+    pub(crate) fn database_in_use(&self) -> Option<&str> {
+        let variables = self.variables.as_ref()?;
+        variables.get("VALIDATOR_HA_SIGNING_ENABLED").filter(|value| ["true", "TRUE", "1"].contains(&value.as_str()))?;
+        variables.get("VALIDATOR_HA_DATABASE_URL").map(String::as_str).filter(|url| !url.is_empty())
+    }
+
+    /// Returns the database URL in the generated files on the node's host. It is empty if they switch the database off.
+    pub(crate) fn delivered_database(&self) -> Option<String> {
+        node_variables(&self.host.files).remove("VALIDATOR_HA_DATABASE_URL")
+    }
+
+    /// Checks whether the node would start with the database of this cluster.
+    pub(crate) fn has_files_of(&self, cluster_id: &str) -> bool {
+        let url = self.delivered_database().and_then(|url| url.parse::<reqwest::Url>().ok());
+        url.is_some_and(|url| url.path() == format!("/ollin-{cluster_id:.8}"))
+    }
+
+    /// Checks whether the node runs, and does not sign through this cluster.
+    pub(crate) fn runs_without(&self, cluster_id: &str) -> bool {
+        self.variables.is_some() && (self.login_at(cluster_id).is_none() || self.database_in_use().is_none())
+    }
+
+    pub(crate) fn stop_advice(&self) -> String {
+        match &self.stop_command {
+            Some(command) => format!("stop it by running `{command}` on its host"),
+            None => "stop it, and keep it from starting again".to_owned(),
+        }
+    }
+
+    /// Returns the end of a sentence that asks for the node's restart.
+    pub(crate) fn restart_advice(&self) -> String {
+        self.restart_command.iter().map(|command| format!(": on its host, run `{command}`")).collect()
+    }
+
     /// Returns the login with which the running node uses the database of this cluster.
     pub(crate) fn login_at(&self, cluster_id: &str) -> Option<String> {
         let url = self.database_url()?;
@@ -220,6 +277,14 @@ impl ObservedNode {
 /// Returns the settings among a replica's files.
 pub(crate) fn settings_in(files: &Files) -> EnvVariables {
     env_file::parse(&text_of(files, ".env"))
+}
+
+impl HostName {
+    /// Returns the replicas and the nodes that have an `ssh`, with that destination.
+    pub(crate) fn with_ssh(description: &Description) -> impl Iterator<Item = (Self, &String)> {
+        let replicas = description.hosts.iter().map(|(id, host)| (Self::Replica(*id), &host.ssh));
+        replicas.chain(description.nodes.iter().filter_map(|(name, node)| Some((Self::Node(name.clone()), node.ssh.as_ref()?))))
+    }
 }
 
 impl fmt::Display for HostName {

@@ -4,8 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use ollin_init::Runtime;
-use ollin_init::source::{AppliedFolder, Files, NODE_KEYS, env_file, sha256, text_of};
+use ollin_init::source::{AppliedFolder, Files, NODE_KEYS, WayBackRecord, env_file, sha256, text_of};
 use serde::{Deserialize, Serialize};
+
+/// The hosts of the replicas that each node's companion reaches.
+pub(crate) type ReachedHosts = BTreeMap<String, BTreeSet<String>>;
 
 /// The record, which is stored as JSON. Later releases must be able to read it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +23,12 @@ pub(crate) struct AppliedRecord {
     pub(crate) folder_digest: Option<String>,
     /// The description of that folder. A node's host does not get it, because it has the replicas' settings.
     pub(crate) folder: Option<AppliedFolder>,
+    /// The nodes' access before a restart of this replica that is not confirmed yet.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) reached_before: ReachedHosts,
+    /// The way back of each cluster that this host has been part of, by the cluster's id. It outlasts that cluster.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) ways_back: BTreeMap<String, WayBackRecord>,
 }
 
 impl AppliedRecord {
@@ -40,6 +49,10 @@ impl AppliedRecord {
             self.allow(files, path);
         }
     }
+}
+
+pub(crate) fn new_run_id() -> String {
+    format!("{:016x}", rand::random::<u64>())
 }
 
 pub(crate) fn is_keystore(path: &str) -> bool {

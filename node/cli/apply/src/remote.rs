@@ -33,7 +33,14 @@ pub(crate) const AS_ROOT: &str = r#"[ "$(id -u)" = 0 ] || set -- sudo -n -H "$@"
 const ACTION_TIMEOUT: Duration = Duration::from_secs(240);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// A host whose lock this run holds.
+#[derive(Clone, Copy)]
+pub(crate) enum HostUse {
+    /// The command holds the host's lock.
+    Change,
+    Read,
+}
+
+/// The connection to a replica's or a node's host.
 pub(crate) struct RemoteHost {
     pub(crate) ssh: SshConnection,
     /// The command line up to the action.
@@ -41,10 +48,10 @@ pub(crate) struct RemoteHost {
 }
 
 impl RemoteHost {
-    pub(crate) async fn lock(description: &Description, name: &HostName, destination: &str) -> Result<Self> {
+    pub(crate) async fn connect(description: &Description, name: &HostName, destination: &str, usage: HostUse) -> Result<Self> {
         let (role, folder) = match name {
-            HostName::Replica(_) => ("replica", description.usage.remote_folder()),
-            HostName::Node(node) => ("node", description.nodes[node].folder.as_str()),
+            HostName::Replica(_) => ("replica", description.usage.remote_folder().to_owned()),
+            HostName::Node(node) => ("node", description.node_place(node)),
         };
         let runtime = if description.runtime == Runtime::Compose { "compose" } else { "systemd" };
         let call = shlex::try_join([
@@ -58,10 +65,15 @@ impl RemoteHost {
             "apply-host",
             role,
             runtime,
-            folder,
+            &folder,
             description.image(),
         ])?;
-        Ok(Self { ssh: SshConnection::open(destination, &command_line(&call, HostAction::Lock)?).await?, call })
+        let mut ssh = SshConnection::open(destination).await?;
+        match usage {
+            HostUse::Change => ssh.hold(&command_line(&call, HostAction::Lock)?).await?,
+            HostUse::Read => {}
+        }
+        Ok(Self { ssh, call })
     }
 
     pub(crate) async fn call(&self, action: HostAction<'_>) -> Result<HostReport> {

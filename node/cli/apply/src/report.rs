@@ -1,6 +1,6 @@
 //! The result of a run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
 use ollin_init::source::RenderedCluster;
@@ -24,25 +24,13 @@ pub struct ApplyReport {
     pub(crate) changes: Changes,
     /// The files that this run changes in the operator's folder.
     pub(crate) folder_changes: BTreeSet<String>,
-    /// The path in each running node's database URL, if it has one.
-    #[serde(skip)]
-    pub(crate) node_databases: BTreeMap<String, Option<String>>,
     #[serde(flatten)]
     pub(crate) findings: ApplyFindings,
 }
 
 impl ApplyReport {
     pub fn exit_code(&self) -> u8 {
-        match (&self.findings.errors[..], &self.findings.remaining[..]) {
-            ([], []) => 0,
-            ([], _) => EXIT_WORK_REMAINS,
-            _ => 1,
-        }
-    }
-
-    /// Returns a running node whose database URL does not have this `path`.
-    pub fn node_without_database(&self, path: &str) -> Option<String> {
-        self.node_databases.iter().find(|(_, own)| own.as_deref() != Some(path)).map(|(name, _)| name.clone())
+        self.findings.exit_code()
     }
 
     /// Adds work that only the operator can do.
@@ -68,7 +56,23 @@ impl fmt::Display for ApplyReport {
         }
         let changed = if self.dry_run { "would change" } else { "changed" };
         self.folder_changes.iter().try_for_each(|path| write!(f, "\n{changed} in this folder: {path}"))?;
-        let ApplyFindings { errors, remaining, warnings } = &self.findings;
+        write!(f, "{}", self.findings)
+    }
+}
+
+impl ApplyFindings {
+    pub(crate) fn exit_code(&self) -> u8 {
+        match (&self.errors[..], &self.remaining[..]) {
+            ([], []) => 0,
+            ([], _) => EXIT_WORK_REMAINS,
+            _ => 1,
+        }
+    }
+}
+
+impl fmt::Display for ApplyFindings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { errors, remaining, warnings } = self;
         for (label, lines) in [("warning", warnings), ("to do", remaining), ("error", errors)] {
             lines.iter().try_for_each(|line| write!(f, "\n{label}: {line}"))?;
         }

@@ -1,17 +1,21 @@
 //! A connection of the system's `ssh`, which all commands and tunnels to a host share. The operator's configuration, agent and
 //! jump hosts thus apply, and so does their check of host keys.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use futures::future::join;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
-use tokio::task::JoinSet;
+use tokio::sync::Mutex;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 /// The time allowed for logging in, in which the operator may have to answer a question of `ssh`.
@@ -20,17 +24,34 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_OUTPUT_BYTES: u64 = 64 << 20;
 /// The number of a failed command's last lines that its error shows.
 const QUOTED_LINES: usize = 6;
+/// A script that joins its input and output to the port `$1` of the host `$0`. It needs no TCP forwarding from the SSH server.
+const RELAY: &str = r#"exec 3<> "/dev/tcp/$0/$1" || exit; echo ready; cat <&0 >&3 & cat <&3 & wait -n; kill $(jobs -p)"#;
+
+/// The open logins by their destinations, so that a command logs in to each machine once. The lock also keeps two questions of
+/// `ssh` from appearing at the same time.
+static LOGINS: Mutex<BTreeMap<String, Weak<SshLogin>>> = Mutex::const_new(BTreeMap::new());
 
 pub(crate) struct SshConnection {
+    login: Arc<SshLogin>,
+    /// The session that holds the host's lock, if there is one.
+    lock: Option<SshSession>,
+}
+
+struct SshLogin {
     client: SshClient,
-    /// The task that owns the master process. The connection ends with it.
-    _master: JoinSet<()>,
+    master: SshSession,
     _socket_folder: TempDir,
+}
+
+/// A remote command that runs until this is dropped.
+struct SshSession {
+    task: AbortHandle,
+    _owner: JoinSet<()>,
 }
 
 /// The error of a session whose command has answered `busy`.
 #[derive(Debug, thiserror::Error)]
-#[error("another `ollin cluster apply` is working on {0}: wait until it has ended")]
+#[error("another `ollin cluster` command is working on {0}: wait until it has ended")]
 pub(crate) struct HostBusy(String);
 
 /// A port on this machine's loopback that leads to a port of a host, until it is dropped.
@@ -46,40 +67,33 @@ struct SshClient {
 }
 
 impl SshConnection {
-    /// Logs in and runs `session`, which must print the line `ready` and then read its input to the end.
-    pub(crate) async fn open(destination: &str, session: &str) -> Result<Self> {
-        let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-        // The path of a socket must be short, so TMPDIR is not used.
-        let folder = tempfile::Builder::new().prefix("ollin-ssh").permissions(private).tempdir_in("/tmp")?;
-        let client = SshClient { destination: destination.to_owned(), socket: folder.path().join("socket") };
-        let options = ["-oControlMaster=yes", "-oControlPersist=no", "-oConnectTimeout=8", "-oServerAliveInterval=10"];
-        let mut master =
-            client.command(&options).arg(session).spawn().context("`ssh` cannot be run: install OpenSSH's client")?;
-        timeout(LOGIN_TIMEOUT, wait_until_ready(&mut master, destination)).await.context("the login took too long")??;
-        let mut input = master.stdin.take().context("ssh has no input")?;
-        let mut tasks = JoinSet::new();
-        tasks.spawn(async move {
-            let keep_alive = async {
-                while input.write_all(b"\n").await.is_ok() {
-                    sleep(KEEP_ALIVE_INTERVAL).await;
-                }
-            };
-            // The master reports each refused tunnel, and would block if nobody read that.
-            drop(tokio::join!(keep_alive, read_all(master.stderr.take())));
-            drop(master);
-        });
-        Ok(Self { client, _master: tasks, _socket_folder: folder })
+    /// Logs in, unless this process already has a connection to `destination`.
+    pub(crate) async fn open(destination: &str) -> Result<Self> {
+        let mut logins = LOGINS.lock().await;
+        let login = match logins.get(destination).and_then(Weak::upgrade).filter(|login| !login.master.task.is_finished()) {
+            Some(login) => login,
+            None => Arc::new(SshLogin::open(destination).await?),
+        };
+        logins.insert(destination.to_owned(), Arc::downgrade(&login));
+        Ok(Self { login, lock: None })
+    }
+
+    /// Runs a command that holds a lock. It must print the line `ready`, and then read its input to the end.
+    pub(crate) async fn hold(&mut self, command: &str) -> Result<()> {
+        self.lock = Some(SshSession::start(self.command(command), &self.login.client.destination).await?);
+        Ok(())
     }
 
     /// Returns a process that runs a shell command on the host, with pipes for its input and output.
     pub(crate) fn command(&self, line: &str) -> Command {
-        let mut command = self.client.shared(&[]);
+        let mut command = self.login.client.shared();
         command.arg(line);
         command
     }
 
     /// Runs a shell command, and returns its output. Secrets belong in `input`, because others can read a command line.
     pub(crate) async fn run(&self, command: &str, mut input: impl AsyncRead + Unpin, limit: Duration) -> Result<Vec<u8>> {
+        ensure!(self.lock.as_ref().is_none_or(|lock| !lock.task.is_finished()), "the connection that held its lock has ended");
         let mut child = self.command(command).spawn()?;
         let mut stdin = child.stdin.take().context("ssh has no input")?;
         // If the command ends early, its own message says more than the broken pipe.
@@ -95,16 +109,55 @@ impl SshConnection {
     pub(crate) async fn forward(&self, remote: SocketAddr) -> Result<SshTunnel> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
-        let client = self.client.clone();
+        let client = self.login.client.clone();
+        let line = shlex::try_join(["bash", "-c", RELAY, &remote.ip().to_string(), &remote.port().to_string()])?;
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             let mut relays = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
-                relays.spawn(relay(stream, client.shared(&["-W", &remote.to_string()])));
+                let mut command = client.shared();
+                command.arg(&line);
+                relays.spawn(relay(stream, command));
                 while relays.try_join_next().is_some() {}
             }
         });
         Ok(SshTunnel { address, _listener: tasks })
+    }
+}
+
+impl SshLogin {
+    async fn open(destination: &str) -> Result<Self> {
+        let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        // The path of a socket must be short, so TMPDIR is not used.
+        let folder = tempfile::Builder::new().prefix("ollin-ssh").permissions(private).tempdir_in("/tmp")?;
+        let client = SshClient { destination: destination.to_owned(), socket: folder.path().join("socket") };
+        let mut command =
+            client.command(&["-oControlMaster=yes", "-oControlPersist=no", "-oConnectTimeout=8", "-oServerAliveInterval=10"]);
+        command.arg("echo ready; cat > /dev/null");
+        Ok(Self { master: SshSession::start(command, destination).await?, client, _socket_folder: folder })
+    }
+}
+
+impl SshSession {
+    async fn start(mut command: Command, destination: &str) -> Result<Self> {
+        let mut child = command.spawn().context("`ssh` cannot be run: install OpenSSH's client")?;
+        timeout(LOGIN_TIMEOUT, wait_until_ready(&mut child, destination)).await.context("the login took too long")??;
+        let mut input = child.stdin.take().context("ssh has no input")?;
+        let errors = child.stderr.take();
+        let keep_alive = async move {
+            while input.write_all(b"\n").await.is_ok() {
+                sleep(KEEP_ALIVE_INTERVAL).await;
+            }
+        };
+        let mut owner = JoinSet::new();
+        let task = owner.spawn(async move {
+            tokio::select! {
+                // The process would block if nobody read its messages.
+                _ = join(keep_alive, read_all(errors)) => {}
+                _ = child.wait() => {}
+            }
+        });
+        Ok(Self { task, _owner: owner })
     }
 }
 
@@ -118,8 +171,8 @@ impl SshClient {
     }
 
     /// Returns a command that fails once the master has gone. A connection of its own would work without the host's lock.
-    fn shared(&self, options: &[&str]) -> Command {
-        self.command(&[&["-oControlMaster=no", "-oProxyCommand=false"], options].concat())
+    fn shared(&self) -> Command {
+        self.command(&["-oControlMaster=no", "-oProxyCommand=false"])
     }
 }
 
@@ -136,7 +189,11 @@ async fn wait_until_ready(master: &mut Child, destination: &str) -> Result<()> {
 
 async fn relay(mut stream: TcpStream, mut command: Command) -> Result<()> {
     let mut child = command.stderr(Stdio::null()).spawn()?;
-    let (mut input, mut output) = child.stdin.take().zip(child.stdout.take()).context("ssh has no pipes")?;
+    let (mut input, output) = child.stdin.take().zip(child.stdout.take()).context("ssh has no pipes")?;
+    let mut output = BufReader::new(output);
+    // The host's shell may print lines at the login.
+    let mut lines = (&mut output).take(MAX_OUTPUT_BYTES).lines();
+    while lines.next_line().await?.context("the port is closed")? != "ready" {}
     let (mut reader, mut writer) = stream.split();
     tokio::select! {
         sent = tokio::io::copy(&mut reader, &mut input) => sent?,

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use ollin_init::source::{AppliedFolder, ApplyHistory, Description, Files, RenderedCluster, SourceFolder, Standing};
+use ollin_init::source::{
+    AppliedFolder, ApplyHistory, Description, Files, OVERRIDE_FILE, RenderedCluster, SourceFolder, Standing,
+};
 
-use crate::observed::{HostName, Observed};
-use crate::record::{AppliedRecord, with_hashed_keys};
+use crate::observed::{HostName, Observed, ObservedNode};
+use crate::record::{AppliedRecord, differing, is_keystore, with_hashed_keys};
 
 #[derive(Clone)]
 pub(crate) struct Wanted {
@@ -44,6 +46,22 @@ impl Wanted {
     pub(crate) fn noted_in(&self, name: &HostName, record: &AppliedRecord) -> AppliedRecord {
         let folder = matches!(name, HostName::Replica(_)).then(|| self.folder.clone());
         AppliedRecord { folder_digest: Some(self.folder.digest()), folder, ..record.clone() }
+    }
+
+    /// Checks whether a node's host has the files that give the node this cluster's database, also from before a recovery.
+    pub(crate) fn has_moved(&self, node: &ObservedNode) -> bool {
+        self.history.retired_clusters.iter().chain([&self.cluster_id]).any(|id| node.has_files_of(id))
+    }
+
+    /// Returns the paths at which a node's host differs from the folder.
+    pub(crate) fn node_differences(&self, name: &str, scope: FileScope, node: &ObservedNode) -> BTreeSet<String> {
+        let files = files_for(&self.rendered, &HostName::Node(name.to_owned()), scope);
+        let has_keystore = files.keys().any(|path| is_keystore(path));
+        let mut paths = differing(&files, &node.host.files);
+        paths.retain(|path| files.contains_key(path) || (has_keystore && is_keystore(path)));
+        // The companion's override alone would send the node back to its old database.
+        paths.retain(|path| path != OVERRIDE_FILE || scope == FileScope::All || !self.has_moved(node));
+        paths
     }
 
     pub(crate) fn is_joining(&self, id: u64) -> bool {

@@ -144,7 +144,7 @@ diagnoses! {
     }
     "replica" {
         Warn NotRunning: "start it; if it ends by itself, the last lines of its log say why",
-        Fail NotCreated: "`ollin cluster create`, once, when all replicas run",
+        Fail NotCreated: "when all replicas run, `ollin cluster migrate` for official nodes, or else `ollin cluster create`",
         Fail NoQuorum: "start a majority of the replicas, and let them reach each other",
         Fail Hindered: "do what the line says; docs/trouble.md explains each warning",
         Warn ReplicaWarns: "see `ollin status`; docs/trouble.md explains each warning",

@@ -1,6 +1,6 @@
 //! The command line of `ollin cluster init`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv6Addr;
 
@@ -20,7 +20,7 @@ use crate::runtime::Runtime;
 pub(crate) const DEFAULT_CLUSTER_PORT: u16 = 7000;
 /// The smallest cluster that survives the loss of a host.
 pub(crate) const MIN_HOSTS: usize = 3;
-const DEFAULT_NODES: [&str; 2] = ["node-1", "node-2"];
+const DEFAULT_NODE_COUNT: usize = 2;
 
 /// The arguments of `ollin cluster init`.
 #[derive(Clone, Debug, Args)]
@@ -33,8 +33,11 @@ pub struct InitArgs {
     pub(crate) hosts: Vec<Host>,
     /// A keystore file, a folder of them, or a folder with a copy of each node's folder of keys, named after the node or its host.
     /// Files that list the same attesters are merged. With --use signing, leave it out to keep the keys on the official nodes
-    #[arg(long, value_name = "PATH", required_if_eq("usage", "sequencer"), value_parser = PathArgument::input())]
+    #[arg(long, value_name = "PATH", group = "keys", required_if_eq("usage", "sequencer"), value_parser = PathArgument::input())]
     pub(crate) keystore: Option<PathArgument>,
+    /// Read the keys of the running official nodes over SSH, in place of --keystore, and find out how each node is started
+    #[arg(long, group = "keys", requires = "node_hosts")]
+    pub(crate) read_nodes: bool,
     /// Leave the publishers and funding accounts out of the replicas' copies of the keystore, so that the cluster signs no L1
     /// transaction. The official nodes then keep those keys
     #[arg(long)]
@@ -51,7 +54,7 @@ pub struct InitArgs {
     /// The address of Aztec's registry contract on L1. By default, that of mainnet or testnet is read from the network's file
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) registry_contract_address: Option<AddressArgument>,
-    /// The names of the official nodes, with --use signing [default: node-1,node-2]
+    /// The names of the official nodes, with --use signing [default: node-1,node-2, or as many as --node-hosts lists]
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = parse_node_name)]
     nodes: Vec<String>,
     /// The hosts of the official nodes, in the order of --nodes. A host may also be in --hosts, and its replica then gets other ports
@@ -61,7 +64,7 @@ pub struct InitArgs {
     #[arg(long, value_name = "USER", default_value = "root")]
     pub(crate) ssh_user: String,
     /// Make a publisher key for each official node that has none
-    #[arg(long, requires = "keystore")]
+    #[arg(long, requires = "keys")]
     pub(crate) make_publishers: bool,
     /// An extra host name or IP address by which official nodes reach the replicas without a companion. Repeatable
     #[arg(long = "port-name", value_name = "NAME", value_parser = parse_host_name)]
@@ -105,13 +108,38 @@ pub(crate) struct Host {
 }
 
 impl InitArgs {
+    /// Returns the names of the nodes that `--read-nodes` asks for, by the destination at which `ssh` reaches them.
+    ///
+    /// # Errors
+    /// If the arguments contradict each other.
+    pub fn nodes_to_read(&self) -> Result<BTreeMap<String, Vec<String>>> {
+        let mut hosts = BTreeMap::<_, Vec<_>>::new();
+        if self.read_nodes {
+            for (name, host) in self.completed()?.nodes.into_iter().zip(&self.node_hosts) {
+                hosts.entry(host.ssh_destination(&self.ssh_user)).or_default().push(name);
+            }
+        }
+        Ok(hosts)
+    }
+
+    /// Returns the checked arguments, with the default names of the nodes.
+    pub(crate) fn completed(&self) -> Result<Self> {
+        let mut arguments = self.clone();
+        if self.usage == ClusterUse::Signing && self.nodes.is_empty() {
+            let count = if self.node_hosts.is_empty() { DEFAULT_NODE_COUNT } else { self.node_hosts.len() };
+            arguments.nodes = (1..=count).map(|number| format!("node-{number}")).collect();
+        }
+        arguments.check().map(|()| arguments)
+    }
+
     /// Returns the names of the official nodes. A sequencer has none.
     pub(crate) fn node_names(&self) -> Vec<&str> {
-        match self.usage {
-            ClusterUse::Sequencer => Vec::new(),
-            ClusterUse::Signing if self.nodes.is_empty() => DEFAULT_NODES.to_vec(),
-            ClusterUse::Signing => self.nodes.iter().map(String::as_str).collect(),
-        }
+        self.nodes.iter().map(String::as_str).collect()
+    }
+
+    /// Checks whether the replicas get the keys.
+    pub(crate) const fn has_keys(&self) -> bool {
+        self.keystore.is_some() || self.read_nodes
     }
 
     /// Checks whether an official node runs on a replica's host too.
@@ -119,7 +147,7 @@ impl InitArgs {
         self.node_hosts.iter().any(|other| other.name == host.name)
     }
 
-    pub(crate) const fn runtime(&self) -> Runtime {
+    pub const fn runtime(&self) -> Runtime {
         if self.systemd { Runtime::Systemd } else { Runtime::Compose }
     }
 
@@ -134,7 +162,7 @@ impl InitArgs {
     }
 
     /// Checks the rules that concern several arguments or several items of a list.
-    pub(crate) fn check(&self) -> Result<()> {
+    fn check(&self) -> Result<()> {
         let count = self.hosts.len();
         ensure!(count >= MIN_HOSTS, "--hosts lists only {count}: name at least {MIN_HOSTS}, so that one of them may fail");
         if let Some(host) = first_repeated(self.hosts.iter().map(|host| host.name.as_str())) {

@@ -14,6 +14,7 @@ mod chain;
 mod extend;
 mod fee_ceilings;
 mod file;
+mod found_node;
 pub mod port_names;
 mod report;
 mod runtime;
@@ -28,6 +29,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 pub use arguments::{ClusterUse, InitArgs};
 pub use extend::{ExtendArgs, ExtendReport, extend};
+pub use found_node::{FoundNode, FoundNodes};
 pub use report::InitReport;
 pub use runtime::Runtime;
 use source::SourceFolder;
@@ -35,13 +37,12 @@ use source::monitoring::{ALERTS_FILE, CONFIG_FILE};
 use source::old_keys::OldKeys;
 pub use templates::OLLIN_SCRIPT;
 
-/// Writes the folder that `arguments` describe.
+/// Writes the folder that `arguments` describe. With `--read-nodes`, its keys are those in `found`.
 ///
 /// # Errors
 /// If an argument, the keystore or a setting is invalid, or if a file that would be written exists already.
-pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
-    arguments.check()?;
-    let arguments = &chain::with_registry(arguments).await?;
+pub async fn run(arguments: &InitArgs, found: FoundNodes) -> Result<InitReport> {
+    let arguments = &chain::with_registry(&arguments.completed()?).await?;
     let mut warnings = Vec::new();
     let old_keys = arguments.keystore.as_deref().map(|path| OldKeys::read(path, arguments, &mut warnings)).transpose()?;
     let chain_id = chain::chain_id(arguments, &mut warnings).await?;
@@ -51,6 +52,9 @@ pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
     let mut folder = SourceFolder::describe(staging.path(), arguments, chain_id, &mut warnings)?;
     if let Some(old_keys) = old_keys {
         warnings.extend(folder.take_keys(old_keys, out)?);
+    }
+    if arguments.read_nodes {
+        warnings.extend(folder.take_nodes(&found, arguments)?);
     }
     if arguments.make_publishers {
         folder.make_publishers().await?;
@@ -63,7 +67,9 @@ pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
     warnings.extend(move_entries(staging.path(), out)?);
     let signs_for_nodes = arguments.usage == ClusterUse::Signing;
     let senders = if signs_for_nodes { Vec::from_iter(rendered.senders) } else { Vec::new() };
-    Ok(InitReport::new(arguments, folder.cluster().cluster_id.clone(), senders, without_repetitions(warnings)))
+    let mut report = InitReport::new(arguments, folder.cluster().cluster_id.clone(), senders, without_repetitions(warnings));
+    report.found_nodes = found.nodes;
+    Ok(report)
 }
 
 /// Moves everything in `from` into `to`, and returns a warning for each of the operator's own files for Prometheus, which stay.

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use alloy_primitives::Address;
 use serde::Serialize;
 
+use crate::FoundNode;
 use crate::arguments::{ClusterUse, InitArgs};
 
 #[derive(Debug, Serialize)]
@@ -14,6 +15,8 @@ pub struct InitReport {
     hosts: Vec<HostFolder>,
     /// The folders for the official nodes.
     nodes: Vec<PathBuf>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) found_nodes: Vec<FoundNode>,
     /// The publishers and funding accounts whose L1 transactions the cluster will sign for official nodes.
     publishers: Vec<Address>,
     ca_key: PathBuf,
@@ -24,6 +27,8 @@ pub struct InitReport {
     usage: ClusterUse,
     #[serde(skip)]
     is_for_systemd: bool,
+    #[serde(skip)]
+    has_keys: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -45,12 +50,14 @@ impl InitReport {
             cluster_id,
             hosts: hosts.collect(),
             nodes: arguments.node_names().iter().map(|name| out.join(name)).collect(),
+            found_nodes: Vec::new(),
             publishers,
             ca_key: out.join("certificates/ca-key.pem"),
             start_script: out.join("start-hosts"),
             warnings,
             usage: arguments.usage,
             is_for_systemd: arguments.systemd,
+            has_keys: arguments.has_keys(),
         }
     }
 }
@@ -58,6 +65,16 @@ impl InitReport {
 impl fmt::Display for InitReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "The files of cluster {} are written.", self.cluster_id)?;
+        for node in &self.found_nodes {
+            writeln!(f, "{node}")?;
+        }
+        if !self.has_keys {
+            writeln!(
+                f,
+                "The keys stay on the nodes. To give them to the replicas, run this in an empty folder with --node-hosts and \
+                 --read-nodes."
+            )?;
+        }
         for warning in &self.warnings {
             writeln!(f, "warning: {warning}")?;
         }
@@ -75,7 +92,7 @@ impl fmt::Display for InitReport {
              address in your private network. That does not open the admin port. See docs/operate.md#monitor."
         )?;
         let first = if self.is_for_systemd { "Install Ollin on each host. Then run" } else { "Run" };
-        let create = if self.usage == ClusterUse::Sequencer { "create" } else { "migrate --from-postgres URL" };
+        let create = if self.usage == ClusterUse::Sequencer { "create" } else { "migrate" };
         writeln!(f, "\n{first} these commands in this folder:\n\n  ollin cluster apply\n  ollin cluster {create}\n")?;
         if self.usage == ClusterUse::Sequencer {
             writeln!(f, "Before the second one, make sure that nobody else signs with the keys.")?;

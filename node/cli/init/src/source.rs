@@ -4,6 +4,7 @@
 
 mod absorb;
 mod applied;
+mod before_move;
 mod checks;
 mod description;
 pub(crate) mod disk;
@@ -25,6 +26,7 @@ pub(crate) mod old_keys;
 mod publishers;
 mod render;
 mod validation;
+mod way_back;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -32,6 +34,8 @@ use std::path::{Path, PathBuf};
 pub use absorb::{FileChanges, must_be_equal};
 use anyhow::{Context, Result, ensure};
 pub use applied::{AppliedFolder, FetchedEdits};
+use before_move::BEFORE_MOVE_FILE;
+pub use before_move::{BeforeMove, NodeKeys};
 pub use checks::COMPANION_SETTINGS;
 pub use description::{DESCRIPTION_FILE, Description, HostDescription, NodeDescription, Standing};
 pub use node_files::{NODE_KEYS, OVERRIDE_FILE, RenderedNode};
@@ -41,6 +45,7 @@ use ollin_consensus::ClusterFile;
 pub use render::RenderedCluster;
 use serde::{Deserialize, Serialize};
 use toml_edit::DocumentMut;
+pub use way_back::{Destination, ReleaseLimits, WAY_BACK_FOLDER, WayBackRecord, WayBackStage};
 
 use crate::assignment::SettingOrigin;
 
@@ -96,6 +101,8 @@ pub struct ApplyHistory {
     /// The edits that this copy has fetched, by the host's name.
     #[serde(default)]
     pub fetched: BTreeMap<String, FetchedEdits>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub way_back: Option<WayBackRecord>,
 }
 
 impl SourceFolder {
@@ -118,8 +125,9 @@ impl SourceFolder {
         if let Some(keys) = &folder.description.keys {
             folder.files.extend(disk::read_keys(root, keys)?);
         }
-        for name in
-            [PUBLISHERS_FILE, HISTORY_FILE, CHECKED_KEYS_FILE, UNFUNDED_FILE].into_iter().filter(|name| root.join(name).exists())
+        for name in [PUBLISHERS_FILE, HISTORY_FILE, CHECKED_KEYS_FILE, UNFUNDED_FILE, BEFORE_MOVE_FILE]
+            .into_iter()
+            .filter(|name| root.join(name).exists())
         {
             folder.files.insert(name.to_owned(), disk::read(&root.join(name))?);
         }

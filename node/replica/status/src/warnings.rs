@@ -22,10 +22,7 @@ impl StatusFeed {
             // A halted replica no longer follows the cluster, so its view of the phase and the leader is outdated and causes
             // no warning.
         } else if view.phase != SetupPhase::Open {
-            warn(
-                WarningCode::NotCreated,
-                "the cluster is not created: run `ollin cluster create` once, on one replica".to_owned(),
-            );
+            warn(WarningCode::NotCreated, ollin_admin::not_created_message(self.sources.signs_only).to_owned());
         } else if view.leader.is_none() {
             warn(
                 WarningCode::NoLeader,

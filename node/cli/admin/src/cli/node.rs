@@ -13,6 +13,9 @@ pub enum NodeCommand {
     Drain(NodeDrainArgs),
     /// Check that a release of the official node can sign through Ollin. This needs no cluster, no L1 and no key
     Check(NodeCheckArgs),
+    /// Answer a check of the folder's commands, in the place of a node
+    #[command(hide = true)]
+    Probe,
 }
 
 /// The arguments of `ollin node drain`.

@@ -26,15 +26,30 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time that each of the server's addresses gets to answer before the next is tried, unless the URL sets `connect_timeout`.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Connects to the database, runs `work`, and closes the connection. Error messages never include the URL, because it may contain
-/// a password.
+/// An open connection. It ends when this is dropped. Error messages never include the URL, because it may contain a password.
+pub(super) struct DatabaseSession {
+    pub(super) client: Client,
+    driver: JoinHandle<Result<(), tokio_postgres::Error>>,
+}
+
+impl DatabaseSession {
+    pub(super) async fn open(url: &str) -> Result<Self> {
+        let (client, driver) = tokio::time::timeout(CONNECT_TIMEOUT, connect(url)).await??;
+        Ok(Self { client, driver })
+    }
+
+    pub(super) async fn close(self) {
+        drop(self.client);
+        // A connection error has already been reported by the statement that it interrupted.
+        let _ended = self.driver.await;
+    }
+}
+
+/// Connects to the database, runs `work`, and closes the connection.
 pub(super) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client) -> Result<T, CliError>) -> Result<T, CliError> {
-    let connect = async { tokio::time::timeout(CONNECT_TIMEOUT, connect(url)).await? };
-    let (mut client, connection) = connect.await.context("the database of --from-postgres")?;
-    let done = work(&mut client).await;
-    drop(client);
-    // A connection error has already been reported by the statement that it interrupted.
-    let _ended = connection.await;
+    let mut session = DatabaseSession::open(url).await.context("the database of --from-postgres")?;
+    let done = work(&mut session.client).await;
+    session.close().await;
     done
 }
 

@@ -1,18 +1,20 @@
 //! Implements `ollin duties import --from-postgres`, which takes over the official HA signers' table (safety rule R9).
 //!
 //! One transaction revokes all write privileges on the table and then reads it. It also installs a trigger that blocks writers
-//! who bypass those privileges, such as a superuser, or an owner who grants them again. The revocation and the trigger are both
-//! permanent.
+//! who bypass those privileges, such as a superuser, or an owner who grants them again. Only `ollin cluster migrate-back`
+//! undoes both.
 //!
 //! An official signer must write a row before it signs, so it cannot sign anything that the import did not read. If the
 //! connecting role cannot revoke the privileges, nothing is changed and nothing is read.
 
 mod access;
 mod live;
+mod mark;
 mod origin;
 mod schema;
 
 use alloy_primitives::Address;
+use ollin_apply::TableMark;
 use ollin_guard::limit::MAX_IMPORTED_DUTIES;
 use ollin_protocol::official::Family;
 use ollin_schema::RefusalCode;
@@ -23,6 +25,7 @@ use super::connection::with_client;
 use super::official::{OfficialDutyRow, OfficialDutyTable};
 use crate::refusal::CliError;
 pub(super) use live::{LiveTable, RecordedClaim};
+pub(super) use mark::{MarkedTable, TableLock, sees_mark};
 pub(super) use schema::TableSchema;
 
 const ROLLUPS_QUERY: &str = "SELECT DISTINCT lower(rollup_address) FROM validator_duties ORDER BY 1";
@@ -66,8 +69,13 @@ pub(super) struct TableTakeover {
     pub(super) writers: Vec<String>,
     /// The warnings for the operator, such as the signs that official nodes may write to another table.
     pub(super) doubts: Vec<String>,
-    /// True if one of the warnings is such a sign.
-    pub(super) may_be_copy: bool,
+}
+
+/// The table through which all nodes of a folder were seen to sign.
+#[derive(Clone, Copy)]
+pub(super) struct ProvenTable<'a> {
+    pub(super) mark: TableMark,
+    pub(super) cluster_id: &'a str,
 }
 
 /// The rollup whose duties are imported.
@@ -95,16 +103,24 @@ pub(super) async fn preview(url: &str, rollup: RollupChoice) -> Result<(Official
     .await
 }
 
-/// Permanently blocks all writes to the table `validator_duties`, so that the official nodes can no longer sign, and reads the
+/// Blocks all writes to the table `validator_duties`, so that the official nodes can no longer sign, and reads the
 /// duties of `rollup` from it.
 ///
 /// # Errors
 /// A [`CliError`] with the code `postgres`. In that case nothing was changed.
-pub(super) async fn take_over(url: &str, rollup: RollupChoice) -> Result<TableTakeover, CliError> {
-    with_client(url, async |client| in_transaction(client, rollup).await).await
+pub(super) async fn take_over(
+    url: &str,
+    rollup: RollupChoice,
+    proven: Option<ProvenTable<'_>>,
+) -> Result<TableTakeover, CliError> {
+    with_client(url, async |client| in_transaction(client, rollup, proven).await).await
 }
 
-async fn in_transaction(client: &mut Client, rollup: RollupChoice) -> Result<TableTakeover, CliError> {
+async fn in_transaction(
+    client: &mut Client,
+    rollup: RollupChoice,
+    proven: Option<ProvenTable<'_>>,
+) -> Result<TableTakeover, CliError> {
     // Use READ COMMITTED regardless of the server's default. A snapshot taken before the lock would miss the rows of the writers
     // that the lock waited for.
     let mut transaction =
@@ -112,16 +128,18 @@ async fn in_transaction(client: &mut Client, rollup: RollupChoice) -> Result<Tab
     transaction.batch_execute(TRANSACTION_SETTINGS).await.map_err(failed)?;
     let (schema, version) = check_table_ownership(&transaction).await?;
     let writers = lock_out(&transaction, &schema).await?;
+    if let Some(proven) = proven {
+        name_lock(&transaction, proven).await?;
+    }
     verify_writes_fail(&mut transaction).await?;
     let table = read(&transaction, rollup, version.family).await?;
     let mut doubts = origin::doubts(&transaction).await?;
-    let may_be_copy = !doubts.is_empty();
     doubts.extend(version.advice());
     let rollups = transaction.query(ROLLUPS_QUERY, &[]).await.map_err(failed)?;
     let others = rollups.iter().filter_map(|row| row.get::<_, &str>(0).parse().ok()).filter(|other| *other != table.rollup);
     doubts.extend(others.map(|other| advice::other_rollup(other, version.family)));
     transaction.commit().await.map_err(failed)?;
-    Ok(TableTakeover { table, writers, doubts, may_be_copy })
+    Ok(TableTakeover { table, writers, doubts })
 }
 
 /// Checks that the database has the whole official table, and that the current role may revoke privileges on it. Returns the
@@ -173,6 +191,18 @@ async fn lock_out(transaction: &Transaction<'_>, schema: &str) -> Result<Vec<Str
         )));
     }
     Ok(writers)
+}
+
+/// Checks that this connection has reached the proven table too, and writes the cluster's id on its lock.
+async fn name_lock(transaction: &Transaction<'_>, proven: ProvenTable<'_>) -> Result<(), CliError> {
+    if !sees_mark(transaction, proven.mark).await.map_err(failed)? {
+        return Err(refused(
+            "the URL now leads to another server, or a connection has broken: run this command again".to_owned(),
+        ));
+    }
+    let query = "SELECT format('COMMENT ON TRIGGER ollin_has_taken_over ON validator_duties IS %L', $1::text)";
+    let comment = transaction.query_one(query, &[&proven.cluster_id]).await.map_err(failed)?;
+    transaction.batch_execute(comment.get(0)).await.map_err(failed)
 }
 
 /// Verifies that `validator_duties` rejects the `INSERT` that an official node runs before it signs, even if the current role is

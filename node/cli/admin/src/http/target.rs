@@ -85,6 +85,10 @@ impl TargetPort {
         Ok(Self { location: PortLocation::Url(url), key })
     }
 
+    pub(super) const fn is_through_folder(&self) -> bool {
+        matches!(self.location, PortLocation::Tunnel(_))
+    }
+
     /// Returns a client, which has the key if this port may get it.
     pub(super) async fn client(&self) -> Result<AdminClient> {
         let client = match &self.location {

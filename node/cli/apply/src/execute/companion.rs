@@ -9,6 +9,7 @@ use super::{StepExecutor, record_files};
 use crate::companion_files::reverted_files;
 use crate::observed::HostName;
 use crate::plan::ApplyStep;
+use crate::record::AppliedRecord;
 use crate::remote::{HostAction, HostFlag};
 
 /// The longest wait for a started companion. Its node signs nothing meanwhile.
@@ -17,7 +18,13 @@ const MAX_START_TIME: Duration = Duration::from_secs(60);
 impl StepExecutor<'_> {
     pub(super) async fn start_companion(&self, node: &str) -> Result<()> {
         let name = HostName::Node(node.to_owned());
-        let Err(error) = self.start_and_wait(&name).await else { return Ok(()) };
+        let before = self.access_of(node).await;
+        let start = async {
+            self.start_and_wait(&name).await?;
+            self.require_access(node, &before).await?;
+            self.fleet.host(&name)?.call(HostAction::ConfirmCompanion).await
+        };
+        let Err(error) = start.await else { return Ok(()) };
         let error = self.with_log(&name, error).await;
         match self.restore_companion(node).await {
             Ok(false) => Err(error),
@@ -35,7 +42,7 @@ impl StepExecutor<'_> {
     }
 
     async fn start_and_wait(&self, name: &HostName) -> Result<()> {
-        // The replicas' ports are closed until the cluster is created.
+        // No replica serves until the cluster is created.
         let awaits_replica = self.observed.cluster.is_some();
         let action = HostAction::StartCompanion { awaits_replica, timeout: self.timeout.min(MAX_START_TIME) };
         self.fleet.host(name)?.call(action).await.map(drop)
@@ -50,13 +57,14 @@ impl StepExecutor<'_> {
         if files.is_empty() && !had_other_release {
             return Ok(false);
         }
-        self.write_back(node, files).await?;
-        self.start_and_wait(&name).await.map(|()| true)
+        self.write_back(node, &self.observed.host(&name).record, files).await?;
+        self.start_and_wait(&name).await?;
+        self.fleet.host(&name)?.call(HostAction::ConfirmCompanion).await.map(|_| true)
     }
 
-    async fn write_back(&self, node: &str, files: Files) -> Result<()> {
+    pub(super) async fn write_back(&self, node: &str, record: &AppliedRecord, files: Files) -> Result<()> {
         let name = HostName::Node(node.to_owned());
-        let mut during = self.wanted.noted_in(&name, &self.observed.host(&name).record);
+        let mut during = self.wanted.noted_in(&name, record);
         let mut after = during.clone();
         for path in files.keys() {
             during.allow(&files, path);

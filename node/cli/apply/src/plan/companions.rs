@@ -81,12 +81,16 @@ impl Planner<'_> {
 
     /// Returns another node whose companion may have failed with a change that is due at `name` too, and cannot be tried there.
     pub(super) fn blocking_node(self, name: &String) -> Option<HostName> {
-        let failed =
-            self.nodes().filter(|(_, node)| !node.has_working_companion()).map(|(other, _)| HostName::Node(other.clone()));
+        let own = &self.observed.nodes[name];
+        // A companion that is cut off, or that already waits for its restart, may need this change as its repair.
+        let risks_settings = self.companion_changes(name).iter().any(|path| path != OVERRIDE_FILE) && !own.has_outdated_companion;
+        let is_unproven = |node: &ObservedNode| risks_settings && (node.has_outdated_companion || node.is_cut_off);
+        let failed = self.nodes().filter(|(_, node)| !node.has_working_companion() || is_unproven(node));
+        let failed = failed.map(|(other, _)| HostName::Node(other.clone()));
         let unknown = self.observed.unreachable.keys().filter(|host| matches!(host, HostName::Node(_))).cloned();
         let other = failed.chain(unknown).next()?;
         let is_due = self.lacks_release(&HostName::Node(name.clone())) || !self.companion_changes(name).is_empty();
-        (is_due && !self.can_restart(name)).then_some(other)
+        (is_due && !own.is_cut_off && !self.can_restart(name)).then_some(other)
     }
 
     fn can_restart(self, name: &String) -> bool {

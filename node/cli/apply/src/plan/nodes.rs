@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use ollin_init::Runtime;
 use ollin_init::source::logins::{login_keys, secrets};
-use ollin_init::source::{OVERRIDE_FILE, is_generated_override, text_of};
+use ollin_init::source::{OVERRIDE_FILE, is_generated_override};
 use ollin_text::counted;
 
 use super::{AcceptWord, ApplyFindings, ApplyStep, Planner, first_few};
 use crate::observed::{HostName, ObservedNode};
-use crate::record::{differing, is_keystore};
-use crate::wanted::{FileScope, files_for};
+use crate::record::is_keystore;
+use crate::wanted::FileScope;
 
 impl<'a> Planner<'a> {
     /// Returns the nodes that can be reached, and whose files this command may write.
@@ -30,7 +30,7 @@ impl<'a> Planner<'a> {
         let wanted = &self.wanted.rendered.nodes[name];
         let node = &self.observed.nodes[name];
         let Some(cluster) = &self.observed.cluster else { return Some("the cluster is created and has a quorum") };
-        let is_moved = has_signing_files(node) || self.uses_cluster(node);
+        let is_moved = self.wanted.has_moved(node) || self.uses_cluster(node);
         let is_closed = self.wanted.history.is_old_database_closed || self.consent.accept.contains(&AcceptWord::OldNodesStopped);
         let has_new_keys = !self.wanted.accounts(&HostName::Node(name.clone())).is_subset(&node.host.record.accounts);
         let logins = self.wanted.rendered.replicas.values().next().map(secrets).unwrap_or_default();
@@ -54,14 +54,7 @@ impl<'a> Planner<'a> {
 
     /// Returns the paths at which a node's host differs from the folder.
     pub(super) fn node_differences(self, name: &String, scope: FileScope) -> BTreeSet<String> {
-        let node = &self.observed.nodes[name];
-        let files = files_for(&self.wanted.rendered, &HostName::Node(name.clone()), scope);
-        let has_keystore = files.keys().any(|path| is_keystore(path));
-        let mut paths = differing(&files, &node.host.files);
-        paths.retain(|path| files.contains_key(path) || (has_keystore && is_keystore(path)));
-        // The companion's override alone would send the node back to its old database.
-        paths.retain(|path| path != OVERRIDE_FILE || scope == FileScope::All || !has_signing_files(node));
-        paths
+        self.wanted.node_differences(name, scope, &self.observed.nodes[name])
     }
 
     pub(super) fn scope_of(self, name: &String) -> FileScope {
@@ -110,7 +103,7 @@ impl<'a> Planner<'a> {
             }
             if let Some(other) = self.blocking_node(name) {
                 findings.remaining.push(format!(
-                    "the companion of {name} is changed only once that of {other} works: repair it, or remove its `ssh` from \
+                    "the companion of {name} is changed only once that of {other} works: restart or repair it, or remove its `ssh` from \
                      cluster.toml, and apply again"
                 ));
             }
@@ -169,6 +162,11 @@ impl<'a> Planner<'a> {
             .collect()
     }
 
+    fn has_never_connected(self, node: &ObservedNode) -> bool {
+        let known = self.observed.cluster.as_ref().zip(node.login_at(&self.wanted.cluster_id));
+        known.is_some_and(|(cluster, login)| !cluster.heard_logins.contains(&login) && !cluster.silent_logins.contains(&login))
+    }
+
     fn operator_task(self, name: &String, node: &ObservedNode) -> Option<String> {
         let wanted = &self.wanted.rendered.nodes[name];
         if self.observed.is_new() {
@@ -178,12 +176,14 @@ impl<'a> Planner<'a> {
             return Some(format!("{name} gets its settings and its keystore only when {obstacle}"));
         }
         let described = &self.wanted.description.nodes[name];
-        let restart = |companion: &str| match self.wanted.description.runtime {
-            Runtime::Compose => format!(
+        let restart = |companion: &str| match (self.wanted.description.runtime, &node.restart_command) {
+            (Runtime::Systemd, Some(command)) => format!("on its host, run `{command}`"),
+            (Runtime::Compose, Some(command)) => format!("on its host, run `{}`", format!("{command} {companion}").trim_end()),
+            (Runtime::Compose, None) => format!(
                 "in {} on its host, run `docker compose up -d --force-recreate {companion}{}`",
                 described.folder, described.service
             ),
-            Runtime::Systemd => "its variables are in /etc/ollin-node/node.env".to_owned(),
+            (Runtime::Systemd, None) => "its variables are in /etc/ollin-node/node.env".to_owned(),
         };
         let Some(variables) = &node.variables else { return Some(format!("start {name}: {}", restart(""))) };
         let mut reported =
@@ -198,6 +198,8 @@ impl<'a> Planner<'a> {
                 String::new()
             };
             Some(format!("restart {name}{token}: {}", restart("")))
+        } else if self.has_never_connected(node) {
+            Some(format!("{name} runs with its settings, but has never connected: let it sync, or run `ollin doctor`"))
         } else {
             node.has_outdated_keys
                 .then(|| format!("reload the keystore of {name} with `nodeAdmin_reloadKeystore`, or restart it: {}", restart("")))
@@ -211,9 +213,4 @@ fn publisher_task(node: &str) -> String {
 
 fn has_foreign_override(node: &ObservedNode) -> bool {
     node.host.files.get(OVERRIDE_FILE).is_some_and(|file| !is_generated_override(file))
-}
-
-/// Checks whether the node's host already has the files that give the node Ollin's database.
-fn has_signing_files(node: &ObservedNode) -> bool {
-    [OVERRIDE_FILE, "node.env"].iter().any(|path| text_of(&node.host.files, path).contains("VALIDATOR_HA_DATABASE_URL"))
 }

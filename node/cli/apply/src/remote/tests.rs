@@ -39,7 +39,15 @@ fn run_script(folder: &Path, action: HostAction<'_>, input: &str, renames: usize
     fs::write(folder.join("input"), input).unwrap();
     let mut bash = Command::new("bash");
     // Only root may write to /run.
-    bash.args(["-c", &(prelude + &SCRIPT.replace("lock=/run/", "lock=$folder/")), "apply-host", "node", "compose", ".", "image"]);
+    bash.args([
+        "-c",
+        &(prelude + &SCRIPT.replace("/run/ollin-", "$folder/ollin-")),
+        "apply-host",
+        "node",
+        "compose",
+        ".",
+        "image",
+    ]);
     bash.args(action.words()).current_dir(folder).stdin(fs::File::open(folder.join("input")).unwrap());
     let output = bash.output().unwrap();
     assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -85,4 +93,50 @@ fn a_node_finds_either_all_old_keystores_or_only_the_new_one_wherever_a_delivery
         };
         assert!((2..20).find(is_finished_with).unwrap() > 5);
     }
+}
+
+/// Runs `commands` with the script's functions, in a node's folder that has `files`, and returns their output.
+fn output_of(commands: &str, files: &[(&str, &str)]) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    files.iter().for_each(|(name, text)| fs::write(folder.path().join(name), text).unwrap());
+    let (functions, _) = SCRIPT.split_once("#!/bin/bash").unwrap();
+    let script = format!("{functions}set -euo pipefail; folder=$PWD state=$PWD node_service=node; {commands}");
+    let output = Command::new("bash").args(["-c", &script]).current_dir(folder.path()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+#[test]
+fn the_script_reads_a_file_of_variables_without_running_it() {
+    let file = [("env", "# A=0\nA='$(b) c'\r\n B = \"d\\\"e\"\nC=\nD=f&g")];
+    assert_eq!(output_of("variables_in env", &file), "A=$(b) c\0B=d\"e\0C=\0D=f&g\0");
+}
+
+#[test]
+fn the_script_tells_a_nodes_network_from_those_of_other_services() {
+    let kind_of = |node: &str, name: &str| {
+        let config =
+            format!("services:\n  node-2:\n    network_mode: host\n  node:\n    {node}\nnetworks:\n  aztec:\n    name: {name}\n");
+        output_of("network_kind < config", &[("config", &config)])
+    };
+    assert_eq!(kind_of("network_mode: host", "aztec"), "host");
+    assert_eq!(kind_of("image: a", "aztec"), "default");
+    assert_eq!(kind_of("networks:\n      aztec: null", "aztec"), "aztec");
+    assert_eq!(kind_of("networks:\n      aztec: {}", "project_aztec"), "other");
+}
+
+#[test]
+fn the_script_names_each_way_of_starting_a_node_that_skips_the_override() {
+    let skips = |started_with: &str, further: (&str, &str)| {
+        let labels = format!("project\n{started_with}\n");
+        let files =
+            [("compose.yaml", ""), ("b.yml", ""), ("docker-compose.override.yml", ""), ("seen-project", &labels), further];
+        output_of("find_project; override_obstacle", &files).contains("COMPOSE_FILE=")
+    };
+    assert!(!skips("compose.yaml", (".env", "")), "the default file");
+    assert!(skips("b.yml", (".env", "")), "another file");
+    assert!(!skips("b.yml,docker-compose.override.yml", (".env", "")), "both files by flags");
+    assert!(skips("b.yml", (".env", "COMPOSE_FILE=b.yml")), "a list without the override");
+    assert!(!skips("b.yml", (".env", "COMPOSE_FILE=b.yml:docker-compose.override.yml")), "a list with the override");
+    assert!(skips("compose.yaml", ("compose.override.yml", "")), "another override");
 }

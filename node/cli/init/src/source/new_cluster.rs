@@ -2,20 +2,21 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use ollin_consensus::certificates::{self, NewReplica};
 use ollin_protocol::units::ReplicaId;
-use toml_edit::value;
+use toml_edit::{Item, value};
 use url::Url;
 
 use super::description::{DEFAULT_IMAGE, first_description, write_variables};
 use super::env_file::EnvVariables;
 use super::monitoring::{METRICS_KEY_FILE, METRICS_KEY_HASH};
+use super::old_keys::OldKeys;
 use super::{ALL_HOSTS, SourceFolder, disk, random_secret, sha256};
 use crate::arguments::{ClusterUse, InitArgs};
 use crate::assignment::{Assignment, SettingOrigin};
-use crate::file;
 use crate::settings::{AUTO_ADMIT, CONTAINER_KEYSTORE, FOLDER_VARIABLES, L1_ENDPOINTS, PORTS_ADDRESS};
+use crate::{FoundNodes, file};
 
 /// The ports that `--set` may not name, because the printed commands rely on them.
 const FIXED_PORTS: [&str; 3] = ["OLLIN_CLUSTER_PORT", "AZTEC_PORT", "AZTEC_ADMIN_PORT"];
@@ -38,12 +39,29 @@ impl SourceFolder {
             let ssh = arguments.node_hosts.get(position).map(|host| host.ssh_destination(&arguments.ssh_user));
             folder.add_node(name, ssh.as_deref())?;
         }
-        if arguments.keystore.is_none() {
+        if !arguments.has_keys() {
             folder.edit(|document| drop(document.remove("keys")))?;
         } else if arguments.without_publishers {
             folder.edit(|document| document["without_publishers"] = value(true))?;
         }
         Ok(folder)
+    }
+
+    /// Takes the keys and the layouts of the nodes that were read. Returns the warnings.
+    pub(crate) fn take_nodes(&mut self, found: &FoundNodes, arguments: &InitArgs) -> Result<Vec<String>> {
+        for node in &found.nodes {
+            for (field, text) in [("folder", &node.folder), ("service", &node.service)] {
+                self.set_field(["nodes", &node.name, field], text.as_ref().map_or(Item::None, value))?;
+            }
+            self.note_node_layout(&node.name, &node.layout)?;
+        }
+        let copy = disk::temporary_copy(&arguments.out, &found.keys)?;
+        let path = copy.path().display().to_string();
+        let without_path = |message: String| message.replace(&format!("{path}/"), "").replace(&path, "the nodes' folders");
+        let mut warnings = Vec::new();
+        let taken = OldKeys::read(copy.path(), arguments, &mut warnings).and_then(|old| self.take_keys(old, &arguments.out));
+        warnings.extend(taken.map_err(|error| anyhow!(without_path(format!("{error:#}"))))?);
+        Ok(warnings.into_iter().map(without_path).collect())
     }
 
     fn describe_settings(&mut self, arguments: &InitArgs, chain_id: u64, warnings: &mut Vec<String>) -> Result<()> {
@@ -129,10 +147,11 @@ fn settings_of_flags(arguments: &InitArgs, chain_id: u64) -> EnvVariables {
         let is_any_shared = arguments.hosts.iter().any(|host| arguments.is_shared(host));
         let [database_port, signer_port] = if is_any_shared { [25432, 29000] } else { [5432, 9000] };
         set("OLLIN_DATABASE_PORT", &database_port);
-        match arguments.keystore {
-            Some(_) => set("OLLIN_SIGNER_PORT", &signer_port),
-            None => set(if arguments.systemd { "KEY_STORE_DIRECTORY" } else { CONTAINER_KEYSTORE }, &""),
-        };
+        if arguments.has_keys() {
+            set("OLLIN_SIGNER_PORT", &signer_port);
+        } else {
+            set(if arguments.systemd { "KEY_STORE_DIRECTORY" } else { CONTAINER_KEYSTORE }, &"");
+        }
     }
     if arguments.only_signer {
         set(AUTO_ADMIT, &true);

@@ -8,7 +8,7 @@ use ollin_drop_in::{CompanionConfig, database_name, signer_token};
 
 use super::env_file::{self, EnvVariables};
 use super::keys::{FolderKeys, missing_file_message};
-use super::node_keystore::{KeystoreRecipient, distribute_funders, distribute_publishers};
+use super::node_keystore::{KeyHolder, KeystoreRecipient, distribute_funders, distribute_publishers};
 use super::render::GENERATED_NOTICE;
 use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
 use crate::fee_ceilings::fee_ceilings_gwei;
@@ -32,6 +32,12 @@ pub struct RenderedNode {
     pub attesters: BTreeSet<Address>,
     pub publishers: BTreeSet<Address>,
     pub lacks_publisher: bool,
+}
+
+impl RenderedNode {
+    pub fn has_generated_keystore(&self) -> bool {
+        self.signing_files.keys().any(|path| path.starts_with(NODE_KEYS))
+    }
 }
 
 impl SourceFolder {
@@ -61,7 +67,13 @@ impl SourceFolder {
             let gets_keystore = !keys.attesters.is_empty() && !described.own_keystore;
             if gets_keystore && let Some(signer_url) = node.signer_url.clone() {
                 let allowed = login_keys.as_ref().map(|allowed| allowed.get(login).cloned().unwrap_or_default());
-                recipients.push(KeystoreRecipient { keys, name, ssh: described.ssh.as_deref(), allowed, signer_url });
+                recipients.push(KeystoreRecipient {
+                    keys,
+                    name,
+                    ssh: described.ssh.as_deref(),
+                    allowed,
+                    holder: KeyHolder::Replicas { signer_url },
+                });
                 node.environment.insert("KEY_STORE_DIRECTORY".to_owned(), described.keys_directory(self.description.runtime));
             }
             if !keys.senders.is_empty() {

@@ -23,7 +23,16 @@ pub(super) struct KeystoreRecipient<'a> {
     pub(super) ssh: Option<&'a str>,
     /// The addresses that the node's login may use, or `None` for all.
     pub(super) allowed: Option<BTreeSet<Address>>,
-    pub(super) signer_url: String,
+    pub(super) holder: KeyHolder,
+}
+
+/// The place of the keys with which a node signs.
+pub(super) enum KeyHolder {
+    Replicas {
+        signer_url: String,
+    },
+    /// The node has left the cluster, and gets the keys themselves.
+    Node,
 }
 
 impl<'a> KeystoreRecipient<'a> {
@@ -43,12 +52,12 @@ impl<'a> KeystoreRecipient<'a> {
         let mut document = self.top_level(owners);
         document.defaults.funding_account = funder_among(self.top_level_accounts(owners, |file| &file.funders));
         for entry in table.entries.iter().filter(|entry| self.signs_for(entry)) {
-            let attesters = Vec::from_iter(entry.attesters.iter().map(|key| key.address).filter(|key| self.may_use(key)));
+            let attesters = Vec::from_iter(entry.attesters.iter().filter(|key| self.may_use(&key.address)));
             let mut publishers = Vec::from_iter(entry.publishers.iter().filter(is_own));
             if publishers.is_empty() {
                 publishers.extend(spare);
             }
-            node.attesters.extend(&attesters);
+            node.attesters.extend(attesters.iter().map(|key| key.address));
             node.publishers.extend(publishers.iter().map(|key| key.address));
             let funders = entry.funders.iter().filter(|key| owners.get(&key.address).is_none_or(|owner| owner == self.name));
             let fields = ValidatorFields {
@@ -59,7 +68,7 @@ impl<'a> KeystoreRecipient<'a> {
             };
             document
                 .validators
-                .push(Validator { attester: Accounts::List(attesters.into_iter().map(Account::Address).collect()), fields });
+                .push(Validator { attester: Accounts::List(attesters.into_iter().map(|key| self.held(key)).collect()), fields });
         }
         let mut own = keystores.clone();
         own.documents = [(KEYSTORE_FILE.into(), document)].into();
@@ -72,12 +81,16 @@ impl<'a> KeystoreRecipient<'a> {
     /// slashers and the prover name their own.
     fn top_level(&self, owners: &AccountOwners) -> KeystoreDocument {
         let keystores = &self.keys.keystores;
+        let signer_url = match &self.holder {
+            KeyHolder::Replicas { signer_url } => Some(signer_url),
+            KeyHolder::Node => None,
+        };
         let field = |keys: Vec<&TableAccount>| {
-            // An attester's key must not stay on a node, also as a slasher's or a prover's.
+            // An attester's key must not reach a node as a slasher's or a prover's.
             let is_attester = |key: &TableAccount| self.keys.attesters.contains(&key.address);
-            Accounts::of(
-                keys.into_iter().map(|key| if is_attester(key) { Account::Address(key.address) } else { key.account.clone() }),
-            )
+            let is_withheld = |key: &TableAccount| signer_url.is_none() && is_attester(key) && !self.may_use(&key.address);
+            let given = keys.into_iter().filter(|key| !is_withheld(key));
+            Accounts::of(given.map(|key| if is_attester(key) { self.held(key) } else { key.account.clone() }))
         };
         let prover = keystores.documents.values().find_map(|document| document.prover.clone()).and_then(|mut prover| {
             *prover.accounts_mut() = field(self.top_level_accounts(owners, |file| &file.provers))?;
@@ -86,7 +99,7 @@ impl<'a> KeystoreRecipient<'a> {
         KeystoreDocument {
             schema_version: keystores.documents.values().map(|document| document.schema_version).max().unwrap_or_default(),
             validators: Vec::new(),
-            defaults: ValidatorFields { remote_signer: Some(SignerField::Url(self.signer_url.clone())), ..keystores.defaults() },
+            defaults: ValidatorFields { remote_signer: signer_url.cloned().map(SignerField::Url), ..keystores.defaults() },
             slasher: field(self.top_level_accounts(owners, |file| &file.slashers)),
             prover,
         }
@@ -108,7 +121,15 @@ impl<'a> KeystoreRecipient<'a> {
 
     /// Returns a sender as the node's keystore lists it.
     fn listed(&self, key: &TableAccount) -> Account {
-        if self.keys.senders.contains(&key.address) { Account::Address(key.address) } else { key.account.clone() }
+        if self.keys.senders.contains(&key.address) { self.held(key) } else { key.account.clone() }
+    }
+
+    /// Returns a key of the replicas as the node's keystore lists it.
+    fn held(&self, key: &TableAccount) -> Account {
+        match self.holder {
+            KeyHolder::Replicas { .. } => Account::Address(key.address),
+            KeyHolder::Node => key.account.clone(),
+        }
     }
 
     fn owns(&self, key: &TableAccount, owners: &AccountOwners) -> bool {

@@ -1,5 +1,8 @@
 //! The way in which a node runs on its host, which decides how the node and its companion reach each other.
 
+#[cfg(test)]
+mod tests;
+
 use anyhow::{Context, Result, bail};
 use ollin_drop_in::CompanionConfig;
 use serde::Deserialize;

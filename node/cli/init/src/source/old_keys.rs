@@ -83,6 +83,9 @@ impl SourceFolder {
         }
         let tables = old.folders.iter().map(KeystoreFolder::table).collect::<Result<Vec<_>, _>>()?;
         self.assign_old_accounts(&tables, &old.nodes);
+        let coinbases =
+            tables.iter().flat_map(|table| table.attesters()).map(|(key, entry)| (key.address, entry.coinbase_of(key)));
+        self.edit_before_move(|record| record.copied_coinbases.extend(coinbases))?;
         let mut merged = KeystoreFolder::join(old.folders, keys);
         if merged.remove_repetitions()? {
             warnings.push(format!(

@@ -3,7 +3,7 @@
 
 use tokio_postgres::{Client, IsolationLevel, Row, Transaction};
 
-use super::{ROLLUPS_QUERY, TRANSACTION_SETTINGS, TableSchema, WRITERS_QUERY, access, duty_row, failed};
+use super::{ROLLUPS_QUERY, TRANSACTION_SETTINGS, TableSchema, access, duty_row, failed};
 use crate::duties::official::OfficialDutyRow;
 use crate::refusal::CliError;
 
@@ -41,11 +41,6 @@ impl<'a> LiveTable<'a> {
         let advice = "A dry run reads the tables schema_version and validator_duties of the nodes' database";
         let schema = TableSchema::read(&transaction).await.map_err(|error| error.with_advice(advice))?;
         Ok(Self { transaction, schema })
-    }
-
-    /// Checks whether any role has the privilege to write the table, which an import revokes.
-    pub(in crate::duties) async fn has_writers(&self) -> Result<bool, CliError> {
-        Ok(!self.transaction.query(WRITERS_QUERY, &[]).await.map_err(failed)?.is_empty())
     }
 
     /// Returns the addresses of the rollups that have rows, in lower case.

@@ -32,6 +32,21 @@ fn a_companion_that_can_be_restarted_tries_a_setting_first() {
 }
 
 #[test]
+fn a_setting_that_no_step_can_try_waits_until_the_first_companion_works_with_it() {
+    let mut model = with_setting("LEVEL=1");
+    model.log().nodes_exit_without_companion = true;
+    assert_eq!(node_steps(&model), ["a: update companion/companion.env"]);
+    model.run().unwrap();
+    let first = model.hosts.nodes.get_mut("a").unwrap();
+    first.has_outdated_companion = false;
+    assert_eq!(node_steps(&model), ["b: update companion/companion.env"], "the operator has restarted the first");
+    model.hosts.nodes.get_mut("a").unwrap().is_cut_off = true;
+    assert!(node_steps(&model).is_empty(), "the setting has cut the first off");
+    model.folder.companion_setting = "LEVEL=2".to_owned();
+    assert_eq!(node_steps(&model), ["a: update companion/companion.env"], "the repair is not held up");
+}
+
+#[test]
 fn the_last_working_companion_gets_secrets_but_no_settings() {
     let mut model = with_setting("LEVEL=1");
     model.folder.secrets += "c 3\n";

@@ -110,6 +110,7 @@ impl HostsModel {
         model.log = Some(ObservedCluster {
             members: (1..=3).map(|id| (id, ObservedMember { is_voter: true, ..ObservedMember::default() })).collect(),
             bound: model.folder.wanted().rendered.attesters,
+            heard_logins: NODES.map(str::to_owned).into(),
             live_logins: NODES.map(str::to_owned).into(),
             ..ObservedCluster::default()
         });

@@ -1,0 +1,134 @@
+//! Implements `ollin node probe`, which the folder's commands run in a node's place. It reads the same variables and files as the
+//! node. It signs nothing, prints no key, and sends no statement by which a replica would take it for a node.
+
+use std::collections::BTreeSet;
+use std::io::{Read, stdin};
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use alloy_primitives::{Address, B256};
+use anyhow::{Context, Result, anyhow, bail};
+use ollin_apply::{ProbeReply, ProbeRequest, TableView};
+use ollin_console::{outln, secret};
+use ollin_init::source::NodeKeys;
+use ollin_keystore::document::{KeystoreFolder, TableAccount};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use url::Url;
+
+use super::connection::DatabaseSession;
+use super::postgres::sees_mark;
+
+const MAX_REQUEST_BYTES: u64 = 1 << 16;
+const TIMEOUT: Duration = Duration::from_secs(40);
+
+/// Answers the request on standard input.
+pub(crate) async fn run() -> Result<ExitCode> {
+    let request =
+        serde_json::from_reader(stdin().take(MAX_REQUEST_BYTES)).ok().context("this release does not know the request")?;
+    let reply = match tokio::time::timeout(TIMEOUT, answer(request)).await {
+        Ok(Ok(seen)) => ProbeReply::Seen(seen),
+        Ok(Err(error)) => ProbeReply::Fault(secret::hide_keys(&format!("{error:#}"))),
+        Err(_) => ProbeReply::Fault(format!("no answer within {} s", TIMEOUT.as_secs())),
+    };
+    outln!("{}", json!(reply));
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn answer(request: ProbeRequest) -> Result<Value> {
+    let database_url = || variable("VALIDATOR_HA_DATABASE_URL").context("VALIDATOR_HA_DATABASE_URL is not set");
+    Ok(match request {
+        ProbeRequest::Keys { signer_url } => json!(read_keys(signer_url.as_deref(), variable)?),
+        ProbeRequest::Table(mark) => {
+            let url = database_url()?;
+            let mut database = DatabaseSession::open(&url).await?;
+            // Behind a pooler, only a transaction keeps a prepared statement on one connection.
+            let transaction = database.client.transaction().await?;
+            let role = transaction.query_one("SELECT current_user::text", &[]).await?.try_get(0)?;
+            json!(TableView { is_marked: sees_mark(&transaction, mark).await?, role, url })
+        }
+        ProbeRequest::Login { signer_url } => {
+            DatabaseSession::open(&database_url()?).await.context("the database port")?.close().await;
+            match signer_url {
+                Some(url) => json!(list_accounts(&url).await.context("the signer port")?),
+                None => json!([]),
+            }
+        }
+    })
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn read_keys(signer_url: Option<&str>, variable: impl Fn(&str) -> Option<String>) -> Result<NodeKeys> {
+    let mut keys = keys_in_variables(&variable)?;
+    let Some(directory) = variable("KEY_STORE_DIRECTORY") else { return Ok(keys) };
+    let keystores = KeystoreFolder::read(Path::new(&directory))?;
+    if let Some(path) = keystores.missing_files().first() {
+        bail!("a keystore refers to {}, which cannot be read", secret::hide(path));
+    }
+    let table = keystores.table()?;
+    let origin = |url: &str| Url::parse(url).ok().map(|url| url.origin());
+    let companion = signer_url.and_then(origin);
+    let is_at_companion = |key: &&TableAccount| {
+        companion.is_some() && key.account.signer().and_then(|signer| origin(&signer.remote_signer_url)) == companion
+    };
+    let accounts = table.attesters().map(|(key, _)| key).chain(table.publishers()).chain(table.funders());
+    keys.at_companion = accounts.filter(is_at_companion).map(|key| key.address).collect();
+    keys.coinbases.extend(table.attesters().map(|(key, entry)| (key.address, entry.coinbase_of(key))));
+    keys.publishers = table.publishers().map(|key| key.address).collect();
+    Ok(keys)
+}
+
+/// Reads the attesters of a node that has no keystore. Their rewards go to `COINBASE`, or else to the first of them.
+///
+/// Source: npm @aztec/aztec-node 4.1.2, `src/aztec-node/config.ts`.
+fn keys_in_variables(variable: impl Fn(&str) -> Option<String>) -> Result<NodeKeys> {
+    let address_of = |item: &str| match item.parse::<B256>() {
+        Ok(key) => TableAccount::of_private_key(&key).map(|key| key.address),
+        Err(_) => item.parse::<Address>().ok(),
+    };
+    let mut attesters = Vec::new();
+    for name in ["VALIDATOR_PRIVATE_KEYS", "VALIDATOR_PRIVATE_KEY", "VALIDATOR_ADDRESSES"] {
+        for item in variable(name).unwrap_or_default().split(',').map(str::trim).filter(|item| !item.is_empty()) {
+            attesters.push(address_of(item).with_context(|| format!("{name} has an item that is neither a key nor an address"))?);
+        }
+    }
+    let named = variable("COINBASE").map(|text| text.parse::<Address>().ok().context("COINBASE is no address")).transpose()?;
+    let coinbases = attesters.iter().map(|attester| (*attester, named.unwrap_or(attesters[0]))).collect();
+    Ok(NodeKeys { coinbases, ..NodeKeys::default() })
+}
+
+async fn list_accounts(url: &str) -> Result<BTreeSet<Address>> {
+    let call = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_accounts", "params": []});
+    let ask = async { ollin_http::direct_client().build()?.post(url).json(&call).send().await?.error_for_status()?.json().await };
+    // The URL has the node's token.
+    let response: Value = ask.await.map_err(reqwest::Error::without_url)?;
+    BTreeSet::deserialize(&response["result"]).map_err(|_| anyhow!("it lists no accounts: {}", response["error"]["message"]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(variables: &[(&str, &str)]) -> Result<NodeKeys> {
+        read_keys(None, |name| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()))
+    }
+
+    #[test]
+    fn the_attesters_in_variables_count_with_their_coinbase() {
+        let of_key_one: Address = "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf".parse().unwrap();
+        let remote = Address::repeat_byte(2);
+        let keys = [("VALIDATOR_PRIVATE_KEYS", &*format!("{:#066x}, ", 1)), ("VALIDATOR_ADDRESSES", &*format!("{remote}"))];
+        assert_eq!(read(&keys).unwrap().coinbases, [(of_key_one, of_key_one), (remote, of_key_one)].into());
+        assert_eq!(read(&[keys[0], ("COINBASE", keys[1].1)]).unwrap().coinbases, [(of_key_one, remote)].into());
+    }
+
+    #[test]
+    fn a_damaged_key_is_named_by_its_variable_and_not_shown() {
+        let message = read(&[("VALIDATOR_PRIVATE_KEY", "0xsecret")]).unwrap_err().to_string();
+        assert!(message.contains("VALIDATOR_PRIVATE_KEY") && !message.contains("secret"), "{message}");
+    }
+}

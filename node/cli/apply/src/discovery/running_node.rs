@@ -1,0 +1,118 @@
+//! A node that the script `read-nodes` has listed, and the choice of its name.
+
+use anyhow::{Result, bail, ensure};
+use ollin_init::FoundNode;
+use ollin_init::source::env_file::EnvVariables;
+use ollin_init::source::{Files, text_of};
+use ollin_keystore::document::KeystoreFolder;
+use ollin_text::{comma_separated, counted};
+
+#[derive(Clone, Default)]
+pub(super) struct RunningNode {
+    /// The id of the container or the process.
+    pub(super) handle: String,
+    folder: Option<String>,
+    service: Option<String>,
+    layout: String,
+    /// The flags on the node's command line that override its signing variables, one on each line.
+    flags: String,
+    variables: EnvVariables,
+}
+
+impl RunningNode {
+    /// Returns the nodes in the script's `facts`, in the order of their folders and services.
+    pub(super) fn list(facts: &Files) -> Vec<Self> {
+        // Beside a container with `--sequencer`, any other only shares a file of variables with it.
+        let mark = if facts.keys().any(|name| name.ends_with("/sequencer")) { "/sequencer" } else { "/variables" };
+        let mut nodes = Vec::from_iter(facts.keys().filter_map(|name| Some(Self::parse(name.strip_suffix(mark)?, facts))));
+        nodes.sort_by_key(|node| (node.folder.clone(), node.service.clone()));
+        nodes
+    }
+
+    fn parse(handle: &str, facts: &Files) -> Self {
+        let fact = |name: &str| text_of(facts, &format!("{handle}/{name}"));
+        let variables = fact("variables");
+        let assignments = variables.split('\0').filter_map(|assignment| assignment.split_once('='));
+        Self {
+            handle: handle.to_owned(),
+            folder: Some(fact("folder")).filter(|folder| !folder.is_empty()),
+            service: Some(fact("service")).filter(|service| !service.is_empty()),
+            layout: fact("layout"),
+            flags: fact("flags"),
+            variables: assignments.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+        }
+    }
+
+    /// Gives each name the one node that bears it. The other names take the other nodes in order, if they are as many.
+    pub(super) fn assign(names: &[String], mut nodes: Vec<Self>) -> Result<Vec<(&String, Self)>> {
+        ensure!(
+            !nodes.is_empty(),
+            "no official node runs there: start it, check whether you need --systemd, or give its keys with --keystore"
+        );
+        let places = comma_separated(nodes.iter().map(|node| node.place().escape_default().to_string()));
+        let running = counted(nodes.len(), "running node");
+        let mut assigned = Vec::new();
+        let mut unmatched = Vec::new();
+        for name in names {
+            match Vec::from_iter((0..nodes.len()).filter(|index| nodes[*index].bears(name)))[..] {
+                [index] => assigned.push((name, nodes.remove(index))),
+                _ => unmatched.push(name),
+            }
+        }
+        ensure!(
+            unmatched.is_empty() || unmatched.len() == nodes.len(),
+            "it has {running} ({places}), but --node-hosts expects {} there: list the host once for each node, or select nodes \
+             by giving --nodes their ids, or the names of their folders or units",
+            names.len()
+        );
+        assigned.extend(unmatched.into_iter().zip(nodes));
+        Ok(assigned)
+    }
+
+    /// Refuses a node whose variables do not lead to its keys.
+    pub(super) fn require_readable(&self) -> Result<()> {
+        if let Some(flag) = self.flags.lines().next() {
+            bail!(
+                "its command line has {}, which no variable overrides: use the flag's variable instead, and restart the node",
+                flag.escape_default()
+            );
+        }
+        let database = self.variable("VALIDATOR_HA_DATABASE_URL").and_then(|url| url.rsplit_once("/ollin-"));
+        ensure!(
+            !database.is_some_and(|(_, id)| id.len() == 8 && id.bytes().all(|byte| byte.is_ascii_hexdigit())),
+            "it signs through a cluster of Ollin already: run `ollin cluster migrate-back` in that cluster's folder first"
+        );
+        Ok(())
+    }
+
+    pub(super) fn describe(&self, name: &str, keys: &Files) -> FoundNode {
+        let is_on = |value: &str| ["1", "true"].contains(&value.to_lowercase().as_str());
+        FoundNode {
+            name: name.to_owned(),
+            folder: self.folder.clone(),
+            service: self.service.clone(),
+            has_database: self.variable("VALIDATOR_HA_SIGNING_ENABLED").is_some_and(is_on)
+                && self.variable("VALIDATOR_HA_DATABASE_URL").is_some(),
+            keystore_path: self.keystore_path().map(str::to_owned),
+            keystore_count: keys.keys().filter(|name| KeystoreFolder::is_keystore_name(name)).count(),
+            layout: self.layout.clone(),
+        }
+    }
+
+    pub(super) fn keystore_path(&self) -> Option<&str> {
+        self.variable("KEY_STORE_DIRECTORY")
+    }
+
+    /// Returns a variable's value. An empty one counts as unset.
+    pub(super) fn variable(&self, name: &str) -> Option<&str> {
+        self.variables.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    fn place(&self) -> &str {
+        self.folder.as_ref().or(self.service.as_ref()).unwrap_or(&self.handle)
+    }
+
+    fn bears(&self, name: &str) -> bool {
+        [self.variable("VALIDATOR_HA_NODE_ID"), self.place().rsplit('/').next()].contains(&Some(name))
+    }
+}

@@ -1,0 +1,72 @@
+//! The result of one check of a node or a replica.
+
+use std::fmt::Display;
+
+use serde::{Deserialize, Serialize};
+
+/// A row of the folder's doctor. Apart from `host`, it has the fields of a line of a replica's doctor.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Finding {
+    #[serde(default)]
+    pub(crate) host: String,
+    pub(crate) subject: String,
+    pub(crate) verdict: FindingVerdict,
+    pub(crate) code: Option<String>,
+    pub(crate) message: String,
+    pub(crate) cure: Option<String>,
+}
+
+/// The verdicts, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum FindingVerdict {
+    Ok,
+    Note,
+    Warn,
+    /// The check could not be made.
+    Unknown,
+    Fail,
+}
+
+/// The host and the subject that a check examines.
+#[derive(Clone, Copy)]
+pub(crate) struct CheckTopic<'a> {
+    pub(crate) host: &'a str,
+    pub(crate) subject: &'a str,
+}
+
+impl CheckTopic<'_> {
+    pub(crate) fn ok(self, message: impl Display) -> Finding {
+        Finding { cure: None, ..self.finding(FindingVerdict::Ok, message, "") }
+    }
+
+    pub(crate) fn warn(self, message: impl Display, cure: &str) -> Finding {
+        self.finding(FindingVerdict::Warn, message, cure)
+    }
+
+    pub(crate) fn unknown(self, message: impl Display, cure: &str) -> Finding {
+        self.finding(FindingVerdict::Unknown, message, cure)
+    }
+
+    pub(crate) fn fail(self, message: impl Display, cure: &str) -> Finding {
+        self.finding(FindingVerdict::Fail, message, cure)
+    }
+
+    fn finding(self, verdict: FindingVerdict, message: impl Display, cure: &str) -> Finding {
+        Finding {
+            host: self.host.to_owned(),
+            subject: self.subject.to_owned(),
+            verdict,
+            code: None,
+            message: format!("{message:#}").replace(char::is_control, " "),
+            cure: Some(cure.to_owned()),
+        }
+    }
+}
+
+impl Display for Finding {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}", self.host, self.message)?;
+        self.cure.iter().try_for_each(|cure| write!(f, ": {cure}"))
+    }
+}

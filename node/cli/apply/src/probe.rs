@@ -1,0 +1,95 @@
+//! The requests and replies of `ollin node probe`, which runs with a node's network, user, mounts and variables.
+//!
+//! The host may have another release of the program, so these types only gain variants and optional fields.
+
+use anyhow::{Context, Result};
+use ollin_init::source::{Files, RenderedNode};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::fleet::Fleet;
+use crate::observed::HostName;
+use crate::remote::{HostAction, HostFact};
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProbeRequest {
+    /// The probe replies with the node's `NodeKeys`.
+    Keys { signer_url: Option<String> },
+    /// The probe logs in at the node's database, and replies with a [`TableView`].
+    Table(TableMark),
+    /// The probe logs in at the node's database, and replies with the accounts that the signer lists.
+    Login { signer_url: Option<String> },
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProbeReply<T> {
+    Seen(T),
+    Fault(String),
+}
+
+/// A random advisory lock that a command holds, and the table that this command finds. A copy of the database has the same names,
+/// rows and identity, but not the lock.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct TableMark {
+    pub lock: [i32; 2],
+    pub table_oid: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct TableView {
+    /// True if the node sees the lock, and finds the same table.
+    pub is_marked: bool,
+    pub role: String,
+    pub url: String,
+}
+
+/// The state of a node that a probe imitates.
+#[derive(Clone, Copy)]
+pub(crate) enum NodeState<'a> {
+    Running,
+    /// The node as it would start with these files, which are not installed. Without files, it has only its own settings.
+    Staged(&'a Files),
+}
+
+impl Fleet {
+    /// Runs the probe. An error means that nothing is known.
+    pub(crate) async fn probe<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        state: NodeState<'_>,
+        request: &ProbeRequest,
+    ) -> Result<ProbeReply<T>> {
+        let service = self.service_of(name);
+        let (action, files) = match state {
+            NodeState::Running => (HostAction::ProbeRunning { service, name }, Files::new()),
+            NodeState::Staged(files) => (HostAction::ProbeStaged { service, name }, files.clone()),
+        };
+        let changes = files.into_iter().map(|(path, file)| (path, Some(file))).collect();
+        let facts = [("request".to_owned(), serde_json::to_vec(request)?)].into();
+        let report = self.host(&HostName::Node(name.to_owned()))?.send(action, &changes, &facts).await;
+        let report = report.context("its host cannot run `ollin node probe`, which needs a release after 0.6.0")?;
+        let reply = report.fact(HostFact::Probe).and_then(|text| serde_json::from_str(text).ok());
+        reply.context("the answer of `ollin node probe` cannot be read")
+    }
+}
+
+impl ProbeRequest {
+    pub(crate) fn keys_of(node: &RenderedNode) -> Self {
+        Self::Keys { signer_url: node.signer_url.clone() }
+    }
+
+    pub(crate) fn login_of(node: &RenderedNode) -> Self {
+        Self::Login { signer_url: node.signer_url.clone() }
+    }
+}
+
+impl<T> ProbeReply<T> {
+    pub(crate) fn into_result(self) -> Result<T> {
+        match self {
+            Self::Seen(value) => Ok(value),
+            Self::Fault(message) => Err(anyhow::Error::msg(message.replace(char::is_control, " "))),
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! The folder together with the connections to its hosts, which a command keeps until it ends.
+
+use std::io::{IsTerminal, stdin};
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use ollin_console::errln;
+use ollin_init::source::{RenderedCluster, SourceFolder, WayBackRecord};
+use ollin_schema::{CommandRefused, RefusalCode};
+
+use crate::fleet::Fleet;
+use crate::observed::Observed;
+use crate::remote::HostUse;
+
+/// The time in which a creation must show in the status.
+const CREATION_DELAY: Duration = Duration::from_secs(10);
+
+pub struct FolderSession {
+    pub folder: SourceFolder,
+    pub(crate) fleet: Fleet,
+    pub(crate) observed: Observed,
+}
+
+impl FolderSession {
+    /// Locks and observes all hosts that can be reached.
+    ///
+    /// # Errors
+    /// If another command holds a lock.
+    pub async fn lock(folder: SourceFolder) -> Result<Self> {
+        Self::open(folder, HostUse::Change).await
+    }
+
+    pub(crate) async fn open(folder: SourceFolder, usage: HostUse) -> Result<Self> {
+        errln!("Reading the hosts.");
+        let mut fleet = Fleet::connect(&folder, usage).await?;
+        Ok(Self { observed: fleet.observe().await, folder, fleet })
+    }
+
+    pub async fn observe_again(&mut self) {
+        self.observed = self.fleet.observe().await;
+    }
+
+    /// Observes the hosts until a replica's status shows the cluster that was just created, for a limited time.
+    pub async fn await_created_cluster(&mut self) {
+        let started = Instant::now();
+        while self.observed.cluster.is_none() && started.elapsed() < CREATION_DELAY {
+            self.observe_again().await;
+        }
+    }
+
+    /// Refuses once any copy of the folder has begun the way back.
+    ///
+    /// # Errors
+    /// [`RefusalCode::MovedBack`].
+    pub fn require_no_way_back(&self) -> Result<(), CommandRefused> {
+        let message = "the nodes are leaving this cluster, or have left it: finish that with `ollin cluster migrate-back`. To use \
+                       Ollin again, run `ollin cluster init` in a new folder";
+        self.way_back_record().map_or(Ok(()), |_| Err(CommandRefused::new(RefusalCode::MovedBack, message)))
+    }
+
+    /// Returns the most advanced record of the way back that the folder or a host has.
+    pub(crate) fn way_back_record(&self) -> Option<&WayBackRecord> {
+        let on_hosts = self.observed.hosts().filter_map(|(_, host)| host.record.ways_back.get(self.cluster_id()));
+        let all = on_hosts.chain(&self.folder.history.way_back);
+        all.max_by_key(|record| (record.family.is_some(), record.stage, record.release.is_some()))
+    }
+
+    pub(crate) fn cluster_id(&self) -> &str {
+        &self.folder.cluster().cluster_id
+    }
+
+    /// Derives all files, after telling the folder what the hosts have shown.
+    pub(crate) async fn render(&mut self) -> Result<RenderedCluster> {
+        self.note_hosts().map_err(invalid_folder)?;
+        self.folder.render().await.map_err(invalid_folder)
+    }
+
+    fn note_hosts(&mut self) -> Result<()> {
+        let Self { folder, observed, .. } = self;
+        observed.replicas.iter().for_each(|(id, replica)| folder.note_replica_files(*id, &replica.host.files));
+        for (name, node) in &observed.nodes {
+            folder.note_node_files(name, &node.host.files);
+            node.layout.iter().try_for_each(|layout| folder.note_node_layout(name, layout))?;
+        }
+        let cluster_id = folder.cluster().cluster_id.clone();
+        let has_begun = folder.history.has_begun_migration;
+        folder.edit_before_move(|record| {
+            record.awaits_creation &= observed.cluster.is_none();
+            if observed.is_new() && !has_begun {
+                let running = observed.nodes.iter().filter(|(_, node)| node.runs_without(&cluster_id));
+                record.databases.extend(running.map(|(name, node)| (name.clone(), node.database_in_use().map(str::to_owned))));
+            }
+        })
+    }
+}
+
+pub(crate) fn invalid_folder(error: anyhow::Error) -> anyhow::Error {
+    if error.is::<CommandRefused>() { error } else { CommandRefused::new(RefusalCode::Folder, format!("{error:#}")).into() }
+}
+
+/// Asks the operator whether to go on. `flags` are the ones that replace this question.
+pub(crate) async fn confirm(flags: &str) -> Result<()> {
+    let refusal = |message: &str| CommandRefused::new(RefusalCode::Unconfirmed, message);
+    ensure!(stdin().is_terminal(), refusal(&format!("there is no terminal to ask at: add {flags}")));
+    errln!("Go on? [y/N]");
+    let answer = tokio::task::spawn_blocking(|| stdin().lines().next().transpose()).await??.unwrap_or_default();
+    ensure!(["y", "yes"].contains(&answer.trim().to_lowercase().as_str()), refusal("no host was changed"));
+    Ok(())
+}
