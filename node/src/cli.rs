@@ -74,7 +74,7 @@ pub(crate) enum OllinCommand {
     Keys(ollin_keys::KeysArgs),
     /// Show an attester's stake on L1, register it, or exit
     Sequencer(ollin_stake::SequencerArgs),
-    /// Diagnose problems that keep this replica from its duties; reads the same settings as `start`
+    /// Diagnose all hosts in the cluster's folder, or elsewhere this machine's replica with the settings of `start`
     Doctor(ollin_doctor::DoctorArgs),
     /// Print the script that completes Ollin's commands and flags in a shell
     Completions {

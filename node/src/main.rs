@@ -99,9 +99,18 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         }
         OllinCommand::Completions { shell } => documentation::print_completions(shell),
         OllinCommand::ManPages { directory } => documentation::write_man_pages(&directory)?,
-        OllinCommand::Doctor(arguments) => return Ok(runtime()?.block_on(ollin_doctor::run(&arguments))),
+        OllinCommand::Doctor(arguments) => return Ok(runtime()?.block_on(doctor(&arguments))),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+async fn doctor(arguments: &ollin_doctor::DoctorArgs) -> ExitCode {
+    if !arguments.names_local_replica()
+        && let Some(code) = ollin_admin::examine_folder(arguments.wants_json()).await
+    {
+        return code;
+    }
+    ollin_doctor::run(arguments).await
 }
 
 /// Raises the soft limit on open files for a replica or a companion. The usual limit of 1,024 leaves little room for clients, and

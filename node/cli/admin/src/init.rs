@@ -1,10 +1,12 @@
 //! Runs the commands that make, apply and examine a cluster's folder, and prints their results.
 
 use std::fmt::Display;
+use std::path::Path;
 use std::process::ExitCode;
 
-use ollin_apply::{ApplyArgs};
+use ollin_apply::{ApplyArgs, FolderDiagnosis, LogsArgs};
 use ollin_console::outln;
+use ollin_init::source::SourceFolder;
 use ollin_init::{ExtendArgs, InitArgs};
 use ollin_schema::RefusalCode;
 use serde::Serialize;
@@ -23,6 +25,19 @@ pub(crate) async fn extend(arguments: &ExtendArgs) -> ExitCode {
 pub(crate) async fn apply(arguments: &ApplyArgs) -> ExitCode {
     let printed = ollin_apply::run(arguments).await.inspect(|report| print_report(report, arguments.json));
     exit(arguments.json, printed.map(|report| report.exit_code().into()).map_err(CliError::from))
+}
+
+pub(crate) async fn logs(arguments: &LogsArgs) -> ExitCode {
+    let printed = ollin_apply::read_log(arguments).await.inspect(|log| outln!("{}", log.trim_end()));
+    exit(false, printed.map(|_| ExitCode::SUCCESS).map_err(CliError::from))
+}
+
+/// Runs `ollin doctor` for all hosts. Returns `None` outside a folder of `ollin cluster apply`.
+pub async fn examine_folder(json: bool) -> Option<ExitCode> {
+    let root = Some(Path::new(".")).filter(|root| SourceFolder::has_been_applied(root))?;
+    let diagnosis = async { FolderDiagnosis::of(SourceFolder::open(root)?).await };
+    let printed = Box::pin(diagnosis).await.inspect(|diagnosis| print_report(diagnosis, json));
+    Some(exit(json, printed.map(|diagnosis| diagnosis.exit_code().into()).map_err(CliError::from)))
 }
 
 pub(crate) fn print_report(report: &(impl Display + Serialize), json: bool) {

@@ -37,6 +37,7 @@ use cli::ClusterCommand;
 pub use cli::OperatorCommand;
 use cli::node::NodeCommand;
 pub use health::{ClusterHealth, not_created_message};
+pub use init::examine_folder;
 
 impl OperatorCommand {
     /// Runs the command, prints its result and returns its exit code.
@@ -65,6 +66,7 @@ impl OperatorCommand {
             Self::Cluster(ClusterCommand::Migrate(arguments)) => {
                 refusal::exit(arguments.admin.json, Box::pin(duties::migrate::run(arguments)).await)
             }
+            Self::Cluster(ClusterCommand::Logs(arguments)) => init::logs(arguments).await,
             Self::Cluster(ClusterCommand::Extend(arguments)) => init::extend(arguments).await,
             Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),
             Self::Cluster(ClusterCommand::Create(arguments)) => http::create_cluster(arguments).await,

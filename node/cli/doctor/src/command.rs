@@ -31,6 +31,18 @@ pub struct DoctorArgs {
     settings: SettingFlags,
 }
 
+impl DoctorArgs {
+    /// Checks whether a flag or a variable describes a replica on this machine. Otherwise a cluster's folder is examined.
+    pub fn names_local_replica(&self) -> bool {
+        let has_flags = self.node || self.sequencer || self.config.is_some() || self.settings != SettingFlags::default();
+        has_flags || ["OLLIN_REPLICA_ID", "OLLIN_CONFIG"].into_iter().filter_map(std::env::var_os).any(|value| !value.is_empty())
+    }
+
+    pub const fn wants_json(&self) -> bool {
+        self.output.json
+    }
+}
+
 /// Runs the doctor's checks on this host. Invalid settings are reported as findings, like any other problem.
 pub async fn run(arguments: &DoctorArgs) -> ExitCode {
     let modules = Modules { node: true, archiver: true, sequencer: arguments.sequencer || !arguments.node };
