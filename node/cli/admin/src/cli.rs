@@ -84,6 +84,8 @@ pub enum ClusterCommand {
     Apply(ollin_apply::ApplyArgs),
     /// Move official nodes to Ollin: check them, lock and import their table if they have one, and create the cluster
     Migrate(duties::MigrateArgs),
+    /// Return the official nodes to PostgreSQL, or one node to its own keys, and retire the cluster
+    MigrateBack(ollin_apply::WayBackArgs),
     /// Show the end of a replica's or a companion's log, in the cluster's folder
     Logs(ollin_apply::LogsArgs),
     /// Add a host or an official node to the folder of `cluster init`, or change a host's address, and print the remaining steps

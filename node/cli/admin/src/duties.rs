@@ -15,6 +15,7 @@ mod connection;
 mod dry_run;
 mod given_up;
 pub(crate) mod migrate;
+pub(crate) mod migrate_back;
 mod missed;
 pub(crate) mod node_probe;
 mod official;

@@ -66,6 +66,9 @@ impl OperatorCommand {
             Self::Cluster(ClusterCommand::Migrate(arguments)) => {
                 refusal::exit(arguments.admin.json, Box::pin(duties::migrate::run(arguments)).await)
             }
+            Self::Cluster(ClusterCommand::MigrateBack(arguments)) => {
+                refusal::exit(arguments.json, Box::pin(duties::migrate_back::run(arguments)).await)
+            }
             Self::Cluster(ClusterCommand::Logs(arguments)) => init::logs(arguments).await,
             Self::Cluster(ClusterCommand::Extend(arguments)) => init::extend(arguments).await,
             Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),

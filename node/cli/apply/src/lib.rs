@@ -7,6 +7,9 @@
 //! 5. `execute` performs one step. The hosts are then observed again, so each step rests on their present state.
 //!
 //! All progress is kept on the hosts, so a run may be interrupted at any point, and the next one continues.
+//!
+//! The other commands that work on the folder's hosts share its [`FolderSession`]: [`NodeMove`] for `cluster migrate`, [`WayBack`]
+//! for `cluster migrate-back`, and [`FolderDiagnosis`] for `doctor`. They examine the real nodes through `node_check`.
 
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
@@ -39,6 +42,7 @@ mod report;
 mod session;
 mod ssh;
 mod wanted;
+mod way_back;
 
 pub use admin_port::AdminTunnel;
 pub use arguments::ApplyArgs;
@@ -50,3 +54,4 @@ pub use node_move::{MoveConsent, NodeMove};
 pub use probe::{ProbeReply, ProbeRequest, TableMark, TableView};
 pub use report::ApplyReport;
 pub use session::FolderSession;
+pub use way_back::{WayBack, WayBackArgs, WayBackReport, write_way_back_files};

@@ -11,6 +11,7 @@ mod access;
 mod live;
 mod mark;
 mod origin;
+mod reopen;
 mod schema;
 
 use alloy_primitives::Address;
@@ -26,6 +27,7 @@ use super::official::{OfficialDutyRow, OfficialDutyTable};
 use crate::refusal::CliError;
 pub(super) use live::{LiveTable, RecordedClaim};
 pub(super) use mark::{MarkedTable, TableLock, sees_mark};
+pub(super) use reopen::Reopening;
 pub(super) use schema::TableSchema;
 
 const ROLLUPS_QUERY: &str = "SELECT DISTINCT lower(rollup_address) FROM validator_duties ORDER BY 1";

@@ -1,0 +1,90 @@
+//! The command line of `ollin cluster migrate-back`.
+
+use anyhow::{Result, bail, ensure};
+use clap::{Args, ValueEnum};
+use ollin_console::address::AddressList;
+use ollin_init::source::{Destination, SourceFolder};
+
+use super::refusal;
+
+/// The arguments of `ollin cluster migrate-back`.
+#[derive(Debug, Args)]
+pub struct WayBackArgs {
+    /// The database that the nodes will share. Connect as the owner of its table validator_duties, or as a superuser
+    /// [default: the nodes' database before the move]
+    #[arg(long, value_name = "URL", hide_env_values = true, env = "OLLIN_TO_POSTGRES")]
+    pub(super) to_postgres: Option<String>,
+    /// Give the keys to this node alone, which then signs without a database
+    #[arg(long, value_name = "NODE", conflicts_with_all = ["to_postgres", "node_url"])]
+    to_node: Option<String>,
+    /// The URL by which one node reaches that database [default: its URL before the move, or else that of --to-postgres]. Repeatable
+    #[arg(long, value_name = "NODE=URL")]
+    node_url: Vec<String>,
+    /// Go on although no node would have these attesters, which then stop signing
+    #[arg(long, value_name = "ADDRESS,...")]
+    pub(super) remove: Vec<AddressList>,
+    /// Make all checks, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask. Releasing the attesters then needs `--accept release`
+    #[arg(long)]
+    pub(super) yes: bool,
+    /// Give your word for the step that cannot be undone
+    #[arg(long, value_name = "WORD")]
+    pub(super) accept: Option<WayBackWord>,
+    /// Only write the nodes' files into the folder way-back, without SSH. This is for a cluster that has lost its quorum
+    #[arg(long, conflicts_with = "dry_run")]
+    pub files_only: bool,
+    /// Print the result, or the error, as one JSON object
+    #[arg(long)]
+    pub json: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum WayBackWord {
+    /// This cluster is never to sign for the attesters again
+    Release,
+}
+
+impl WayBackArgs {
+    /// Returns the destination that an earlier run has `recorded`, that the flags name, or that the nodes came from.
+    pub(super) fn destination(&self, folder: &SourceFolder, recorded: Option<&Destination>) -> Result<Destination> {
+        let nodes = &folder.description().nodes;
+        // The value is not shown, because it has a password.
+        let names_node = |given: &String| given.split_once('=').is_some_and(|(name, _)| nodes.contains_key(name));
+        ensure!(self.node_url.iter().all(names_node), refusal("--node-url expects NODE=URL, with a node of cluster.toml"));
+        let named = self.to_node.clone().map(Destination::Node).or(self.to_postgres.as_ref().map(|_| Destination::Postgres));
+        let before = folder.before_move()?.databases;
+        let destination = match (recorded, named) {
+            (Some(recorded), Some(named)) if *recorded != named => {
+                bail!(refusal("an earlier run has chosen another destination: leave out --to-node and --to-postgres"))
+            }
+            (Some(recorded), _) => return Ok(recorded.clone()),
+            (None, Some(named)) => named,
+            (None, None) if before.values().any(Option::is_some) => Destination::Postgres,
+            (None, None) => match Vec::from_iter(before.into_keys()).as_slice() {
+                [only] => Destination::Node(only.clone()),
+                _ => {
+                    bail!(refusal("the folder does not say where the nodes came from: give --to-postgres URL, or --to-node NODE"))
+                }
+            },
+        };
+        if let Destination::Node(name) = &destination {
+            ensure!(nodes.contains_key(name), refusal(format!("cluster.toml has no node {name:?}: name one with --to-node")));
+        }
+        Ok(destination)
+    }
+
+    /// Returns the URL by which this machine reaches the table.
+    ///
+    /// # Errors
+    /// If neither the flags nor the folder have one.
+    pub fn database_url(&self, folder: &SourceFolder) -> Result<String> {
+        let before = folder.before_move()?.databases.into_values().flatten().next();
+        Ok(self.to_postgres.clone().or(before).ok_or_else(|| refusal("name the nodes' database with --to-postgres URL"))?)
+    }
+
+    pub(super) fn url_of(&self, node: &str) -> Option<&str> {
+        self.node_url.iter().rev().find_map(|given| given.strip_prefix(node)?.strip_prefix('='))
+    }
+}

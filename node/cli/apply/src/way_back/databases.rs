@@ -1,0 +1,101 @@
+//! Finds the URL by which each node reaches the one table that all will share.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use futures::future::try_join_all;
+use ollin_init::source::{Files, WayBackStage};
+
+use super::{WayBack, refusal};
+use crate::finding::FindingVerdict;
+use crate::observed::ObservedNode;
+use crate::probe::{NodeState, ProbeRequest, TableMark, TableView};
+use crate::report::SecretFilter;
+
+impl WayBack<'_> {
+    /// Proves that every node reaches the marked table, which has the schema `version`. Returns the nodes' roles.
+    ///
+    /// # Errors
+    /// A refusal that names a node.
+    pub async fn find_databases(&mut self, mark: TableMark, version: i32) -> Result<BTreeSet<String>> {
+        // The nodes of a cluster that was never created keep their settings, but their roles need their rights back.
+        let signs = |name: &String| {
+            if self.was_created() { self.keystores.contains_key(name) } else { self.rendered.nodes.contains_key(name) }
+        };
+        let find = async |(name, node): (&String, &ObservedNode)| {
+            self.require_schema(name, version)?;
+            if node.runs_without(self.session.cluster_id()) {
+                self.require_on_table(name, node, mark).await?;
+            }
+            anyhow::Ok((name.clone(), self.find_database(name, node, mark).await?))
+        };
+        let found =
+            try_join_all(self.session.observed.nodes.iter().filter(|(name, _)| signs(name)).map(|node| find(node))).await?;
+        self.databases = found.into_iter().collect();
+        Ok(self.databases.values().map(|view| view.role.clone()).collect())
+    }
+
+    /// Checks a node that runs without Ollin, because it has never been restarted or has already left.
+    async fn require_on_table(&self, name: &str, node: &ObservedNode, mark: TableMark) -> Result<()> {
+        let finding = self.checks().signer(name, node, Some(mark)).await;
+        // A node keeps crashing while its table is locked, so its process may have ended during the probe.
+        if finding.verdict == FindingVerdict::Unknown
+            && self.view(name, &self.staged_files(name, node.database_in_use())?, mark).await.is_ok_and(|view| view.is_marked)
+        {
+            return Ok(());
+        }
+        Ok(self.require_passed(&[finding])?)
+    }
+
+    fn require_schema(&self, name: &str, version: i32) -> Result<()> {
+        let Some(family) = self.record.family else { return Ok(()) };
+        for stated in self.session.folder.schema_versions(&self.rendered.nodes[name].login)? {
+            let needed = stated.unwrap_or(family.schema_version());
+            ensure!(
+                needed == version,
+                refusal(format!(
+                    "{name} needs schema {needed}, and the table has schema {version}: give all nodes one release, run its `aztec \
+                     migrate-ha-db up` on a new database, and name that with --to-postgres"
+                ))
+            );
+        }
+        Ok(())
+    }
+
+    async fn find_database(&self, name: &str, node: &ObservedNode, mark: TableMark) -> Result<TableView> {
+        let mut fault = String::new();
+        for url in self.candidates(name, node, mark).await? {
+            match self.view(name, &self.staged_files(name, Some(&url))?, mark).await {
+                Ok(view) if view.is_marked && view.url == url => return Ok(view),
+                Ok(_) => fault = "it reaches another server, database or schema".to_owned(),
+                Err(error) => fault = SecretFilter::of(&self.rendered).hide(&format!("{error:#}")),
+            }
+        }
+        let remedy = format!("correct --to-postgres, or give it a URL of its own with `--node-url {name}=URL`");
+        Err(refusal(format!("{name} does not reach the table ({fault}): {remedy}")).into())
+    }
+
+    /// Returns the URLs to try, in their order. The command's own comes last, because its role may have more rights than a node needs.
+    async fn candidates(&self, name: &str, node: &ObservedNode, mark: TableMark) -> Result<Vec<String>> {
+        // A node that has got a URL may start with it at any moment, so the others must get the same table.
+        let has_left =
+            self.is_resumed && self.record.stage >= WayBackStage::Cleared && !node.has_files_of(self.session.cluster_id());
+        let delivered = node.delivered_database().filter(|_| has_left);
+        if let Some(url) = delivered.as_deref().or(self.arguments.url_of(name)) {
+            return Ok(vec![url.to_owned()]);
+        }
+        let mut before = self.session.folder.before_move()?.databases;
+        let own = match before.remove(name) {
+            Some(recorded) => recorded,
+            None => self.view(name, &Files::new(), mark).await.ok().map(|view| view.url),
+        };
+        let mut urls =
+            Vec::from_iter(own.into_iter().chain(before.into_values().flatten()).chain(self.arguments.to_postgres.clone()));
+        urls.dedup();
+        Ok(urls)
+    }
+
+    async fn view(&self, name: &str, files: &Files, mark: TableMark) -> Result<TableView> {
+        self.session.fleet.probe(name, NodeState::Staged(files), &ProbeRequest::Table(mark)).await?.into_result()
+    }
+}

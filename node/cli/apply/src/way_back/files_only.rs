@@ -1,0 +1,46 @@
+//! Implements `ollin cluster migrate-back --files-only`, for the way back by hand.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use ollin_console::address::AddressList;
+use ollin_init::source::{Destination, SourceFolder};
+
+use super::report::{WayBackReport, WayBackState};
+use super::{WayBackArgs, is_recipient, refusal};
+use crate::plan::ApplyFindings;
+use crate::session::invalid_folder;
+
+const WARNINGS: [&str; 2] = [
+    "nothing was checked or released, so these files can get your stake slashed: follow docs/go-back.md before a node gets them",
+    "the folder does not know which keys are unbound, released or frozen: leave each such attester out with --remove",
+];
+
+/// Writes each node's settings and keys into the folder, and contacts no host.
+///
+/// # Errors
+/// If the destination is unknown, or a key cannot be given to its node.
+pub async fn write_way_back_files(mut folder: SourceFolder, arguments: &WayBackArgs) -> Result<WayBackReport> {
+    let rendered = folder.render().await.map_err(invalid_folder)?;
+    let recorded = folder.history.way_back.clone();
+    let destination = arguments.destination(&folder, recorded.as_ref().map(|record| &record.destination))?;
+    let given_up = BTreeSet::from_iter(AddressList::join(&arguments.remove)?);
+    let attesters = recorded.as_ref().map_or(&rendered.attesters, |record| &record.attesters) - &given_up;
+    let mut keystores = folder.keystores_with_keys(&rendered, &attesters).map_err(|error| refusal(format!("{error:#}")))?;
+    let before = folder.before_move()?.databases;
+    let mut nodes = BTreeMap::new();
+    for (name, present) in rendered.nodes.iter().filter(|(name, _)| is_recipient(&destination, name)) {
+        let known = arguments.url_of(name).or(arguments.to_postgres.as_deref()).or_else(|| before.get(name)?.as_deref());
+        let url = match destination {
+            Destination::Postgres => Some(known.map_or_else(|| arguments.database_url(&folder), |url| Ok(url.to_owned()))?),
+            Destination::Node(_) => None,
+        };
+        let mut files = folder.files_without_companion(name, &folder.variables_without_ollin(name, present, url.as_deref()))?;
+        files.extend(keystores.remove(name).unwrap_or_default().signing_files);
+        nodes.insert(name.clone(), files);
+    }
+    folder.write_way_back(&nodes).map_err(invalid_folder)?;
+    let findings = ApplyFindings { warnings: WARNINGS.map(str::to_owned).into(), ..ApplyFindings::default() };
+    let last_slots = recorded.and_then(|record| record.release).unwrap_or_default().last_slots;
+    Ok(WayBackReport { state: WayBackState::FilesWritten, attesters, last_slots, findings })
+}

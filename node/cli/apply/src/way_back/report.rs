@@ -1,0 +1,148 @@
+//! The question before the way back, and the end of each run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use alloy_primitives::Address;
+use anyhow::{Result, ensure};
+use ollin_console::errln;
+use ollin_init::source::{Destination, WAY_BACK_FOLDER};
+use ollin_protocol::units::Slot;
+use ollin_schema::{CommandRefused, RefusalCode};
+use ollin_text::counted;
+use reqwest::Url;
+use serde::Serialize;
+
+use super::WayBack;
+use super::arguments::WayBackWord;
+use crate::observed::{HostName, ObservedNode};
+use crate::plan::{ApplyFindings, first_few};
+use crate::report::SecretFilter;
+use crate::session::confirm;
+
+#[derive(Serialize)]
+pub struct WayBackReport {
+    pub(super) state: WayBackState,
+    pub(super) attesters: BTreeSet<Address>,
+    /// The last slot of each rollup in which the cluster may sign, once the attesters are released.
+    pub(super) last_slots: BTreeMap<Address, Slot>,
+    #[serde(flatten)]
+    pub(super) findings: ApplyFindings,
+}
+
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum WayBackState {
+    Checked,
+    FilesWritten,
+    Unfinished,
+    Finished,
+}
+
+impl WayBack<'_> {
+    /// Prints what will happen, and asks unless this is a dry run or an earlier run has asked.
+    ///
+    /// # Errors
+    /// If the operator does not agree.
+    pub async fn ask(&self) -> Result<()> {
+        let attesters = &self.record.attesters;
+        if self.was_created() {
+            errln!("The cluster releases {} for good: {}", counted(attesters.len(), "attester"), first_few(attesters));
+        } else {
+            errln!("The cluster was never created, and is retired without a release.");
+        }
+        self.session.observed.nodes.keys().for_each(|name| errln!("  {name} {}", self.fate_of(name)));
+        if self.arguments.dry_run || self.is_resumed {
+            return Ok(());
+        }
+        if !self.arguments.yes {
+            self.findings.warnings.iter().for_each(|warning| errln!("warning: {warning}"));
+            return confirm("--yes --accept release").await;
+        }
+        ensure!(
+            self.arguments.accept == Some(WayBackWord::Release) || !self.was_created(),
+            CommandRefused::new(RefusalCode::Unconfirmed, "a release cannot be undone, so --yes needs `--accept release`")
+        );
+        Ok(())
+    }
+
+    fn fate_of(&self, name: &str) -> String {
+        match (self.databases.get(name), self.keystores.contains_key(name)) {
+            (Some(view), _) => {
+                let url = Url::parse(&view.url).ok();
+                let host = url.as_ref().and_then(Url::host_str).unwrap_or("a socket");
+                format!("will sign with its keys, through PostgreSQL at {host} as the role {:?}.", view.role)
+            }
+            (None, true) => "will sign alone with its keys, without a database.".to_owned(),
+            (None, false) if self.was_created() => "gets no key, and will sign nothing.".to_owned(),
+            (None, false) => "keeps its settings.".to_owned(),
+        }
+    }
+
+    /// Names the restarts that are due, and retires the cluster if no signing node needs it any more.
+    pub async fn finish(mut self) -> WayBackReport {
+        let state = if self.arguments.dry_run { WayBackState::Checked } else { self.retire_if_left().await };
+        let filter = SecretFilter::of(&self.rendered);
+        self.findings.errors.iter_mut().for_each(|error| *error = filter.hide(error));
+        let last_slots = self.record.release.unwrap_or_default().last_slots;
+        WayBackReport { state, attesters: self.record.attesters, last_slots, findings: self.findings }
+    }
+
+    async fn retire_if_left(&mut self) -> WayBackState {
+        let observed = &self.session.observed;
+        let cluster_id = self.session.cluster_id();
+        for (name, reason) in observed.unreachable.iter().filter(|(name, _)| matches!(name, HostName::Node(_))) {
+            self.findings.errors.push(format!("{name} may not have left, because {reason}: repeat this command later"));
+        }
+        let signing = observed.nodes.iter().filter(|(_, node)| !node.has_files_of(cluster_id));
+        let due = Vec::from_iter(signing.filter(|(name, node)| self.needs_restart(name, node)));
+        let is_in_use = due.iter().any(|(_, node)| node.variables.is_some());
+        self.findings.remaining.extend(due.iter().map(|(name, node)| format!("restart {name}{}", node.restart_advice())));
+        if is_in_use {
+            self.findings.remaining.push("then run `ollin cluster migrate-back` again, which retires the cluster".to_owned());
+        } else if observed
+            .cluster
+            .as_ref()
+            .is_some_and(|cluster| !cluster.bound.is_subset(&(&cluster.drop_in | &cluster.released)))
+        {
+            self.findings
+                .remaining
+                .push("the replicas still sign for native attesters: release those, and repeat this".to_owned());
+        } else if self.findings.errors.is_empty() {
+            errln!("Step: retiring the companions and the replicas.");
+            self.retire_companions().await;
+            self.retire_replicas().await;
+            self.findings.warnings.push("this folder still has every secret of the cluster: keep it offline".to_owned());
+        }
+        if self.findings.exit_code() == 0 { WayBackState::Finished } else { WayBackState::Unfinished }
+    }
+
+    fn needs_restart(&self, name: &str, node: &ObservedNode) -> bool {
+        let Some(delivered) = node.delivered_database() else { return !self.was_created() && node.variables.is_none() };
+        let is_idle = matches!(&self.record.destination, Destination::Node(only) if only != name);
+        !is_idle && (node.variables.is_none() || node.database_in_use().unwrap_or_default() != delivered)
+    }
+}
+
+impl WayBackReport {
+    pub fn exit_code(&self) -> u8 {
+        self.findings.exit_code()
+    }
+}
+
+impl fmt::Display for WayBackReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (rollup, slot) in &self.last_slots {
+            writeln!(f, "The cluster signs nothing after slot {slot} of rollup {rollup}.")?;
+        }
+        match self.state {
+            WayBackState::Checked => write!(f, "All checks have passed, and nothing was changed.")?,
+            WayBackState::FilesWritten => {
+                write!(f, "The nodes' files are in the folder {WAY_BACK_FOLDER}. No host was changed.")?
+            }
+            WayBackState::Unfinished => write!(f, "The way back is not finished yet.")?,
+            WayBackState::Finished => write!(f, "The nodes have left, and the cluster is retired.")?,
+        }
+        write!(f, "{}", self.findings)
+    }
+}
