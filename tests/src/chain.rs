@@ -62,6 +62,8 @@ pub struct LandedCheckpoint {
     pub signatures: usize,
     /// The account that sent and paid for the L1 transaction.
     pub publisher: Address,
+    /// The account that receives the checkpoint's rewards.
+    pub coinbase: Address,
     /// The timestamp of the L1 block, in seconds since the Unix epoch.
     pub timestamp: u64,
 }
@@ -234,6 +236,7 @@ impl L1RollupReader {
             },
             signatures: signers(&call, event.payloadDigest).len(),
             publisher,
+            coinbase: call.args.header.coinbase,
             timestamp,
         }))
     }

@@ -1,4 +1,4 @@
-//! An operator's machines, on which tests run `ollin cluster init`, `apply` and `migrate` as the manual describes them.
+//! An operator's machines, on which tests run `ollin cluster init`, `apply`, `migrate` and `migrate-back` by the manual.
 //!
 //! A [`Machine`] has network, mount and process namespaces of its own, and a root directory below the test's directory. An
 //! [`OperatorSite`] begins with three such hosts, two nodes that sign through PostgreSQL, and the operator's own machine with an
@@ -11,6 +11,7 @@
 //! The harness must run as root, in network and mount namespaces of its own.
 
 pub mod case;
+mod contest;
 mod folder;
 mod hosted_node;
 mod machine;
@@ -23,4 +24,4 @@ pub use hosted_node::{CONTROL_PORT, HostedNode};
 pub use machine::Machine;
 pub use node_keystore::{KeySource, KeystoreFiles, LoadedAttester, LoadedKeystore};
 pub use shared_files::SharedFiles;
-pub use site::{OperatorSite, ROLLUP};
+pub use site::OperatorSite;

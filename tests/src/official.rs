@@ -257,7 +257,7 @@ fn recipe(facts: &DevL1Info, directory: &Path) -> Result<ProcessSpec> {
 
 /// Returns the environment variables that an official node needs to run on the development L1. The set was found by trial and
 /// error. See also the official node's documentation and `deploy/setup/official-node`.
-fn environment(facts: &DevL1Info, ports: &[u16], directory: &Path) -> BTreeMap<String, String> {
+pub(crate) fn environment(facts: &DevL1Info, ports: &[u16], directory: &Path) -> BTreeMap<String, String> {
     let pairs = [
         ("ETHEREUM_HOSTS", facts.rpc_url.to_string()),
         ("L1_CHAIN_ID", facts.chain_id.to_string()),

@@ -1,7 +1,6 @@
 //! Makes a test of each case on an operator's machines, and one of all cases that begin after the move.
 
 use anyhow::{Context, Result, ensure};
-use ollin_tests::machines::ROLLUP;
 use ollin_tests::machines::case::{self, CASES, CaseStart, MachineCase};
 use ollin_tests::program::cache_directory;
 use tokio::process::Command;
@@ -22,15 +21,15 @@ pub(crate) fn all() -> impl Iterator<Item = (String, TestStart)> {
 async fn run(name: &str, cases: Vec<&MachineCase>) -> Result<()> {
     match std::env::var_os(DIRECTORY_VARIABLE) {
         Some(directory) => case::run(&cases, directory.as_ref()).await,
-        None => repeat_in_namespaces(name).await,
+        None => repeat_in_namespaces(name, cases[0].start).await,
     }
 }
 
 /// Runs this test again in namespaces of its own, so that none of its processes, mounts and network devices outlives it.
-async fn repeat_in_namespaces(name: &str) -> Result<()> {
+async fn repeat_in_namespaces(name: &str, start: CaseStart) -> Result<()> {
     ensure!(nix::unistd::geteuid().is_root(), "the test machines have several users, so run this test as root");
     // The new network namespace cannot download the development L1.
-    ollin_dev_l1::prepare(ROLLUP).await.context("the development L1")?;
+    ollin_dev_l1::prepare(start.rollup()).await.context("the development L1")?;
     let directory = cache_directory()?.join(format!("scenarios/machines-{name}-{:08x}", rand::random::<u32>()));
     println!("the machines' files and logs are in {}, and are kept if the test fails", directory.display());
     let mut command = Command::new("setpriv");

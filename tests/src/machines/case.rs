@@ -1,25 +1,34 @@
 //! The tests on an operator's machines.
 //!
-//! A move takes most of a minute, so the cases that begin after it also run one after another on one site. Each case must therefore
-//! end with the folder applied and all nodes signing, which is checked.
+//! A move takes most of a minute, so the cases that begin after it also run one after another on one site. Each of them must
+//! therefore end with the folder applied and all nodes signing, which is checked.
 
+mod access;
 mod companion;
 mod earlier_folder;
 mod fetch;
+mod interruption;
+mod native;
 mod node_release;
+mod official;
 mod question;
 mod recovery;
+mod refusal;
 mod release;
 mod restart;
+mod round_trip;
 mod setup;
+mod single_node;
+mod two_rollups;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::LocalBoxFuture;
+use ollin_dev_l1::RollupProfile;
 
-use self::CaseStart::{Moved, OnPostgres, OnPostgresWithSixthRelease};
+use self::CaseStart::{ForNativeMode, ForOfficialNodes, Moved, OnPostgres, OnPostgresWithSixthRelease, WithoutNodes};
 use super::site::OperatorSite;
 use crate::judge::Verdict;
 use crate::program::{earlier_program, program};
@@ -27,10 +36,19 @@ use crate::program::{earlier_program, program};
 /// All cases. Each also has a line in `tests/system/catalogue.txt`.
 #[rustfmt::skip]
 pub const CASES: &[MachineCase] = &[
-    MachineCase { name: "move", start: OnPostgres, body: |site| Box::pin(setup::plain_move(site)) },
+    MachineCase { name: "move", start: OnPostgres, body: |site| Box::pin(round_trip::there_and_back(site)) },
     MachineCase { name: "provider-keystores", start: OnPostgres, body: |site| Box::pin(setup::provider_keystores(site)) },
     MachineCase { name: "earlier-folder", start: OnPostgresWithSixthRelease, body: |site| Box::pin(earlier_folder::take_over(site)) },
+    MachineCase { name: "earlier-move", start: OnPostgresWithSixthRelease, body: |site| Box::pin(earlier_folder::go_back(site)) },
+    MachineCase { name: "single-node", start: WithoutNodes, body: |site| Box::pin(single_node::there_and_back(site)) },
+    MachineCase { name: "interruptions", start: OnPostgres, body: |site| Box::pin(interruption::at_each_step(site)) },
+    MachineCase { name: "abandoned-move", start: OnPostgres, body: |site| Box::pin(interruption::abandoned_move(site)) },
+    MachineCase { name: "two-rollups", start: OnPostgres, body: |site| Box::pin(two_rollups::go_back(site)) },
+    MachineCase { name: "native", start: ForNativeMode, body: |site| Box::pin(native::first_cluster(site)) },
+    MachineCase { name: "official-nodes", start: ForOfficialNodes, body: |site| Box::pin(official::round_trip(site)) },
     MachineCase { name: "rollback", start: Moved, body: |site| Box::pin(restart::rollback(site)) },
+    MachineCase { name: "foreign-certificate", start: Moved, body: |site| Box::pin(access::foreign_certificate(site)) },
+    MachineCase { name: "wrong-replica-hosts", start: Moved, body: |site| Box::pin(access::wrong_replica_hosts(site)) },
     MachineCase { name: "bad-companion", start: Moved, body: |site| Box::pin(companion::bad_settings(site)) },
     MachineCase { name: "quiet-companion", start: Moved, body: |site| Box::pin(companion::quiet_log(site)) },
     MachineCase { name: "refused-release", start: Moved, body: |site| Box::pin(release::refused(site)) },
@@ -55,6 +73,12 @@ pub struct MachineCase {
 /// The state of the site when a case begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CaseStart {
+    /// There is no node yet, and the folder is empty.
+    WithoutNodes,
+    /// Like `WithoutNodes`, for a case in which the replicas build the blocks.
+    ForNativeMode,
+    /// Like `WithoutNodes`, but the machines can install the official node.
+    ForOfficialNodes,
     /// The nodes sign through PostgreSQL, and the folder is empty.
     OnPostgres,
     /// Like `OnPostgres`, but all machines have release 0.6.0, which gave a node several keystores.
@@ -66,11 +90,10 @@ pub enum CaseStart {
 /// Runs cases with the same start on one site, whose files are in `directory`. The oracles then check all that the nodes have signed.
 pub async fn run(cases: &[&MachineCase], directory: &Path) -> Result<()> {
     let start = cases.first().context("no case is selected")?.start;
-    let ollin = match start {
-        OnPostgres | Moved => program("ollin")?,
-        OnPostgresWithSixthRelease => earlier_program("OLLIN_SIXTH_RELEASE", "d3109c06")?,
-    };
-    let mut site = OperatorSite::start(&ollin, directory).await.context("the machines did not start")?;
+    let mut site = OperatorSite::start(start, directory).await.context("the machines did not start")?;
+    for index in 0..start.node_count() {
+        site.add_old_node(site.hosts[index].clone()).await?;
+    }
     if start == Moved {
         site.move_to_ollin().await.context("the move before the first case")?;
     }
@@ -80,14 +103,44 @@ pub async fn run(cases: &[&MachineCase], directory: &Path) -> Result<()> {
         println!("ok machines::{} ({} s)\n", case.name, started.elapsed().as_secs());
     }
     let Verdict { violations, evidence, has_evidence } = Verdict::of_drop_in_clusters(&site.chain)?;
-    ensure!(has_evidence && violations.is_empty(), "the oracles have found {violations:?} in {evidence}");
+    ensure!(has_evidence || start.builds_blocks(), "the test nodes have recorded no signature");
+    ensure!(violations.is_empty(), "the oracles have found {violations:?} in {evidence}");
     Ok(())
 }
 
 impl MachineCase {
     async fn run(&self, site: &mut OperatorSite) -> Result<()> {
         (self.body)(site).await?;
-        site.wait_for_signatures(&site.attester).await?;
-        site.folder.ensure_applied().await
+        if self.start == Moved {
+            site.ensure_working().await?;
+        }
+        Ok(())
+    }
+}
+
+impl CaseStart {
+    /// Returns the site's rollup. Test nodes get the shortest slots, because a move pauses the signing for three of them.
+    pub const fn rollup(self) -> RollupProfile {
+        if self.builds_blocks() { RollupProfile::Failover } else { RollupProfile::Demo }
+    }
+
+    /// Returns the `ollin` with which all machines begin.
+    pub(super) fn program(self) -> Result<PathBuf> {
+        if self == OnPostgresWithSixthRelease { earlier_program("OLLIN_SIXTH_RELEASE", "d3109c06") } else { program("ollin") }
+    }
+
+    /// Checks whether real sequencers take the place of the test nodes, so that checkpoints land.
+    const fn builds_blocks(self) -> bool {
+        match self {
+            ForNativeMode | ForOfficialNodes => true,
+            WithoutNodes | OnPostgres | OnPostgresWithSixthRelease | Moved => false,
+        }
+    }
+
+    const fn node_count(self) -> usize {
+        match self {
+            WithoutNodes | ForNativeMode | ForOfficialNodes => 0,
+            OnPostgres | OnPostgresWithSixthRelease | Moved => 2,
+        }
     }
 }

@@ -9,10 +9,13 @@ use serde_json::json;
 use toml_edit::{DocumentMut, Item, Table};
 
 use super::machine::Machine;
+use crate::child::Child;
 use crate::cluster::CommandOutput;
 
 /// The exit code of a command that has succeeded, and leaves a task such as a node's restart to the operator.
-const WORK_REMAINS: i32 = 5;
+pub(super) const WORK_REMAINS: i32 = 5;
+/// The exit code of a command that was refused.
+pub(super) const REFUSED: i32 = 3;
 
 /// A folder on the operator's machine. Its commands have no terminal, and are printed with their output.
 #[derive(Debug)]
@@ -50,6 +53,27 @@ impl ClusterFolder {
         let output = self.try_run(command).await?;
         ensure!(matches!(output.code, Some(0 | WORK_REMAINS)), "`{command}` has failed: {}", output.text);
         Ok(output)
+    }
+
+    /// Runs a shell command that must exit with `code`.
+    pub async fn run_with_code(&self, command: &str, code: i32) -> Result<CommandOutput> {
+        let output = self.try_run(command).await?;
+        ensure!(output.code == Some(code), "`{command}` has not exited with {code}: {}", output.text);
+        Ok(output)
+    }
+
+    /// Runs an `ollin` command that must be refused with the error `code`, before any step.
+    pub async fn is_refused(&self, command: &str, code: &str) -> Result<CommandOutput> {
+        let output = self.run_with_code(&format!("{command} --json"), REFUSED).await?;
+        ensure!(output.json["error"]["code"] == code, "`{command}` is not refused with `{code}`: {}", output.text);
+        ensure!(steps_in(&output.text).next().is_none(), "`{command}` has taken a step before its refusal");
+        Ok(output)
+    }
+
+    /// Starts a program, which is killed when the result is dropped.
+    pub fn spawn(&self, command: &str) -> Result<Child> {
+        println!("{}$ {command}", self.path);
+        self.desk.spawn(&format!("cd {}; exec {command}", self.path))
     }
 
     /// Runs `ollin cluster apply --yes` with further flags, which must succeed.
@@ -111,4 +135,9 @@ impl ClusterFolder {
         change(table.with_context(|| format!("{field} is in no table"))?, name);
         self.write("cluster.toml", document)
     }
+}
+
+/// Returns the steps that `migrate` or `migrate-back` has announced in the complete lines of its output.
+pub(super) fn steps_in(output: &str) -> impl Iterator<Item = &str> {
+    output.split_inclusive('\n').filter_map(|line| line.strip_prefix("Step: ")?.strip_suffix('\n'))
 }

@@ -5,9 +5,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use crate::network::run;
+use crate::official::launcher_path;
 use crate::program::program;
 
 /// The packages, the stand-ins, the SSH key and each machine's changes of `/usr`. They are kept in memory, because writing so many
@@ -22,11 +23,22 @@ impl SharedFiles {
         fs::create_dir(&directory)?;
         run(Command::new("mount").args(["-t", "tmpfs", "-o", "mode=755", "tmpfs"]).arg(&directory))?;
         run(Command::new("ssh-keygen").args(["-t", "ed25519", "-N", "", "-f"]).arg(directory.join("ssh-key")))?;
-        for (name, source) in [("systemctl", script("systemctl")), ("test-node", program("test-node")?)] {
-            fs::copy(source, directory.join(name))?;
-            fs::set_permissions(directory.join(name), Permissions::from_mode(0o755))?;
+        let shared = Self { directory };
+        shared.add_program("systemctl", &script("systemctl"))?;
+        shared.add_program("test-node", &program("test-node")?)?;
+        Ok(shared)
+    }
+
+    /// Shows the installation of `deploy/setup/official-node` to the machines that boot from now on.
+    pub(super) fn add_official_node(&self) -> Result<()> {
+        let launcher = launcher_path()?;
+        let installation = launcher.parent().context("the official node's launcher has no directory")?;
+        self.add_folder("official", installation)?;
+        let newer_system = installation.with_file_name("rootfs-trixie");
+        if newer_system.is_dir() {
+            self.add_folder("newer-system", &newer_system)?;
         }
-        Ok(Self { directory })
+        self.add_program("install-official-node", &script("install-official-node"))
     }
 
     /// Makes a Debian package whose `ollin` has these contents, and returns its path on the machines.
@@ -36,6 +48,16 @@ impl SharedFiles {
         let package = self.directory.join(format!("{name}.deb"));
         run(Command::new(script("make-package")).arg(file.path()).arg(package).env("TMPDIR", &self.directory))?;
         Ok(format!("/mnt/{name}.deb"))
+    }
+
+    fn add_program(&self, name: &str, source: &Path) -> Result<()> {
+        fs::copy(source, self.directory.join(name))?;
+        Ok(fs::set_permissions(self.directory.join(name), Permissions::from_mode(0o755))?)
+    }
+
+    fn add_folder(&self, name: &str, source: &Path) -> Result<()> {
+        fs::create_dir(self.directory.join(name))?;
+        run(Command::new("mount").args(["--bind", "--read-only"]).arg(source).arg(self.directory.join(name)))
     }
 }
 

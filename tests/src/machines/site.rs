@@ -10,11 +10,12 @@ use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
 use futures::future::{join_all, try_join_all};
 use nix::sys::stat::{Mode, umask};
-use ollin_dev_l1::{DevAccount, Options, RollupProfile};
+use ollin_dev_l1::{DevAccount, Options};
 use ollin_protocol::official::Family;
 use ollin_test_servers::{PostgresServer, TcpProxy};
 use serde_json::{Value, json};
 
+use super::case::CaseStart;
 use super::folder::ClusterFolder;
 use super::hosted_node::{HostedNode, OWN_KEYS, RETRY_BACKOFF};
 use super::machine::Machine;
@@ -25,8 +26,10 @@ use crate::drop_in::{NodeAccess, SignerClient, SigningOutcome, TestDuty, TestDut
 use crate::network::{HARNESS, L1, VirtualNetwork};
 use crate::test_chain::TestChain;
 
-/// The rollup of every site. It has the shortest slots, because a move pauses the signing for three of them.
-pub const ROLLUP: RollupProfile = RollupProfile::Demo;
+/// The command that moves test nodes from the database that they use.
+pub(super) const MIGRATE: &str = "ollin cluster migrate --family 5/6";
+/// The command that moves the nodes back, with the operator's consent.
+pub(super) const MIGRATE_BACK: &str = "ollin cluster migrate-back --yes --accept release";
 /// The coinbase with which the nodes begin.
 pub(super) const COINBASE: Address = Address::repeat_byte(0x11);
 
@@ -53,24 +56,27 @@ pub struct OperatorSite {
 }
 
 impl OperatorSite {
-    /// Starts three hosts and the operator's machine with the program `ollin`, and two nodes that use PostgreSQL.
-    pub async fn start(ollin: &Path, directory: &Path) -> Result<Self> {
+    /// Starts three hosts, the operator's machine and an empty table of duties, but no node.
+    pub async fn start(start: CaseStart, directory: &Path) -> Result<Self> {
         // The machines' other users must be able to read the files that the harness writes.
         umask(Mode::S_IWGRP | Mode::S_IWOTH);
         fs::create_dir_all(directory)?;
         let mut network = VirtualNetwork::start(directory)?;
         let shared = SharedFiles::mount(directory.join("shared"))?;
-        let package = shared.package("ollin", fs::read(ollin)?)?;
+        if start == CaseStart::ForOfficialNodes {
+            shared.add_official_node()?;
+        }
+        let package = shared.package("ollin", fs::read(start.program()?)?)?;
         let desk = Machine::start("desk.test", &mut network, &shared, directory).await?;
         desk.run(&format!("dpkg --install {package}")).await?;
         let folder = ClusterFolder::create(desk.into(), "cluster").await?;
 
         let postgres = PostgresServer::start()?;
         let chain =
-            TestChain::start_with(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(ROLLUP) }, directory).await?;
+            TestChain::start_with(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(start.rollup()) }, directory)
+                .await?;
         chain.register_cluster(directory);
-        let _database_proxy =
-            TcpProxy::start_at((HARNESS, postgres.port()).into(), (Ipv4Addr::LOCALHOST, postgres.port()).into())?;
+        let _database_proxy = open_to_machines(&postgres)?;
         let database = NodeAccess { hosts: vec![HARNESS], ..NodeAccess::create_database(&postgres, "aztec")? };
         SignerClient::new(database.clone(), Family::V5, chain.rollup)?.query(&statement::schema(Family::V5), &[]).await?;
 
@@ -91,9 +97,6 @@ impl OperatorSite {
             let host = site.start_machine(name).await?;
             site.hosts.push(host);
         }
-        for index in 0..2 {
-            site.add_old_node(site.hosts[index].clone()).await?;
-        }
         Ok(site)
     }
 
@@ -108,11 +111,8 @@ impl OperatorSite {
     pub async fn add_old_node(&mut self, machine: Rc<Machine>) -> Result<()> {
         let number = self.nodes.len() + 1;
         let node = HostedNode::install(machine, &self.chain).await?;
-        node.set_variable("KEY_STORE_DIRECTORY", OWN_KEYS)?;
-        node.set_variable("VALIDATOR_HA_SIGNING_ENABLED", "true")?;
-        node.set_variable("VALIDATOR_HA_NODE_ID", &format!("node-{number}"))?;
-        node.set_variable("VALIDATOR_HA_DATABASE_URL", &self.database.url())?;
-        node.write_keystore("key1.json", &old_keystore(&self.attester, number))?;
+        node.use_database(&format!("node-{number}"), &self.database)?;
+        node.use_own_keys(&old_keystore(&self.attester, number))?;
         node.restart().await?;
         self.nodes.push(node);
         Ok(())
@@ -126,29 +126,30 @@ impl OperatorSite {
         Ok(())
     }
 
-    /// Runs `ollin cluster init` on the keystores in `old-keys`, with further flags.
+    /// Runs `ollin cluster init` for the site's nodes. The flags must say where the keys come from.
     pub async fn init(&self, flags: &str) -> Result<CommandOutput> {
-        let hosts = Vec::from_iter(self.hosts.iter().map(|host| host.name)).join(",");
         let node_hosts = Vec::from_iter(self.nodes.iter().map(|node| node.machine.name)).join(",");
-        let l1 = self.chain.l1_info();
-        let port = l1.rpc_url.port().context("L1's URL has no port")?;
-        let command = format!(
-            "ollin cluster init --use signing --systemd --hosts {hosts} --node-hosts {node_hosts} --keystore old-keys \
-             --l1-rpc-urls http://{L1}:{port} --registry-contract-address {} --set ETHEREUM_SLOT_DURATION={} {flags}",
-            l1.registry, l1.ethereum_slot_duration,
-        );
-        self.folder.run(&command).await
+        self.init_with(&format!("--use signing --node-hosts {node_hosts} {flags}")).await
     }
 
-    /// Returns the command that moves the nodes from their old database.
-    pub fn migrate_command(&self) -> String {
-        format!("ollin cluster migrate --family 5/6 --from-postgres {}", self.database.url())
+    /// Runs `ollin cluster init` with the site's hosts and L1, and these flags.
+    pub async fn init_with(&self, flags: &str) -> Result<CommandOutput> {
+        let hosts = Vec::from_iter(self.hosts.iter().map(|host| host.name)).join(",");
+        let l1 = self.chain.l1_info();
+        let command = format!(
+            "ollin cluster init --systemd --hosts {hosts} --l1-rpc-urls {} --registry-contract-address {} \
+             --set ETHEREUM_SLOT_DURATION={} {flags}",
+            seen_from_machines(l1.rpc_url.as_str()),
+            l1.registry,
+            l1.ethereum_slot_duration,
+        );
+        self.folder.run(&command).await
     }
 
     /// Follows the whole set-up, and waits until every node signs through Ollin.
     pub async fn move_to_ollin(&self) -> Result<()> {
         self.collect_keystores().await?;
-        self.init("").await?;
+        self.init("--keystore old-keys").await?;
         self.finish_move().await
     }
 
@@ -156,9 +157,40 @@ impl OperatorSite {
     pub async fn finish_move(&self) -> Result<()> {
         self.wait_for_signatures(&self.attester).await?;
         self.folder.apply("").await?;
-        self.folder.run(&self.migrate_command()).await?;
+        self.folder.run(&format!("{MIGRATE} --from-postgres {}", self.database.url())).await?;
         self.restart_nodes().await?;
         self.wait_for_signatures(&self.attester).await
+    }
+
+    /// Repeats `migrate-back` after the nodes' restart. Fails unless all replicas and companions are then gone for good.
+    pub async fn finish_way_back(&self, flags: &str) -> Result<()> {
+        self.folder.run_with_code(&format!("{MIGRATE_BACK} {flags}"), 0).await?;
+        for host in &self.hosts {
+            // This starts the units that a boot would start.
+            host.run("systemctl default").await?;
+            for service in ["ollin", "ollin-companion"] {
+                let state = host.run(&format!("systemctl show --value --property ActiveState {service}")).await?;
+                ensure!(state == "inactive", "{service} is {state} on {}", host.name);
+            }
+            let keystores = host.path("/etc/ollin/keys").read_dir().map_or(0, Iterator::count);
+            ensure!(keystores == 0, "the replica on {} would still find its keys", host.name);
+        }
+        Ok(())
+    }
+
+    /// Waits for a checkpoint of a later slot. Fails unless it has this coinbase and one of these publishers.
+    pub async fn wait_for_checkpoint(&self, coinbase: Address, publishers: &[DevAccount]) -> Result<()> {
+        let landed = self.chain.wait_for_checkpoint(self.chain.clock.slot_now() + 1).await?;
+        println!("slot {} has landed with the coinbase {}, from {}", landed.slot(), landed.coinbase, landed.publisher);
+        ensure!(landed.coinbase == coinbase, "the coinbase is not {coinbase}");
+        ensure!(publishers.iter().any(|publisher| publisher.address == landed.publisher), "another account has paid");
+        Ok(())
+    }
+
+    /// Fails unless every node signs, and the hosts agree with the folder.
+    pub async fn ensure_working(&self) -> Result<()> {
+        self.wait_for_signatures(&self.attester).await?;
+        self.folder.ensure_applied().await
     }
 
     /// Restarts all nodes, and returns what each has loaded.
@@ -245,10 +277,25 @@ impl OperatorSite {
     }
 }
 
+/// Lets the machines reach a server at the harness's address, for as long as the result lives.
+pub(super) fn open_to_machines(server: &PostgresServer) -> Result<TcpProxy> {
+    TcpProxy::start_at((HARNESS, server.port()).into(), (Ipv4Addr::LOCALHOST, server.port()).into())
+}
+
+/// Rewrites a URL of the development L1 so that the machines reach it.
+pub(super) fn seen_from_machines(url: &str) -> String {
+    url.replace("127.0.0.1", &L1.to_string())
+}
+
 /// Returns a keystore with the key of `attester` and the publisher of the node with this number.
 pub(super) fn old_keystore(attester: &DevAccount, node: usize) -> Value {
+    keystore_with(attester, &publisher_of(node))
+}
+
+/// Returns a keystore with these keys and [`COINBASE`].
+pub(super) fn keystore_with(attester: &DevAccount, publisher: &DevAccount) -> Value {
     let mut keystore = keystore(std::slice::from_ref(attester));
-    keystore["validators"][0]["publisher"] = json!([publisher_of(node).private_key]);
+    keystore["validators"][0]["publisher"] = json!([publisher.private_key]);
     keystore["validators"][0]["coinbase"] = json!(COINBASE);
     keystore
 }

@@ -1,4 +1,4 @@
-//! The case in which this release takes over a folder and hosts of release 0.6.0.
+//! The cases in which this release takes over a folder and hosts of release 0.6.0.
 
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
@@ -6,9 +6,10 @@ use futures::future::try_join_all;
 use super::release;
 use crate::child::{Child, tail};
 use crate::drop_in::attester;
+use crate::machines::folder::WORK_REMAINS;
 use crate::machines::hosted_node::OWN_KEYS;
-use crate::machines::site::old_keystore;
-use crate::machines::{HostedNode, LoadedKeystore, OperatorSite};
+use crate::machines::site::{MIGRATE_BACK, old_keystore};
+use crate::machines::{HostedNode, KeystoreFiles, LoadedKeystore, OperatorSite};
 use crate::program::program;
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
@@ -18,8 +19,7 @@ const NODE_KEYS: &str = "/etc/ollin-node/ollin-keys";
 /// Moves nodes with three keystores each, and upgrades first the operator's machine and then the hosts.
 pub(super) async fn take_over(site: &mut OperatorSite) -> Result<()> {
     move_with_three_keystores(site).await?;
-    site.package = site.shared.package("current", std::fs::read(program("ollin")?)?)?;
-    site.folder.desk.run(&format!("dpkg --install {}", site.package)).await?;
+    upgrade_desk(site).await?;
 
     let processes = site.replica_processes().await?;
     let watchers = try_join_all(site.nodes.iter().map(watch_keystores)).await?;
@@ -33,12 +33,39 @@ pub(super) async fn take_over(site: &mut OperatorSite) -> Result<()> {
         ensure_always_loaded(&watcher, &before)?;
     }
     release::roll_out(site).await?;
+    site.wait_for_signatures(&attester(2)).await?;
+    site.ensure_working().await
+}
+
+/// Takes nodes back to the table that 0.6.0 has locked. That release has recorded neither the database nor the revoked rights.
+pub(super) async fn go_back(site: &mut OperatorSite) -> Result<()> {
+    move_with_three_keystores(site).await?;
+    upgrade_desk(site).await?;
+    site.while_competing(async {
+        site.wait_for_block(site.chain.clock.slot_now()).await?;
+        site.folder.is_refused(MIGRATE_BACK, "way_back").await?.ensure_mentions(&["--to-postgres"])?;
+        site.folder.run_with_code(&format!("{MIGRATE_BACK} --to-postgres {}", site.database.url()), WORK_REMAINS).await?;
+        site.restart_in_turn().await?;
+        site.finish_way_back("").await
+    })
+    .await?;
+    for node in &site.nodes {
+        let own = KeystoreFiles::read(&node.machine.path(OWN_KEYS))?.load()?;
+        ensure!(node.keystore().await? == own, "the node on {} has another keystore than before the move", node.machine.name);
+    }
     site.wait_for_signatures(&attester(2)).await
 }
 
-/// Follows the set-up of 0.6.0, which takes all nodes' keystores from one folder.
+async fn upgrade_desk(site: &mut OperatorSite) -> Result<()> {
+    site.package = site.shared.package("current", std::fs::read(program("ollin")?)?)?;
+    site.folder.desk.run(&format!("dpkg --install {}", site.package)).await.map(drop)
+}
+
+/// Follows the set-up of 0.6.0, which takes all nodes' keystores from one folder, and leaves the nodes' units to the operator.
 async fn move_with_three_keystores(site: &OperatorSite) -> Result<()> {
     for (number, node) in (1..).zip(&site.nodes) {
+        node.machine.run("install -d -o aztec -g aztec /etc/ollin-node").await?;
+        node.machine.run("echo EnvironmentFile=-/etc/ollin-node/node.env >> /etc/systemd/system/aztec.service").await?;
         node.write_keystore("key2.json", &old_keystore(&attester(1), number))?;
         node.write_keystore("key3.json", &old_keystore(&attester(2), number))?;
         for name in ["key1.json", "key2.json", "key3.json"] {
@@ -47,7 +74,7 @@ async fn move_with_three_keystores(site: &OperatorSite) -> Result<()> {
         }
     }
     site.restart_nodes().await?;
-    site.init("").await?;
+    site.init("--keystore old-keys").await?;
     site.finish_move().await?;
     ensure!(keystore_names(&site.nodes[0]).await?.len() > 1, "the earlier release has written only one keystore");
     Ok(())

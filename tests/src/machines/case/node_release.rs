@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 
 use crate::machines::OperatorSite;
+use crate::machines::site::MIGRATE;
 
 const PACKAGE: &str = "/srv/release/node_modules/@aztec-labs/validator-ha-signer";
 
@@ -27,7 +28,7 @@ pub(super) async fn unknown_duty_stops_the_move(site: &OperatorSite) -> Result<(
     {
         machine.write(&format!("{PACKAGE}/dest/db/schema.js"), format!("export const SCHEMA_VERSION = {schema};"))?;
         machine.run("chmod -R a+rX /srv/release").await?;
-        let refused = site.folder.try_run(&format!("{} {flags}", site.migrate_command())).await?;
+        let refused = site.folder.try_run(&format!("{MIGRATE} {flags}")).await?;
         refused.ensure_mentions(&["unknown whether the release of node-1", "node_release", reason])?;
         ensure!(refused.code == Some(3), "the exit code is not that of a refusal");
     }

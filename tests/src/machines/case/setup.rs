@@ -1,4 +1,4 @@
-//! The cases that move nodes from PostgreSQL to Ollin.
+//! The case that moves a provider's keystores from PostgreSQL to Ollin.
 
 use alloy::primitives::{Address, B256};
 use anyhow::{Result, ensure};
@@ -6,44 +6,13 @@ use ollin_dev_l1::DevAccount;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::drop_in::{SigningOutcome, attester};
+use crate::drop_in::attester;
+use crate::machines::OperatorSite;
 use crate::machines::hosted_node::OWN_KEYS;
-use crate::machines::site::{COINBASE, old_keystore, publisher_of};
-use crate::machines::{KeySource, OperatorSite};
+use crate::machines::site::old_keystore;
 
 /// An encrypted key file, whose password is `test`.
 const KEY_FILE: &str = include_str!("../../../../node/duties/keystore/fixtures/v3.json");
-
-/// Follows the set-up page, and checks after each step what the nodes can sign.
-pub(super) async fn plain_move(site: &OperatorSite) -> Result<()> {
-    site.collect_keystores().await?;
-    site.init("").await?;
-    let before = site.restart_nodes().await?;
-    site.while_signing(site.folder.apply("")).await?;
-    super::node_release::unknown_duty_stops_the_move(site).await?;
-    site.folder.run(&format!("{} --dry-run", site.migrate_command())).await?;
-    ensure!(site.restart_nodes().await? == before, "a node has got Ollin's keystore before the move");
-    let last = site.nodes[0].wait_for_signature(&site.attester).await?;
-
-    let moved = site.folder.run(&site.migrate_command()).await?;
-    ensure!(moved.code == Some(5), "the exit code does not say that the nodes' restart is due");
-    ensure!(site.nodes[1].sign(&last).await.is_err(), "a node can still use the old table");
-
-    for (number, loaded) in (1..).zip(site.restart_nodes().await?) {
-        let attester = &loaded.attesters[&site.attester.address];
-        ensure!(matches!(attester.key, KeySource::RemoteSigner { .. }), "node-{number} still holds the key");
-        ensure!(attester.coinbase == COINBASE, "node-{number} has another coinbase");
-        ensure!(attester.publishers == [publisher_of(number).address].into(), "node-{number} has other publishers");
-    }
-    let repeated = site.nodes[1].sign(&last.conflicting()).await;
-    ensure!(!matches!(repeated, Ok(SigningOutcome::Signed)), "a duty of the old table is signed again");
-    let first = site.nodes[0].wait_for_signature(&site.attester).await?;
-    site.folder.run("ollin status").await?.ensure_mentions(&["healthy", "2 of 2 alive"])?;
-    let repeated = site.nodes[1].sign(&first.conflicting()).await;
-    ensure!(!matches!(repeated, Ok(SigningOutcome::Signed)), "both nodes have signed one duty");
-    ensure!(site.folder.apply("--json").await?.json["warnings"] == json!([]), "a set-up by the manual ends with a warning");
-    Ok(())
-}
 
 /// Moves nodes with three keystores. One has a funding account and a delegator's coinbase, and one names an encrypted key file by a
 /// path that exists only at the node.
@@ -81,5 +50,6 @@ pub(super) async fn provider_keystores(site: &OperatorSite) -> Result<()> {
 
     // The encrypted key file comes back with the keystores, or the folder would differ from the hosts after this case.
     site.folder.run("rm -r keys/*").await?;
-    site.folder.apply("--fetch-keys").await.map(drop)
+    site.folder.apply("--fetch-keys").await?;
+    site.ensure_working().await
 }

@@ -1,0 +1,68 @@
+//! The case of an operator with one node and no database.
+
+use anyhow::{Context, Result, ensure};
+
+use crate::cluster::CommandOutput;
+use crate::drop_in::retry;
+use crate::machines::folder::WORK_REMAINS;
+use crate::machines::site::{MIGRATE, MIGRATE_BACK, old_keystore};
+use crate::machines::{HostedNode, OperatorSite};
+
+/// Moves the node to Ollin with the commands that `migrate` prints, and then back to its own keys.
+pub(super) async fn there_and_back(site: &mut OperatorSite) -> Result<()> {
+    site.nodes.push(HostedNode::install(site.hosts[0].clone(), &site.chain).await?);
+    let node = &site.nodes[0];
+    node.use_own_keys(&old_keystore(&site.attester, 1))?;
+    let before = node.restart().await?;
+    site.init("--read-nodes").await?;
+    site.folder.apply("").await?.ensure_mentions(&["ollin cluster migrate"])?;
+    move_to_ollin(site, node).await.context("the move")?;
+    go_back(site, node).await.context("the way back")?;
+    ensure!(node.keystore().await? == before, "the node has another keystore than before the move");
+    Ok(())
+}
+
+async fn move_to_ollin(site: &OperatorSite, node: &HostedNode) -> Result<()> {
+    let first_run = site.folder.run_with_code(MIGRATE, WORK_REMAINS).await?;
+    let second_command = printed_command(&first_run, "--accept unheard")?;
+    let last = node.wait_for_signature(&site.attester).await?;
+
+    // A unit that is still enabled would return with its keys at the next boot.
+    node.machine.run("systemctl stop aztec").await?;
+    let too_early = site.folder.try_run(second_command).await?;
+    ensure!(too_early.code != Some(0) && node.machine.read("/etc/ollin-node/node.env").is_err(), "an enabled node was moved");
+
+    run_printed(site, node, printed_command(&first_run, "systemctl")?).await?;
+    let second_run = site.folder.run_with_code(second_command, WORK_REMAINS).await?;
+    run_printed(site, node, printed_command(&second_run, "systemctl")?).await?;
+    node.wait_for_start().await?;
+    node.machine.run("systemctl is-enabled aztec").await.context("the node would not start at the next boot")?;
+    ensure!(!node.has_received(&site.attester).await?, "the node still holds the key");
+    node.ensure_cannot_sign(&last.conflicting()).await?;
+    site.folder.ensure_applied().await
+}
+
+async fn go_back(site: &OperatorSite, node: &HostedNode) -> Result<()> {
+    let last = node.wait_for_signature(&site.attester).await?;
+    let key_arrives = retry("the key's arrival", async || {
+        ensure!(node.has_received(&site.attester).await?, "the node lacks the key");
+        Ok(site.chain.clock.slot_now())
+    });
+    let (output, slot) = tokio::try_join!(site.folder.run_with_code(MIGRATE_BACK, WORK_REMAINS), key_arrives)?;
+    ensure!(slot > last.slot, "the node has got its key in slot {slot}, and Ollin has signed for slot {}", last.slot);
+    run_printed(site, node, printed_command(&output, "systemctl")?).await?;
+    node.wait_for_start().await?;
+    site.finish_way_back("").await?;
+    node.wait_for_signature(&site.attester).await.map(drop)
+}
+
+/// Returns the first command in backticks that has this text.
+fn printed_command<'a>(output: &'a CommandOutput, text: &str) -> Result<&'a str> {
+    let mut quoted = output.text.split('`').skip(1).step_by(2);
+    quoted.find(|command| command.contains(text) && *command != text).with_context(|| format!("no command has `{text}`"))
+}
+
+async fn run_printed(site: &OperatorSite, node: &HostedNode, command: &str) -> Result<()> {
+    let machine = if command.starts_with("ssh ") { &site.folder.desk } else { &node.machine };
+    machine.run(command).await.map(drop)
+}

@@ -1,0 +1,41 @@
+//! The case in which a cluster that has signed on two rollups goes back to PostgreSQL.
+
+use anyhow::{Result, ensure};
+use ollin_dev_l1::NextRollup;
+
+use crate::drop_in::retry;
+use crate::machines::OperatorSite;
+use crate::machines::folder::WORK_REMAINS;
+use crate::machines::site::MIGRATE_BACK;
+
+/// Lets the second node sign on a younger rollup, whose slots have much lower numbers. No single minimum slot would suit both.
+pub(super) async fn go_back(site: &mut OperatorSite) -> Result<()> {
+    site.move_to_ollin().await?;
+    let first = site.chain.first_rollup();
+    let second = site.chain.deploy_rollup(NextRollup::default()).await?;
+    let add = format!("ollin rollup add {} --accept unheard", second.address());
+    retry("the admission of the second rollup", async || site.folder.run(&add).await).await?;
+    site.nodes[1].use_rollup(second)?;
+    site.nodes[1].restart().await?;
+    site.wait_for_signatures(&site.attester).await?;
+    site.folder.is_refused(MIGRATE_BACK, "way_back").await?.ensure_mentions(&["rollup"])?;
+    ensure!(site.is_table_locked().await?, "the refused command has unlocked the table");
+
+    let last_of_first = site.nodes[0].wait_for_signature(&site.attester).await?;
+    site.nodes[0].use_rollup(second)?;
+    site.nodes[0].restart().await?;
+    let last_of_second = site.nodes[0].wait_for_signature(&site.attester).await?;
+    site.folder.run_with_code(MIGRATE_BACK, WORK_REMAINS).await?;
+    site.ensure_pause_is_short(first).await?;
+    site.ensure_pause_is_short(second).await?;
+    site.restart_nodes().await?;
+    site.finish_way_back("").await?;
+
+    for (rollup, last) in [(second, last_of_second), (first, last_of_first)] {
+        site.nodes.iter_mut().try_for_each(|node| node.use_rollup(rollup))?;
+        site.restart_nodes().await?;
+        site.nodes[1].ensure_cannot_sign(&last.conflicting()).await?;
+        site.wait_for_signatures(&site.attester).await?;
+    }
+    Ok(())
+}
