@@ -64,18 +64,19 @@ fn long_version() -> &'static str {
 /// The subcommands of `ollin`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum OllinCommand {
-    /// Run a replica
-    Start(StartArgs),
-    /// Run next to an official node, and retry its requests at another replica when one fails
-    Companion(crate::companion::CompanionArgs),
     #[command(flatten)]
     Operator(ollin_admin::OperatorCommand),
+    /// Diagnose all hosts in the cluster's folder, or elsewhere this machine's replica with the settings of `start`
+    #[command(display_order = 0)]
+    Doctor(ollin_doctor::DoctorArgs),
     /// Create, list and check keystores
     Keys(ollin_keys::KeysArgs),
     /// Show an attester's stake on L1, register it, or exit
     Sequencer(ollin_stake::SequencerArgs),
-    /// Diagnose all hosts in the cluster's folder, or elsewhere this machine's replica with the settings of `start`
-    Doctor(ollin_doctor::DoctorArgs),
+    /// Run a replica
+    Start(StartArgs),
+    /// Run next to an official node, and retry its requests at another replica when one fails
+    Companion(crate::companion::CompanionArgs),
     /// Print the script that completes Ollin's commands and flags in a shell
     Completions {
         /// The shell for which the script is written

@@ -25,7 +25,7 @@ pub(crate) use recover::RecoverArgs;
 pub enum OperatorCommand {
     /// Show the state of the cluster as one replica sees it
     Status(ClusterStatusArgs),
-    /// Create or recover the cluster, change its members, or transfer leadership
+    /// Apply the cluster's folder, move official nodes, change the members, or recover the cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Show signed and missed duties, and move signing history between clusters
@@ -78,35 +78,35 @@ pub struct ClusterStatusArgs {
 /// The subcommands of `ollin cluster`.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Write a ready folder for each host of a new cluster, and for each official node
-    Init(ollin_init::InitArgs),
     /// Bring the hosts in line with the folder of `cluster init`, over SSH and while the cluster keeps signing
     Apply(ollin_apply::ApplyArgs),
-    /// Move official nodes to Ollin: check them, lock and import their table if they have one, and create the cluster
-    Migrate(duties::MigrateArgs),
-    /// Return the official nodes to PostgreSQL, or one node to its own keys, and retire the cluster
-    MigrateBack(ollin_apply::WayBackArgs),
     /// Show the end of a replica's or a companion's log, in the cluster's folder
     Logs(ollin_apply::LogsArgs),
     /// Add a host or an official node to the folder of `cluster init`, or change a host's address, and print the remaining steps
     Extend(ollin_init::ExtendArgs),
-    /// Generate the certificates and the cluster.json for new replicas
-    Certificates(CertificatesArgs),
-    /// Create the cluster. Run this once, against the admin port of one running replica
-    Create(CreateArgs),
     /// Transfer leadership to another replica. The hand-over waits for a point in the slot at which no step is half done
     Transfer(TransferArgs),
     /// Keep leadership away from a replica, until you run this command with --undo or the replica restarts
     Drain(DrainArgs),
+    /// Raise the cluster's rules version to the next one, or with --all to the newest. This installs no release: `cluster apply`
+    /// does, and every member must run one that supports that version
+    Upgrade(UpgradeArgs),
+    /// Describe a new cluster in a folder, with the files for each host and each official node
+    Init(ollin_init::InitArgs),
+    /// Move official nodes to Ollin: check them, lock and import their table if they have one, and create the cluster
+    Migrate(duties::MigrateArgs),
+    /// Return the official nodes to PostgreSQL, or one node to its own keys, and retire the cluster
+    MigrateBack(ollin_apply::WayBackArgs),
+    /// Create the cluster. Run this once, against the admin port of one running replica
+    Create(CreateArgs),
+    /// Generate the certificates and the cluster.json for new replicas
+    Certificates(CertificatesArgs),
     /// Let a recovering replica stop waiting for a replica that is down. Nothing more is signed in the slots that have already
     /// begun
     ProceedWithout(ProceedWithoutArgs),
     /// Turn the last surviving replica into a new cluster after the quorum is permanently lost. Nothing more is signed in the
     /// slots that have already begun
     Recover(RecoverArgs),
-    /// Raise the cluster's rules version to the next one, or with --all to the newest. Every member must run a release that
-    /// supports that version
-    Upgrade(UpgradeArgs),
     #[command(flatten)]
     Members(MembersCommand),
 }
