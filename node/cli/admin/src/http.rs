@@ -15,10 +15,10 @@ use ollin_console::address::AddressList;
 use ollin_console::{errln, out, outln, output, secret};
 use ollin_init::source::SourceFolder;
 use ollin_schema::view::ClusterStatus;
-use ollin_schema::{ClusterCreated, CompanionSetup, CreateRequest};
+use ollin_schema::{ClusterCreated, CompanionSetup, CreateRequest, RefusalCode};
 
 use crate::cli::{AdminAccess, ClusterStatusArgs, CreateArgs};
-use crate::health::ClusterHealth;
+use crate::health::{ClusterHealth, not_created_message};
 use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode, Verbosity};
 pub(crate) use search_progress::with_search_progress;
@@ -109,7 +109,13 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
         drop_in: AddressList::join(&arguments.drop_in)?,
         family: arguments.family,
     };
-    let created = request_creation(&arguments.admin, &order).await?;
+    let created = match request_creation(&arguments.admin, &order).await {
+        // The replica's own advice, to add --drop-in, would skip the checks of the nodes and the import.
+        Err(error) if error.is(&RefusalCode::Native) && uses_folder(arguments.admin.admin_url.as_ref()) => {
+            return Err(CliError::new(RefusalCode::Native, not_created_message(true)));
+        }
+        outcome => outcome?,
+    };
     if arguments.admin.json {
         outln!("{}", serde_json::to_string_pretty(&created).context("the answer as JSON")?);
         return Ok(());

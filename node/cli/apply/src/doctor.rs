@@ -35,6 +35,11 @@ impl FolderDiagnosis {
         let replicas = join_all(rendered.replicas.keys().map(|id| examine_replica(&session, *id)));
         let (replicas, nodes) = join(replicas, examine_nodes(NodeChecks { session: &session, rendered: &rendered })).await;
         let mut checks = [replicas.concat(), nodes?].concat();
+        // Before the move, a cluster that is not created is the normal state.
+        if session.observed.is_new() && !session.folder.history.has_begun_migration {
+            let not_created = checks.iter_mut().filter(|finding| finding.code.as_deref() == Some("not_created"));
+            not_created.for_each(|finding| finding.verdict = FindingVerdict::Warn);
+        }
         let filter = SecretFilter::of(&rendered);
         checks.iter_mut().for_each(|finding| finding.message = filter.hide(&finding.message));
         let worst = checks.iter().map(|finding| finding.verdict).filter(|verdict| *verdict > FindingVerdict::Note).max();

@@ -118,7 +118,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     )
     .number()
     .default("19000"),
-    setting("rpc.port", "AZTEC_PORT", Portable, "The port that serves `/status` and `/metrics`.")
+    setting("rpc.port", "AZTEC_PORT", Portable, "The port that serves `/status`, `/check` and `/metrics`.")
         .number()
         .flag("port")
         .default("18080"),

@@ -62,7 +62,7 @@ macro_rules! warning_codes {
 }
 
 warning_codes! {
-    /// The cluster has not been created yet. Run `ollin cluster create`.
+    /// The cluster has not been created yet. Run `ollin cluster migrate` for official nodes, or else `ollin cluster create`.
     NotCreated = "not_created":
         Ready, CanSign, DoctorHasOwnCheck, HoldsRestart, Public, BothModes, ["OllinWarning"];
     /// This replica knows no leader. If the warning persists, check that two replicas can reach each other on port 7000.
@@ -197,8 +197,8 @@ warning_codes! {
     PortsClosed = "ports_closed":
         Unready, CannotSignUnlessDrained("this replica's ports for official nodes are closed, so ask another"), DoctorFails,
         HoldsRestart, Public, BothModes, ["OllinWarning", "OllinPortsClosed"];
-    /// No replica has heard an official node for three of its periods. [Start it, drain it or remove its
-    /// login](#an-official-node-is-silent).
+    /// No replica has heard an official node for three of its periods, or a node of the folder has never connected. [Start it,
+    /// drain it or remove its login](#an-official-node-is-silent).
     NodeSilent = "node_silent":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinNodeSilent"];
     /// An official node runs, but [cannot work](companion.md#the-nodes-state). The message says what it lacks.
