@@ -67,9 +67,11 @@ impl FolderSession {
     /// # Errors
     /// As for [`run`].
     pub async fn apply(&mut self, arguments: &ApplyArgs) -> Result<ApplyReport> {
-        self.require_no_way_back()?;
         let is_described = self.folder.root().join(DESCRIPTION_FILE).exists();
         let only_fetches = arguments.fetch || arguments.fetch_keys;
+        if !only_fetches {
+            self.require_no_way_back()?;
+        }
         if is_recorded_as_retired(&self.observed, self.cluster_id()) {
             let message = "this copy is from before `cluster recover`: update it with --fetch";
             ensure!(only_fetches, CommandRefused::new(RefusalCode::StaleFolder, message));

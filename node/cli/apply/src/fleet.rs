@@ -297,6 +297,7 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
         bound: addresses(|_| true),
         drop_in: addresses(|attester| attester.drop_in),
         family: nodes.family,
+        rollup_count: status.rollups.len(),
         released: addresses(|attester| attester.released.is_some()),
         frozen: addresses(|attester| attester.frozen.is_some()),
         publishers: status.publishers.iter().map(|publisher| publisher.address).collect(),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use alloy_primitives::Address;
 use anyhow::{Result, bail, ensure};
 use ollin_console::errln;
-use ollin_init::source::RenderedCluster;
+use ollin_init::source::{BeforeMove, RenderedCluster};
 use ollin_protocol::official::Family;
 use ollin_schema::{CommandRefused, RefusalCode};
 
@@ -57,7 +57,8 @@ impl NodeMove {
     /// If no URL is `given`, and no node has been seen.
     pub fn database(&self, given: Option<&str>) -> Result<Option<String>> {
         let nodes = &self.session.folder.description().nodes;
-        let mut seen = self.session.folder.before_move()?.databases;
+        let BeforeMove { databases: mut seen, operator_url, .. } = self.session.folder.before_move()?;
+        let given = given.or(operator_url.as_deref());
         seen.retain(|name, _| nodes.contains_key(name));
         let cluster_id = self.session.cluster_id();
         let running = self.session.observed.nodes.values().filter(|node| node.runs_without(cluster_id));
@@ -87,7 +88,7 @@ impl NodeMove {
             findings.extend(keys.changed_coinbases());
         }
         self.require(RefusalCode::NodeKeys, findings)?;
-        errln!("Trying each node's way to each replica.");
+        errln!("Trying each node's connection to each replica.");
         self.require(RefusalCode::NodeAccess, [self.checks().unobserved(), self.checks().access().await].concat())?;
         rehearse_nodes(&self.session.folder, family).await?;
         self.session.folder.edit_before_move(|record| record.keys.extend(keys.in_use))
@@ -111,7 +112,7 @@ impl NodeMove {
         self.require(RefusalCode::NodeUnsafe, [self.checks().unobserved(), self.checks().signers(mark).await].concat())
     }
 
-    /// Checks that no node is seen to sign past the locked table. All were proven before the lock, so a host that has failed since
+    /// Checks that no node is seen to bypass the locked table. All were proven before the lock, so a host that has failed since
     /// does not keep the others from signing. Without a mark, a node must have the URL that it had then.
     ///
     /// # Errors
@@ -181,7 +182,7 @@ impl MoveConsent {
             FindingVerdict::Ok | FindingVerdict::Note | FindingVerdict::Warn => None,
             FindingVerdict::Unknown if self.vouched_nodes.contains(&finding.host) => None,
             FindingVerdict::Unknown => Some(format!(
-                "{finding}. If you know that it is stopped for good or signs through this table, and that it can use its new files, \
+                "{finding}. If you know that it is stopped for good or signs through the table to be locked, and that it can use its new files, \
                  add `--vouch-for {}`",
                 finding.host
             )),

@@ -110,6 +110,8 @@ pub(crate) enum NodePresence {
     Running,
     /// The node does not run now, but a restart or a boot can bring it back.
     Dormant,
+    /// The node's container does not run now, and can come back with other settings than the generated files have.
+    Outdated,
     /// An earlier run has seen the node, and now its container is removed or its unit is disabled.
     Stopped,
     #[default]
@@ -125,6 +127,7 @@ pub(crate) struct ObservedCluster {
     pub(crate) bound: BTreeSet<Address>,
     pub(crate) drop_in: BTreeSet<Address>,
     pub(crate) family: Option<Family>,
+    pub(crate) rollup_count: usize,
     pub(crate) released: BTreeSet<Address>,
     pub(crate) frozen: BTreeSet<Address>,
     pub(crate) publishers: BTreeSet<Address>,

@@ -2,7 +2,7 @@
 //!
 //! The host may have another release of the program, so these types only gain variants and optional fields.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use ollin_init::source::{Files, RenderedNode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -69,7 +69,8 @@ impl Fleet {
         let changes = files.into_iter().map(|(path, file)| (path, Some(file))).collect();
         let facts = [("request".to_owned(), serde_json::to_vec(request)?)].into();
         let report = self.host(&HostName::Node(name.to_owned()))?.send(action, &changes, &facts).await;
-        let report = report.context("its host cannot run `ollin node probe`, which needs a release after 0.6.0")?;
+        let report = report
+            .map_err(|error| anyhow!("the probe has failed with \"{error:#}\". If its host has 0.6.0, apply a later release"))?;
         let reply = report.fact(HostFact::Probe).and_then(|text| serde_json::from_str(text).ok());
         reply.context("the answer of `ollin node probe` cannot be read")
     }

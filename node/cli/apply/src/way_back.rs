@@ -12,6 +12,7 @@
 mod arguments;
 mod checks;
 mod databases;
+mod decision;
 mod files_only;
 mod release;
 mod report;

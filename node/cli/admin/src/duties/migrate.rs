@@ -43,6 +43,7 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
         let message = "run this command in the cluster's folder after `ollin cluster apply`, or give --from-postgres <URL>\n";
         clap::Error::raw(ErrorKind::MissingRequiredArgument, message).exit()
     };
+    errln!("warning: no node is examined, because this command does not run in a folder of `ollin cluster apply`");
     let import_arguments = import_arguments(arguments, url);
     if arguments.dry_run {
         return import(&import_arguments).await;

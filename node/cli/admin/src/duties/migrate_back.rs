@@ -16,11 +16,16 @@ use super::postgres::{MarkedTable, Reopening};
 use crate::init::print_report;
 use crate::refusal::CliError;
 
-const UNFINISHED: &str = "The way back has begun, and the nodes may soon sign nothing: run this command again";
+const UNFINISHED: &str =
+    "The way back has begun, and a node cannot sign until it has its files: correct that, and run this command again";
 
 pub(crate) async fn run(arguments: &WayBackArgs) -> Result<ExitCode, CliError> {
     let folder = SourceFolder::open(Path::new("."))
         .map_err(|error| CliError::new(RefusalCode::Folder, format!("this command needs the cluster's folder: {error:#}")))?;
+    let has_released = folder.history.way_back.as_ref().is_some_and(|record| record.release.is_some());
+    if has_released {
+        errln!("An earlier run has released the keys, so only a node with its new files can sign.");
+    }
     let report = if arguments.files_only {
         write_way_back_files(folder, arguments).await?
     } else {
@@ -38,7 +43,7 @@ pub(crate) async fn run(arguments: &WayBackArgs) -> Result<ExitCode, CliError> {
 }
 
 async fn return_to_table(way_back: &mut WayBack<'_>, arguments: &WayBackArgs) -> Result<(), CliError> {
-    errln!("Trying each node's way to the table.");
+    errln!("Trying each node's connection to the table.");
     let opened = DatabaseSession::open(&arguments.database_url(&way_back.session().folder)?).await;
     let mut database = opened.context("this machine cannot use the nodes' database, so give its URL with --to-postgres")?;
     let mut table = MarkedTable::open(&mut database.client).await?;
@@ -47,6 +52,7 @@ async fn return_to_table(way_back: &mut WayBack<'_>, arguments: &WayBackArgs) ->
         cluster_id: way_back.session().folder.cluster().cluster_id.clone(),
         earlier_ids: way_back.session().folder.history.retired_clusters.clone(),
         last_slots: way_back.trial_slots().await?,
+        owns_unnamed_lock: way_back.record().family.is_some() || way_back.session().folder.history.is_old_database_closed,
         is_repeated: way_back.record().stage >= WayBackStage::Cleared,
     };
     table.try_reopening(&reopening).await?;
@@ -58,7 +64,7 @@ async fn return_to_table(way_back: &mut WayBack<'_>, arguments: &WayBackArgs) ->
     table.try_reopening(&reopening).await?;
     let steps = async {
         reopening.last_slots = way_back.end_signing().await?.last_slots;
-        errln!("Step: opening the table for the slots in which the cluster does not sign.");
+        errln!("Step: unlocking the table for the slots after the cluster's last one.");
         table.reopen(&reopening).await?;
         Ok(way_back.deliver().await?)
     };

@@ -77,7 +77,8 @@ pub(super) struct TableTakeover {
 #[derive(Clone, Copy)]
 pub(super) struct ProvenTable<'a> {
     pub(super) mark: TableMark,
-    pub(super) cluster_id: &'a str,
+    /// The id that is written on the lock, or `None` if the table already has a lock without a name.
+    pub(super) cluster_id: Option<&'a str>,
 }
 
 /// The rollup whose duties are imported.

@@ -57,7 +57,7 @@ impl NodeChecks<'_> {
         Ok(comparison)
     }
 
-    async fn keys_in_use(self, name: &str, node: &ObservedNode, record: &BeforeMove) -> Result<NodeKeys> {
+    pub(crate) async fn keys_in_use(self, name: &str, node: &ObservedNode, record: &BeforeMove) -> Result<NodeKeys> {
         let state = match record.keys.get(name) {
             _ if node.variables.is_some() => NodeState::Running,
             Some(last_seen) => return Ok(last_seen.clone()),

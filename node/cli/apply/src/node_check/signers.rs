@@ -1,4 +1,4 @@
-//! Establishes that no node can sign past one table.
+//! Establishes that no node can bypass one table.
 
 use super::NodeChecks;
 use crate::finding::{CheckTopic, Finding};
@@ -24,10 +24,10 @@ impl NodeChecks<'_> {
         match node.presence {
             NodePresence::Stopped => topic.ok("it is stopped"),
             NodePresence::Running | NodePresence::Dormant if node.has_files_of(cluster_id) => topic.ok("it has Ollin's settings"),
-            NodePresence::Running | NodePresence::Dormant if mark.is_none() => {
+            NodePresence::Running | NodePresence::Dormant | NodePresence::Outdated if mark.is_none() => {
                 topic.fail("it can come back with its old keys", &stop)
             }
-            NodePresence::Running | NodePresence::Dormant => {
+            NodePresence::Running | NodePresence::Dormant | NodePresence::Outdated => {
                 topic.unknown("it can come back with old settings that were not seen", &format!("start it, or {stop}"))
             }
             NodePresence::Unknown => {

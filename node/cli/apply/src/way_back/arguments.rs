@@ -3,7 +3,7 @@
 use anyhow::{Result, bail, ensure};
 use clap::{Args, ValueEnum};
 use ollin_console::address::AddressList;
-use ollin_init::source::{Destination, SourceFolder};
+use ollin_init::source::{BeforeMove, Destination, SourceFolder};
 
 use super::refusal;
 
@@ -20,7 +20,7 @@ pub struct WayBackArgs {
     /// The URL by which one node reaches that database [default: its URL before the move, or else that of --to-postgres]. Repeatable
     #[arg(long, value_name = "NODE=URL")]
     node_url: Vec<String>,
-    /// Go on although no node would have these attesters, which then stop signing
+    /// Give these attesters to no node, so that they stop signing
     #[arg(long, value_name = "ADDRESS,...")]
     pub(super) remove: Vec<AddressList>,
     /// Make all checks, and change nothing
@@ -54,14 +54,16 @@ impl WayBackArgs {
         let names_node = |given: &String| given.split_once('=').is_some_and(|(name, _)| nodes.contains_key(name));
         ensure!(self.node_url.iter().all(names_node), refusal("--node-url expects NODE=URL, with a node of cluster.toml"));
         let named = self.to_node.clone().map(Destination::Node).or(self.to_postgres.as_ref().map(|_| Destination::Postgres));
-        let before = folder.before_move()?.databases;
+        let BeforeMove { databases: before, operator_url, .. } = folder.before_move()?;
         let destination = match (recorded, named) {
+            // By hand, the operator stops all nodes first, and may have to replace a lost destination.
+            (_, Some(named)) if self.files_only => named,
             (Some(recorded), Some(named)) if *recorded != named => {
                 bail!(refusal("an earlier run has chosen another destination: leave out --to-node and --to-postgres"))
             }
             (Some(recorded), _) => return Ok(recorded.clone()),
             (None, Some(named)) => named,
-            (None, None) if before.values().any(Option::is_some) => Destination::Postgres,
+            (None, None) if operator_url.is_some() || before.values().any(Option::is_some) => Destination::Postgres,
             (None, None) => match Vec::from_iter(before.into_keys()).as_slice() {
                 [only] => Destination::Node(only.clone()),
                 _ => {
@@ -80,8 +82,16 @@ impl WayBackArgs {
     /// # Errors
     /// If neither the flags nor the folder have one.
     pub fn database_url(&self, folder: &SourceFolder) -> Result<String> {
-        let before = folder.before_move()?.databases.into_values().flatten().next();
+        let BeforeMove { databases, operator_url, .. } = folder.before_move()?;
+        let before = operator_url.or_else(|| databases.into_values().flatten().next());
         Ok(self.to_postgres.clone().or(before).ok_or_else(|| refusal("name the nodes' database with --to-postgres URL"))?)
+    }
+
+    /// Checks that the flags name no other URL than an earlier run in this folder has used.
+    pub(super) fn repeats_urls(&self, earlier: &BeforeMove) -> bool {
+        let keeps_url =
+            |(node, url): (&String, &Option<String>)| self.url_of(node).is_none_or(|given| url.as_deref() == Some(given));
+        (self.to_postgres.is_none() || self.to_postgres == earlier.operator_url) && earlier.databases.iter().all(keeps_url)
     }
 
     pub(super) fn url_of(&self, node: &str) -> Option<&str> {

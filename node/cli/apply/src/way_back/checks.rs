@@ -3,22 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use ollin_console::address::AddressList;
 use ollin_init::source::{Destination, Files, NodeKeys, OVERRIDE_FILE, WayBackRecord, WayBackStage};
 use ollin_schema::{CommandRefused, RefusalCode};
 
+use super::decision::{binding_record, first_record, forget_retired_hosts, require_current_copy};
 use super::{WayBack, WayBackArgs, is_recipient, refusal};
 use crate::finding::{Finding, FindingVerdict};
-use crate::observed::{HostName, Installation, NodePresence};
+use crate::observed::{HostName, Installation, NodePresence, ObservedNode};
 use crate::plan::{ApplyFindings, first_few};
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
 use crate::record::{differing, is_keystore, with_hashed_keys};
 use crate::report::SecretFilter;
 use crate::session::FolderSession;
 
-const NO_QUORUM: &str = "the cluster has no quorum, so it cannot release the keys: start its replicas. If they are lost, see \
-                         docs/go-back.md, and --files-only";
+const NO_QUORUM: &str = "no quorum can release the keys, and it is not proven that the cluster was never created: start all \
+                         replicas. If they are lost, see docs/go-back.md, and --files-only";
 
 impl<'a> WayBack<'a> {
     /// Makes all checks that need no database.
@@ -28,24 +29,18 @@ impl<'a> WayBack<'a> {
     pub async fn check(mut session: FolderSession, arguments: &'a WayBackArgs) -> Result<Self> {
         let has_nodes = !session.folder.description().nodes.is_empty();
         ensure!(has_nodes, refusal("cluster.toml lists no official node. To move keys to another cluster, see docs/keys.md"));
-        // A cluster that was created after such a record must release its keys like any other.
-        let is_outdated = |record: &WayBackRecord| {
-            record.family.is_none() && record.stage == WayBackStage::Recorded && session.observed.cluster.is_some()
-        };
-        let earlier = session.way_back_record().filter(|record| !is_outdated(record)).cloned();
-        let of_hosts = session.observed.hosts().map(|(_, host)| host.record.run.clone()).filter(|run| !run.is_empty());
-        let runs = session.way_back_record().map_or_else(|| of_hosts.collect(), |record| record.runs.clone());
-        let stale = "a newer copy of this folder has been applied: use that copy, or run `ollin cluster apply --fetch-keys`";
-        ensure!(session.folder.history.runs.is_superset(&runs), CommandRefused::new(RefusalCode::StaleFolder, stale));
+        let earlier = binding_record(&session).cloned();
+        let runs = require_current_copy(&session)?;
         forget_retired_hosts(&mut session);
         session.observed.require_cluster(session.cluster_id(), &session.folder.history)?;
         let rendered = session.render().await?;
         let destination = arguments.destination(&session.folder, earlier.as_ref().map(|record| &record.destination))?;
         let is_resumed = earlier.is_some();
-        let record = match earlier {
+        let mut record = match earlier {
             Some(record) => WayBackRecord { stage: record.stage.min(WayBackStage::Cleared), ..record },
             None => first_record(&session, destination, &rendered.attesters, runs)?,
         };
+        record.given_up.extend(AddressList::join(&arguments.remove)?);
         let findings = ApplyFindings::default();
         let mut way_back = Self {
             arguments,
@@ -59,27 +54,35 @@ impl<'a> WayBack<'a> {
         };
         if way_back.awaits_delivery() {
             way_back.check_cluster()?;
-            way_back.choose_keys().await?;
-            way_back.check_nodes().await?;
+            if !way_back.record.keeps_settings {
+                way_back.choose_keys().await?;
+                way_back.check_nodes().await?;
+            }
         }
         Ok(way_back)
     }
 
     fn check_cluster(&self) -> Result<()> {
-        let observed = &self.session.observed;
-        if let Some(finding) = self.checks().unobserved().first() {
+        let FolderSession { folder, observed, .. } = &self.session;
+        let before = folder.before_move()?;
+        // The earlier run has proven these URLs for all nodes, so a host that has failed since need not stop the others.
+        let is_same_plan = self.is_resumed && folder.history.way_back.is_some() && self.arguments.repeats_urls(&before);
+        if !is_same_plan && let Some(finding) = self.checks().unobserved().first() {
             bail!(refusal(format!("{finding}. If that node is switched off for good, remove it from cluster.toml")));
         }
         if self.was_created() {
             ensure!(observed.cluster.is_some() || self.record.release.is_some(), refusal(NO_QUORUM));
             return Ok(());
         }
-        let before = self.session.folder.before_move()?;
-        // A replica that has lost its disk is sealed too, but then a node has been moved.
-        let is_any_moved = observed.nodes.values().any(|node| node.has_files_of(self.session.cluster_id()));
-        let is_sealed = |id| observed.replicas.get(id).is_some_and(|replica| replica.is_sealed);
-        let is_proven = self.rendered.replicas.keys().all(is_sealed) && (!is_any_moved || before.awaits_creation);
-        ensure!(self.is_resumed || is_proven, refusal(NO_QUORUM));
+        // Replicas that have all lost their disks look new too. A node with Ollin's files shows that the cluster had existed.
+        let has_moved_node = observed.nodes.values().any(|node| node.has_files_of(self.session.cluster_id()));
+        // An earlier run may have stopped or retired a replica.
+        let is_sealed = |id| match observed.replicas.get(id) {
+            Some(replica) if replica.host.is_running => replica.is_sealed,
+            Some(_) | None => self.is_resumed,
+        };
+        let is_proven = self.rendered.replicas.keys().all(is_sealed) && !(has_moved_node && self.record.keeps_settings);
+        ensure!(is_proven, refusal(NO_QUORUM));
         let had_database = before.databases.values().any(Option::is_some) || before.databases.is_empty();
         ensure!(
             self.is_resumed || had_database == (self.record.destination == Destination::Postgres),
@@ -88,14 +91,23 @@ impl<'a> WayBack<'a> {
         Ok(())
     }
 
+    /// Refuses if the cluster has changed since the checks, for example while the question was open.
+    pub(super) async fn require_unchanged(&mut self) -> Result<()> {
+        self.session.observe_again().await;
+        self.check_cluster()?;
+        let now = first_record(&self.session, self.record.destination.clone(), &self.rendered.attesters, BTreeSet::new())?;
+        let is_unchanged = now.attesters == self.record.attesters && now.family == self.record.family;
+        ensure!(is_unchanged, refusal("the cluster's attesters have changed meanwhile: run this command again"));
+        Ok(())
+    }
+
     async fn choose_keys(&mut self) -> Result<()> {
-        let generated = self.session.folder.keystores_with_keys(&self.rendered, &self.record.attesters);
+        let generated = self.session.folder.keystores_with_keys(&self.rendered, &self.record.returned_attesters());
         let mut generated = generated.map_err(|error| refusal(format!("{error:#}")))?;
         let mut served = BTreeSet::new();
-        for (name, node) in &self.session.observed.nodes {
-            let is_concerned = self.was_created() || node.has_files_of(self.session.cluster_id());
+        for name in self.session.observed.nodes.keys() {
             let Some(present) = self.rendered.nodes.get(name) else { continue };
-            if !is_concerned || !is_recipient(&self.record.destination, name) {
+            if !is_recipient(&self.record.destination, name) {
                 continue;
             }
             let (attesters, keystore) = match generated.remove(name) {
@@ -108,7 +120,7 @@ impl<'a> WayBack<'a> {
                 self.keystores.insert(name.clone(), keystore);
             }
         }
-        if self.was_created() { self.check_attesters(&served) } else { Ok(()) }
+        if self.was_created() && self.checks().unobserved().is_empty() { self.check_attesters(&served) } else { Ok(()) }
     }
 
     /// Returns the attesters of a node whose keystore the operator writes.
@@ -124,7 +136,7 @@ impl<'a> WayBack<'a> {
             refusal(format!("{name} needs the replicas for {}: {remedy}", first_few(&keys.at_companion)))
         );
         let attesters = BTreeSet::from_iter(keys.coinbases.into_keys());
-        let withheld = &attesters - &self.record.attesters;
+        let withheld = &attesters - &self.record.returned_attesters();
         ensure!(
             withheld.is_empty() || !self.was_created(),
             refusal(format!(
@@ -136,8 +148,7 @@ impl<'a> WayBack<'a> {
     }
 
     fn check_attesters(&mut self, served: &BTreeSet<Address>) -> Result<()> {
-        let given_up = BTreeSet::from_iter(AddressList::join(&self.arguments.remove)?);
-        let lost = &(&self.record.attesters - served) - &given_up;
+        let lost = &self.record.returned_attesters() - served;
         ensure!(
             lost.is_empty(),
             refusal(format!(
@@ -159,14 +170,11 @@ impl<'a> WayBack<'a> {
     async fn check_nodes(&mut self) -> Result<()> {
         for (name, node) in &self.session.observed.nodes {
             if !self.keystores.contains_key(name) {
-                // Such a node must not have settings of its own, unless it has never left them.
-                let keeps_ollin = node.presence == NodePresence::Unknown && node.has_files_of(self.session.cluster_id());
-                if self.was_created() && !keeps_ollin {
-                    self.require_passed(&[self.checks().signer(name, node, None).await])?;
-                }
+                self.require_unable_to_sign(name, node).await?;
                 continue;
             }
             self.require_passed(&self.checks().obstacles(name).await)?;
+            self.require_no_withheld_keys(name, node).await?;
             if self.record.destination != Destination::Postgres {
                 self.try_start_without_database(name).await?;
             }
@@ -174,13 +182,38 @@ impl<'a> WayBack<'a> {
                 require_unedited(name, &node.host)?;
                 let differences = differing(&with_hashed_keys(&self.rendered.nodes[name].signing_files), &node.host.files);
                 if differences.iter().any(|path| is_keystore(path)) {
-                    let warning =
-                        format!("{name} gets changes of the keys that `ollin cluster apply --dry-run` shows as not applied");
+                    let warning = format!(
+                        "{name} will get changes of the keys that were never applied: see `ollin cluster apply --dry-run`"
+                    );
                     self.findings.warnings.push(warning);
                 }
             }
         }
-        self.require_one_rollup()
+        if self.is_resumed { Ok(()) } else { self.require_one_rollup() }
+    }
+
+    /// Checks that a node which gets no key is stopped, or has only Ollin's settings.
+    async fn require_unable_to_sign(&self, name: &str, node: &ObservedNode) -> Result<(), CommandRefused> {
+        if node.presence == NodePresence::Unknown && node.has_files_of(self.session.cluster_id()) {
+            return Ok(());
+        }
+        self.require_passed(&[self.checks().signer(name, node, None).await])
+    }
+
+    /// Checks a node that was never restarted after the move. The unlocked table lets it sign with its old keystore again.
+    async fn require_no_withheld_keys(&self, name: &str, node: &ObservedNode) -> Result<()> {
+        let has_old_settings = node.runs_without(self.session.cluster_id()) || node.presence == NodePresence::Outdated;
+        if !has_old_settings || self.record.stage >= WayBackStage::Cleared || !self.was_created() {
+            return Ok(());
+        }
+        let record = self.session.folder.before_move()?;
+        let keys = self.checks().keys_in_use(name, node, &record).await.ok().or_else(|| record.keys.get(name).cloned());
+        let returned = self.record.returned_attesters();
+        ensure!(
+            keys.is_some_and(|keys| keys.coinbases.keys().all(|attester| returned.contains(attester))),
+            refusal(format!("{name} still has its old keystore, whose keys may sign elsewhere by now: {}", node.stop_advice()))
+        );
+        Ok(())
     }
 
     async fn try_start_without_database(&self, name: &str) -> Result<()> {
@@ -198,6 +231,14 @@ impl<'a> WayBack<'a> {
             let login = self.session.observed.nodes[name].login_at(self.session.cluster_id());
             Some((cluster.rollups_of_logins.get(login.as_ref().unwrap_or(&self.rendered.nodes[name].login))?, name.clone()))
         };
+        if cluster.rollup_count > 1
+            && self.keystores.len() > 1
+            && let Some(name) = self.keystores.keys().find(|name| rollups_of(name).is_none())
+        {
+            bail!(refusal(format!(
+                "the rollup of {name} is unknown: start it and wait for a duty, or remove it from cluster.toml"
+            )));
+        }
         let by_rollups = BTreeMap::from_iter(self.keystores.keys().filter_map(rollups_of));
         ensure!(
             by_rollups.len() <= 1,
@@ -214,33 +255,6 @@ impl<'a> WayBack<'a> {
         let fault = findings.iter().find(|finding| finding.verdict >= FindingVerdict::Unknown);
         fault.map_or(Ok(()), |finding| Err(refusal(SecretFilter::of(&self.rendered).hide(&finding.to_string()))))
     }
-}
-
-fn first_record(
-    session: &FolderSession,
-    destination: Destination,
-    in_folder: &BTreeSet<Address>,
-    runs: BTreeSet<String>,
-) -> Result<WayBackRecord> {
-    let (attesters, family) = match &session.observed.cluster {
-        Some(cluster) => (
-            &(&cluster.drop_in - &cluster.released) - &cluster.frozen,
-            Some(cluster.family.context(refusal("the cluster has no attester of official nodes"))?),
-        ),
-        None => (in_folder.clone(), None),
-    };
-    Ok(WayBackRecord { stage: WayBackStage::Recorded, destination, attesters, family, runs, release: None })
-}
-
-/// Leaves out the hosts that have finished the way back, because they may belong to a new cluster by now.
-fn forget_retired_hosts(session: &mut FolderSession) {
-    let cluster_id = session.cluster_id().to_owned();
-    let is_retired =
-        |host: &Installation| host.record.ways_back.get(&cluster_id).is_some_and(|record| record.stage == WayBackStage::Retired);
-    let observed = &mut session.observed;
-    observed.replicas.retain(|_, replica| !is_retired(&replica.host));
-    observed.nodes.retain(|_, node| !is_retired(&node.host));
-    observed.cluster.take_if(|cluster| !observed.replicas.contains_key(&cluster.source_replica));
 }
 
 fn require_unedited(name: &str, host: &Installation) -> Result<(), CommandRefused> {

@@ -20,7 +20,7 @@ impl WayBack<'_> {
     pub async fn find_databases(&mut self, mark: TableMark, version: i32) -> Result<BTreeSet<String>> {
         // The nodes of a cluster that was never created keep their settings, but their roles need their rights back.
         let signs = |name: &String| {
-            if self.was_created() { self.keystores.contains_key(name) } else { self.rendered.nodes.contains_key(name) }
+            if self.record.keeps_settings { self.rendered.nodes.contains_key(name) } else { self.keystores.contains_key(name) }
         };
         let find = async |(name, node): (&String, &ObservedNode)| {
             self.require_schema(name, version)?;
@@ -63,7 +63,7 @@ impl WayBack<'_> {
     }
 
     async fn find_database(&self, name: &str, node: &ObservedNode, mark: TableMark) -> Result<TableView> {
-        let mut fault = String::new();
+        let mut fault = "its own URL is unknown".to_owned();
         for url in self.candidates(name, node, mark).await? {
             match self.view(name, &self.staged_files(name, Some(&url))?, mark).await {
                 Ok(view) if view.is_marked && view.url == url => return Ok(view),
@@ -78,10 +78,10 @@ impl WayBack<'_> {
     /// Returns the URLs to try, in their order. The command's own comes last, because its role may have more rights than a node needs.
     async fn candidates(&self, name: &str, node: &ObservedNode, mark: TableMark) -> Result<Vec<String>> {
         // A node that has got a URL may start with it at any moment, so the others must get the same table.
-        let has_left =
-            self.is_resumed && self.record.stage >= WayBackStage::Cleared && !node.has_files_of(self.session.cluster_id());
+        let has_left = self.record.stage >= WayBackStage::Cleared && !node.has_files_of(self.session.cluster_id());
         let delivered = node.delivered_database().filter(|_| has_left);
-        if let Some(url) = delivered.as_deref().or(self.arguments.url_of(name)) {
+        let named = if self.record.keeps_settings { node.database_in_use() } else { self.arguments.url_of(name) };
+        if let Some(url) = delivered.as_deref().or(named) {
             return Ok(vec![url.to_owned()]);
         }
         let mut before = self.session.folder.before_move()?.databases;
@@ -89,8 +89,12 @@ impl WayBack<'_> {
             Some(recorded) => recorded,
             None => self.view(name, &Files::new(), mark).await.ok().map(|view| view.url),
         };
-        let mut urls =
-            Vec::from_iter(own.into_iter().chain(before.into_values().flatten()).chain(self.arguments.to_postgres.clone()));
+        if self.record.keeps_settings {
+            return Ok(Vec::from_iter(own));
+        }
+        // A node that was added after the move has no URL of its own.
+        let mut urls = Vec::from_iter(own.or_else(|| before.into_values().flatten().next()));
+        urls.push(self.arguments.database_url(&self.session.folder)?);
         urls.dedup();
         Ok(urls)
     }

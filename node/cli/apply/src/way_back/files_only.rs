@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use ollin_console::address::AddressList;
-use ollin_init::source::{Destination, SourceFolder};
+use ollin_init::source::{Destination, SourceFolder, WayBackRecord};
 
 use super::report::{WayBackReport, WayBackState};
 use super::{WayBackArgs, is_recipient, refusal};
@@ -25,7 +25,7 @@ pub async fn write_way_back_files(mut folder: SourceFolder, arguments: &WayBackA
     let recorded = folder.history.way_back.clone();
     let destination = arguments.destination(&folder, recorded.as_ref().map(|record| &record.destination))?;
     let given_up = BTreeSet::from_iter(AddressList::join(&arguments.remove)?);
-    let attesters = recorded.as_ref().map_or(&rendered.attesters, |record| &record.attesters) - &given_up;
+    let attesters = &recorded.as_ref().map_or_else(|| rendered.attesters.clone(), WayBackRecord::returned_attesters) - &given_up;
     let mut keystores = folder.keystores_with_keys(&rendered, &attesters).map_err(|error| refusal(format!("{error:#}")))?;
     let before = folder.before_move()?.databases;
     let mut nodes = BTreeMap::new();
@@ -40,7 +40,10 @@ pub async fn write_way_back_files(mut folder: SourceFolder, arguments: &WayBackA
         nodes.insert(name.clone(), files);
     }
     folder.write_way_back(&nodes).map_err(invalid_folder)?;
-    let findings = ApplyFindings { warnings: WARNINGS.map(str::to_owned).into(), ..ApplyFindings::default() };
+    let mut findings = ApplyFindings { warnings: WARNINGS.map(str::to_owned).into(), ..ApplyFindings::default() };
+    if arguments.to_postgres.is_some() && nodes.keys().any(|name| arguments.url_of(name).is_none()) {
+        findings.warnings.push("each node without a --node-url has the URL of --to-postgres, with its password".to_owned());
+    }
     let last_slots = recorded.and_then(|record| record.release).unwrap_or_default().last_slots;
     Ok(WayBackReport { state: WayBackState::FilesWritten, attesters, last_slots, findings })
 }

@@ -110,7 +110,7 @@ async fn read_limits(client: &AdminClient, attesters: &BTreeSet<Address>) -> Res
         let last = last_slot(&list.attesters, attesters).context("the replica has not applied the release")?;
         let last = list.floor.max(list.closed).map_or(last, |floor| floor.max(last));
         let (genesis, length) = rollup.genesis_time.zip(rollup.slot_duration_s).context("a rollup's schedule is unknown")?;
-        // A node may still attest during the slot that follows (safety rule R26).
+        // A node may still attest during the slot that follows.
         let end = genesis.saturating_add(last.get().saturating_add(2).saturating_mul(length));
         limits.attestations_end_at = limits.attestations_end_at.max(end);
         limits.last_slots.insert(rollup.address, last);

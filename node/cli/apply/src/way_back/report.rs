@@ -6,7 +6,7 @@ use std::fmt;
 use alloy_primitives::Address;
 use anyhow::{Result, ensure};
 use ollin_console::errln;
-use ollin_init::source::{Destination, WAY_BACK_FOLDER};
+use ollin_init::source::{WAY_BACK_FOLDER, node_variables};
 use ollin_protocol::units::Slot;
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::counted;
@@ -44,7 +44,7 @@ impl WayBack<'_> {
     ///
     /// # Errors
     /// If the operator does not agree.
-    pub async fn ask(&self) -> Result<()> {
+    pub async fn ask(&mut self) -> Result<()> {
         let attesters = &self.record.attesters;
         if self.was_created() {
             errln!("The cluster releases {} for good: {}", counted(attesters.len(), "attester"), first_few(attesters));
@@ -55,15 +55,16 @@ impl WayBack<'_> {
         if self.arguments.dry_run || self.is_resumed {
             return Ok(());
         }
-        if !self.arguments.yes {
+        if self.arguments.yes {
+            ensure!(
+                self.arguments.accept == Some(WayBackWord::Release) || !self.was_created(),
+                CommandRefused::new(RefusalCode::Unconfirmed, "a release cannot be undone, so --yes needs `--accept release`")
+            );
+        } else {
             self.findings.warnings.iter().for_each(|warning| errln!("warning: {warning}"));
-            return confirm("--yes --accept release").await;
+            confirm("--yes --accept release").await?;
         }
-        ensure!(
-            self.arguments.accept == Some(WayBackWord::Release) || !self.was_created(),
-            CommandRefused::new(RefusalCode::Unconfirmed, "a release cannot be undone, so --yes needs `--accept release`")
-        );
-        Ok(())
+        self.require_unchanged().await
     }
 
     fn fate_of(&self, name: &str) -> String {
@@ -74,7 +75,7 @@ impl WayBack<'_> {
                 format!("will sign with its keys, through PostgreSQL at {host} as the role {:?}.", view.role)
             }
             (None, true) => "will sign alone with its keys, without a database.".to_owned(),
-            (None, false) if self.was_created() => "gets no key, and will sign nothing.".to_owned(),
+            (None, false) if !self.record.keeps_settings => "gets no key, and will sign nothing.".to_owned(),
             (None, false) => "keeps its settings.".to_owned(),
         }
     }
@@ -84,8 +85,9 @@ impl WayBack<'_> {
         let state = if self.arguments.dry_run { WayBackState::Checked } else { self.retire_if_left().await };
         let filter = SecretFilter::of(&self.rendered);
         self.findings.errors.iter_mut().for_each(|error| *error = filter.hide(error));
+        let attesters = self.record.returned_attesters();
         let last_slots = self.record.release.unwrap_or_default().last_slots;
-        WayBackReport { state, attesters: self.record.attesters, last_slots, findings: self.findings }
+        WayBackReport { state, attesters, last_slots, findings: self.findings }
     }
 
     async fn retire_if_left(&mut self) -> WayBackState {
@@ -95,7 +97,7 @@ impl WayBack<'_> {
             self.findings.errors.push(format!("{name} may not have left, because {reason}: repeat this command later"));
         }
         let signing = observed.nodes.iter().filter(|(_, node)| !node.has_files_of(cluster_id));
-        let due = Vec::from_iter(signing.filter(|(name, node)| self.needs_restart(name, node)));
+        let due = Vec::from_iter(signing.filter(|(name, node)| self.rendered.nodes.contains_key(*name) && needs_restart(node)));
         let is_in_use = due.iter().any(|(_, node)| node.variables.is_some());
         self.findings.remaining.extend(due.iter().map(|(name, node)| format!("restart {name}{}", node.restart_advice())));
         if is_in_use {
@@ -112,16 +114,18 @@ impl WayBack<'_> {
             errln!("Step: retiring the companions and the replicas.");
             self.retire_companions().await;
             self.retire_replicas().await;
-            self.findings.warnings.push("this folder still has every secret of the cluster: keep it offline".to_owned());
+            self.findings.warnings.push("this folder still has all keys and secrets of the cluster: keep it offline".to_owned());
         }
         if self.findings.exit_code() == 0 { WayBackState::Finished } else { WayBackState::Unfinished }
     }
+}
 
-    fn needs_restart(&self, name: &str, node: &ObservedNode) -> bool {
-        let Some(delivered) = node.delivered_database() else { return !self.was_created() && node.variables.is_none() };
-        let is_idle = matches!(&self.record.destination, Destination::Node(only) if only != name);
-        !is_idle && (node.variables.is_none() || node.database_in_use().unwrap_or_default() != delivered)
-    }
+/// Checks whether a node is stopped, or runs with other variables than its host's generated files give it.
+fn needs_restart(node: &ObservedNode) -> bool {
+    let Some(running) = &node.variables else { return true };
+    let delivered = node_variables(&node.host.files);
+    let differs = |name: &str| delivered.get(name).is_some_and(|value| value != running.get(name).map_or("", String::as_str));
+    differs("VALIDATOR_HA_DATABASE_URL") || differs("KEY_STORE_DIRECTORY")
 }
 
 impl WayBackReport {

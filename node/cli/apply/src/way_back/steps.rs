@@ -6,13 +6,11 @@ use ollin_console::errln;
 use ollin_init::source::{Destination, FileChanges, Files, OVERRIDE_FILE, Standing, WayBackRecord, WayBackStage, node_variables};
 
 use super::WayBack;
+use super::decision::RUN;
 use crate::execute::record_files;
 use crate::observed::{HostName, Installation};
 use crate::record::{AppliedRecord, is_keystore, with_hashed_keys};
 use crate::remote::{HostAction, HostFact};
-
-/// The run that the hosts' records name. No copy of the folder knows it, so release 0.6.0 refuses to apply too.
-const RUN: &str = "way-back";
 
 impl WayBack<'_> {
     /// Writes the decision into the folder and to the hosts. A replica's host may fail, because every node's host has the record.
@@ -21,6 +19,13 @@ impl WayBack<'_> {
             return Ok(());
         }
         errln!("Step: recording the decision in the folder and on the hosts.");
+        if self.record.destination == Destination::Postgres {
+            let url = self.arguments.database_url(&self.session.folder)?;
+            self.session.folder.edit_before_move(|record| {
+                record.operator_url = Some(url);
+                record.databases.extend(self.databases.iter().map(|(name, view)| (name.clone(), Some(view.url.clone()))));
+            })?;
+        }
         self.save_record()?;
         let changes = self.session.observed.hosts().map(|(name, _)| (name, FileChanges::new())).collect();
         for (name, error) in self.write_all(changes, WayBackStage::Recorded).await {
@@ -54,7 +59,13 @@ impl WayBack<'_> {
     fn node_changes(&self, name: &str, host: &Installation) -> Result<FileChanges> {
         let written = |files: Files| FileChanges::from_iter(files.into_iter().map(|(path, file)| (path, Some(file))));
         let Some(keystore) = self.keystores.get(name) else {
-            // Such a node keeps the variables that it has, and only its companion goes.
+            // With Ollin's settings and no companion, a node signs nothing. Its own settings would let it sign alone.
+            if !self.record.keeps_settings
+                && let Some(node) = self.rendered.nodes.get(name)
+            {
+                return Ok(written(self.session.folder.files_without_companion(name, &node.environment)?));
+            }
+            // The node keeps the variables that it has, and only its companion goes.
             let variables = node_variables(&host.files);
             return Ok(match host.files.get(OVERRIDE_FILE) {
                 Some(_) if !variables.is_empty() => written(self.session.folder.files_without_companion(name, &variables)?),
@@ -103,7 +114,7 @@ impl WayBack<'_> {
                     let kept = ollin_text::comma_separated(report.fact(HostFact::Kept).unwrap_or_default().lines());
                     self.findings
                         .warnings
-                        .push(format!("the secrets of {name} remain in {}", kept.replace(char::is_control, " ")));
+                        .push(format!("the keys and secrets of {name} remain in {}", kept.replace(char::is_control, " ")));
                     retired.push((name, FileChanges::new()));
                 }
                 Err(error) => failures.push((name, error)),

@@ -16,8 +16,11 @@ pub(super) const BEFORE_MOVE_FILE: &str = ".before-move.json";
 pub struct BeforeMove {
     /// Each attester with its coinbase, as `ollin cluster init` has copied them.
     pub copied_coinbases: BTreeSet<(Address, Address)>,
-    /// The database URL with which each node was last seen running, or `None` if it signed without a database.
+    /// The database URL with which each node was last seen running, or `None` if it signed without a database. The way back
+    /// replaces it with the URL that the node is to get.
     pub databases: BTreeMap<String, Option<String>>,
+    /// The URL by which the operator's machine has locked or unlocked the table.
+    pub operator_url: Option<String>,
     /// The keys with which `ollin cluster migrate` has last seen each node.
     pub keys: BTreeMap<String, NodeKeys>,
     /// True from the delivery of a stopped node's files until the cluster is seen to be created.

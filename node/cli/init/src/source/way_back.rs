@@ -23,6 +23,10 @@ pub struct WayBackRecord {
     pub destination: Destination,
     /// The only attesters that may reach a node although they are released.
     pub attesters: BTreeSet<Address>,
+    /// The attesters among those that are released, and that no node gets.
+    pub given_up: BTreeSet<Address>,
+    /// True if the move never changed a node's settings, so that the nodes only need their table back.
+    pub keeps_settings: bool,
     /// The nodes' family, or `None` if the cluster was never created.
     pub family: Option<Family>,
     /// The runs of `ollin cluster apply` that a copy of the folder must know in order to continue.
@@ -57,6 +61,12 @@ pub struct ReleaseLimits {
     pub last_slots: BTreeMap<Address, Slot>,
     /// The Unix time after which no node attests to any of those slots.
     pub attestations_end_at: u64,
+}
+
+impl WayBackRecord {
+    pub fn returned_attesters(&self) -> BTreeSet<Address> {
+        &self.attesters - &self.given_up
+    }
 }
 
 impl SourceFolder {

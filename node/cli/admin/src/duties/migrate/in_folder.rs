@@ -68,6 +68,11 @@ impl FolderMove<'_> {
             opened => opened.context("this machine cannot use the nodes' database, so give its URL with --from-postgres")?,
         };
         let table = MarkedTable::open(&mut database.client).await?;
+        if matches!(table.lock, TableLock::OfCluster(_)) && !self.has_locked(&table) {
+            let message = "the move to another cluster has locked this table: run `ollin cluster migrate-back` in that cluster's \
+                           folder first, or move the keys as docs/keys.md says";
+            return Err(CliError::new(RefusalCode::Postgres, message));
+        }
         if phase == MovePhase::Imported && !self.arguments.dry_run {
             return self.create_after_import(Some(&table)).await;
         }
@@ -124,9 +129,10 @@ impl FolderMove<'_> {
         errln!("Step: locking the table.");
         let folder = &mut self.nodes.session.folder;
         let is_resumed = std::mem::replace(&mut folder.history.has_begun_migration, true) || has_locked;
+        folder.edit_before_move(|record| record.operator_url.clone_from(&import.from_postgres))?;
         folder.save()?;
-        let locked =
-            take_over_table(checked, Some(ProvenTable { mark: table.mark, cluster_id: &folder.cluster().cluster_id })).await?;
+        let cluster_id = (table.lock != TableLock::Unnamed).then_some(folder.cluster().cluster_id.as_str());
+        let locked = take_over_table(checked, Some(ProvenTable { mark: table.mark, cluster_id })).await?;
         // If somebody else has locked the table, its keys may sign elsewhere. The nodes then move only at the operator's word.
         folder.history.is_old_database_closed = is_resumed || !locked.was_locked;
         folder.save().map_err(|error| CliError::from(error).after_change(LOCKED))?;
@@ -166,7 +172,7 @@ impl FolderMove<'_> {
         self.nodes.session.folder.save()?;
         if !tasks.is_empty() || !self.arguments.accept.iter().any(|word| word == "unheard") {
             tasks.push(format!(
-                "if nothing else signs with these keys, then run `{}`. It needs at_work because the search for other signers will \
+                "if nothing else signs with these keys, then run `{}`. The word at_work is there because the search for other signers will \
                  often find this node's own recent signatures",
                 second_command(self.arguments)?
             ));
@@ -199,6 +205,12 @@ impl FolderMove<'_> {
         let mut report = applied.map_err(|error| CliError::from(error).after_change("Then run `ollin cluster apply`"))?;
         for (name, _) in session.folder.description().nodes.iter().filter(|(_, node)| node.ssh.is_none()) {
             report.add_task(format!("{name} can sign only with the files in its folder: restart it with them, if you have not"));
+        }
+        let given_up = AddressList::join(&self.arguments.remove)?;
+        for attester in created.iter().flat_map(|created| &created.attesters).filter(|attester| given_up.contains(attester)) {
+            report.add_task(format!(
+                "the import has bound {attester}: if no node is to have it, run `ollin attester release {attester}`"
+            ));
         }
         Ok(self.print(created.as_ref(), &report))
     }

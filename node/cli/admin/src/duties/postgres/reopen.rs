@@ -13,9 +13,12 @@ use super::mark::{MarkedTable, TableLock};
 use super::{OWNER_QUERY, check_table_ownership, quote_identifier};
 use crate::refusal::CliError;
 
-/// A query for the names of the table's constraints, and for whether each is a lock that was made by hand.
+/// A query for the names of the table's constraints, and for whether each is a lock that was made by hand. The expressions that
+/// the import advises for that are compared without their casts, parentheses and quotes.
 const CONSTRAINTS_QUERY: &str = "
-SELECT conname::text, pg_get_expr(conbin, conrelid) = 'false' FROM pg_constraint
+SELECT conname::text, translate(replace(pg_get_expr(conbin, conrelid), '::text', ''), '()''', '')
+    ~ '^(false|lowerrollup_address <> 0x[0-9a-f]{40})$'
+FROM pg_constraint
 WHERE conrelid = to_regclass('validator_duties') AND contype = 'c'";
 
 /// A query for whether the role `$1` may run a node's statements, and whether this session may take that role.
@@ -33,6 +36,8 @@ pub(in crate::duties) struct Reopening {
     /// The nodes' roles.
     pub(in crate::duties) roles: BTreeSet<String>,
     pub(in crate::duties) last_slots: BTreeMap<Address, Slot>,
+    /// True if a lock without a name can be this cluster's. A cluster that has locked nothing must not undo another's lock.
+    pub(in crate::duties) owns_unnamed_lock: bool,
     /// True if a node may already sign through the table that an earlier run has changed.
     pub(in crate::duties) is_repeated: bool,
 }
@@ -86,7 +91,7 @@ impl Reopening {
     fn require_own_table(&self, lock: &TableLock, has_minimum: bool) -> Result<(), CliError> {
         let is_foreign = match lock {
             TableLock::Open => false,
-            TableLock::Unnamed => has_minimum || self.is_repeated,
+            TableLock::Unnamed => has_minimum || self.is_repeated || !self.owns_unnamed_lock,
             TableLock::OfCluster(id) => *id != self.cluster_id && !self.earlier_ids.contains(id),
         };
         if is_foreign {
@@ -166,6 +171,7 @@ mod tests {
             earlier_ids: ["recovered".to_owned()].into(),
             roles: BTreeSet::new(),
             last_slots: [(Address::ZERO, Slot::new(7))].into(),
+            owns_unnamed_lock: true,
             is_repeated: false,
         };
         let of = |id: &str| TableLock::OfCluster(id.to_owned());
@@ -174,6 +180,8 @@ mod tests {
         }
         assert!(reopening.require_own_table(&of("other"), false).is_err(), "locked by another cluster");
         assert!(reopening.require_own_table(&TableLock::Unnamed, true).is_err(), "locked again after the way back");
+        reopening.owns_unnamed_lock = false;
+        assert!(reopening.require_own_table(&TableLock::Unnamed, false).is_err(), "this cluster has locked nothing");
         reopening.is_repeated = true;
         assert!(reopening.require_own_table(&TableLock::Open, true).is_ok(), "the table of the earlier run");
         assert!(reopening.require_own_table(&TableLock::Open, false).is_err(), "another table");
