@@ -43,7 +43,7 @@ pub async fn read_nodes(arguments: &InitArgs) -> Result<FoundNodes> {
         errln!("Reading {destination}.");
         let read = async {
             let ssh = SshConnection::open(&destination).await?;
-            NodeReader { ssh, runtime: arguments.runtime() }.add_nodes(&names, &mut found).await
+            NodeReader { ssh, runtime: arguments.runtime() }.add_nodes(arguments, &names, &mut found).await
         };
         read.await.with_context(|| format!("{destination} cannot be read, so nothing was written"))?;
     }
@@ -52,9 +52,18 @@ pub async fn read_nodes(arguments: &InitArgs) -> Result<FoundNodes> {
 }
 
 impl NodeReader {
-    async fn add_nodes(&self, names: &[String], found: &mut FoundNodes) -> Result<()> {
+    async fn add_nodes(&self, arguments: &InitArgs, names: &[String], found: &mut FoundNodes) -> Result<()> {
         let running = RunningNode::list(&self.call(&["list"], "").await?);
-        for (name, node) in RunningNode::assign(names, running)? {
+        let assigned = RunningNode::assign(names, running.clone())?;
+        for other in running.iter().filter(|other| assigned.iter().all(|(_, node)| node.handle != other.handle)) {
+            let place = other.place().escape_default();
+            ensure!(
+                arguments.names_nodes(),
+                "a further node runs there ({place}): list the host once for each node in --node-hosts, or select with --nodes"
+            );
+            errln!("warning: a further node runs there ({place}), which is neither moved nor checked: it must have other keys");
+        }
+        for (name, node) in assigned {
             node.require_readable().with_context(|| name.clone())?;
             let files = self.read_keys(&node).await.with_context(|| name.clone())?;
             found.nodes.push(node.describe(name, &files));

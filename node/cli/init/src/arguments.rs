@@ -122,6 +122,11 @@ impl InitArgs {
         Ok(hosts)
     }
 
+    /// Checks whether the operator has chosen the nodes' names.
+    pub const fn names_nodes(&self) -> bool {
+        !self.nodes.is_empty()
+    }
+
     /// Returns the checked arguments, with the default names of the nodes.
     pub(crate) fn completed(&self) -> Result<Self> {
         let mut arguments = self.clone();

@@ -22,7 +22,7 @@ pub(super) struct RunningNode {
 impl RunningNode {
     /// Returns the nodes in the script's `facts`, in the order of their folders and services.
     pub(super) fn list(facts: &Files) -> Vec<Self> {
-        // Beside a container with `--sequencer`, any other only shares a file of variables with it.
+        // Beside a container with `--sequencer`, any other is ignored, because it may only share a file of variables.
         let mark = if facts.keys().any(|name| name.ends_with("/sequencer")) { "/sequencer" } else { "/variables" };
         let mut nodes = Vec::from_iter(facts.keys().filter_map(|name| Some(Self::parse(name.strip_suffix(mark)?, facts))));
         nodes.sort_by_key(|node| (node.folder.clone(), node.service.clone()));
@@ -43,7 +43,7 @@ impl RunningNode {
         }
     }
 
-    /// Gives each name the one node that bears it. The other names take the other nodes in order, if they are as many.
+    /// Gives each name the one node that matches it. The other names take the other nodes in order, if they are as many.
     pub(super) fn assign(names: &[String], mut nodes: Vec<Self>) -> Result<Vec<(&String, Self)>> {
         ensure!(
             !nodes.is_empty(),
@@ -54,7 +54,7 @@ impl RunningNode {
         let mut assigned = Vec::new();
         let mut unmatched = Vec::new();
         for name in names {
-            match Vec::from_iter((0..nodes.len()).filter(|index| nodes[*index].bears(name)))[..] {
+            match Vec::from_iter((0..nodes.len()).filter(|index| nodes[*index].matches_name(name)))[..] {
                 [index] => assigned.push((name, nodes.remove(index))),
                 _ => unmatched.push(name),
             }
@@ -108,11 +108,11 @@ impl RunningNode {
         self.variables.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
-    fn place(&self) -> &str {
+    pub(super) fn place(&self) -> &str {
         self.folder.as_ref().or(self.service.as_ref()).unwrap_or(&self.handle)
     }
 
-    fn bears(&self, name: &str) -> bool {
+    fn matches_name(&self, name: &str) -> bool {
         [self.variable("VALIDATOR_HA_NODE_ID"), self.place().rsplit('/').next()].contains(&Some(name))
     }
 }

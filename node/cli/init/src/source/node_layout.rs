@@ -144,7 +144,7 @@ impl Description {
         settings
     }
 
-    /// Returns the node's public port as Aztec's guide has it.
+    /// Returns the URL of the node's public port, as Aztec's guide has it.
     pub(super) fn default_node_url(&self) -> String {
         node_url(if self.runtime == Runtime::Compose { GUIDE_NAME } else { LOOPBACK }, GUIDE_PORT)
     }
