@@ -140,3 +140,16 @@ fn the_script_names_each_way_of_starting_a_node_that_skips_the_override() {
     assert!(!skips("b.yml", (".env", "COMPOSE_FILE=b.yml:docker-compose.override.yml")), "a list with the override");
     assert!(skips("compose.yaml", ("compose.override.yml", "")), "another override");
 }
+
+#[test]
+fn the_script_names_a_file_of_signing_variables_that_a_nodes_wrapper_loads() {
+    let files =
+        [("start", "#!/bin/sh\n. /other; source /signing\n"), ("other", "A=1"), ("signing", "export KEY_STORE_DIRECTORY=k")];
+    let obstacles = output_of("script_obstacles . <<< '/start --node'", &files);
+    assert!(obstacles.contains("loads /signing,") && obstacles.lines().count() == 1, "{obstacles}");
+}
+
+#[test]
+fn the_quoted_script_stays_well_below_the_128_kib_that_linux_allows_an_argument() {
+    assert!(shlex::try_quote(SCRIPT).unwrap().len() < 110 << 10);
+}
