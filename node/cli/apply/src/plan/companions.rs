@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ollin_init::source::logins::login_keys;
-use ollin_init::source::{OVERRIDE_FILE, RenderedNode, text_of};
+use ollin_init::source::{OVERRIDE_FILE, RenderedNode, node_variables, text_of};
 
 use super::{ApplyStep, Planner};
 use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS, companion_setting, image_line};
@@ -65,13 +65,13 @@ impl Planner<'_> {
         }
     }
 
-    /// Checks whether the node is to get an image under a new name that the replicas have not tried. If its override has other
-    /// changes too, such as a new login, those must not wait.
+    /// Checks whether the node is to get an image under a new name that the replicas have not tried. If its variables change too,
+    /// for example for a new login, those must not wait.
     fn awaits_tried_image(self, name: &String) -> bool {
         let present = &self.observed.nodes[name].host.files;
         let wanted = &self.wanted.rendered.nodes[name].signing_files;
-        let Some((old, new)) = image_line(present).zip(image_line(wanted)).filter(|(old, new)| old != new) else { return false };
-        !self.replicas_run_release() && text_of(present, OVERRIDE_FILE).replace(&old, &new) == text_of(wanted, OVERRIDE_FILE)
+        let has_new_name = image_line(present).zip(image_line(wanted)).is_some_and(|(old, new)| old != new);
+        has_new_name && !self.replicas_run_release() && node_variables(present) == node_variables(wanted)
     }
 
     /// Checks whether the replicas have accepted the release. On a shared host, a companion's release is the replica's too.
