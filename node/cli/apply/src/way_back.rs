@@ -83,8 +83,7 @@ impl WayBack<'_> {
     }
 
     fn settings_file(&self, name: &str, database_url: Option<&str>) -> Result<Files> {
-        let folder = &self.session.folder;
-        folder.files_without_companion(name, &folder.variables_without_ollin(name, &self.rendered.nodes[name], database_url))
+        self.session.folder.settings_without_ollin(name, &self.rendered.nodes[name], database_url)
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use ollin_apply::{FolderSession, WayBack, WayBackArgs, write_way_back_files};
+use ollin_apply::{FolderSession, WayBack, WayBackArgs, WayBackReport, write_way_back_files};
 use ollin_console::errln;
 use ollin_init::source::{Destination, SourceFolder, WayBackStage};
 use ollin_schema::RefusalCode;
@@ -16,30 +16,32 @@ use super::postgres::{MarkedTable, Reopening};
 use crate::init::print_report;
 use crate::refusal::CliError;
 
+const RELEASED: &str = "An earlier run has released the keys, so the cluster signs no more";
 const UNFINISHED: &str =
     "The way back has begun, and a node cannot sign until it has its files: correct that, and run this command again";
 
 pub(crate) async fn run(arguments: &WayBackArgs) -> Result<ExitCode, CliError> {
     let folder = SourceFolder::open(Path::new("."))
         .map_err(|error| CliError::new(RefusalCode::Folder, format!("this command needs the cluster's folder: {error:#}")))?;
-    let has_released = folder.history.way_back.as_ref().is_some_and(|record| record.release.is_some());
-    if has_released {
-        errln!("An earlier run has released the keys, so only a node with its new files can sign.");
-    }
     let report = if arguments.files_only {
         write_way_back_files(folder, arguments).await?
     } else {
-        let mut way_back = WayBack::check(FolderSession::lock(folder).await?, arguments).await?;
-        if way_back.awaits_delivery() {
-            match way_back.record().destination {
-                Destination::Postgres => return_to_table(&mut way_back, arguments).await?,
-                Destination::Node(_) => return_to_node(&mut way_back, arguments).await?,
-            }
-        }
-        way_back.finish().await
+        let has_released = folder.history.way_back.as_ref().is_some_and(|record| record.release.is_some());
+        go_back(folder, arguments).await.map_err(|error| if has_released { error.with_advice(RELEASED) } else { error })?
     };
     print_report(&report, arguments.json);
     Ok(report.exit_code().into())
+}
+
+async fn go_back(folder: SourceFolder, arguments: &WayBackArgs) -> Result<WayBackReport, CliError> {
+    let mut way_back = WayBack::check(FolderSession::lock(folder).await?, arguments).await?;
+    if way_back.awaits_delivery() {
+        match way_back.record().destination {
+            Destination::Postgres => return_to_table(&mut way_back, arguments).await?,
+            Destination::Node(_) => return_to_node(&mut way_back, arguments).await?,
+        }
+    }
+    Ok(way_back.finish().await)
 }
 
 async fn return_to_table(way_back: &mut WayBack<'_>, arguments: &WayBackArgs) -> Result<(), CliError> {

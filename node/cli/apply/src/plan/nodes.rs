@@ -112,9 +112,9 @@ impl<'a> Planner<'a> {
                 findings.warnings.push(format!("{name} still runs without Ollin's database URL"));
             }
             if self.observed.cluster.is_some() && !node.raw_keys.is_disjoint(&self.wanted.rendered.secret_hashes) {
-                findings
-                    .warnings
-                    .push(format!("{name} still has keys that the cluster holds too: remove them once it signs through Ollin"));
+                findings.warnings.push(format!(
+                    "{name} still has keys that the cluster holds too: move them to offline storage once it signs through Ollin"
+                ));
             }
         }
     }

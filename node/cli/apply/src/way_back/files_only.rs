@@ -35,7 +35,7 @@ pub async fn write_way_back_files(mut folder: SourceFolder, arguments: &WayBackA
             Destination::Postgres => Some(known.map_or_else(|| arguments.database_url(&folder), |url| Ok(url.to_owned()))?),
             Destination::Node(_) => None,
         };
-        let mut files = folder.files_without_companion(name, &folder.variables_without_ollin(name, present, url.as_deref()))?;
+        let mut files = folder.settings_without_ollin(name, present, url.as_deref())?;
         files.extend(keystores.remove(name).unwrap_or_default().signing_files);
         nodes.insert(name.clone(), files);
     }

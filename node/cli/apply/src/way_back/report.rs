@@ -111,7 +111,9 @@ impl WayBack<'_> {
                 .remaining
                 .push("the replicas still sign for native attesters: release those, and repeat this".to_owned());
         } else if self.findings.errors.is_empty() {
-            errln!("Step: retiring the companions and the replicas.");
+            if observed.hosts().next().is_some() {
+                errln!("Step: retiring the companions and the replicas.");
+            }
             self.retire_companions().await;
             self.retire_replicas().await;
             self.findings.warnings.push("this folder still has all keys and secrets of the cluster: keep it offline".to_owned());

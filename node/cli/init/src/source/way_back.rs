@@ -9,12 +9,13 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-use super::env_file::EnvVariables;
 use super::node_keystore::{KeyHolder, KeystoreRecipient};
 use super::{Files, RenderedCluster, RenderedNode, SourceFolder, disk, logins};
 
 /// The subfolder into which `--files-only` writes.
 pub const WAY_BACK_FOLDER: &str = "way-back";
+const NOTICE: &str =
+    "# This node has left Ollin, so you may edit this file. Keep it, because it names the node's database and keys.\n";
 
 /// The decision to go back, as the folder and each host store it. Later releases must be able to read it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,15 +106,20 @@ impl SourceFolder {
         Ok(nodes)
     }
 
-    /// Returns a node's variables without Ollin. They always decide on the database, because the node's own files may name none.
-    pub fn variables_without_ollin(&self, name: &str, present: &RenderedNode, database_url: Option<&str>) -> EnvVariables {
+    /// Returns the file with a node's variables. They always decide on the database, because the node's own files may name none.
+    ///
+    /// # Errors
+    /// If a value cannot be written.
+    pub fn settings_without_ollin(&self, name: &str, present: &RenderedNode, database_url: Option<&str>) -> Result<Files> {
         let mut variables = present.environment.clone();
         let settings = &self.description.nodes[name].settings;
         variables.retain(|variable, _| variable == "KEY_STORE_DIRECTORY" || settings.contains_key(variable));
         variables.insert("VALIDATOR_HA_SIGNING_ENABLED".to_owned(), database_url.is_some().to_string());
         variables.insert("VALIDATOR_HA_NODE_ID".to_owned(), name.to_owned());
         variables.insert("VALIDATOR_HA_DATABASE_URL".to_owned(), database_url.unwrap_or_default().to_owned());
-        variables
+        let mut files = self.files_without_companion(name, &variables)?;
+        files.values_mut().for_each(|file| file.extend(NOTICE.bytes()));
+        Ok(files)
     }
 
     /// Writes each node's files into a subfolder of [`WAY_BACK_FOLDER`].

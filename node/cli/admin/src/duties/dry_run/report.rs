@@ -109,7 +109,7 @@ impl fmt::Display for RollupReport {
             writeln!(f, "  and {} more", refused_count - refused.len())?;
         }
         if *attesters_without_rows > 0 {
-            writeln!(f, "  the keystore has {attesters_without_rows} more attesters, which have no rows")?;
+            writeln!(f, "  the keystore has {} without rows", counted(attesters_without_rows, "more attester"))?;
         }
         Ok(())
     }
