@@ -14,8 +14,8 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
-use tokio::sync::Mutex;
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::sync::{Mutex, watch};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// The time allowed for logging in, in which the operator may have to answer a question of `ssh`.
@@ -45,7 +45,8 @@ struct SshLogin {
 
 /// A remote command that runs until this is dropped.
 struct SshSession {
-    task: AbortHandle,
+    /// A channel that closes when the command has ended.
+    life: watch::Sender<()>,
     _owner: JoinSet<()>,
 }
 
@@ -70,7 +71,7 @@ impl SshConnection {
     /// Logs in, unless this process already has a connection to `destination`.
     pub(crate) async fn open(destination: &str) -> Result<Self> {
         let mut logins = LOGINS.lock().await;
-        let login = match logins.get(destination).and_then(Weak::upgrade).filter(|login| !login.master.task.is_finished()) {
+        let login = match logins.get(destination).and_then(Weak::upgrade).filter(|login| !login.master.life.is_closed()) {
             Some(login) => login,
             None => Arc::new(SshLogin::open(destination).await?),
         };
@@ -92,8 +93,16 @@ impl SshConnection {
     }
 
     /// Runs a shell command, and returns its output. Secrets belong in `input`, because others can read a command line.
-    pub(crate) async fn run(&self, command: &str, mut input: impl AsyncRead + Unpin, limit: Duration) -> Result<Vec<u8>> {
-        ensure!(self.lock.as_ref().is_none_or(|lock| !lock.task.is_finished()), "the connection that held its lock has ended");
+    pub(crate) async fn run(&self, command: &str, input: impl AsyncRead + Unpin, limit: Duration) -> Result<Vec<u8>> {
+        let Some(lock) = &self.lock else { return self.run_unguarded(command, input, limit).await };
+        tokio::select! {
+            biased;
+            () = lock.life.closed() => bail!("the connection that held its lock has ended"),
+            output = self.run_unguarded(command, input, limit) => output,
+        }
+    }
+
+    async fn run_unguarded(&self, command: &str, mut input: impl AsyncRead + Unpin, limit: Duration) -> Result<Vec<u8>> {
         let mut child = self.command(command).spawn()?;
         let mut stdin = child.stdin.take().context("ssh has no input")?;
         // If the command ends early, its own message says more than the broken pipe.
@@ -131,8 +140,7 @@ impl SshLogin {
         // The path of a socket must be short, so TMPDIR is not used.
         let folder = tempfile::Builder::new().prefix("ollin-ssh").permissions(private).tempdir_in("/tmp")?;
         let client = SshClient { destination: destination.to_owned(), socket: folder.path().join("socket") };
-        let mut command =
-            client.command(&["-oControlMaster=yes", "-oControlPersist=no", "-oConnectTimeout=8", "-oServerAliveInterval=10"]);
+        let mut command = client.command(&["-oControlMaster=yes", "-oControlPersist=no"]);
         command.arg("echo ready; cat > /dev/null");
         Ok(Self { master: SshSession::start(command, destination).await?, client, _socket_folder: folder })
     }
@@ -150,14 +158,16 @@ impl SshSession {
             }
         };
         let mut owner = JoinSet::new();
-        let task = owner.spawn(async move {
+        let (life, receiver) = watch::channel(());
+        owner.spawn(async move {
+            let _receiver = receiver;
             tokio::select! {
                 // The process would block if nobody read its messages.
                 _ = join(keep_alive, read_all(errors)) => {}
                 _ = child.wait() => {}
             }
         });
-        Ok(Self { task, _owner: owner })
+        Ok(Self { life, _owner: owner })
     }
 }
 
@@ -165,14 +175,14 @@ impl SshClient {
     fn command(&self, options: &[&str]) -> Command {
         let mut command = Command::new("ssh");
         command.args(["-T", "-oRemoteCommand=none", "-oClearAllForwardings=yes", "-S"]).arg(&self.socket);
-        command.args(options).args(["--", &self.destination]);
+        command.args(["-oConnectTimeout=8", "-oServerAliveInterval=10"]).args(options).args(["--", &self.destination]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         command
     }
 
-    /// Returns a command that fails once the master has gone. A connection of its own would work without the host's lock.
+    /// Returns a command that uses the master. If the server's `MaxSessions` forbids that, `ssh` logs in again without a question.
     fn shared(&self) -> Command {
-        self.command(&["-oControlMaster=no", "-oProxyCommand=false"])
+        self.command(&["-oControlMaster=no", "-oBatchMode=yes"])
     }
 }
 
