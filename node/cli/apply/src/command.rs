@@ -159,6 +159,10 @@ impl ApplyRun<'_> {
             Wanted::new(&self.session.folder, rendered.clone(), release.as_ref().map(|release| release.hash.clone()));
         wanted.folder.history.runs.insert(self.id.clone());
         wanted.history.runs.insert(self.id.clone());
+        if (Planner { wanted: &wanted, observed: &self.session.observed, consent: &self.arguments.consent }).has_untried_change()
+        {
+            self.session.fleet.find_cut_off_nodes(&mut self.session.observed).await;
+        }
         let mut plan = self.plan(&wanted)?;
         let filter = SecretFilter::of(&rendered);
         let comparison = Comparison {

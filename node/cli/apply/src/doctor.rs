@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::finding::{CheckTopic, Finding, FindingVerdict};
 use crate::node_check::NodeChecks;
 use crate::observed::{HostName, ObservedCluster, ObservedNode};
-use crate::remote::{HostAction, HostFact, HostUse};
+use crate::remote::{HostAction, HostFact};
 use crate::report::SecretFilter;
 use crate::session::FolderSession;
 
@@ -24,12 +24,12 @@ pub struct FolderDiagnosis {
 }
 
 impl FolderDiagnosis {
-    /// Examines all hosts. It takes no lock, so it also works beside another command.
+    /// Examines all hosts. It holds their locks, because an observation can end the trial of a restarted companion.
     ///
     /// # Errors
     /// If the folder is invalid, or the way back has begun.
     pub async fn of(folder: SourceFolder) -> Result<Self> {
-        let mut session = FolderSession::open(folder, HostUse::Read).await?;
+        let mut session = FolderSession::lock(folder).await?;
         session.require_no_way_back()?;
         let rendered = session.render().await?;
         let replicas = join_all(rendered.replicas.keys().map(|id| examine_replica(&session, *id)));
@@ -41,7 +41,9 @@ impl FolderDiagnosis {
             not_created.for_each(|finding| finding.verdict = FindingVerdict::Warn);
         }
         let filter = SecretFilter::of(&rendered);
-        checks.iter_mut().for_each(|finding| finding.message = filter.hide(&finding.message));
+        for text in checks.iter_mut().flat_map(|finding| finding.cure.iter_mut().chain([&mut finding.message])) {
+            *text = filter.hide(text);
+        }
         let worst = checks.iter().map(|finding| finding.verdict).filter(|verdict| *verdict > FindingVerdict::Note).max();
         Ok(Self { verdict: worst.unwrap_or(FindingVerdict::Ok), checks })
     }

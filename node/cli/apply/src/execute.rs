@@ -73,7 +73,7 @@ impl StepExecutor<'_> {
             && self.observed.replicas[id].pending.is_none()
         {
             during.reached_before =
-                if self.observed.host(name).is_running { self.reached_hosts().await } else { ReachedHosts::new() };
+                if self.observed.host(name).is_running { self.reached_hosts(*id).await } else { ReachedHosts::new() };
         } else if matches!(action, HostAction::Confirm) {
             after.reached_before.clear();
         }

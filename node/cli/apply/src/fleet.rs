@@ -33,11 +33,13 @@ pub(crate) struct Fleet {
     unreachable: BTreeMap<HostName, String>,
     /// The additions to the hosts' records that the folder keeps.
     pub(crate) fetched: BTreeMap<String, FetchedEdits>,
+    /// True if each observation also finds the nodes that are cut off, which can take seconds.
+    asks_companions: bool,
 }
 
 impl Fleet {
-    /// Logs in to the hosts. That happens in turn, because `ssh` may ask the operator about each.
-    pub(crate) async fn connect(folder: &SourceFolder, usage: HostUse) -> Result<Self, CommandRefused> {
+    /// Logs in to the hosts and locks them. That happens in turn, because `ssh` may ask the operator about each.
+    pub(crate) async fn lock(folder: &SourceFolder) -> Result<Self, CommandRefused> {
         let description = folder.description();
         if let Some(conflict) = description.nodes.keys().find_map(|name| description.host_conflict(name)) {
             return Err(CommandRefused::new(RefusalCode::Folder, conflict));
@@ -45,7 +47,7 @@ impl Fleet {
         let mut hosts = BTreeMap::new();
         let mut unreachable = BTreeMap::new();
         for (name, destination) in HostName::with_ssh(description) {
-            match RemoteHost::connect(description, &name, destination, usage).await {
+            match RemoteHost::connect(description, &name, destination, HostUse::Change).await {
                 Ok(host) => drop(hosts.insert(name, host)),
                 Err(error) if error.is::<HostBusy>() => return Err(CommandRefused::new(RefusalCode::Locked, error.to_string())),
                 Err(error) => {
@@ -59,13 +61,14 @@ impl Fleet {
             hosts,
             unreachable,
             fetched: folder.history.fetched.clone(),
+            asks_companions: false,
         })
     }
 
     /// Leaves all hosts, and locks those that a changed `folder` lists.
     pub(crate) async fn lock_again(&mut self, folder: &SourceFolder) -> Result<()> {
         self.hosts.clear();
-        *self = Self::connect(folder, HostUse::Change).await?;
+        *self = Self::lock(folder).await?;
         Ok(())
     }
 
@@ -154,7 +157,7 @@ impl Fleet {
             .into_iter()
             .max_by_key(|(status, _)| (status.term, status.leader == Some(status.replica.id), status.log.applied));
         observed.cluster = newest.map(|(status, attesters)| cluster_of(&status, &attesters));
-        if observed.cluster.as_ref().is_some_and(|cluster| cluster.nodes_exit_without_companion) {
+        if self.asks_companions {
             self.find_cut_off_nodes(&mut observed).await;
         }
         Observed { unreachable: self.unreachable.clone(), ..observed }
@@ -203,12 +206,14 @@ impl Fleet {
     }
 
     /// Asks the companions whether they reach a replica. Only that shows a bad setting where no step may restart a companion.
-    async fn find_cut_off_nodes(&self, observed: &mut Observed) {
+    /// All later observations repeat this.
+    pub(crate) async fn find_cut_off_nodes(&mut self, observed: &mut Observed) {
+        self.asks_companions = true;
         let ask = async |(name, node): (&String, &mut ObservedNode)| {
             node.is_cut_off =
                 self.companion_view(name).await.is_ok_and(|view| view.unwrap_or_default().reached_hosts().is_empty());
         };
-        join_all(observed.nodes.iter_mut().map(|node| ask(node))).await;
+        join_all(observed.nodes.iter_mut().map(&ask)).await;
     }
 
     pub(crate) async fn observe_node(&self, name: &str) -> Result<ObservedNode> {

@@ -91,7 +91,7 @@ pub(crate) struct ObservedNode {
     pub(crate) stop_command: Option<String>,
     pub(crate) restart_command: Option<String>,
     pub(crate) layout: Option<String>,
-    /// True if the companion of a node of 4.x reaches no replica.
+    /// True if the companion was asked, and reaches no replica.
     pub(crate) is_cut_off: bool,
     pub(crate) has_outdated_settings: bool,
     pub(crate) has_outdated_keys: bool,

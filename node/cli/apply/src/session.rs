@@ -10,7 +10,6 @@ use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::fleet::Fleet;
 use crate::observed::Observed;
-use crate::remote::HostUse;
 
 /// The time in which a creation must show in the status.
 const CREATION_DELAY: Duration = Duration::from_secs(10);
@@ -27,12 +26,8 @@ impl FolderSession {
     /// # Errors
     /// If another command holds a lock.
     pub async fn lock(folder: SourceFolder) -> Result<Self> {
-        Self::open(folder, HostUse::Change).await
-    }
-
-    pub(crate) async fn open(folder: SourceFolder, usage: HostUse) -> Result<Self> {
         errln!("Reading the hosts.");
-        let mut fleet = Fleet::connect(&folder, usage).await?;
+        let mut fleet = Fleet::lock(&folder).await?;
         Ok(Self { observed: fleet.observe().await, folder, fleet })
     }
 

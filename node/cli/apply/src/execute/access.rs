@@ -30,10 +30,15 @@ pub(super) struct NodeAccess {
 }
 
 impl StepExecutor<'_> {
-    /// Returns the access of the nodes that keep a valid secret.
-    pub(super) async fn reached_hosts(&self) -> ReachedHosts {
+    /// Returns the names by which the nodes with a valid secret reach replica `id`. A name of no other replica may be one of them.
+    pub(super) async fn reached_hosts(&self, id: u64) -> ReachedHosts {
+        let others =
+            self.wanted.addresses.iter().filter(|(other, _)| **other != id && self.wanted.rendered.replicas.contains_key(other));
+        let others = BTreeSet::from_iter(
+            others.filter_map(|(_, address)| Some(address.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned())),
+        );
         let nodes = self.observed.nodes.iter().filter(|(name, _)| self.keeps_secret(name));
-        let ask = async |name: &String| (name.clone(), self.view_before(name).await.reached_hosts());
+        let ask = async |name: &String| (name.clone(), &self.view_before(name).await.reached_hosts() - &others);
         join_all(nodes.map(|(name, _)| ask(name))).await.into_iter().filter(|(_, hosts)| !hosts.is_empty()).collect()
     }
 
@@ -81,6 +86,12 @@ impl StepExecutor<'_> {
 
     /// Runs the `delivery` of a new list of replicas, which a companion follows without a restart. A list that fails is undone.
     pub(super) async fn try_hosts_list(&self, node: &str, delivery: impl Future<Output = Result<()>>) -> Result<()> {
+        // After `cluster recover`, the previous list leads to the replicas that were given up.
+        let observed = &self.observed.nodes[node];
+        let is_recovered = !self.wanted.history.retired_clusters.is_empty();
+        if is_recovered && (observed.has_outdated_companion || !observed.has_companion_of(&self.wanted.cluster_id)) {
+            return delivery.await;
+        }
         let before = self.view_before(node).await;
         delivery.await?;
         let reached_before = before.reached_hosts().len();
@@ -116,7 +127,7 @@ impl StepExecutor<'_> {
 
     /// Returns a companion's view, which is empty if no signing can depend on that companion.
     async fn view_before(&self, node: &str) -> CompanionView {
-        if self.observed.cluster.is_none() || !self.has_running_companion(node) {
+        if self.observed.is_new() || !self.has_running_companion(node) {
             return CompanionView::default();
         }
         self.fleet.companion_view(node).await.ok().flatten().unwrap_or_default()

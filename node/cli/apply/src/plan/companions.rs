@@ -93,6 +93,11 @@ impl Planner<'_> {
         (is_due && !own.is_cut_off && !self.can_restart(name)).then_some(other)
     }
 
+    /// Checks whether a companion that only the operator may restart is to be changed.
+    pub(crate) fn has_untried_change(self) -> bool {
+        self.nodes().any(|(name, _)| !self.companion_changes(name).is_empty() && !self.can_restart(name))
+    }
+
     fn can_restart(self, name: &String) -> bool {
         let node = &self.observed.nodes[name];
         !node.has_working_companion() || !self.uses_cluster(node) || self.can_spare(name)
