@@ -28,7 +28,7 @@ use ollin_schema::{CommandRefused, RefusalCode};
 pub use report::WayBackReport;
 
 use crate::node_check::NodeChecks;
-use crate::observed::Installation;
+use crate::observed::{HostName, Installation, NodePresence};
 use crate::plan::ApplyFindings;
 use crate::probe::TableView;
 use crate::session::FolderSession;
@@ -61,6 +61,26 @@ impl WayBack<'_> {
     pub fn awaits_delivery(&self) -> bool {
         let lacks_files = |host| self.stage_of(host) < Some(WayBackStage::Delivered);
         self.record.stage == WayBackStage::Recorded || self.session.observed.nodes.values().any(|node| lacks_files(&node.host))
+    }
+
+    /// Checks whether an earlier run has proven the same URLs for all nodes. A node that has failed since need not stop the others.
+    fn repeats_plan(&self) -> Result<bool> {
+        let folder = &self.session.folder;
+        Ok(self.is_resumed && folder.history.way_back.is_some() && self.arguments.repeats_urls(&folder.before_move()?))
+    }
+
+    /// Goes on without a node that has failed a check, if that is safe. Returns `error` otherwise.
+    fn leave_out(&mut self, name: &str, error: anyhow::Error) -> Result<()> {
+        let node = &self.session.observed.nodes[name];
+        let cluster_id = self.session.cluster_id();
+        let stays_on_ollin =
+            node.has_files_of(cluster_id) && !node.runs_without(cluster_id) && node.presence != NodePresence::Outdated;
+        if !stays_on_ollin || !self.repeats_plan()? || self.record.release.is_none() {
+            return Err(error);
+        }
+        self.session.observed.nodes.remove(name);
+        self.session.observed.unreachable.insert(HostName::Node(name.to_owned()), format!("{error:#}"));
+        Ok(())
     }
 
     fn stage_of(&self, host: &Installation) -> Option<WayBackStage> {

@@ -40,7 +40,13 @@ impl<'a> WayBack<'a> {
             Some(record) => WayBackRecord { stage: record.stage.min(WayBackStage::Cleared), ..record },
             None => first_record(&session, destination, &rendered.attesters, runs)?,
         };
-        record.given_up.extend(AddressList::join(&arguments.remove)?);
+        for attester in AddressList::join(&arguments.remove)? {
+            let is_too_late = record.given_up.insert(attester) && record.stage >= WayBackStage::Cleared;
+            ensure!(
+                !is_too_late,
+                refusal(format!("a node may have {attester} already: take it out of each node's ollin-keys yourself"))
+            );
+        }
         let findings = ApplyFindings::default();
         let mut way_back = Self {
             arguments,
@@ -65,9 +71,9 @@ impl<'a> WayBack<'a> {
     fn check_cluster(&self) -> Result<()> {
         let FolderSession { folder, observed, .. } = &self.session;
         let before = folder.before_move()?;
-        // The earlier run has proven these URLs for all nodes, so a host that has failed since need not stop the others.
-        let is_same_plan = self.is_resumed && folder.history.way_back.is_some() && self.arguments.repeats_urls(&before);
-        if !is_same_plan && let Some(finding) = self.checks().unobserved().first() {
+        if !self.repeats_plan()?
+            && let Some(finding) = self.checks().unobserved().first()
+        {
             bail!(refusal(format!("{finding}. If that node is switched off for good, remove it from cluster.toml")));
         }
         if self.was_created() {
@@ -168,28 +174,33 @@ impl<'a> WayBack<'a> {
     }
 
     async fn check_nodes(&mut self) -> Result<()> {
-        for (name, node) in &self.session.observed.nodes {
-            if !self.keystores.contains_key(name) {
-                self.require_unable_to_sign(name, node).await?;
-                continue;
-            }
-            self.require_passed(&self.checks().obstacles(name).await)?;
-            self.require_no_withheld_keys(name, node).await?;
-            if self.record.destination != Destination::Postgres {
-                self.try_start_without_database(name).await?;
-            }
-            if !self.is_resumed {
-                require_unedited(name, &node.host)?;
-                let differences = differing(&with_hashed_keys(&self.rendered.nodes[name].signing_files), &node.host.files);
-                if differences.iter().any(|path| is_keystore(path)) {
-                    let warning = format!(
-                        "{name} will get changes of the keys that were never applied: see `ollin cluster apply --dry-run`"
-                    );
-                    self.findings.warnings.push(warning);
-                }
+        for (name, node) in self.session.observed.nodes.clone() {
+            if let Err(error) = self.check_node(&name, &node).await {
+                self.leave_out(&name, error)?;
             }
         }
         if self.is_resumed { Ok(()) } else { self.require_one_rollup() }
+    }
+
+    async fn check_node(&mut self, name: &str, node: &ObservedNode) -> Result<()> {
+        if !self.keystores.contains_key(name) {
+            return Ok(self.require_unable_to_sign(name, node).await?);
+        }
+        self.require_passed(&self.checks().obstacles(name).await)?;
+        self.require_no_withheld_keys(name, node).await?;
+        if self.record.destination != Destination::Postgres {
+            self.try_start_without_database(name).await?;
+        }
+        if !self.is_resumed {
+            require_unedited(name, &node.host)?;
+            let differences = differing(&with_hashed_keys(&self.rendered.nodes[name].signing_files), &node.host.files);
+            if differences.iter().any(|path| is_keystore(path)) {
+                let warning =
+                    format!("{name} will get changes of the keys that were never applied: see `ollin cluster apply --dry-run`");
+                self.findings.warnings.push(warning);
+            }
+        }
+        Ok(())
     }
 
     /// Checks that a node which gets no key is stopped, or has only Ollin's settings.

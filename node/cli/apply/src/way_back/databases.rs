@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use futures::future::try_join_all;
+use futures::future::join_all;
 use ollin_init::source::{Files, WayBackStage};
 
 use super::{WayBack, refusal};
@@ -22,16 +22,22 @@ impl WayBack<'_> {
         let signs = |name: &String| {
             if self.record.keeps_settings { self.rendered.nodes.contains_key(name) } else { self.keystores.contains_key(name) }
         };
-        let find = async |(name, node): (&String, &ObservedNode)| {
+        let find = async |name: &String| {
+            let node = &self.session.observed.nodes[name];
             self.require_schema(name, version)?;
             if node.runs_without(self.session.cluster_id()) {
                 self.require_on_table(name, node, mark).await?;
             }
-            anyhow::Ok((name.clone(), self.find_database(name, node, mark).await?))
+            self.find_database(name, node, mark).await
         };
-        let found =
-            try_join_all(self.session.observed.nodes.iter().filter(|(name, _)| signs(name)).map(|node| find(node))).await?;
-        self.databases = found.into_iter().collect();
+        let names = Vec::from_iter(self.session.observed.nodes.keys().filter(|name| signs(name)).cloned());
+        let results = join_all(names.iter().map(&find)).await;
+        for (name, result) in names.into_iter().zip(results) {
+            match result {
+                Ok(view) => drop(self.databases.insert(name, view)),
+                Err(error) => self.leave_out(&name, error)?,
+            }
+        }
         Ok(self.databases.values().map(|view| view.role.clone()).collect())
     }
 
@@ -63,12 +69,15 @@ impl WayBack<'_> {
     }
 
     async fn find_database(&self, name: &str, node: &ObservedNode, mark: TableMark) -> Result<TableView> {
+        let filter = SecretFilter::of(&self.rendered);
         let mut fault = "its own URL is unknown".to_owned();
         for url in self.candidates(name, node, mark).await? {
-            match self.view(name, &self.staged_files(name, Some(&url))?, mark).await {
+            let files = self.staged_files(name, Some(&url))?;
+            let reply = self.session.fleet.probe::<TableView>(name, NodeState::Staged(&files), &ProbeRequest::Table(mark)).await;
+            match reply.map_err(|error| refusal(filter.hide(&format!("{name} cannot be examined: {error:#}"))))?.into_result() {
                 Ok(view) if view.is_marked && view.url == url => return Ok(view),
                 Ok(_) => fault = "it reaches another server, database or schema".to_owned(),
-                Err(error) => fault = SecretFilter::of(&self.rendered).hide(&format!("{error:#}")),
+                Err(error) => fault = filter.hide(&format!("{error:#}")),
             }
         }
         let remedy = format!("correct --to-postgres, or give it a URL of its own with `--node-url {name}=URL`");

@@ -29,7 +29,8 @@ impl WayBack<'_> {
         self.save_record()?;
         let changes = self.session.observed.hosts().map(|(name, _)| (name, FileChanges::new())).collect();
         for (name, error) in self.write_all(changes, WayBackStage::Recorded).await {
-            ensure!(matches!(name, HostName::Replica(_)), "{name} cannot record the decision: {error:#}");
+            let is_needed = matches!(name, HostName::Node(_)) && self.stage_of(self.session.observed.host(&name)).is_none();
+            ensure!(!is_needed, "{name} cannot record the decision: {error:#}");
         }
         Ok(())
     }
