@@ -18,7 +18,7 @@ use crate::observed::HostName;
 use crate::plan::ApplyStep;
 use crate::probe::TableMark;
 use crate::record::new_run_id;
-use crate::report::SecretFilter;
+use crate::report::{ApplyReport, SecretFilter};
 use crate::session::FolderSession;
 use crate::wanted::{FileScope, Wanted};
 
@@ -26,6 +26,8 @@ pub struct NodeMove {
     pub session: FolderSession,
     rendered: RenderedCluster,
     consent: MoveConsent,
+    /// The deliveries before the creation.
+    early_steps: Vec<ApplyStep>,
 }
 
 /// The operator's words for one move.
@@ -48,7 +50,7 @@ impl NodeMove {
                 CommandRefused::new(RefusalCode::Folder, format!("--vouch-for names {name:?}, which cluster.toml lacks"));
             ensure!(session.folder.description().nodes.contains_key(name), refusal);
         }
-        Ok(Self { rendered: session.render().await?, session, consent })
+        Ok(Self { rendered: session.render().await?, session, consent, early_steps: Vec::new() })
     }
 
     /// Returns the URL of the table to lock, or `None` if the nodes were seen to have no database. A missing flag never means that.
@@ -90,7 +92,11 @@ impl NodeMove {
         self.require(RefusalCode::NodeKeys, findings)?;
         errln!("Trying each node's connection to each replica.");
         self.require(RefusalCode::NodeAccess, [self.checks().unobserved(), self.checks().access().await].concat())?;
-        rehearse_nodes(&self.session.folder, family).await?;
+        // While all nodes are stopped, each second costs duties. A run that has recorded their keys has also rehearsed them.
+        let are_all_stopped = self.session.observed.nodes.values().all(|node| node.variables.is_none());
+        if !are_all_stopped || self.session.folder.before_move()?.keys.is_empty() {
+            rehearse_nodes(&self.session.folder, family).await?;
+        }
         self.session.folder.edit_before_move(|record| record.keys.extend(keys.in_use))
     }
 
@@ -153,12 +159,24 @@ impl NodeMove {
             StepExecutor { fleet, wanted, rendered: &self.rendered, observed, release: None, run: &run, finished: &[], timeout };
         for name in observed.nodes.keys().filter(|name| self.rendered.nodes.contains_key(*name)) {
             let files = wanted.node_differences(name, FileScope::All, &observed.nodes[name]);
-            executor.execute(&ApplyStep::Deliver { host: HostName::Node(name.clone()), files, scope: FileScope::All }).await?;
+            let step = ApplyStep::Deliver { host: HostName::Node(name.clone()), files, scope: FileScope::All };
+            executor.execute(&step).await?;
+            self.early_steps.push(step);
         }
         self.session.observe_again().await;
         self.require_safe(None).await?;
         self.session.folder.history.is_old_database_closed = true;
         self.session.folder.save()
+    }
+
+    /// Applies the folder after the creation, and reports all steps of this move.
+    ///
+    /// # Errors
+    /// As for `ollin cluster apply`.
+    pub async fn apply(&mut self, arguments: &ApplyArgs) -> Result<ApplyReport> {
+        let mut report = self.session.apply(arguments).await?;
+        report.steps.splice(..0, self.early_steps.drain(..));
+        Ok(report)
     }
 
     const fn checks(&self) -> NodeChecks<'_> {

@@ -118,7 +118,7 @@ impl FolderMove<'_> {
     ) -> Result<String, CliError> {
         let has_locked = self.has_locked(table);
         if !has_locked {
-            raise_rules(import).await?;
+            raise_rules(import).await.map_err(|error| error.with_advice("Run this command again when all replicas answer"))?;
         }
         let checked = checked_table(import, attesters).await?;
         if !has_locked {
@@ -193,17 +193,17 @@ impl FolderMove<'_> {
     /// Gives the nodes their files, and prints what the operator must do.
     async fn finish(&mut self, created: Option<ClusterCreated>) -> Result<ExitCode, CliError> {
         errln!("Step: bringing the nodes' hosts up to date.");
-        let session = &mut self.nodes.session;
+
         let arguments = if created.is_some() {
-            session.await_created_cluster().await;
+            self.nodes.session.await_created_cluster().await;
             ApplyArgs::unattended()
         } else {
             // In a cluster that has been signing, the folder may have gained other changes, which need the operator's approval.
             ApplyArgs::unattended().asking_beyond_the_move()
         };
-        let applied = session.apply(&arguments).await;
+        let applied = self.nodes.apply(&arguments).await;
         let mut report = applied.map_err(|error| CliError::from(error).after_change("Then run `ollin cluster apply`"))?;
-        for (name, _) in session.folder.description().nodes.iter().filter(|(_, node)| node.ssh.is_none()) {
+        for (name, _) in self.nodes.session.folder.description().nodes.iter().filter(|(_, node)| node.ssh.is_none()) {
             report.add_task(format!("{name} can sign only with the files in its folder: restart it with them, if you have not"));
         }
         let given_up = AddressList::join(&self.arguments.remove)?;
