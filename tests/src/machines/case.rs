@@ -43,6 +43,7 @@ pub const CASES: &[MachineCase] = &[
     MachineCase { name: "single-node", start: WithoutNodes, body: |site| Box::pin(single_node::there_and_back(site)) },
     MachineCase { name: "interruptions", start: OnPostgres, body: |site| Box::pin(interruption::at_each_step(site)) },
     MachineCase { name: "abandoned-move", start: OnPostgres, body: |site| Box::pin(interruption::abandoned_move(site)) },
+    MachineCase { name: "resumed-move", start: OnPostgres, body: |site| Box::pin(interruption::resumed_move(site)) },
     MachineCase { name: "two-rollups", start: OnPostgres, body: |site| Box::pin(two_rollups::go_back(site)) },
     MachineCase { name: "native", start: ForNativeMode, body: |site| Box::pin(native::first_cluster(site)) },
     MachineCase { name: "official-nodes", start: ForOfficialNodes, body: |site| Box::pin(official::round_trip(site)) },

@@ -82,6 +82,10 @@ impl OperatorSite {
                 let block = self.block(slot, keccak256(format!("block {slot} of {}", node.machine.name)));
                 if Some(slot) > last_signed && matches!(node.sign(&block).await, Ok(SigningOutcome::Signed)) {
                     last_signed = Some(slot);
+                    // The replicas put a node on standby if it leaves its slot unfinished.
+                    for kind in [TestDutyKind::Checkpoint, TestDutyKind::Bundle] {
+                        node.sign(&TestDuty { kind, ..block.clone() }).await.ok();
+                    }
                 }
                 tokio::time::sleep(RETRY_BACKOFF * 2).await;
             }

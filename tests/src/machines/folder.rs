@@ -70,6 +70,15 @@ impl ClusterFolder {
         Ok(output)
     }
 
+    /// Runs `ollin doctor`, which must find no failure. The disk is an exception, because it is that of the real machine.
+    pub async fn doctor(&self) -> Result<CommandOutput> {
+        let output = self.try_run("ollin doctor").await?;
+        let mut failures = output.text.lines().filter_map(|line| line.split_once(" FAIL "));
+        ensure!(failures.all(|(_, check)| check.trim_start().starts_with("disk")), "the doctor says: {}", output.text);
+        output.ensure_mentions(&["checks passed"])?;
+        Ok(output)
+    }
+
     /// Starts a program, which is killed when the result is dropped.
     pub fn spawn(&self, command: &str) -> Result<Child> {
         println!("{}$ {command}", self.path);

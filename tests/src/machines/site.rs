@@ -163,8 +163,8 @@ impl OperatorSite {
     }
 
     /// Repeats `migrate-back` after the nodes' restart. Fails unless all replicas and companions are then gone for good.
-    pub async fn finish_way_back(&self, flags: &str) -> Result<()> {
-        self.folder.run_with_code(&format!("{MIGRATE_BACK} {flags}"), 0).await?;
+    pub async fn finish_way_back(&self) -> Result<()> {
+        self.folder.run_with_code(MIGRATE_BACK, 0).await?;
         for host in &self.hosts {
             // This starts the units that a boot would start.
             host.run("systemctl default").await?;

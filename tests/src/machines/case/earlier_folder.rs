@@ -38,15 +38,20 @@ pub(super) async fn take_over(site: &mut OperatorSite) -> Result<()> {
 }
 
 /// Takes nodes back to the table that 0.6.0 has locked. That release has recorded neither the database nor the revoked rights.
+/// It cannot check a node either, so the hosts need this release first.
 pub(super) async fn go_back(site: &mut OperatorSite) -> Result<()> {
     move_with_three_keystores(site).await?;
     upgrade_desk(site).await?;
+    let command = format!("{MIGRATE_BACK} --to-postgres {}", site.database.url());
+    site.folder.is_refused(&command, "way_back").await?.ensure_mentions(&["release", "apply"])?;
+    site.folder.set("release", &site.package)?;
+    site.folder.apply("").await?;
     site.while_competing(async {
         site.wait_for_block(site.chain.clock.slot_now()).await?;
         site.folder.is_refused(MIGRATE_BACK, "way_back").await?.ensure_mentions(&["--to-postgres"])?;
-        site.folder.run_with_code(&format!("{MIGRATE_BACK} --to-postgres {}", site.database.url()), WORK_REMAINS).await?;
+        site.folder.run_with_code(&command, WORK_REMAINS).await?;
         site.restart_in_turn().await?;
-        site.finish_way_back("").await
+        site.finish_way_back().await
     })
     .await?;
     for node in &site.nodes {

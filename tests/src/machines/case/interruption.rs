@@ -5,7 +5,9 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
 
+use crate::drop_in::retry;
 use crate::machines::folder::{WORK_REMAINS, steps_in};
 use crate::machines::site::{MIGRATE, MIGRATE_BACK};
 use crate::machines::{ClusterFolder, OperatorSite};
@@ -76,7 +78,7 @@ pub(super) async fn at_each_step(site: &mut OperatorSite) -> Result<()> {
         way_back.finish(site, WORK_REMAINS).await?;
         site.restart_in_turn().await?;
         way_back.finish(site, 0).await?;
-        site.finish_way_back("").await
+        site.finish_way_back().await
     })
     .await?;
     move_to_second_cluster(site).await.context("the second move")
@@ -92,8 +94,9 @@ async fn move_to_second_cluster(site: &mut OperatorSite) -> Result<()> {
 
         let processes = [site.replica_processes().await?, site.companion_processes().await?];
         let keystores = site.restart_nodes().await?;
-        let repeated = old_folder.try_run(MIGRATE_BACK).await?;
-        ensure!(steps_in(&repeated.text).next().is_none(), "the old folder has taken a step");
+        let files = checksums(site).await?;
+        old_folder.try_run(MIGRATE_BACK).await?;
+        ensure!(checksums(site).await? == files, "the old folder has changed a file on a host");
         ensure!(site.is_table_locked().await?, "the old folder has unlocked the table");
         ensure!([site.replica_processes().await?, site.companion_processes().await?] == processes, "a service was restarted");
         ensure!(site.restart_nodes().await? == keystores, "the old folder has changed a node's keystore");
@@ -102,33 +105,57 @@ async fn move_to_second_cluster(site: &mut OperatorSite) -> Result<()> {
     .await
 }
 
-/// Kills `migrate` after the lock, repeats it while a host is off, and then gives up the move.
+/// Returns the checksums of Ollin's settings, keys and records on each host.
+async fn checksums(site: &OperatorSite) -> Result<Vec<String>> {
+    let command = "find /etc/ollin* /etc/systemd -type f \\( -name record -o ! -path '*/.*' \\) -exec sha256sum {} + | sort";
+    try_join_all(site.hosts.iter().map(|host| host.run(command))).await
+}
+
+/// Kills `migrate` after the lock, and then gives up the move.
 pub(super) async fn abandoned_move(site: &OperatorSite) -> Result<()> {
     let before = site.restart_nodes().await?;
-    start_replicas(site).await?;
     site.while_competing(async {
-        site.wait_for_block(site.chain.clock.slot_now()).await?;
-        let mut migrate = InterruptedCommand::new(MIGRATE);
-        while !site.is_table_locked().await? {
-            ensure!(migrate.advance(&site.folder).await?.is_none(), "the move has ended without a step after the lock");
-        }
-        site.hosts[2].power_off().await?;
-        let repeated = site.folder.try_run(MIGRATE).await?;
-        ensure!(!matches!(repeated.code, Some(0 | WORK_REMAINS)), "the cluster was created without a replica");
-        repeated.ensure_mentions(&["is locked", "replica 3"])?;
-        ensure!(!repeated.text.contains("nothing was locked"), "the repeated move denies the lock");
-        site.hosts[2].power_on().await?;
-
-        site.folder.run(MIGRATE_BACK).await?;
+        kill_after_the_lock(site).await?;
+        site.folder.run(MIGRATE_BACK).await?.ensure_mentions(&["never created"])?;
         ensure!(!site.is_table_locked().await?, "the table is still locked");
         let create = format!("ollin cluster create --family 5/6 --accept unheard --drop-in {}", site.attester.address);
         ensure!(site.folder.try_run(&create).await?.code != Some(0), "the cluster can still be created");
         site.folder.is_refused(MIGRATE, "moved_back").await?;
         site.restart_in_turn().await?;
         ensure!(site.restart_nodes().await? == before, "a node has another keystore than before");
-        site.finish_way_back("").await
+        site.finish_way_back().await
     })
     .await
+}
+
+/// Kills `migrate` after the lock, and repeats it while a replica's host is off. The nodes must sign without that host.
+pub(super) async fn resumed_move(site: &OperatorSite) -> Result<()> {
+    site.while_competing(async {
+        kill_after_the_lock(site).await?;
+        site.hosts[2].power_off().await?;
+        // The other replicas may have to elect a leader first.
+        retry("a move that goes on", async || {
+            site.folder.run_with_code(MIGRATE, 1).await?.ensure_mentions(&["is locked", "replica 3", "restart node-1"])
+        })
+        .await?;
+        site.restart_in_turn().await?;
+        site.hosts[2].power_on().await?;
+        site.wait_for_replicas().await?;
+        site.folder.apply("").await?;
+        site.ensure_working().await
+    })
+    .await
+}
+
+async fn kill_after_the_lock(site: &OperatorSite) -> Result<()> {
+    start_replicas(site).await?;
+    site.wait_for_block(site.chain.clock.slot_now()).await?;
+    let migrate = site.folder.spawn(MIGRATE)?;
+    let imports = || async { fs::read_to_string(migrate.log()).ok().filter(|output| output.contains("Step: importing")) };
+    until_every(POLL_INTERVAL, "the step after the lock", STEP_TIMEOUT, imports).await.with_context(|| migrate.tail(5))?;
+    drop(migrate);
+    ensure!(site.is_table_locked().await?, "the table is imported before its lock");
+    Ok(())
 }
 
 async fn start_replicas(site: &OperatorSite) -> Result<()> {

@@ -14,6 +14,6 @@ pub(super) async fn first_cluster(site: &OperatorSite) -> Result<()> {
     site.folder.apply("").await?.ensure_mentions(&["ollin cluster create"])?;
     site.folder.run("ollin cluster create").await?.ensure_success()?;
     site.wait_for_checkpoint(COINBASE, &l1.publisher_keys[..1]).await?;
-    site.folder.run("ollin doctor").await?.ensure_success()?;
+    site.folder.doctor().await?;
     site.folder.ensure_applied().await
 }

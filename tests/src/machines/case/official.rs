@@ -43,7 +43,7 @@ pub(super) async fn round_trip(site: &mut OperatorSite) -> Result<()> {
     site.folder.apply("").await?;
     site.folder.run_with_code(MIGRATE_BACK, WORK_REMAINS).await?;
     try_join_all(site.nodes.iter().map(restart)).await?;
-    site.finish_way_back("").await?;
+    site.finish_way_back().await?;
     land(site, coinbase).await.context("after the way back")
 }
 

@@ -65,6 +65,6 @@ pub(super) async fn firewall(site: &OperatorSite) -> Result<()> {
     let host = &site.hosts[2];
     site.network.close_port(host.id, SIGNER_PORT)?;
     site.folder.is_refused(MIGRATE, "node_access").await?.ensure_mentions(&[host.name, "signer"])?;
-    site.folder.run_with_code("ollin doctor", 1).await?.ensure_mentions(&[host.name, "firewall"])?;
+    site.folder.run_with_code("ollin doctor", 2).await?.ensure_mentions(&[host.name, "firewall"])?;
     site.network.remove_packet_filters()
 }

@@ -75,7 +75,7 @@ async fn move_to_ollin(site: &OperatorSite) -> Result<()> {
 async fn examine(site: &OperatorSite) -> Result<()> {
     let status = retry("a healthy status", async || site.folder.run_with_code("ollin status", 0).await).await?;
     status.ensure_mentions(&["healthy", "2 of 2 alive"])?;
-    let table = retry("a doctor without a failure", async || site.folder.run_with_code("ollin doctor", 0).await).await?;
+    let table = retry("a doctor without a failure", async || site.folder.doctor().await).await?;
     table.ensure_mentions(&["replica 3", "node-1", "node-2"])?;
     for (name, host, service) in [("3", &site.hosts[2], "ollin"), ("node-2", &site.hosts[1], "ollin-companion")] {
         let shown = site.folder.run(&format!("ollin cluster logs {name} --lines 2")).await?.text;
@@ -106,7 +106,7 @@ async fn go_back(site: &OperatorSite, released: &DevAccount) -> Result<()> {
     // The first node keeps asking Ollin for blocks until the second signs through PostgreSQL.
     site.nodes[1].wait_for_signature(&site.attester).await?;
     site.nodes[0].restart().await?;
-    site.finish_way_back("").await?;
+    site.finish_way_back().await?;
     for (node, key) in site.nodes.iter().zip(attester_keys(site, LATER_COINBASE).await?) {
         ensure!(key == KeySource::Plain(site.attester.private_key), "the node on {} lacks its key", node.machine.name);
         let lists_released = node.keystore().await?.attesters.contains_key(&released.address);

@@ -29,12 +29,11 @@ async fn move_to_ollin(site: &OperatorSite, node: &HostedNode) -> Result<()> {
 
     // A unit that is still enabled would return with its keys at the next boot.
     node.machine.run("systemctl stop aztec").await?;
-    let too_early = site.folder.try_run(second_command).await?;
-    ensure!(too_early.code != Some(0) && node.machine.read("/etc/ollin-node/node.env").is_err(), "an enabled node was moved");
+    site.folder.is_refused(second_command, "node_unsafe").await?;
 
-    run_printed(site, node, printed_command(&first_run, "systemctl")?).await?;
+    node.machine.run(printed_command(&first_run, "systemctl")?).await?;
     let second_run = site.folder.run_with_code(second_command, WORK_REMAINS).await?;
-    run_printed(site, node, printed_command(&second_run, "systemctl")?).await?;
+    node.machine.run(printed_command(&second_run, "systemctl")?).await?;
     node.wait_for_start().await?;
     node.machine.run("systemctl is-enabled aztec").await.context("the node would not start at the next boot")?;
     ensure!(!node.has_received(&site.attester).await?, "the node still holds the key");
@@ -50,19 +49,14 @@ async fn go_back(site: &OperatorSite, node: &HostedNode) -> Result<()> {
     });
     let (output, slot) = tokio::try_join!(site.folder.run_with_code(MIGRATE_BACK, WORK_REMAINS), key_arrives)?;
     ensure!(slot > last.slot, "the node has got its key in slot {slot}, and Ollin has signed for slot {}", last.slot);
-    run_printed(site, node, printed_command(&output, "systemctl")?).await?;
+    node.machine.run(printed_command(&output, "systemctl")?).await?;
     node.wait_for_start().await?;
-    site.finish_way_back("").await?;
+    site.finish_way_back().await?;
     node.wait_for_signature(&site.attester).await.map(drop)
 }
 
 /// Returns the first command in backticks that has this text.
 fn printed_command<'a>(output: &'a CommandOutput, text: &str) -> Result<&'a str> {
     let mut quoted = output.text.split('`').skip(1).step_by(2);
-    quoted.find(|command| command.contains(text) && *command != text).with_context(|| format!("no command has `{text}`"))
-}
-
-async fn run_printed(site: &OperatorSite, node: &HostedNode, command: &str) -> Result<()> {
-    let machine = if command.starts_with("ssh ") { &site.folder.desk } else { &node.machine };
-    machine.run(command).await.map(drop)
+    quoted.find(|command| command.contains(text)).with_context(|| format!("no command has `{text}`"))
 }

@@ -29,7 +29,7 @@ pub(super) async fn go_back(site: &mut OperatorSite) -> Result<()> {
     site.ensure_pause_is_short(first).await?;
     site.ensure_pause_is_short(second).await?;
     site.restart_nodes().await?;
-    site.finish_way_back("").await?;
+    site.finish_way_back().await?;
 
     for (rollup, last) in [(second, last_of_second), (first, last_of_first)] {
         site.nodes.iter_mut().try_for_each(|node| node.use_rollup(rollup))?;
