@@ -11,6 +11,7 @@ use toml_edit::{DocumentMut, Item, Table};
 use super::machine::Machine;
 use crate::child::Child;
 use crate::cluster::CommandOutput;
+use crate::drop_in::retry;
 
 /// The exit code of a command that has succeeded, and leaves a task such as a node's restart to the operator.
 pub(super) const WORK_REMAINS: i32 = 5;
@@ -106,8 +107,10 @@ impl ClusterFolder {
 
     /// Fails if a further run would take a step, or leave a task to the operator.
     pub async fn ensure_applied(&self) -> Result<()> {
-        let output = self.apply("--dry-run --json").await?;
-        ensure!(output.code == Some(0) && output.json["steps"] == json!([]), "the hosts are not up to date: {}", output.text);
+        // A node that has just started counts as never connected until the replicas have told each other of it.
+        let without_task = async || self.run_with_code("ollin cluster apply --dry-run --json", 0).await;
+        let output = retry("a dry run without a task", without_task).await?;
+        ensure!(output.json["steps"] == json!([]), "the hosts are not up to date: {}", output.text);
         Ok(())
     }
 

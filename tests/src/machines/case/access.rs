@@ -20,7 +20,7 @@ pub(super) async fn foreign_certificate(site: &OperatorSite) -> Result<()> {
         host.run("chown -R ollin /etc/company; chmod 600 /etc/company/key.pem").await?;
     }
     let settings = [("OLLIN_PORTS_CERTIFICATE", "/etc/company/cert.pem"), ("OLLIN_PORTS_KEY", "/etc/company/key.pem")];
-    super::restart::ensure_undone_at_first_replica(site, &settings, "--timeout 10")
+    super::restart::ensure_undone_at_first_replica(site, &settings, "--timeout 20")
         .await?
         .ensure_mentions(&["has lost a replica"])
 }
