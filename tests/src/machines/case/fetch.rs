@@ -61,6 +61,8 @@ pub(super) async fn restored_backup(site: &mut OperatorSite) -> Result<()> {
 async fn add_third_node(site: &mut OperatorSite) -> Result<()> {
     let node = HostedNode::install(site.hosts[2].clone(), &site.chain).await?;
     site.folder.run(&format!("ollin cluster extend --node node-3 --node-host {}", node.machine.name)).await?;
+    // The node has never run, so `apply` cannot find its unit from a process.
+    site.folder.set("nodes.node-3.service", "aztec")?;
     let refused = site.folder.try_run("ollin cluster apply --make-publishers").await?;
     ensure!(refused.code == Some(3), "a run without consent is not refused");
     let printed = (refused.text + &site.folder.apply("--make-publishers").await?.text).to_lowercase();
