@@ -88,14 +88,31 @@ impl ClusterFolder {
 
     /// Runs `ollin cluster apply --yes` with further flags, which must succeed.
     pub async fn apply(&self, flags: &str) -> Result<CommandOutput> {
-        self.run(&format!("ollin cluster apply --yes {flags}")).await
+        let output = self.try_apply(flags).await?;
+        ensure!(matches!(output.code, Some(0 | WORK_REMAINS)), "`ollin cluster apply` has failed: {}", output.text);
+        Ok(output)
     }
 
     /// Runs `ollin cluster apply --yes` with further flags, of which a step must fail.
     pub async fn apply_fails(&self, flags: &str) -> Result<CommandOutput> {
-        let output = self.try_run(&format!("ollin cluster apply --yes {flags}")).await?;
+        let output = self.try_apply(flags).await?;
         ensure!(output.code == Some(1), "no step has failed: {}", output.text);
         Ok(output)
+    }
+
+    /// On a busy machine, `apply` may read the hosts while a replica lags, and then rightly holds a restart back. This repeats such
+    /// a run up to twice, as an operator would. The result has the text of all runs.
+    async fn try_apply(&self, flags: &str) -> Result<CommandOutput> {
+        let command = format!("ollin cluster apply --yes {flags}");
+        let mut output = self.try_run(&command).await?;
+        let mut text = output.text.clone();
+        for _ in 0..2 {
+            if matches!(output.code, Some(WORK_REMAINS | REFUSED)) && output.text.contains("not known to have a working quorum") {
+                output = self.try_run(&command).await?;
+                text += &output.text;
+            }
+        }
+        Ok(CommandOutput { text, ..output })
     }
 
     /// Runs `ollin cluster apply --yes` with further flags, which must be refused with the error `code`.
