@@ -183,7 +183,11 @@ impl<'a> Planner<'a> {
                 "in {} on its host, run `docker compose up -d --force-recreate {companion}{}`",
                 described.folder, described.service
             ),
-            (Runtime::Systemd, None) => "its variables are in /etc/ollin-node/node.env".to_owned(),
+            (Runtime::Systemd, None) => format!(
+                "name its systemd unit as `service` under [nodes.{name}] in cluster.toml, and apply again. A node without a unit \
+                 needs the variables in {}/node.env",
+                described.files_directory(Runtime::Systemd)
+            ),
         };
         let Some(variables) = &node.variables else { return Some(format!("start {name}: {}", restart(""))) };
         let mut reported =

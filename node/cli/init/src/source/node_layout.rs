@@ -179,8 +179,13 @@ impl Description {
 impl NodeDescription {
     /// Returns the path at which the running node finds its generated keystore.
     pub fn keys_directory(&self, runtime: Runtime) -> String {
+        format!("{}/{NODE_KEYS}", self.files_directory(runtime))
+    }
+
+    /// Returns the directory of the node's generated files, as the running node sees it.
+    pub fn files_directory(&self, runtime: Runtime) -> String {
         let suffix = if runtime == Runtime::Systemd { self.suffix() } else { String::new() };
-        format!("/etc/ollin-node{suffix}/{NODE_KEYS}")
+        format!("/etc/ollin-node{suffix}")
     }
 
     fn host(&self) -> Option<&str> {
