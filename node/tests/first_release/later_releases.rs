@@ -57,9 +57,18 @@ struct StoredCluster {
     /// The number of mined transactions whose bodies are in each replica's pool, starting with replica 1. That replica had stored
     /// only a part of the 18. A replica without an entry has no archive or pool in the fixture.
     mined_bodies: &'static [usize],
+    later_claims: Option<LaterClaims>,
 }
 
-const FIXTURES: [StoredCluster; 5] = [
+/// The duties that replica 3 claimed as the new leader after replica 1 had stopped. Replica 2 has them in its log, but not yet in its
+/// audit file. Each has one audit record.
+#[derive(Clone, Copy)]
+struct LaterClaims {
+    count: usize,
+    audit_head: &'static str,
+}
+
+const FIXTURES: [StoredCluster; 6] = [
     StoredCluster {
         file: "rules-2.tar.gz",
         rules: RulesVersion::DROP_IN,
@@ -75,6 +84,7 @@ const FIXTURES: [StoredCluster; 5] = [
         judged: [None, Some([441, 444]), Some([441, 444])],
         has_limits: false,
         mined_bodies: &[15, 18],
+        later_claims: None,
     },
     StoredCluster {
         file: "rules-4.tar.gz",
@@ -91,6 +101,7 @@ const FIXTURES: [StoredCluster; 5] = [
         judged: [None, Some([1634, 1636]), Some([1634, 1637])],
         has_limits: false,
         mined_bodies: &[16, 18],
+        later_claims: None,
     },
     StoredCluster {
         file: "rules-6.tar.gz",
@@ -107,6 +118,7 @@ const FIXTURES: [StoredCluster; 5] = [
         judged: [None, Some([522, 526]), Some([522, 526])],
         has_limits: false,
         mined_bodies: &[12, 18, 18],
+        later_claims: None,
     },
     StoredCluster {
         file: "release-0.4.0.tar.gz",
@@ -123,6 +135,7 @@ const FIXTURES: [StoredCluster; 5] = [
         judged: [Some([388, 400]); 3],
         has_limits: true,
         mined_bodies: &[12, 18, 18],
+        later_claims: None,
     },
     StoredCluster {
         file: "release-0.5.0.tar.gz",
@@ -139,10 +152,41 @@ const FIXTURES: [StoredCluster; 5] = [
         judged: [Some([685, 685]), Some([680, 685]), Some([680, 685])],
         has_limits: true,
         mined_bodies: &[15, 18, 18],
+        later_claims: None,
+    },
+    StoredCluster {
+        file: "release-0.6.0.tar.gz",
+        rules: RulesVersion::ROLLUPS,
+        floor: Slot::new(836),
+        watermark: Slot::new(778),
+        checkpoints: 5,
+        later_checkpoints: 0,
+        duties: 27,
+        last_claimed: Slot::new(842),
+        last_index: 73,
+        audit_records: 32,
+        audit_head: "1c42c6ad39e2abbe76093fcdf739701a79e9deaf8858ada571ec05c38b74f3e1",
+        judged: [None, Some([837, 841]), Some([837, 841])],
+        has_limits: true,
+        mined_bodies: &[18, 18, 18],
+        later_claims: Some(LaterClaims {
+            count: 3,
+            audit_head: "23894e4e3c8dad76a1d0aec430741e942deff76593edfb561607aeaf88731c11",
+        }),
     },
 ];
 
 impl StoredCluster {
+    /// Returns the number of duties, the number of audit records and the audit's head, with or without the later claims.
+    fn totals(&self, has_later_claims: bool) -> (usize, u64, &'static str) {
+        match self.later_claims {
+            Some(later) if has_later_claims => {
+                (self.duties + later.count, self.audit_records + later.count as u64, later.audit_head)
+            }
+            _ => (self.duties, self.audit_records, self.audit_head),
+        }
+    }
+
     /// Returns the slot of the last checkpoint that the cluster published to L1.
     fn last_landed(&self) -> Slot {
         self.floor.saturating_add(self.checkpoints)
@@ -173,12 +217,18 @@ fn signing_logs_of_past_releases_keep_their_rules_attesters_and_duties() {
         for replica in REPLICAS {
             let directory = kept.data(replica);
             let list: DutyList = serde_json::from_str(&duties("list", &directory, &["--json"])).unwrap();
-            assert_eq!((list.replica, list.total, list.phase.as_str()), (replica, stored.duties, "open"));
+            assert_eq!((list.replica, list.phase.as_str()), (replica, "open"));
             assert_eq!((list.floor, list.watermark, list.closed), (Some(stored.floor), Some(stored.watermark), None));
-            assert_eq!((list.audit.records, list.audit.hash.as_str()), (stored.audit_records, stored.audit_head));
+            assert_eq!((list.total, list.audit.records, list.audit.hash.as_str()), stored.totals(replica != REPLICAS[0]));
             let attesters: Vec<_> = list.attesters.iter().map(|attester| (attester.address, attester.drop_in)).collect();
             assert_eq!(attesters, [(DROP_IN_ATTESTER, true), (ATTESTER, false)]);
-            assert_eq!(Interchange::parse(duties("export", &directory, &[]).as_bytes()).unwrap(), exported);
+            let export = Interchange::parse(duties("export", &directory, &[]).as_bytes()).unwrap();
+            if list.total == stored.duties {
+                assert_eq!(export, exported);
+            } else {
+                assert_eq!(export.duties().len(), list.total);
+                assert!(exported.duties().iter().all(|(duty, root)| export.duties().get(duty) == Some(root)));
+            }
 
             let log = OfflineLog::read(&directory.join("consensus")).unwrap();
             assert_eq!(log.state().rules(), stored.rules);
@@ -198,8 +248,11 @@ fn audit_logs_of_past_releases_verify_against_the_expected_head_hash() {
         let mut arguments = ["duties", "verify", "--json", "--head", stored.audit_head].map(OsStr::new).to_vec();
         arguments.extend(directories.iter().map(|directory| directory.as_os_str()));
         let verified: Value = serde_json::from_str(&ollin(&arguments)).unwrap();
-        let is_whole = |report: &&Value| report["records"] == stored.audit_records && report["duties"] == stored.duties;
-        assert_eq!(verified["reports"].as_array().unwrap().iter().filter(is_whole).count(), REPLICAS.len(), "{verified}");
+        for (index, replica) in REPLICAS.into_iter().enumerate() {
+            let report = &verified["reports"][index];
+            let found = json!([report["duties"], report["records"], report["head"]]);
+            assert_eq!(found, json!(stored.totals(replica == REPLICAS[2])), "{verified}");
+        }
     }
 }
 
