@@ -28,7 +28,7 @@ use anyhow::{Context, Result, ensure};
 use futures::future::LocalBoxFuture;
 use ollin_dev_l1::RollupProfile;
 
-use self::CaseStart::{ForNativeMode, ForOfficialNodes, Moved, OnPostgres, OnPostgresWithSixthRelease, WithoutNodes};
+use self::CaseStart::{ForNativeMode, ForOfficialNodes, Moved, OnPostgres, OnPostgresWithSeventhRelease, WithoutNodes};
 use super::site::OperatorSite;
 use crate::judge::Verdict;
 use crate::program::{earlier_program, program};
@@ -38,8 +38,9 @@ use crate::program::{earlier_program, program};
 pub const CASES: &[MachineCase] = &[
     MachineCase { name: "move", start: OnPostgres, body: |site| Box::pin(round_trip::there_and_back(site)) },
     MachineCase { name: "provider-keystores", start: OnPostgres, body: |site| Box::pin(setup::provider_keystores(site)) },
-    MachineCase { name: "earlier-folder", start: OnPostgresWithSixthRelease, body: |site| Box::pin(earlier_folder::take_over(site)) },
-    MachineCase { name: "earlier-move", start: OnPostgresWithSixthRelease, body: |site| Box::pin(earlier_folder::go_back(site)) },
+    MachineCase { name: "earlier-folder", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::take_over(site)) },
+    MachineCase { name: "earlier-release", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::upgrade_and_downgrade(site)) },
+    MachineCase { name: "earlier-move", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::go_back(site)) },
     MachineCase { name: "single-node", start: WithoutNodes, body: |site| Box::pin(single_node::there_and_back(site)) },
     MachineCase { name: "interruptions", start: OnPostgres, body: |site| Box::pin(interruption::at_each_step(site)) },
     MachineCase { name: "abandoned-move", start: OnPostgres, body: |site| Box::pin(interruption::abandoned_move(site)) },
@@ -83,7 +84,7 @@ pub enum CaseStart {
     /// The nodes sign through PostgreSQL, and the folder is empty.
     OnPostgres,
     /// Like `OnPostgres`, but all machines have release 0.6.0, which gave a node several keystores.
-    OnPostgresWithSixthRelease,
+    OnPostgresWithSeventhRelease,
     /// The nodes sign through Ollin. Other cases may have added keys, nodes and settings.
     Moved,
 }
@@ -127,21 +128,21 @@ impl CaseStart {
 
     /// Returns the `ollin` with which all machines begin.
     pub(super) fn program(self) -> Result<PathBuf> {
-        if self == OnPostgresWithSixthRelease { earlier_program("OLLIN_SIXTH_RELEASE", "d3109c06") } else { program("ollin") }
+        if self == OnPostgresWithSeventhRelease { earlier_program("OLLIN_SEVENTH_RELEASE", "d3109c06") } else { program("ollin") }
     }
 
     /// Checks whether real sequencers take the place of the test nodes, so that checkpoints land.
     const fn builds_blocks(self) -> bool {
         match self {
             ForNativeMode | ForOfficialNodes => true,
-            WithoutNodes | OnPostgres | OnPostgresWithSixthRelease | Moved => false,
+            WithoutNodes | OnPostgres | OnPostgresWithSeventhRelease | Moved => false,
         }
     }
 
     const fn node_count(self) -> usize {
         match self {
             WithoutNodes | ForNativeMode | ForOfficialNodes => 0,
-            OnPostgres | OnPostgresWithSixthRelease | Moved => 2,
+            OnPostgres | OnPostgresWithSeventhRelease | Moved => 2,
         }
     }
 }

@@ -10,7 +10,7 @@ use anyhow::Result;
 use ollin_schema::view::ProtectionName;
 
 use self::leader_change::LeaderChange;
-pub(super) use self::mixed::{run_fifth, run_fourth, run_previous};
+pub(super) use self::mixed::{run_fifth, run_fourth, run_previous, run_sixth};
 pub(super) use self::round_trip::run_round_trip;
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
@@ -47,8 +47,12 @@ fn fifth_release() -> Result<PathBuf> {
     earlier_program("OLLIN_FIFTH_RELEASE", "25963c06")
 }
 
+fn sixth_release() -> Result<PathBuf> {
+    earlier_program("OLLIN_SIXTH_RELEASE", "a4973f7b")
+}
+
 pub(super) fn previous_release() -> Result<PathBuf> {
-    earlier_program("OLLIN_PREVIOUS_RELEASE", "a4973f7b")
+    earlier_program("OLLIN_PREVIOUS_RELEASE", "d3109c06")
 }
 
 /// Upgrades a cluster of the first release.

@@ -16,6 +16,23 @@ use crate::wait::until;
 
 const NODE_KEYS: &str = "/etc/ollin-node/ollin-keys";
 
+/// Upgrades all hosts with the first run of this release's `apply`, and takes them back with the second. Then lets 0.6.0 change a
+/// setting from the same folder.
+pub(super) async fn upgrade_and_downgrade(site: &mut OperatorSite) -> Result<()> {
+    move_as_earlier_release(site, &["key1.json"]).await?;
+    let earlier_package = site.package.clone();
+    upgrade_desk(site).await?;
+    release::roll_out(site).await?;
+
+    site.folder.set("release", &earlier_package)?;
+    site.while_signing(site.folder.apply("")).await?.ensure_success()?;
+    site.folder.desk.run(&format!("dpkg --install {earlier_package}")).await?;
+    release::ensure_everywhere(site).await?;
+    site.folder.set("settings.LOG_LEVEL", "warn")?;
+    site.while_signing(site.folder.apply("")).await?.ensure_success()?;
+    site.ensure_working().await
+}
+
 /// Moves nodes with three keystores each, and upgrades first the operator's machine and then the hosts.
 pub(super) async fn take_over(site: &mut OperatorSite) -> Result<()> {
     move_with_three_keystores(site).await?;
@@ -66,23 +83,29 @@ async fn upgrade_desk(site: &mut OperatorSite) -> Result<()> {
     site.folder.desk.run(&format!("dpkg --install {}", site.package)).await.map(drop)
 }
 
-/// Follows the set-up of 0.6.0, which takes all nodes' keystores from one folder, and leaves the nodes' units to the operator.
 async fn move_with_three_keystores(site: &OperatorSite) -> Result<()> {
     for (number, node) in (1..).zip(&site.nodes) {
-        node.machine.run("install -d -o aztec -g aztec /etc/ollin-node").await?;
-        node.machine.run("echo EnvironmentFile=-/etc/ollin-node/node.env >> /etc/systemd/system/aztec.service").await?;
         node.write_keystore("key2.json", &old_keystore(&attester(1), number))?;
         node.write_keystore("key3.json", &old_keystore(&attester(2), number))?;
-        for name in ["key1.json", "key2.json", "key3.json"] {
+    }
+    move_as_earlier_release(site, &["key1.json", "key2.json", "key3.json"]).await?;
+    ensure!(keystore_names(&site.nodes[0]).await?.len() > 1, "the earlier release has written only one keystore");
+    Ok(())
+}
+
+/// Follows the set-up of 0.6.0, which takes all nodes' keystores from one folder, and leaves the nodes' units to the operator.
+async fn move_as_earlier_release(site: &OperatorSite, keystores: &[&str]) -> Result<()> {
+    for node in &site.nodes {
+        node.machine.run("install -d -o aztec -g aztec /etc/ollin-node").await?;
+        node.machine.run("echo EnvironmentFile=-/etc/ollin-node/node.env >> /etc/systemd/system/aztec.service").await?;
+        for name in keystores {
             site.folder
                 .write(&format!("old-keys/{}-{name}", node.machine.name), node.machine.read(&format!("{OWN_KEYS}/{name}"))?)?;
         }
     }
     site.restart_nodes().await?;
     site.init("--keystore old-keys").await?;
-    site.finish_move().await?;
-    ensure!(keystore_names(&site.nodes[0]).await?.len() > 1, "the earlier release has written only one keystore");
-    Ok(())
+    site.finish_move().await
 }
 
 async fn keystore_names(node: &HostedNode) -> Result<Vec<String>> {

@@ -50,7 +50,7 @@ pub(super) async fn roll_out(site: &OperatorSite) -> Result<()> {
 
 /// Fails unless all replicas and companions work with the program of the operator's machine, and would start with it again. The
 /// programs of these cases differ in their sizes.
-async fn ensure_everywhere(site: &OperatorSite) -> Result<()> {
+pub(super) async fn ensure_everywhere(site: &OperatorSite) -> Result<()> {
     let size = async |machine: &Machine, path: &str| machine.run(&format!("stat --dereference --format %s {path}")).await;
     let expected = size(&site.folder.desk, "/usr/bin/ollin").await?;
     for host in &site.hosts {

@@ -6,7 +6,8 @@ use anyhow::{Context, Result};
 
 use super::leader_change::LeaderChange;
 use super::{
-    CHANGES, check_nothing_lost, create_cluster, fifth_release, fourth_release, previous_release, protected_slot, transfer,
+    CHANGES, check_nothing_lost, create_cluster, fifth_release, fourth_release, previous_release, protected_slot, sixth_release,
+    transfer,
 };
 use crate::program::program;
 use crate::report::ScenarioOutcome;
@@ -26,6 +27,10 @@ pub(in crate::scenario) async fn run_previous(world: &mut World) -> Result<Scena
 
 pub(in crate::scenario) async fn run_fifth(world: &mut World) -> Result<ScenarioOutcome> {
     run_mixed(world, "rolling-fifth", &fifth_release()?).await
+}
+
+pub(in crate::scenario) async fn run_sixth(world: &mut World) -> Result<ScenarioOutcome> {
+    run_mixed(world, "rolling-sixth", &sixth_release()?).await
 }
 
 /// Lets each release take over from the other, and then lead the other through a recovery and through changes of members. This is
