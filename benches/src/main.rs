@@ -1,7 +1,7 @@
 //! Benchmarks for Ollin: claim latency, failover time, resource use and more, with etcd and the official software measured in the
 //! same run for comparison.
 //!
-//! `./benches/run` builds and runs this program. The benchmark of claims is typical:
+//! `./benches/run` runs a development build of this program, which drives the package's program. The benchmark of claims is typical:
 //!
 //! 1. `main` empties the working directory that `BenchSettings` names, and runs each selected `Benchmark`.
 //! 2. The benchmark starts a development L1 and three `ollin` processes, with the harness of the scenario tests (`TestChain` and
@@ -19,19 +19,19 @@ mod peer;
 mod plot;
 mod process;
 mod question;
-mod report;
 mod revision;
 mod rounds;
 mod sample;
 mod setting;
 
-use std::path::PathBuf;
-use std::process::ExitCode;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
+use ollin_tests::program::program;
 
-use question::Benchmark;
+use question::{Benchmark, Measured};
 use setting::{BenchSettings, OfficialPaths, load_average, machine};
 
 #[derive(Parser)]
@@ -49,6 +49,9 @@ struct BenchCli {
     /// Path of `benches/official.mjs`, the script that drives the official signer.
     #[arg(long, default_value = "benches/official.mjs")]
     driver: PathBuf,
+    /// A directory with another program `ollin`, which is measured too.
+    #[arg(long)]
+    peer: Option<PathBuf>,
     /// Write the tables into `benchmarks.md` in this directory, and the plots next to it.
     #[arg(long)]
     docs: Option<PathBuf>,
@@ -69,21 +72,48 @@ fn main() -> ExitCode {
 
 fn run_benchmarks(run: BenchCli) -> Result<()> {
     let peers = run.official.map(|modules| OfficialPaths { modules, driver: run.driver });
-    let setting = BenchSettings { directory: run.directory, peers, smoke: run.smoke };
+    let peer_program = run.peer.as_ref().map(|directory| directory.join("ollin"));
+    let setting = BenchSettings { directory: run.directory, peers, peer_program, smoke: run.smoke };
     let questions = if run.questions.is_empty() { Benchmark::value_variants().to_vec() } else { run.questions };
-    let revision = revision::describe();
+    let own_build = revision::describe_program(&program("ollin")?)?;
+    let peer_build = setting.peer_program.as_deref().map(revision::describe_program).transpose()?;
+    let checkout = revision::describe_checkout();
     for question in questions {
         setting.prepare()?;
         let before = load_average();
         let mut section = question.run(&setting).with_context(|| format!("{question:?}"))?;
-        section.line("");
-        section.line(format!("{revision}."));
+        let builds = match (question.measured(), &peer_build) {
+            (Measured::Libraries, _) => revision::describe_libraries(),
+            (Measured::BothPrograms, Some(peer_build)) => format!("{own_build}, beside the peer {peer_build}"),
+            (Measured::BothPrograms, None) | (Measured::OneProgram, _) => own_build.clone(),
+        };
+        section.line(format!("\n{builds}, measured at {checkout}."));
         section.line(format!("{}; load average {before} before, {} after.", machine(&setting.directory), load_average()));
         println!("== {question:?}\n\n{}", section.text());
         if let Some(docs) = &run.docs {
             section.write(docs)?;
         }
         std::fs::remove_dir_all(&setting.directory)?;
+        if let (Measured::OneProgram, Some(peer)) = (question.measured(), &run.peer) {
+            repeat_with(peer, question, &setting)?;
+        }
     }
+    Ok(())
+}
+
+/// Repeats a benchmark with the program in `directory`, and only prints the result. This takes a new process, because the harness
+/// finds its programs through the environment.
+fn repeat_with(directory: &Path, question: Benchmark, setting: &BenchSettings) -> Result<()> {
+    println!("The peer follows.\n");
+    let name = question.to_possible_value().context("a benchmark has no name")?;
+    let mut command = Command::new(std::env::current_exe()?);
+    command.env("OLLIN_TEST_PROGRAMS", directory).arg(name.get_name()).arg("--directory").arg(&setting.directory);
+    if let Some(OfficialPaths { modules, driver }) = &setting.peers {
+        command.arg("--official").arg(modules).arg("--driver").arg(driver);
+    }
+    if setting.smoke {
+        command.arg("--smoke");
+    }
+    ensure!(command.status()?.success(), "{question:?} has failed with the peer (above)");
     Ok(())
 }

@@ -1,19 +1,18 @@
 //! The list of benchmarks. Each is implemented in its own submodule.
 
-mod avm;
 mod claims;
 mod failover;
 mod hardware_module;
 mod idle;
+mod library;
 mod many_keys;
 mod official_nodes;
 mod regions;
-mod state;
 mod throughput;
 
 use anyhow::Result;
+use ollin_bench_report::ReportSection;
 
-use crate::report::ReportSection;
 use crate::setting::BenchSettings;
 
 /// A benchmark that can be selected on the command line.
@@ -41,14 +40,39 @@ pub(crate) enum Benchmark {
     Throughput,
 }
 
+/// What a benchmark measures, and how it compares another build of Ollin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Measured {
+    /// This checkout's libraries. They cannot be taken from a program, so no other build is compared.
+    Libraries,
+    /// One program. The benchmark is repeated for another build.
+    OneProgram,
+    /// Both builds, which take turns in each round.
+    BothPrograms,
+}
+
 impl Benchmark {
+    pub(crate) const fn measured(self) -> Measured {
+        match self {
+            Self::State | Self::Avm => Measured::Libraries,
+            Self::OfficialNodes => Measured::BothPrograms,
+            Self::Claims
+            | Self::Failover
+            | Self::Idle
+            | Self::Regions
+            | Self::HardwareModule
+            | Self::ManyKeys
+            | Self::Throughput => Measured::OneProgram,
+        }
+    }
+
     pub(crate) fn run(self, setting: &BenchSettings) -> Result<ReportSection> {
         match self {
             Self::Claims => claims::answer(setting),
             Self::Failover => failover::answer(setting),
             Self::Idle => idle::answer(setting),
-            Self::State => state::answer(setting),
-            Self::Avm => avm::answer(setting),
+            Self::State => library::answer(setting, "state"),
+            Self::Avm => library::answer(setting, "avm"),
             Self::OfficialNodes => official_nodes::answer(setting),
             Self::Regions => regions::answer(setting),
             Self::HardwareModule => hardware_module::answer(setting),

@@ -1,16 +1,38 @@
 //! Describes the build that is measured, so that each table in the manual says which code it is about.
 
+use std::path::Path;
 use std::process::Command;
+
+use alloy_primitives::hex;
+use anyhow::{Context, Result};
+use sha2::{Digest, Sha256};
 
 /// The pages that a run rewrites. A change of these leaves the measured code as it is.
 const PAGES: [&str; 2] = [":!docs", ":!README.md"];
 
-/// Returns the version, the commit and the profile of this program. The replicas come from the same build.
-pub(crate) fn describe() -> String {
-    let profile = if cfg!(debug_assertions) { "development" } else { "release" };
+/// A text that only a program with test hooks contains.
+const TEST_HOOK_TEXT: &str = "a fault is planted in this process";
+
+/// Returns the version, the kind of build and the checksum of a program `ollin`, all read from the file itself.
+pub(crate) fn describe_program(ollin: &Path) -> Result<String> {
+    let output = Command::new(ollin).arg("--version").output().with_context(|| format!("cannot run {}", ollin.display()))?;
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let version = printed.strip_prefix("ollin ").and_then(|rest| rest.split_whitespace().next());
+    let version = version.with_context(|| format!("{} prints no version of Ollin: name a program `ollin`", ollin.display()))?;
+    let bytes = std::fs::read(ollin)?;
+    let build = if String::from_utf8_lossy(&bytes).contains(TEST_HOOK_TEXT) { "with" } else { "without" };
+    Ok(format!("Ollin {version} {build} test hooks, SHA-256 `{:.8}`", hex::encode(Sha256::digest(&bytes))))
+}
+
+pub(crate) fn describe_libraries() -> String {
+    format!("The libraries of Ollin {}", env!("CARGO_PKG_VERSION"))
+}
+
+/// Returns the commit of the checkout from which the benchmarks run.
+pub(crate) fn describe_checkout() -> String {
     let commit = git(&["rev-parse", "--short=8", "HEAD"]);
     let changes = git(&[&["status", "--porcelain", "--"], PAGES.as_slice()].concat());
-    format!("Ollin {}, {}, {profile} build", env!("CARGO_PKG_VERSION"), source(commit.as_deref(), changes.as_deref()))
+    source(commit.as_deref(), changes.as_deref())
 }
 
 /// Names the source code, given the checkout's commit and git's list of changed files. Either is `None` if git failed.

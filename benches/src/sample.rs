@@ -1,5 +1,7 @@
 //! Computes quantiles and medians of measured latencies.
 
+use ollin_bench_report::median;
+
 use crate::load::CallLatencies;
 
 /// The latency quantiles and the throughput of one load test.
@@ -46,12 +48,6 @@ impl Quantiles {
 fn quantile(sorted: &[u32], permille: usize) -> Option<u64> {
     let at = sorted.len().checked_mul(permille)?.checked_div(1000)?.min(sorted.len().checked_sub(1)?);
     sorted.get(at).map(|value| u64::from(*value))
-}
-
-/// Returns the median of `values`, or `None` if there are none.
-pub(crate) fn median(mut values: Vec<u64>) -> Option<u64> {
-    values.sort_unstable();
-    values.get(values.len() / 2).copied()
 }
 
 #[cfg(test)]

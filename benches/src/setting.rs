@@ -17,6 +17,8 @@ pub(crate) struct BenchSettings {
     pub(crate) directory: PathBuf,
     /// The paths of the official software. With `None`, as in a smoke run, neither etcd nor the official software is measured.
     pub(crate) peers: Option<OfficialPaths>,
+    /// Another build of `ollin` with which the measured one is compared.
+    pub(crate) peer_program: Option<PathBuf>,
     /// True for a very short run that only checks that the benchmarks work. Its figures are meaningless.
     pub(crate) smoke: bool,
 }

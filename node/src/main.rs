@@ -36,7 +36,7 @@ use ollin_console::{errln, out, output, secret};
 use ollin_schema::RefusalCode;
 
 // Cargo merges features across the crates of one build, and `chaos` turns on the planted faults and the simulator. A release gets
-// them only if the feature `failpoints` asks for them, as it does for the benchmarks.
+// them only if the feature `failpoints` asks for them.
 const _: () = assert!(
     cfg!(any(debug_assertions, feature = "failpoints")) || !ollin_planted::IS_COMPILED_IN,
     "this release build would contain test hooks: run `cargo build --release` without --workspace, or add `--features \

@@ -6,10 +6,10 @@ use ollin_execution::deployment_nullifier;
 use ollin_protocol::field::Fr;
 use ollin_protocol::hash::{poseidon2_hash_bytes, poseidon2_hash_with_separator};
 use ollin_protocol::tx::{CONTRACT_CLASS_REGISTRY, ContractClass, ContractClassLogHash, ContractInstance, PrivateLog, Tx};
+use ollin_workload::GENERATOR_Y;
+use ollin_workload::builders::{Call, call, padded};
 
 use crate::traffic;
-use crate::workload::GENERATOR_Y;
-use crate::workload::builders::{Call, call, padded};
 use crate::world::World;
 
 const ONE: Fr = Fr::from_u64(1);

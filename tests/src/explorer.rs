@@ -4,6 +4,7 @@
 use anyhow::{Context, Result};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::Tx;
+use ollin_workload::builders::{Call, call};
 use serde_json::{Value, json};
 
 use crate::agreement::{self, RpcQuery};
@@ -12,7 +13,6 @@ use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::traffic;
 use crate::wait::until;
-use crate::workload::builders::{Call, call};
 use crate::world::World;
 
 /// A value that is in no state tree and is not the hash or address of anything.

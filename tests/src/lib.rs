@@ -54,7 +54,6 @@ pub mod test_chain;
 pub mod traffic;
 pub mod wait;
 pub mod wallet;
-pub mod workload;
 pub mod world;
 
 pub use ollin_ports as port;

@@ -8,12 +8,12 @@ use ollin_dev_l1::test_transaction;
 use ollin_protocol::blob::{Blob, decode_checkpoint, fields_from_blobs};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{KernelEnd, SideEffects, Tx, TxHash};
+use ollin_workload::builders::{Call, call, transaction};
 use serde_json::{Value, json};
 
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::wait::{until, until_every};
-use crate::workload::builders::{Call, call, transaction};
 use crate::world::World;
 
 /// Builds a new transaction from the test account, applies `change` to it and recomputes its hash.

@@ -1,6 +1,7 @@
 //! Measures the latency and throughput of claims at the leader's database port, and compares them with writes to etcd.
 
 use anyhow::{Result, ensure};
+use ollin_bench_report::{ReportSection, ms};
 use ollin_dev_l1::RollupProfile;
 use ollin_protocol::official::Family;
 use ollin_tests::drop_in::{SignerClient, SigningOutcome, attesters, statement};
@@ -8,7 +9,6 @@ use ollin_tests::test_chain::TestChain;
 
 use crate::drop_in;
 use crate::peer::Etcd;
-use crate::report::{ReportSection, ms};
 use crate::rounds::Rounds;
 use crate::setting::BenchSettings;
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
+use ollin_bench_report::{ReportSection, median, ms};
 use ollin_dev_l1::{DevAccount, RollupProfile};
 use ollin_protocol::official::Family;
 use ollin_tests::cluster::TestCluster;
@@ -17,8 +18,6 @@ use ollin_tests::test_chain::{STEP_TIMEOUT, TestChain};
 
 use crate::drop_in;
 use crate::plot::{ChartLine, Labels, svg};
-use crate::report::{ReportSection, ms};
-use crate::sample::median;
 use crate::setting::BenchSettings;
 
 const TIMES: u64 = 100;

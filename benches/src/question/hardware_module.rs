@@ -4,6 +4,7 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use ollin_bench_report::{ReportSection, ms, ratio};
 use ollin_dev_l1::RollupProfile;
 use ollin_protocol::official::Family;
 use ollin_tests::cluster::TestCluster;
@@ -11,7 +12,6 @@ use ollin_tests::drop_in::{CompanionProcess, SignerClient, SigningOutcome, TestD
 use ollin_tests::test_chain::TestChain;
 
 use crate::drop_in::{self, PAUSE};
-use crate::report::{ReportSection, ms, ratio};
 use crate::sample::Quantiles;
 use crate::setting::BenchSettings;
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use ollin_bench_report::ReportSection;
 use ollin_dev_l1::{Prover, RollupProfile};
 use ollin_protocol::official::Family;
 use ollin_tests::cluster::TestCluster;
@@ -16,7 +17,6 @@ use ollin_tests::world::World;
 
 use crate::drop_in;
 use crate::process;
-use crate::report::ReportSection;
 use crate::setting::BenchSettings;
 
 const KEYS: usize = 10;

@@ -7,6 +7,7 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use ollin_bench_report::{ReportSection, ms, ratio};
 use ollin_dev_l1::{DevAccount, NextRollup, RollupProfile};
 use ollin_protocol::official::Family;
 use ollin_tests::cluster::TestCluster;
@@ -16,7 +17,6 @@ use ollin_tests::test_chain::TestChain;
 
 use crate::drop_in::{self, PAUSE};
 use crate::process;
-use crate::report::{ReportSection, ms, ratio};
 use crate::sample::Quantiles;
 use crate::setting::BenchSettings;
 

@@ -1,17 +1,20 @@
 //! Measures the official signer's latency with three replicas as its database, both directly and through a companion, and
 //! compares it with PostgreSQL.
 
-use anyhow::{Context, Result};
-use ollin_dev_l1::RollupProfile;
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+use ollin_bench_report::{ReportSection, ms, ratio};
+use ollin_dev_l1::{DevAccount, RollupProfile};
 use ollin_protocol::official::Family;
 use ollin_tests::cluster::TestCluster;
 use ollin_tests::drop_in::{CompanionProcess, NodeAccess, attester};
+use ollin_tests::program::program;
 use ollin_tests::test_chain::TestChain;
 use serde_json::json;
 
 use crate::drop_in::{self, PAUSE};
 use crate::peer::{OfficialSignerProcess, SignerInstance};
-use crate::report::{ReportSection, ms, ratio};
 use crate::rounds::Rounds;
 use crate::setting::BenchSettings;
 
@@ -20,6 +23,7 @@ const WITH_STANDBY: &str = "PostgreSQL, one synchronous standby";
 const KEPT: &str = "direct, connections kept";
 const IDLE: &str = "direct, idle timeout of 1 ms";
 const COMPANION: &str = "companion";
+const PEER: &str = "the peer's companion and replicas";
 
 /// One setup of the official signer that is measured, given by where its keys are and how it connects to its database. Each setup
 /// is a row of the result table.
@@ -46,37 +50,70 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     Ok(section)
 }
 
+/// A running cluster, and a companion that sends its requests to the leader.
+struct ClusterWithCompanion {
+    cluster: TestCluster,
+    direct: NodeAccess,
+    companion: CompanionProcess,
+}
+
+impl ClusterWithCompanion {
+    async fn start(site: &TestChain, name: &str, attesters: &[DevAccount], ollin: PathBuf) -> Result<Self> {
+        let mut cluster = drop_in::prepare(site, name, attesters).await?;
+        cluster.replicas.iter_mut().for_each(|replica| replica.set_program(ollin.clone()));
+        cluster.start().await?;
+        site.wait_for_slot(cluster.create(Family::V4, attesters).await? + 1).await?;
+        let direct = cluster.access("node-1", &TestCluster::ids_starting_with(cluster.leader().await?));
+        let companion = CompanionProcess::start_program(ollin, &direct, &cluster.directory.join("companion")).await?;
+        companion.wait_until_preferred(direct.hosts[0]).await?;
+        Ok(Self { cluster, direct, companion })
+    }
+
+    async fn require_same_leader(&self) -> Result<()> {
+        let hosts = [self.companion.preferred().await?, self.cluster.host(self.cluster.leader().await?)];
+        ensure!(
+            hosts == [self.direct.hosts[0]; 2],
+            "the leader or the companion has moved while it was measured: use an idle machine"
+        );
+        Ok(())
+    }
+}
+
 async fn measure(setting: &BenchSettings, official: &mut OfficialSignerProcess, section: &mut ReportSection) -> Result<()> {
     let site = TestChain::start(RollupProfile::Failover, &setting.path("ours")).await?;
     let attesters: Vec<_> = (0..500).map(attester).collect();
-    let mut cluster = drop_in::prepare(&site, "cluster", &attesters).await?;
-    cluster.start().await?;
-    site.wait_for_slot(cluster.create(Family::V4, &attesters).await? + 1).await?;
-
-    let direct = cluster.access("node-1", &TestCluster::ids_starting_with(cluster.leader().await?));
-    let companion = CompanionProcess::start(&direct, &setting.path("companion")).await?;
-    companion.wait_until_preferred(direct.hosts[0]).await?;
-    official.use_chain(&drop_in::describe_chain(&site, &cluster, &attesters))?;
-    let subjects = subjects(official, &direct, &companion.access)?;
+    let own = ClusterWithCompanion::start(&site, "cluster", &attesters, program("ollin")?).await?;
+    let peer = match setting.peer_program.clone() {
+        Some(ollin) => Some(ClusterWithCompanion::start(&site, "peer", &attesters, ollin).await?),
+        None => None,
+    };
+    official.use_chain(&drop_in::describe_chain(&site, &own.cluster, &attesters))?;
+    let subjects = subjects(official, &own, peer.as_ref())?;
 
     let (mut rounds, load) = (Rounds::default(), setting.load(1));
     for subject in (0..setting.rounds()).flat_map(|_| &subjects) {
         rounds.add(&subject.name(), 1, official.load_with_pauses(subject.database, load.millis * 2, PAUSE)?)?;
     }
-    let is_at_leader =
-        companion.preferred().await? == direct.hosts[0] && cluster.host(cluster.leader().await?) == direct.hosts[0];
-    anyhow::ensure!(is_at_leader, "the leader or the companion has moved while it was measured: use an idle machine");
+    for cluster in peer.iter().chain([&own]) {
+        cluster.require_same_leader().await?;
+    }
     table(&subjects, &rounds, section)
 }
 
-fn subjects(official: &mut OfficialSignerProcess, direct: &NodeAccess, companion: &NodeAccess) -> Result<Vec<Subject>> {
+fn subjects(
+    official: &mut OfficialSignerProcess,
+    own: &ClusterWithCompanion,
+    peer: Option<&ClusterWithCompanion>,
+) -> Result<Vec<Subject>> {
     let mut subjects = vec![
         Subject { keys: Keys::Node, connection: POSTGRES, database: SignerInstance::Alone },
         Subject { keys: Keys::Node, connection: WITH_STANDBY, database: SignerInstance::WithStandby },
     ];
+    let mut connections = vec![(KEPT, &own.direct, 600_000), (IDLE, &own.direct, 1)];
+    connections.extend(peer.map(|peer| (PEER, &peer.companion.access, 10_000)));
+    connections.push((COMPANION, &own.companion.access, 10_000));
     for keys in [Keys::Node, Keys::SignerPort] {
-        for (connection, access, idle_timeout_ms) in [(KEPT, direct, 600_000), (IDLE, direct, 1), (COMPANION, companion, 10_000)]
-        {
+        for &(connection, access, idle_timeout_ms) in &connections {
             let scheme = if access.authority.is_some() { "https" } else { "http" };
             let signer_url = access.signer_port.map(|port| format!("{scheme}://{}:{port}/{}", access.hosts[0], access.secret));
             let database = official.add(&json!({

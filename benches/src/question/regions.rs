@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use ollin_bench_report::{ReportSection, ms, ratio};
 use ollin_dev_l1::RollupProfile;
 use ollin_protocol::official::Family;
 use ollin_test_servers::TcpProxy;
@@ -17,7 +18,6 @@ use serde_json::json;
 
 use crate::drop_in::{self, PAUSE};
 use crate::peer::{OfficialSignerProcess, SignerDatabase, SignerInstance};
-use crate::report::{ReportSection, ms, ratio};
 use crate::rounds::Rounds;
 use crate::setting::BenchSettings;
 

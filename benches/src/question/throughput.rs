@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::{StreamExt, TryStreamExt, stream};
+use ollin_bench_report::{ReportSection, median, ms, ratio};
 use ollin_dev_l1::{RollupProfile, test_transaction};
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_tests::official::{OfficialNodeProcess, PeerDiscovery};
@@ -18,8 +19,6 @@ use serde_json::{Value, json};
 
 use crate::drop_in::block_on;
 use crate::process::cpu_time_with_children;
-use crate::report::{ReportSection, ms, ratio};
-use crate::sample::median;
 use crate::setting::BenchSettings;
 
 /// The number of transfers sent in the throughput test. A pool of the default size holds them all.

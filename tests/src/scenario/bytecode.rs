@@ -3,9 +3,10 @@
 
 use anyhow::Result;
 use ollin_protocol::field::Fr;
+use ollin_workload::{Workload, compare};
 
+use crate::official::launcher_path;
 use crate::report::ScenarioOutcome;
-use crate::workload::{Workload, compare};
 use crate::world::World;
 
 pub(super) async fn run_scenario(world: &World, seed: u64, transactions: u64) -> Result<ScenarioOutcome> {
@@ -13,7 +14,7 @@ pub(super) async fn run_scenario(world: &World, seed: u64, transactions: u64) ->
     tokio::task::spawn_blocking(move || {
         let (mut outcome, workload) = (ScenarioOutcome::new("bytecode", &[]), Workload::random(seed, transactions));
         let ours = workload.run_with_ollin(&directory.join("ours"))?;
-        compare(&ours, &workload.run_with_official(&directory.join("official"))?)?;
+        compare(&ours, &workload.run_with_official(&launcher_path()?, &directory.join("official"))?)?;
         let effects = || ours.iter().filter_map(|run| Some(&run.result.as_ref()?.effect));
         let codes = [0, 1, 2, 3].map(|code| effects().filter(|effect| effect.revert_code == code).count());
         outcome.figure("transactions by revert code", format!("{codes:?}, {} failed", ours.len() - effects().count()));

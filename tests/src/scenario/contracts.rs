@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail};
 use ollin_avm::{Opcode, Tag};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{Tx, TxHash};
+use ollin_workload::builders::{Call, call, returning};
 use serde_json::{Value, json};
 
 use super::SETTLE_TIMEOUT;
@@ -18,7 +19,6 @@ use crate::contract::{self, TestContract};
 use crate::peering::{KeyOwner, MixedCommittee, SUB_SLOTS, proposer};
 use crate::report::ScenarioOutcome;
 use crate::traffic::{self, wait_for_receipts};
-use crate::workload::builders::{Call, call, returning};
 use crate::world::World;
 
 /// The number of slots from the announcement of a contract upgrade until it takes effect.

@@ -7,10 +7,10 @@ use ollin_avm::{Assembler, Opcode, Tag};
 use ollin_protocol::field::Fr;
 use ollin_protocol::hash::sha256_to_field;
 use ollin_protocol::tx::{PrivateLog, Tx};
+use ollin_workload::builders::{Call, call, endless, padded, returning};
 
 use super::leader_kill::wait_between_slots;
 use crate::report::ScenarioOutcome;
-use crate::workload::builders::{Call, call, endless, padded, returning};
 use crate::world::World;
 use crate::{contract, traffic};
 

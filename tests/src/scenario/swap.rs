@@ -4,6 +4,7 @@
 use anyhow::Result;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::Tx;
+use ollin_workload::builders::{Call, call};
 
 use super::leader_kill::{LeaderKillReport, kill_leader_with_transactions, wait_between_slots};
 use crate::failpoint::Failpoint;
@@ -11,7 +12,6 @@ use crate::official::OfficialNodeProcess;
 use crate::replica::ReplicaProcess;
 use crate::report::ScenarioOutcome;
 use crate::wallet::OfficialWallet;
-use crate::workload::builders::{Call, call};
 use crate::world::World;
 use crate::{agreement, explorer, traffic};
 

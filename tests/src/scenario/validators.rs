@@ -6,13 +6,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{Calldata, ContractClassLogFields, ContractClassLogHash, Expiry, Padded, PrivateLog, Tx};
+use ollin_workload::builders::Call;
 use serde_json::{Value, json};
 
 use crate::agreement;
 use crate::official::OfficialNodeProcess;
 use crate::report::ScenarioOutcome;
 use crate::traffic::{self, side_effects};
-use crate::workload::builders::Call;
 use crate::world::World;
 
 const ONE: Fr = Fr::from_u64(1);

@@ -5,9 +5,9 @@ use anyhow::{Context, Result};
 use ollin_avm::Opcode;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::Tx;
+use ollin_workload::builders::{self, returning};
 
 use crate::replica::ReplicaProcess;
-use crate::workload::builders::{self, returning};
 use crate::world::World;
 use crate::{contract, traffic};
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use ollin_bench_report::{ReportSection, median, ms, ratio};
 use ollin_protocol::blob::{PublicDataWrite, TxEffect};
 use ollin_protocol::chain::{BlockContent, ChainState, CheckpointBuilder, CheckpointInputs};
 use ollin_protocol::field::Fr;
@@ -17,9 +18,7 @@ use rocksdb::{DB, Options, WriteBatch};
 use rustix::time::{ClockId, clock_gettime};
 use serde::Deserialize;
 
-use crate::report::{ReportSection, ms, ratio};
-use crate::sample::median;
-use crate::setting::BenchSettings;
+use crate::LibrarySettings;
 
 /// The number of transactions in each block.
 const BLOCK: u64 = 22;
@@ -49,7 +48,7 @@ struct WallAndCpuTime {
     processor_us: u64,
 }
 
-pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
+pub(super) fn answer(setting: &LibrarySettings) -> Result<ReportSection> {
     let mut section = ReportSection::new("state");
     section.head(["a transaction of", "work", "Ollin, ms", "official, ms", "times faster", "in processor time"]);
     for shape in &SHAPES {
@@ -94,7 +93,7 @@ fn blocks(shape: &TransactionKind, count: u64) -> Vec<Vec<TxEffect>> {
     (0..count).map(|_| (0..BLOCK).map(|_| effect()).collect()).collect()
 }
 
-fn ours(setting: &BenchSettings, shape: &TransactionKind, blocks: &[Vec<TxEffect>]) -> Result<StateResults> {
+fn ours(setting: &LibrarySettings, shape: &TransactionKind, blocks: &[Vec<TxEffect>]) -> Result<StateResults> {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
@@ -143,16 +142,14 @@ fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<(T, WallAndCpuTime)> {
     ))
 }
 
-fn official(setting: &BenchSettings, blocks: &[Vec<TxEffect>]) -> Result<Option<StateResults>> {
-    if setting.peers.is_none() {
-        return Ok(None);
-    }
+fn official(setting: &LibrarySettings, blocks: &[Vec<TxEffect>]) -> Result<Option<StateResults>> {
+    let Some(launcher) = &setting.official else { return Ok(None) };
     let [script, input, output] = ["state.mjs", "effects.json", "measured.json"].map(|name| setting.path(name));
     let bytes: Vec<Vec<_>> = blocks.iter().map(|block| block.iter().map(TxEffect::to_bytes).collect()).collect();
     std::fs::write(&script, include_str!("state.mjs"))?;
     std::fs::write(&input, serde_json::to_vec(&bytes)?)?;
-    let mut command = Command::new(ollin_tests::official::launcher_path()?);
+    let mut command = Command::new(launcher);
     command.arg("script").args([&script, &input, &output]).env("LOG_LEVEL", "error").env("TMPDIR", &setting.directory);
-    ensure!(command.status()?.success(), "the official world state failed (above)");
+    ensure!(command.stdout(std::io::stderr()).status()?.success(), "the official world state failed (above)");
     serde_json::from_slice(&std::fs::read(output)?).context("what the official world state measured")
 }

@@ -4,15 +4,14 @@
 use alloy_primitives::{U256, hex};
 use anyhow::{Context, Result, ensure};
 use ollin_avm::{Assembler, CallEnd, ExceptionalHalt, Opcode, Tag};
+use ollin_bench_report::{ReportSection, median, ms, ratio};
 use ollin_protocol::field::Fr;
 use ollin_protocol::hash::sha256_pair;
-use ollin_tests::workload::builders::{Call, call, deploy, deploy_at, endless, returning, transaction};
-use ollin_tests::workload::{GENERATOR_Y, TxRun, Workload, compare};
+use ollin_workload::builders::{Call, call, deploy, deploy_at, endless, returning, transaction};
+use ollin_workload::{GENERATOR_Y, TxRun, Workload, compare};
 use serde_json::Value;
 
-use crate::report::{ReportSection, ms, ratio};
-use crate::sample::median;
-use crate::setting::BenchSettings;
+use crate::LibrarySettings;
 
 /// The smallest execution time of the official simulator that is reported, in microseconds. Times are computed by subtracting the
 /// time of an empty call, so a result below this limit is only noise.
@@ -55,7 +54,7 @@ impl ExecutionTime {
     }
 }
 
-pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
+pub(super) fn answer(setting: &LibrarySettings) -> Result<ReportSection> {
     let mut workload = Workload::default();
     let empty = deploy(&mut workload.contracts, &returning(|code| code));
     let token = include_str!("../../../consensus/aztec-protocol/fixtures/avm-token.json");
@@ -70,7 +69,7 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     )?);
     let compiled = calls.len();
     calls.extend(Opcode::all().map(|opcode| call(deploy_repeating(&mut workload, opcode, empty), &[])));
-    let rounds = std::iter::repeat_n(&calls, setting.rounds()).flatten();
+    let rounds = std::iter::repeat_n(&calls, setting.repetitions(5).try_into()?).flatten();
     let all = (0..).zip(std::iter::once(&constructor).chain(rounds));
     workload.transactions = all.map(|(seed, call)| transaction(seed, &[], std::slice::from_ref(call), None)).collect();
 
@@ -79,7 +78,11 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
         let expected = if index <= compiled { CallEnd::Returned } else { CallEnd::Halted(ExceptionalHalt::OutOfGas) };
         ensure!(run.ends == [expected], "call {index} does not measure what it should: {run:?}");
     }
-    let official = setting.peers.as_ref().map(|_| workload.run_with_official(&setting.path("official"))).transpose()?;
+    let official = setting
+        .official
+        .as_deref()
+        .map(|launcher| workload.run_with_official(launcher, &setting.path("official")))
+        .transpose()?;
     official.iter().try_for_each(|official| compare(&ours, official))?;
     let spent = |runs: &[TxRun], row: usize| {
         median(runs[1 + row..].iter().step_by(calls.len()).map(|run| run.processor_us).collect()).unwrap_or(0)
@@ -109,7 +112,7 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
 /// Prints the times of all opcodes, and reports only those that characterize the comparison.
 fn summarize_opcodes(opcodes: &[ExecutionTime], section: &mut ReportSection) {
     for opcode in opcodes {
-        println!("{}", opcode.cells().join("\t"));
+        eprintln!("{}", opcode.cells().join("\t"));
     }
     section.head(["opcode", "6 million gas of", "Ollin, ms", "official, ms", "times faster"]);
     let mut compared: Vec<_> = opcodes.iter().filter(|opcode| opcode.official_us.is_some()).collect();

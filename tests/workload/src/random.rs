@@ -1,7 +1,7 @@
 //! Generates transactions that call random programs and log their output, so that the transactions' effects show what each
 //! program computed.
 
-use alloy::primitives::Address;
+use alloy_primitives::Address;
 use ollin_avm::{Opcode, Tag};
 use ollin_execution::PublishedContracts;
 use ollin_protocol::field::Fr;

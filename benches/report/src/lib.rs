@@ -7,45 +7,49 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 /// The results of one benchmark, as Markdown text and SVG plots.
-pub(crate) struct ReportSection {
+#[derive(Debug)]
+pub struct ReportSection {
     name: &'static str,
     text: String,
     plots: Vec<(&'static str, String)>,
 }
 
 impl ReportSection {
-    pub(crate) fn new(name: &'static str) -> Self {
+    pub fn new(name: &'static str) -> Self {
         Self { name, text: String::new(), plots: Vec::new() }
     }
 
-    pub(crate) fn line(&mut self, line: impl AsRef<str>) {
+    pub fn line(&mut self, line: impl AsRef<str>) {
         self.text.push_str(line.as_ref());
         self.text.push('\n');
     }
 
     /// Starts a table with the given column headings.
-    pub(crate) fn head<const N: usize>(&mut self, cells: [&str; N]) {
+    pub fn head<const N: usize>(&mut self, cells: [&str; N]) {
         self.line("");
         self.row(cells.map(str::to_owned));
         self.line(format!("|{}", "---|".repeat(N)));
     }
 
-    pub(crate) fn row<const N: usize>(&mut self, cells: [String; N]) {
+    pub fn row<const N: usize>(&mut self, cells: [String; N]) {
         self.line(format!("| {} |", cells.join(" | ")));
     }
 
     /// Adds a plot, which will be written to `file` in the directory of `benchmarks.md`.
-    pub(crate) fn plot(&mut self, file: &'static str, svg: String) {
+    pub fn plot(&mut self, file: &'static str, svg: String) {
         self.plots.push((file, svg));
     }
 
-    pub(crate) fn text(&self) -> &str {
+    pub fn text(&self) -> &str {
         &self.text
     }
 
     /// Replaces the text between this section's markers in `benchmarks.md`, and writes the plots. All files are in the directory
     /// `docs`.
-    pub(crate) fn write(&self, docs: &Path) -> Result<()> {
+    ///
+    /// # Errors
+    /// When a file cannot be read or written, or the page lacks the markers.
+    pub fn write(&self, docs: &Path) -> Result<()> {
         let path = docs.join("benchmarks.md");
         let page = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
         fs::write(&path, replaced(&page, self.name, &self.text)?)?;
@@ -65,7 +69,7 @@ fn replaced(page: &str, name: &str, text: &str) -> Result<String> {
 }
 
 /// Formats microseconds as milliseconds, with two decimals below 10 ms, one below 100 ms, and none above.
-pub(crate) fn ms(micros: u64) -> String {
+pub fn ms(micros: u64) -> String {
     let (whole, rest) = (micros / 1000, micros % 1000);
     match whole {
         0..10 => format!("{whole}.{:02}", rest / 10),
@@ -75,12 +79,18 @@ pub(crate) fn ms(micros: u64) -> String {
 }
 
 /// Formats `number` divided by `of`, with two decimals if the result is below 10. Returns "-" if `of` is zero.
-pub(crate) fn ratio(number: u64, of: u64) -> String {
+pub fn ratio(number: u64, of: u64) -> String {
     match number.saturating_mul(100).checked_div(of) {
         Some(hundredths) if hundredths < 1000 => format!("{}.{:02}", hundredths / 100, hundredths % 100),
         Some(hundredths) => (hundredths / 100).to_string(),
         None => "-".to_owned(),
     }
+}
+
+/// Returns the median of `values`, or `None` if there are none.
+pub fn median(mut values: Vec<u64>) -> Option<u64> {
+    values.sort_unstable();
+    values.get(values.len() / 2).copied()
 }
 
 #[cfg(test)]

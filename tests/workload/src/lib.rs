@@ -1,7 +1,7 @@
 //! Runs the same transactions through Ollin's execution engine and the official simulator (`workload.mjs`), and compares the
 //! results. No node is involved.
 
-#[path = "../../node/chain/execution/tests/builders/mod.rs"]
+#[path = "../../../node/chain/execution/tests/builders/mod.rs"]
 pub mod builders;
 mod program;
 mod random;
@@ -11,7 +11,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alloy::hex;
+use alloy_primitives::hex;
 use anyhow::{Context, Result, ensure};
 use ollin_avm::CallEnd;
 use ollin_dev_l1::FundedAccounts;
@@ -28,7 +28,6 @@ use serde_json::json;
 
 use self::builders::{CONDITIONS, deployments};
 pub use self::program::GENERATOR_Y;
-use crate::official::launcher_path;
 
 /// The L1-to-L2 messages that the test state starts with, as the first leaves of the message tree.
 const MESSAGES: [Fr; 2] = [Fr::from_u64(1), Fr::from_u64(2)];
@@ -108,17 +107,18 @@ impl Workload {
     }
 
     /// Executes the transactions with the official simulator, as an official node does when it builds or re-executes a block.
+    /// `launcher` is the script that `deploy/setup/official-node` prints.
     ///
     /// # Errors
     /// When the official software is missing or fails.
-    pub fn run_with_official(&self, directory: &Path) -> Result<Vec<TxRun>> {
+    pub fn run_with_official(&self, launcher: &Path, directory: &Path) -> Result<Vec<TxRun>> {
         std::fs::create_dir_all(directory)?;
         let [script, input, output] = ["workload.mjs", "input", "runs.json"].map(|name| directory.join(name));
         let deployments = deployments(&self.contracts);
         let transactions = deployments.iter().chain(&self.transactions).map(|tx| hex::encode(tx.to_bytes()));
         std::fs::write(&script, include_str!("workload.mjs"))?;
         std::fs::write(&input, std::iter::once(self.initial_state_json()?).chain(transactions).collect::<Vec<_>>().join("\n"))?;
-        let mut command = Command::new(launcher_path()?);
+        let mut command = Command::new(launcher);
         let ended =
             command.arg("script").args([&script, &input, &output]).env("LOG_LEVEL", "error").env("TMPDIR", directory).output()?;
         ensure!(ended.status.success(), "the official simulator failed: {}", String::from_utf8_lossy(&ended.stderr));

@@ -1,7 +1,7 @@
 //! Generates random programs for the Aztec virtual machine. Random bytes would halt at the first instruction, so the programs are
 //! well typed apart from occasional deliberate mistakes.
 
-use alloy::primitives::{U256, uint};
+use alloy_primitives::{U256, uint};
 use ollin_avm::{Assembler, Opcode, Tag};
 use ollin_protocol::field::Fr;
 use rand::Rng;
