@@ -53,7 +53,7 @@ struct BenchCli {
     #[arg(long)]
     peer: Option<PathBuf>,
     /// Write the tables into `benchmarks.md` in this directory, and the plots next to it.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "smoke")]
     docs: Option<PathBuf>,
     /// Do a very short run that only checks that every benchmark works.
     #[arg(long)]
@@ -87,7 +87,7 @@ fn run_benchmarks(run: BenchCli) -> Result<()> {
             (Measured::BothPrograms, Some(peer_build)) => format!("{own_build}, beside the peer {peer_build}"),
             (Measured::BothPrograms, None) | (Measured::OneProgram, _) => own_build.clone(),
         };
-        section.line(format!("\n{builds}, measured at {checkout}."));
+        section.line(format!("\n{builds}, measured with the benchmarks of {checkout}."));
         section.line(format!("{}; load average {before} before, {} after.", machine(&setting.directory), load_average()));
         println!("== {question:?}\n\n{}", section.text());
         if let Some(docs) = &run.docs {

@@ -1,4 +1,4 @@
-//! Runs a benchmark of the program `bench-libraries`, which is optimised although this program is not.
+//! Runs a benchmark in `bench-libraries`, a separate program that links the release build of the libraries.
 
 use std::process::{Command, Stdio};
 

@@ -1,4 +1,4 @@
-// The official side of workload.rs: workload.mjs INPUT RUNS. The input is the chain as JSON, then a transaction in hex on each line.
+// The official side of lib.rs: workload.mjs INPUT RUNS. The input is the chain as JSON, then a transaction in hex on each line.
 import { writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 
