@@ -177,8 +177,7 @@ impl<'a> Planner<'a> {
         }
         let described = &self.wanted.description.nodes[name];
         let restart = |companion: &str| match (self.wanted.description.runtime, &node.restart_command) {
-            (Runtime::Systemd, Some(command)) => format!("on its host, run `{command}`"),
-            (Runtime::Compose, Some(command)) => format!("on its host, run `{}`", format!("{command} {companion}").trim_end()),
+            (_, Some(command)) => format!("on its host, run `{}`", format!("{command} {companion}").trim_end()),
             (Runtime::Compose, None) => format!(
                 "in {} on its host, run `docker compose up -d --force-recreate {companion}{}`",
                 described.folder, described.service
@@ -193,7 +192,8 @@ impl<'a> Planner<'a> {
         let mut reported =
             wanted.environment.iter().filter(|(name, _)| name.starts_with("VALIDATOR_HA_") || variables.contains_key(*name));
         if node.companion_needs_restart() {
-            Some(format!("drain {name}, and restart it together with its companion: {}", restart("ollin-companion ")))
+            let companion = described.companion_service(self.wanted.description.runtime);
+            Some(format!("drain {name}, and restart it together with its companion: {}", restart(&format!("{companion} "))))
         } else if node.has_outdated_settings || reported.any(|(name, value)| variables.get(name) != Some(value)) {
             let has_own_token = wanted.attesters.is_empty() && wanted.signer_url.is_some();
             let token = if has_own_token {

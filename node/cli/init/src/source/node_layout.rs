@@ -188,6 +188,12 @@ impl NodeDescription {
         format!("/etc/ollin-node{suffix}")
     }
 
+    /// Returns the name of the companion's Compose service or systemd unit.
+    pub fn companion_service(&self, runtime: Runtime) -> String {
+        let suffix = if runtime == Runtime::Systemd { self.suffix() } else { String::new() };
+        format!("ollin-companion{suffix}")
+    }
+
     fn host(&self) -> Option<&str> {
         self.ssh.as_ref()?.rsplit('@').next()
     }
