@@ -93,6 +93,7 @@ impl Planner<'_> {
             .or_else(|| self.record_folder())
             .or_else(|| self.bind_attesters())
             .or_else(|| self.finish_companion())
+            .or_else(|| self.upgrade_companion())
             .or_else(|| self.deliver_to_node())
             .or_else(|| self.update_companion())
     }

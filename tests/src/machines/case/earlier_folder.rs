@@ -22,14 +22,21 @@ pub(super) async fn upgrade_and_downgrade(site: &mut OperatorSite) -> Result<()>
     move_as_earlier_release(site, &["key1.json"]).await?;
     let earlier_package = site.package.clone();
     upgrade_desk(site).await?;
-    release::roll_out(site).await?;
+    site.folder.set("release", &site.package)?;
+    site.while_signing(site.folder.apply("")).await?.ensure_mentions(&["reload the keystore"])?;
+    // Each node's keystore has got another name.
+    for node in &site.nodes {
+        site.while_signing(node.restart()).await?;
+    }
+    release::ensure_everywhere(site).await?;
 
     site.folder.set("release", &earlier_package)?;
     site.while_signing(site.folder.apply("")).await?.ensure_success()?;
     site.folder.desk.run(&format!("dpkg --install {earlier_package}")).await?;
     release::ensure_everywhere(site).await?;
     site.folder.set("settings.LOG_LEVEL", "warn")?;
-    site.while_signing(site.folder.apply("")).await?.ensure_success()?;
+    site.while_signing(site.folder.apply("")).await?;
+    site.restart_nodes().await?;
     site.ensure_working().await
 }
 

@@ -39,6 +39,24 @@ impl Planner<'_> {
         begun.find_map(|(name, _)| self.companion_step(name))
     }
 
+    /// Gives a working companion the new release before the nodes get other files. A node with a new keystore stands in for no other
+    /// node until it has reloaded, so no companion could be restarted afterwards.
+    pub(super) fn upgrade_companion(self) -> Option<ApplyStep> {
+        // A companion may need a new secret or new hosts to pass the check after its restart.
+        let awaits_access = |name| {
+            let without_restart = &self.node_differences(name, self.scope_of(name)) - &self.companion_changes(name);
+            without_restart.iter().any(|path| path.starts_with("companion/"))
+        };
+        if self.nodes().any(|(name, _)| awaits_access(name)) {
+            return None;
+        }
+        let mut due = self.nodes().filter(|(name, node)| {
+            let has_old_release = node.host.runs_old_release() || self.lacks_release(&HostName::Node((*name).clone()));
+            has_old_release && node.has_working_companion() && self.uses_cluster(node) && self.can_spare(name)
+        });
+        due.find_map(|(name, _)| self.companion_step(name))
+    }
+
     /// Starts or changes a companion. Those that only the operator may restart come last, because no step tries their change.
     pub(super) fn update_companion(self) -> Option<ApplyStep> {
         let due = self.nodes().filter_map(|(name, _)| Some((name, self.companion_step(name)?)));

@@ -109,3 +109,16 @@ fn a_companion_gets_an_image_under_a_new_name_after_the_replicas_and_before_its_
     model.hosts.unreachable.insert(HostName::Replica(3), "down".to_owned());
     assert!(steps(&model).is_empty());
 }
+
+#[test]
+fn one_run_upgrades_the_companions_although_the_keystores_change_too() {
+    let mut model = HostsModel::signing();
+    model.consent.accept.push(AcceptWord::Unheard);
+    model.folder.release += 1;
+    model.folder.keys += 1;
+    model.run().unwrap();
+    for (name, node) in &model.hosts.nodes {
+        assert!(node.has_outdated_keys, "{name} has got no new keystore");
+        assert!(!node.companion_needs_restart(), "the companion of {name} runs the old release");
+    }
+}
