@@ -168,7 +168,7 @@ const FIXTURES: [StoredCluster; 6] = [
         audit_head: "1c42c6ad39e2abbe76093fcdf739701a79e9deaf8858ada571ec05c38b74f3e1",
         judged: [None, Some([837, 841]), Some([837, 841])],
         has_limits: true,
-        mined_bodies: &[18, 18, 18],
+        mined_bodies: &[14, 18, 18],
         later_claims: Some(LaterClaims {
             count: 3,
             audit_head: "23894e4e3c8dad76a1d0aec430741e942deff76593edfb561607aeaf88731c11",
