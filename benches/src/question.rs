@@ -40,12 +40,12 @@ pub(crate) enum Benchmark {
     Throughput,
 }
 
-/// What a benchmark measures, and how it compares another build of Ollin.
+/// The subject of a benchmark, which decides how another build of Ollin is compared.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Measured {
     /// This checkout's libraries. They cannot be taken from a program, so no other build is compared.
     Libraries,
-    /// One program. The benchmark is repeated for another build.
+    /// A single program, so that the benchmark is repeated for another build.
     OneProgram,
     /// Both builds, which take turns in each round.
     BothPrograms,
