@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use ollin_bench_report::{ReportSection, ms, ratio};
 use ollin_dev_l1::{DevAccount, RollupProfile};
 use ollin_protocol::official::Family;
@@ -15,8 +15,13 @@ use serde_json::json;
 
 use crate::drop_in::{self, PAUSE};
 use crate::peer::{OfficialSignerProcess, SignerInstance};
-use crate::rounds::Rounds;
+use crate::sample::Quantiles;
 use crate::setting::BenchSettings;
+
+/// The number of timed rounds, in each of which every setup has one turn.
+const ROUNDS: u64 = 75;
+/// The length of a turn. The speed of a shared disk changes within seconds, and short turns expose all setups to the same changes.
+const TURN_MS: u64 = 200;
 
 const POSTGRES: &str = "PostgreSQL";
 const WITH_STANDBY: &str = "PostgreSQL, one synchronous standby";
@@ -31,6 +36,8 @@ struct Subject {
     keys: Keys,
     connection: &'static str,
     database: SignerInstance,
+    /// The time of each duty in all timed rounds.
+    spent_us: Vec<u32>,
 }
 
 /// The location of the attesters' keys: on the official node, or behind the replicas' signer port.
@@ -88,26 +95,32 @@ async fn measure(setting: &BenchSettings, official: &mut OfficialSignerProcess, 
         None => None,
     };
     official.use_chain(&drop_in::describe_chain(&site, &own.cluster, &attesters))?;
-    let subjects = subjects(official, &own, peer.as_ref())?;
+    let mut subjects = subjects(official, &own, peer.as_ref())?;
 
-    let (mut rounds, load) = (Rounds::default(), setting.load(1));
-    for subject in (0..setting.rounds()).flat_map(|_| &subjects) {
-        rounds.add(&subject.name(), 1, official.load_with_pauses(subject.database, load.millis * 2, PAUSE)?)?;
+    // The first round is not timed, because it opens the connections.
+    for subject in &subjects {
+        official.load_with_pauses(subject.database, TURN_MS, PAUSE)?;
+    }
+    for _ in 0..setting.repetitions(ROUNDS) {
+        for subject in &mut subjects {
+            subject.spent_us.extend(official.load_with_pauses(subject.database, TURN_MS, PAUSE)?.spent_us);
+        }
     }
     for cluster in peer.iter().chain([&own]) {
         cluster.require_same_leader().await?;
     }
-    table(&subjects, &rounds, section)
+    table(&subjects, section)
 }
 
+/// Creates the setups. PostgreSQL comes first, and then PostgreSQL with a standby.
 fn subjects(
     official: &mut OfficialSignerProcess,
     own: &ClusterWithCompanion,
     peer: Option<&ClusterWithCompanion>,
 ) -> Result<Vec<Subject>> {
     let mut subjects = vec![
-        Subject { keys: Keys::Node, connection: POSTGRES, database: SignerInstance::Alone },
-        Subject { keys: Keys::Node, connection: WITH_STANDBY, database: SignerInstance::WithStandby },
+        Subject::new(Keys::Node, POSTGRES, SignerInstance::Alone),
+        Subject::new(Keys::Node, WITH_STANDBY, SignerInstance::WithStandby),
     ];
     let mut connections = vec![(KEPT, &own.direct, 600_000), (IDLE, &own.direct, 1)];
     connections.extend(peer.map(|peer| (PEER, &peer.companion.access, 10_000)));
@@ -122,24 +135,22 @@ fn subjects(
                 "poolIdleTimeoutMs": idle_timeout_ms,
                 "signerUrl": signer_url.filter(|_| keys == Keys::SignerPort),
             }))?;
-            subjects.push(Subject { keys, connection, database });
+            subjects.push(Subject::new(keys, connection, database));
         }
     }
     Ok(subjects)
 }
 
-fn table(subjects: &[Subject], rounds: &Rounds, section: &mut ReportSection) -> Result<()> {
-    let latency = |keys: Keys, connection| {
-        let name = keys.with(connection);
-        rounds.median(&name, 1).map(|figures| figures.latency).with_context(|| format!("{name} was not measured"))
-    };
-    let (alone, with_standby) = (latency(Keys::Node, POSTGRES)?, latency(Keys::Node, WITH_STANDBY)?);
+fn table(subjects: &[Subject], section: &mut ReportSection) -> Result<()> {
+    let [alone, with_standby, ..] = subjects else { bail!("PostgreSQL was not measured") };
+    let alone = alone.latency()?;
+    let with_standby = with_standby.latency()?;
     section.head(["keys", "database", "a duty: p50, ms", "p99", "p50 over PostgreSQL's", "over that with a standby"]);
-    for Subject { keys, connection, .. } in subjects {
-        let own = latency(*keys, connection)?;
+    for subject in subjects {
+        let own = subject.latency()?;
         section.row([
-            keys.name().to_owned(),
-            (*connection).to_owned(),
+            subject.keys.name().to_owned(),
+            subject.connection.to_owned(),
             ms(own.p50_us),
             ms(own.p99_us),
             ratio(own.p50_us, alone.p50_us),
@@ -150,8 +161,13 @@ fn table(subjects: &[Subject], rounds: &Rounds, section: &mut ReportSection) -> 
 }
 
 impl Subject {
-    fn name(&self) -> String {
-        self.keys.with(self.connection)
+    const fn new(keys: Keys, connection: &'static str, database: SignerInstance) -> Self {
+        Self { keys, connection, database, spent_us: Vec::new() }
+    }
+
+    fn latency(&self) -> Result<Quantiles> {
+        Quantiles::of(self.spent_us.clone())
+            .with_context(|| format!("{}, {} was not measured", self.keys.name(), self.connection))
     }
 }
 
@@ -161,9 +177,5 @@ impl Keys {
             Self::Node => "on the node",
             Self::SignerPort => "at the signer port",
         }
-    }
-
-    fn with(self, connection: &str) -> String {
-        format!("{}, {connection}", self.name())
     }
 }
