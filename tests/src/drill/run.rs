@@ -56,13 +56,15 @@ impl DrillRequest {
 pub async fn run_drills(requests: &[DrillRequest], directory: &Path) -> Vec<DrillReport> {
     let mut reports = Vec::new();
     let mut scene: Option<DrillCluster> = None;
+    let failpoints =
+        if requests.iter().any(|request| request.name.uses_failpoints()) { FailpointSetting::On } else { FailpointSetting::Off };
     for (number, request) in requests.iter().flat_map(split_request).enumerate() {
         let place = directory.join(format!("{number}-{}", request.report_name()));
         // Save a failing report first and overwrite it at the end, so that `chaos tally` shows an interrupted drill as failed.
         if let Err(fault) = failed_report(request, "broken off").save(&place) {
             println!("{fault:#}");
         }
-        let report = match reuse_or_start_cluster(scene.take(), request.mode, &place).await {
+        let report = match reuse_or_start_cluster(scene.take(), request.mode, failpoints, &place).await {
             Ok(mut ready) => {
                 let report = ready.drill(request, &place).await;
                 ready.rounds += request.times;
@@ -102,13 +104,18 @@ fn split_request(request: &DrillRequest) -> impl Iterator<Item = DrillRequest> +
 }
 
 /// Returns the previous test cluster if it has run fewer than `MAX_ROUNDS_PER_CLUSTER` rounds. Otherwise starts a fresh cluster.
-async fn reuse_or_start_cluster(former: Option<DrillCluster>, mode: ClusterMode, place: &Path) -> Result<DrillCluster> {
+async fn reuse_or_start_cluster(
+    former: Option<DrillCluster>,
+    mode: ClusterMode,
+    failpoints: FailpointSetting,
+    place: &Path,
+) -> Result<DrillCluster> {
     match former {
         Some(scene) if scene.rounds < MAX_ROUNDS_PER_CLUSTER && scene.world.mode == mode => return Ok(scene),
         Some(scene) => scene.end(KeepFiles::No).await,
         None => {}
     }
-    DrillCluster::start(mode, place.join("world")).await
+    DrillCluster::start(mode, failpoints, place.join("world")).await
 }
 
 /// A test cluster that consecutive drills share. It remembers the violations found so far, so that each is reported only once.
@@ -129,10 +136,20 @@ enum KeepFiles {
     No,
 }
 
+/// The choice to start a test cluster's replicas with or without failpoints. A release build refuses to start with them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FailpointSetting {
+    On,
+    Off,
+}
+
 impl DrillCluster {
-    async fn start(mode: ClusterMode, place: PathBuf) -> Result<Self> {
+    async fn start(mode: ClusterMode, failpoints: FailpointSetting, place: PathBuf) -> Result<Self> {
         let mut world = World::unstarted_in_namespaces(PROFILE, mode, &place).await?;
         world.set_env("OLLIN_SNAPSHOT_EVERY", &SNAPSHOT_EVERY.to_string());
+        if failpoints == FailpointSetting::Off {
+            world.replicas.iter_mut().for_each(|replica| replica.unset_env("OLLIN_FAILPOINTS"));
+        }
         let nodes = match mode {
             ClusterMode::Native => {
                 world.create_cluster().await?;
