@@ -7,6 +7,8 @@ use anyhow::Result;
 use futures::future::try_join_all;
 use serde::Deserialize;
 
+use crate::process::thread_cpu_time_us;
+
 /// The number of calls at which a load test ends early. A cluster grants one login 2,048 duties in a slot.
 const MAX_CALLS: usize = 2000;
 
@@ -22,6 +24,8 @@ pub(crate) struct Load {
 pub(crate) struct CallLatencies {
     pub(crate) spent_us: Vec<u32>,
     pub(crate) elapsed_us: u64,
+    /// The CPU time of the thread that has made all calls. The official signer does not report it.
+    pub(crate) client_cpu_us: Option<u64>,
 }
 
 impl Load {
@@ -31,6 +35,7 @@ impl Load {
         clients: &mut [C],
         call: impl AsyncFn(&mut C, usize) -> Result<()>,
     ) -> Result<CallLatencies> {
+        let cpu_before_us = thread_cpu_time_us()?;
         let (started, next, call) = (Instant::now(), &Cell::new(0), &call);
         let callers = clients[..self.callers].iter_mut().map(|client| async move {
             let mut spent_us = Vec::new();
@@ -42,6 +47,7 @@ impl Load {
             anyhow::Ok(spent_us)
         });
         let spent_us = try_join_all(callers).await?.concat();
-        Ok(CallLatencies { spent_us, elapsed_us: started.elapsed().as_micros().try_into()? })
+        let client_cpu_us = Some(thread_cpu_time_us()?.saturating_sub(cpu_before_us));
+        Ok(CallLatencies { spent_us, elapsed_us: started.elapsed().as_micros().try_into()?, client_cpu_us })
     }
 }

@@ -1,10 +1,12 @@
-//! Reads a process's memory use and CPU time from `/proc`.
+//! Reads the memory use and CPU time of processes and threads.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike;
 
 /// The unit of CPU times in `/proc` (`USER_HZ`), which is fixed on Linux.
 const TICKS_PER_SECOND: u64 = 100;
@@ -19,6 +21,12 @@ pub(crate) fn peak_memory_kib(pid: u32) -> Result<u64> {
 /// Returns the CPU time that all threads of a process have used so far.
 pub(crate) fn cpu_time(pid: u32) -> Result<Duration> {
     Ok(Statistics::read(pid)?.own)
+}
+
+/// Returns the CPU time that the calling thread has used so far, in microseconds.
+pub(crate) fn thread_cpu_time_us() -> Result<u64> {
+    let usage = getrusage(UsageWho::RUSAGE_THREAD)?;
+    Ok((usage.user_time() + usage.system_time()).num_microseconds().try_into()?)
 }
 
 /// Returns the CPU time of a process and of all its descendants, including descendants that have exited.

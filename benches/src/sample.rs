@@ -9,6 +9,8 @@ use crate::load::CallLatencies;
 pub(crate) struct Figures {
     pub(crate) latency: Quantiles,
     pub(crate) per_second: u64,
+    /// The client's mean CPU time for one call, if it was measured.
+    pub(crate) client_cpu_us: Option<u64>,
 }
 
 /// The 50th and 99th percentiles of latency, in microseconds.
@@ -25,6 +27,7 @@ impl Figures {
         Some(Self {
             latency: Quantiles::of(timed.spent_us)?,
             per_second: count.saturating_mul(1_000_000).checked_div(timed.elapsed_us)?,
+            client_cpu_us: timed.client_cpu_us.and_then(|total| total.checked_div(count)),
         })
     }
 
@@ -32,7 +35,8 @@ impl Figures {
     pub(crate) fn median(rounds: &[Self]) -> Option<Self> {
         let of = |figure: fn(&Self) -> u64| median(rounds.iter().map(figure).collect());
         let latency = Quantiles { p50_us: of(|one| one.latency.p50_us)?, p99_us: of(|one| one.latency.p99_us)? };
-        Some(Self { latency, per_second: of(|one| one.per_second)? })
+        let client_cpu_us = median(rounds.iter().filter_map(|one| one.client_cpu_us).collect());
+        Some(Self { latency, per_second: of(|one| one.per_second)?, client_cpu_us })
     }
 }
 
@@ -56,15 +60,17 @@ mod tests {
 
     #[test]
     fn latency_quantiles_and_throughput_are_computed_from_unsorted_samples() {
-        let figures = Figures::of(CallLatencies { spent_us: (0..1000).rev().collect(), elapsed_us: 500_000 }).unwrap();
+        let timed = CallLatencies { spent_us: (0..1000).rev().collect(), elapsed_us: 500_000, client_cpu_us: Some(300_000) };
+        let figures = Figures::of(timed).unwrap();
         assert_eq!(figures.latency, Quantiles { p50_us: 500, p99_us: 990 });
         assert_eq!(figures.per_second, 2000);
+        assert_eq!(figures.client_cpu_us, Some(300));
         assert!(Figures::of(CallLatencies::default()).is_none());
     }
 
     #[test]
     fn the_median_across_benchmark_rounds_is_computed_separately_for_each_metric() {
-        let round = |p50_us, per_second| Figures { latency: Quantiles { p50_us, p99_us: 1 }, per_second };
+        let round = |p50_us, per_second| Figures { latency: Quantiles { p50_us, p99_us: 1 }, per_second, client_cpu_us: None };
         let median = Figures::median(&[round(3, 10), round(1, 30), round(2, 20)]).unwrap();
         assert_eq!((median.latency.p50_us, median.per_second), (2, 20));
         assert!(Figures::median(&[]).is_none());

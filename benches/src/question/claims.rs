@@ -23,7 +23,15 @@ const DUTY: &str = "Ollin: a whole duty";
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     let rounds = drop_in::block_on(measure(setting))?;
     let mut section = ReportSection::new("claims");
-    section.head(["call", "log entries", "callers", "p50, ms", "p99", "calls a second"]);
+    section.head([
+        "call",
+        "log entries",
+        "callers",
+        "p50, ms",
+        "p99",
+        "calls a second",
+        "the client's processor time for a call, ms",
+    ]);
     for (subject, entries) in [(CLAIM, 1), (ETCD, 1), (DUTY, 2)] {
         for callers in CALLERS {
             let Some(figures) = rounds.median(subject, callers) else { continue };
@@ -34,6 +42,7 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
                 ms(figures.latency.p50_us),
                 ms(figures.latency.p99_us),
                 figures.per_second.to_string(),
+                figures.client_cpu_us.map_or_else(|| "-".to_owned(), ms),
             ]);
         }
     }
