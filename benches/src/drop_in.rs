@@ -30,6 +30,7 @@ pub(crate) async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -
     Ok(cluster)
 }
 
+/// Removes the settings that only tests use. Every cluster needs this, because the package's program refuses to start with them.
 pub(crate) fn remove_test_settings(cluster: &mut TestCluster) {
     for replica in &mut cluster.replicas {
         ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset_env(name));

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use ollin_bench_report::ReportSection;
-use ollin_dev_l1::{Prover, RollupProfile};
+use ollin_dev_l1::RollupProfile;
 use ollin_protocol::official::Family;
 use ollin_tests::cluster::TestCluster;
 use ollin_tests::drop_in::{CompanionProcess, SignerClient, TypedDataContracts, attesters};
@@ -41,7 +41,9 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
 
 async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     let profile = if setting.smoke { RollupProfile::Failover } else { RollupProfile::Real };
-    let mut world = World::start(profile, Prover::Off, &setting.path("idle")).await?;
+    let mut world = World::unstarted(profile, &setting.path("idle")).await?;
+    drop_in::remove_test_settings(&mut world);
+    world.create_cluster().await?;
     // The publishing cluster has already started, so only the measured replicas take the path of versions 5 and 6.
     world.site.imitate_later_release().await?;
     let (mut cluster, endpoints) = start_signing_cluster(&world).await?;

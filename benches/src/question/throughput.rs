@@ -17,7 +17,7 @@ use ollin_tests::wait::until_every;
 use ollin_tests::world::World;
 use serde_json::{Value, json};
 
-use crate::drop_in::block_on;
+use crate::drop_in::{block_on, remove_test_settings};
 use crate::process::cpu_time_with_children;
 use crate::setting::BenchSettings;
 
@@ -90,6 +90,7 @@ async fn compare(setting: &BenchSettings) -> Result<ReportSection> {
 
 /// Starts the replicas, and returns them with the leader first.
 async fn start_cluster(world: &mut World) -> Result<Vec<MeasuredNode>> {
+    remove_test_settings(world);
     for id in 1..=3 {
         let replica = world.replica_mut(id);
         LIMITS.iter().for_each(|(name, value)| replica.set_env(name, *value));
