@@ -122,3 +122,18 @@ fn one_run_upgrades_the_companions_although_the_keystores_change_too() {
         assert!(!node.companion_needs_restart(), "the companion of {name} runs the old release");
     }
 }
+
+#[test]
+fn the_printed_restart_of_a_node_and_its_companion_names_both_units() {
+    for (instance, unit) in [(1, "ollin-companion"), (2, "ollin-companion-2")] {
+        let mut model = HostsModel::signing();
+        model.log().nodes_exit_without_companion = true;
+        model.folder.release += 1;
+        model.run().unwrap();
+        model.hosts.nodes.get_mut("a").unwrap().restart_command = Some("systemctl restart aztec".to_owned());
+        let mut wanted = model.folder.wanted();
+        wanted.description.nodes.get_mut("a").unwrap().instance = instance.try_into().unwrap();
+        let tasks = Planner { wanted: &wanted, observed: &model.observe(), consent: &model.consent }.findings().remaining;
+        assert!(tasks[0].ends_with(&format!("run `systemctl restart aztec {unit}`")), "{tasks:?}");
+    }
+}
