@@ -30,7 +30,7 @@ pub(crate) async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -
     Ok(cluster)
 }
 
-/// Removes the settings that only tests use. Every cluster needs this, because the package's program refuses to start with them.
+/// Removes the failpoint directory, which the package's program refuses, and the outlet record, which is off by default.
 pub(crate) fn remove_test_settings(cluster: &mut TestCluster) {
     for replica in &mut cluster.replicas {
         ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset_env(name));

@@ -136,7 +136,7 @@ impl DrillName {
         !matches!((mode, self), (ClusterMode::DropIn, Self::L1Drop | Self::L1Underprice))
     }
 
-    /// Checks whether the drill stops a replica at a failpoint. Any other drill also runs with a release build.
+    /// Checks whether the drill needs failpoints, which a release build lacks.
     const fn uses_failpoints(self) -> bool {
         matches!(
             self,
