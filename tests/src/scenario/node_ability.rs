@@ -16,8 +16,9 @@ use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
 
 const WARNING: &str = "node_cannot_work";
-/// The block that the node must have before it loses L1. Nothing is proven on this rollup, and each checkpoint has one block. When an
-/// epoch begins, the replicas excuse a node at or just above the proven checkpoint, because a prune would have taken it there.
+/// The block that the node must have before it loses L1. Each empty checkpoint has one block, and none is proven here. Around the
+/// start of an epoch, the replicas excuse a node at the proven checkpoint, because a prune would have taken it there. They allow
+/// one more checkpoint for each slot that they have not read yet, which are up to two.
 const HEIGHT_BEFORE_CUT: u64 = 3;
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
