@@ -49,6 +49,7 @@ pub const CASES: &[MachineCase] = &[
     MachineCase { name: "native", start: ForNativeMode, body: |site| Box::pin(native::first_cluster(site)) },
     MachineCase { name: "official-nodes", start: ForOfficialNodes, body: |site| Box::pin(official::round_trip(site)) },
     MachineCase { name: "rollback", start: Moved, body: |site| Box::pin(restart::rollback(site)) },
+    MachineCase { name: "slow-host", start: Moved, body: |site| Box::pin(restart::slow_host(site)) },
     MachineCase { name: "foreign-certificate", start: Moved, body: |site| Box::pin(access::foreign_certificate(site)) },
     MachineCase { name: "wrong-replica-hosts", start: Moved, body: |site| Box::pin(access::wrong_replica_hosts(site)) },
     MachineCase { name: "bad-companion", start: Moved, body: |site| Box::pin(companion::bad_settings(site)) },

@@ -26,6 +26,9 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which running replicas must lack a quorum before that counts. It outlasts an election.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// What one replica reports about the cluster.
+type ReplicaView = (ClusterStatus, Vec<AttesterSummary>);
+
 pub(crate) struct Fleet {
     root: PathBuf,
     description: Description,
@@ -131,11 +134,30 @@ impl Fleet {
         let ids = this.description.hosts.keys().filter(|id| this.hosts.contains_key(&HostName::Replica(**id)));
         let names = this.description.nodes.keys().filter(|name| this.hosts.contains_key(&HostName::Node((*name).clone())));
         let (replicas, nodes) = join(
-            join_all(ids.map(|id| async move { (*id, this.observe_replica(*id).await) })),
+            join_all(ids.map(|id| async move { (*id, this.observe_replica_host(*id).await) })),
             join_all(names.map(|name| async move { (name.clone(), this.observe_node(name).await) })),
         )
         .await;
         let mut observed = Observed::default();
+        for (name, result) in nodes {
+            match result {
+                Ok(node) => drop(observed.nodes.insert(name, node)),
+                Err(error) => self.give_up(HostName::Node(name), format!("{error:#}")),
+            }
+        }
+        if self.asks_companions {
+            self.find_cut_off_nodes(&mut observed).await;
+        }
+        // A host answers only once the step of an interrupted run has ended there, which can take minutes. The statuses are read
+        // last and all at once, because they decide whether a replica may stop.
+        let this = &*self;
+        let replicas = replicas.into_iter().map(|(id, replica)| async move {
+            match replica {
+                Ok(replica) => (id, this.add_status(id, replica).await),
+                Err(error) => (id, Err(error)),
+            }
+        });
+        let replicas = join_all(replicas).await;
         let mut views = Vec::new();
         for (id, result) in replicas {
             match result {
@@ -146,25 +168,16 @@ impl Fleet {
                 Err(error) => self.give_up(HostName::Replica(id), format!("{error:#}")),
             }
         }
-        for (name, result) in nodes {
-            match result {
-                Ok(node) => drop(observed.nodes.insert(name, node)),
-                Err(error) => self.give_up(HostName::Node(name), format!("{error:#}")),
-            }
-        }
         observed.add_fetched(&self.fetched);
         let newest = views
             .into_iter()
             .max_by_key(|(status, _)| (status.term, status.leader == Some(status.replica.id), status.log.applied));
         observed.cluster = newest.map(|(status, attesters)| cluster_of(&status, &attesters));
-        if self.asks_companions {
-            self.find_cut_off_nodes(&mut observed).await;
-        }
         Observed { unreachable: self.unreachable.clone(), ..observed }
     }
 
-    /// Returns a replica's state, and its view of the cluster if it is part of a quorum.
-    async fn observe_replica(&self, id: u64) -> Result<(ObservedReplica, Option<(ClusterStatus, Vec<AttesterSummary>)>)> {
+    /// Returns what a replica's host knows, which excludes the replica's status.
+    async fn observe_replica_host(&self, id: u64) -> Result<ObservedReplica> {
         let runtime = &self.description.runtime;
         let remote = self.host(&HostName::Replica(id))?;
         let data_directory = self.data_directory(id);
@@ -174,6 +187,11 @@ impl Fleet {
             .remove("DATA_DIRECTORY")
             .filter(|path| !env_file::is_default(*runtime, "DATA_DIRECTORY", path));
         replica.has_data |= replica.host.has_replica() && own.as_ref() != self.named_data_directory(id);
+        Ok(replica)
+    }
+
+    /// Completes a replica's state from its status. If the replica is part of a quorum, this also returns its view.
+    async fn add_status(&self, id: u64, mut replica: ObservedReplica) -> Result<(ObservedReplica, Option<ReplicaView>)> {
         if !replica.host.is_running {
             return Ok((replica, None));
         }
@@ -182,8 +200,8 @@ impl Fleet {
             Ok(status) => status,
             Err(error) => {
                 // A replica that answers on its own host may well be signing.
-                let address = admin_address(*runtime, &settings_in(&replica.host.files));
-                let probed = remote.call(HostAction::Probe(address)).await?;
+                let address = admin_address(self.description.runtime, &settings_in(&replica.host.files));
+                let probed = self.host(&HostName::Replica(id))?.call(HostAction::Probe(address)).await?;
                 replica.health = (!probed.has(HostFlag::Answers)).then_some(ReplicaHealth::Failing);
                 replica.fault = format!("{error:#}");
                 return Ok((replica, None));

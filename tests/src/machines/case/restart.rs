@@ -1,8 +1,9 @@
-//! The case in which a setting needs the restart of the replicas.
+//! The cases in which a setting needs the restart of the replicas.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
 use crate::cluster::CommandOutput;
+use crate::drop_in::retry;
 use crate::machines::OperatorSite;
 
 const SETTINGS: &str = "/etc/ollin/ollin.env";
@@ -10,6 +11,36 @@ const SETTINGS: &str = "/etc/ollin/ollin.env";
 /// Gives all replicas a port that the SSH server has. The setting passes every check, but no replica can start with it.
 pub(super) async fn rollback(site: &OperatorSite) -> Result<()> {
     ensure_undone_at_first_replica(site, &[("AZTEC_PORT", "22")], "--timeout 3").await.map(drop)
+}
+
+/// Stops replica 1 while a dry run waits for a step that an interrupted run has left on the host of replica 3. The run must
+/// notice the stop, or it would plan the restart of replica 2, which the quorum now needs.
+pub(super) async fn slow_host(site: &OperatorSite) -> Result<()> {
+    let (failing, slow) = (&site.hosts[0], &site.hosts[2]);
+    // If replica 1 were the leader, the election would reveal its stop even to a run with old statuses.
+    retry("the transfer to replica 2", async || site.folder.run("ollin cluster transfer --to 2").await).await?;
+    let description = site.folder.read("cluster.toml")?;
+    site.folder.set("hosts.2.settings.LOG_JSON", "true")?;
+    let lock = slow.run("ls /run/ollin-apply-*.step | head -n 1").await?;
+    let earlier_step = slow.spawn(&format!("exec 9> {lock}; flock 9; exec tail -f /dev/null"))?;
+    retry("the lock of the earlier step", async || slow.run(&format!("! flock --nonblock {lock} true")).await).await?;
+    let fail_meanwhile = async {
+        // The earlier step lasts for more than a slot, in which the run has time to read the other hosts.
+        site.chain.wait_for_slot(site.chain.clock.slot_now() + 2).await?;
+        failing.run("systemctl stop ollin").await?;
+        drop(earlier_step);
+        anyhow::Ok(())
+    };
+    let (output, ()) = tokio::try_join!(site.folder.try_run("ollin cluster apply --dry-run --json"), fail_meanwhile)?;
+
+    let steps = output.json["steps"].as_array().context("the run has printed no steps")?;
+    match steps.iter().find(|step| step["action"] == "start" || step["action"] == "restart") {
+        // On a busy machine, the run may have found replica 1 already stopped, and then starts it first.
+        Some(first) => ensure!(first["replica"] == 1, "the run would end the quorum: {}", output.text),
+        None => output.ensure_mentions(&["replica 2 needs a restart, but"])?,
+    }
+    failing.run("systemctl start ollin").await?;
+    site.revert_description(&description).await
 }
 
 /// Applies harmful settings for all replicas while the nodes sign, and returns the output of the failed run.
