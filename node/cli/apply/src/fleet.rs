@@ -23,8 +23,8 @@ use crate::remote::{HostAction, HostFact, HostFlag, HostReport, HostUse, RemoteH
 use crate::ssh::HostBusy;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The time for which running replicas must lack a quorum before that counts. It outlasts an election.
-const QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time for which the hosts are read again while the cluster is not settled. It outlasts an election and a key comparison.
+const SETTLING_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What one replica reports about the cluster.
 type ReplicaView = (ClusterStatus, Vec<AttesterSummary>);
@@ -116,17 +116,16 @@ impl Fleet {
         hosts[&id].settings.get("DATA_DIRECTORY").or(settings.get("DATA_DIRECTORY")).filter(|path| !path.is_empty())
     }
 
+    /// Reads all hosts. If the cluster is not settled, it repeats that for a limited time, and returns the last result.
     pub(crate) async fn observe(&mut self) -> Observed {
+        let mut observed = self.observe_once().await;
+        // The first reading does not count towards the limit, because a host may wait for a step of an interrupted run.
         let started = Instant::now();
-        loop {
-            let observed = self.observe_once().await;
-            let running =
-                observed.replicas.values().filter(|replica| replica.host.is_running && !replica.is_sealed && replica.has_data);
-            if observed.cluster.is_some() || running.count() == 0 || started.elapsed() > QUORUM_TIMEOUT {
-                return observed;
-            }
+        while !observed.is_settled() && started.elapsed() <= SETTLING_TIMEOUT {
             tokio::time::sleep(POLL_INTERVAL).await;
+            observed = self.observe_once().await;
         }
+        observed
     }
 
     async fn observe_once(&mut self) -> Observed {

@@ -185,6 +185,16 @@ impl Observed {
         }
     }
 
+    /// Checks that nothing is under way that ends by itself within seconds: an election, or a replica's first comparison of keys.
+    /// A plan that is made meanwhile would leave out restarts that are possible a moment later.
+    pub(crate) fn is_settled(&self) -> bool {
+        match &self.cluster {
+            Some(cluster) => !cluster.awaits_key_comparison,
+            // Running replicas without a quorum may be electing a leader.
+            None => !self.replicas.values().any(|replica| replica.host.is_running && !replica.is_sealed && replica.has_data),
+        }
+    }
+
     /// Checks whether every replica's host shows that the cluster has not been created.
     pub(crate) fn is_new(&self) -> bool {
         let has_all = self.unreachable.keys().all(|name| matches!(name, HostName::Node(_)));

@@ -154,6 +154,21 @@ fn the_only_replica_with_a_publisher_of_the_nodes_is_not_restarted() {
 }
 
 #[test]
+fn a_cluster_is_settled_unless_it_compares_its_keys_or_may_be_electing() {
+    assert!(HostsModel::empty().observe().is_settled());
+    let mut model = HostsModel::signing();
+    model.folder.setting = "LEVEL=1".to_owned();
+    assert!(model.observe().is_settled());
+    model.log().awaits_key_comparison = true;
+    assert!(model.plan().unwrap().steps.is_empty() && !model.observe().is_settled());
+    model.log().awaits_key_comparison = false;
+    (1..=2).for_each(|id| model.replica(id).is_running = false);
+    assert!(!model.observe().is_settled(), "the others may be about to return");
+    model.replica(3).is_running = false;
+    assert!(model.observe().is_settled());
+}
+
+#[test]
 fn the_advice_to_heal_a_replica_follows_from_its_state_and_not_from_its_words() {
     let tasks = |halt, fault: &str| {
         let mut model = HostsModel::signing();
