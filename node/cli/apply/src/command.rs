@@ -246,9 +246,8 @@ impl ApplyRun<'_> {
         let total = approved.len();
         let timeout = self.arguments.timeout();
         loop {
-            // The first observation is outdated only if the operator has been asked meanwhile.
-            let is_fresh = self.arguments.yes && approved.len() == total;
-            let mut plan = if is_fresh { self.plan(wanted)? } else { self.plan_again(wanted, &approved, timeout).await? };
+            // Even the first step needs a new observation, because the operator's answer or a slow host may have taken long.
+            let mut plan = self.plan_again(wanted, &approved, timeout).await?;
             let Some(step) = plan.steps.first().cloned() else { return Ok(plan) };
             let Some(position) = approved.iter().position(|known| *known == step) else {
                 plan.findings.remaining = vec![format!("apply again, because another step has become due ({step})")];
