@@ -12,8 +12,10 @@ use crate::drop_in::wire::PgServerError;
 use crate::drop_in::{RecordedSignature, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, retry};
 
 const FIRST_BLOCK: TestDutyKind = TestDutyKind::Block(0);
-/// The longest pause of the signing that the manual allows for a move, apart from one L1 slot.
-const PAUSE_SLOTS: u64 = 3;
+/// The slots of the first rollup that a pause of the signing includes, because a clock may be wrong.
+const CLOCK_MARGIN_SLOTS: u64 = 1;
+/// The slots of its own rollup that a pause includes, because a node builds ahead.
+const LOOKAHEAD_SLOTS: u64 = 1;
 
 impl OperatorSite {
     /// Runs `work` while each node tries to sign a block of its own in every slot. The oracles judge the result after the case.
@@ -56,8 +58,12 @@ impl OperatorSite {
 
     /// Fails unless PostgreSQL accepts the slot of `rollup` in which a pause that begins now must end.
     pub async fn ensure_pause_is_short(&self, rollup: TestRollup) -> Result<()> {
-        let now = rollup.clock.slot_at(now_ms() / 1000 + rollup.clock.ethereum_slot_duration).context("a time before genesis")?;
-        self.try_insert(rollup, now + PAUSE_SLOTS).await.context("the pause is too long")
+        let first = self.chain.first_rollup().clock;
+        let now = first.slot_at(now_ms() / 1000 + first.ethereum_slot_duration).context("a time before genesis")?;
+        // The rollups' slots begin at different times, so `rollup` counts from its own slot in which the margin ends.
+        let begun = rollup.clock.slot_at(first.slot_end(now + CLOCK_MARGIN_SLOTS) - 1).context("a time before genesis")?;
+        let last = begun + LOOKAHEAD_SLOTS;
+        self.try_insert(rollup, last + 1).await.context("the pause is too long")
     }
 
     /// Checks whether PostgreSQL refuses the nodes' duties even in the far future.
