@@ -63,10 +63,20 @@ impl Verdict {
         Ok(Self { violations, evidence, has_evidence: of_replicas + of_nodes > 0 })
     }
 
-    /// Records a failed check for each violation, and one overall check.
+    /// Records a failed check for each violation, and one overall check, which also fails if there was nothing to check.
     pub fn record(&self, outcome: &mut ScenarioOutcome) {
+        self.record_violations(outcome);
+        if self.has_evidence {
+            outcome.check(format!("oracles: no violation in {}", self.evidence), self.violations.is_empty());
+        } else {
+            let remedy = "the test must wait for a signature, and in native mode for a checkpoint";
+            outcome.check(format!("oracles: too little to check ({}): {remedy}", self.evidence), false);
+        }
+    }
+
+    /// Records a failed check for each violation, and accepts a run in which nothing was signed.
+    pub fn record_violations(&self, outcome: &mut ScenarioOutcome) {
         self.violations.iter().for_each(|violation| outcome.check(violation, false));
-        outcome.check(format!("oracles: no violation in {}", self.evidence), self.violations.is_empty() && self.has_evidence);
     }
 }
 
@@ -121,5 +131,21 @@ mod tests {
     fn a_second_signature_and_a_second_builder_are_found_in_the_nodes_own_records() {
         let count = |second| drop_in_violations(&OutletHistory::default(), &[block("a", 0, 1), second]).unwrap().len();
         assert_eq!([block("a", 1, 2), block("a", 0, 2), block("b", 1, 2)].map(count), [0, 1, 1]);
+    }
+
+    #[test]
+    fn a_violation_fails_every_scenario_and_a_lack_of_signatures_fails_only_one_with_duties() {
+        let passes = |verdict: Verdict| {
+            [Verdict::record, Verdict::record_violations].map(|record| {
+                let mut outcome = ScenarioOutcome::new("scenario", &[]);
+                outcome.check("its own check", true);
+                record(&verdict, &mut outcome);
+                outcome.passed()
+            })
+        };
+        let clean = || Verdict { has_evidence: true, ..Verdict::default() };
+        assert_eq!(passes(clean()), [true, true]);
+        assert_eq!(passes(Verdict::default()), [false, true]);
+        assert_eq!(passes(Verdict { violations: vec!["S1".to_owned()], ..clean() }), [false, false]);
     }
 }

@@ -140,7 +140,7 @@ enum Body {
     InWorld(Replicas, fn(&mut World, ScenarioOptions) -> Running<'_>),
     /// The function gets only an L1, and starts its own clusters of drop-in replicas.
     OnChain(fn(&TestChain, ScenarioOptions) -> Running<'_>),
-    /// Like `OnChain`, but no duty is due, so the oracles have nothing to judge.
+    /// The function gets only an L1 and waits for no duty, so the run may end without a signature.
     WithoutDuties(fn(&TestChain) -> Running<'_>),
 }
 
@@ -176,7 +176,12 @@ impl Scenario {
                 Verdict::of_drop_in_clusters(&site)?.record(&mut outcome);
                 outcome
             }
-            Body::WithoutDuties(play) => play(&TestChain::start(self.rollup, directory).await?).await?,
+            Body::WithoutDuties(play) => {
+                let site = TestChain::start(self.rollup, directory).await?;
+                let mut outcome = play(&site).await?;
+                Verdict::of_drop_in_clusters(&site)?.record_violations(&mut outcome);
+                outcome
+            }
             Body::InWorld(replicas, play) => {
                 let mut world = replicas.start(self.rollup, directory).await.context("the test cluster did not start")?;
                 let mut outcome = play(&mut world, options).await?;

@@ -201,5 +201,5 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "votes", rollup: Votes,
         body: InWorld(Unstarted, |world, _| Box::pin(votes::run_scenario(world))) },
     Scenario { name: "slashing-votes", rollup: Votes,
-        body: OnChain(|chain, _| Box::pin(votes::early_warning::run_scenario(chain))) },
+        body: WithoutDuties(|chain| Box::pin(votes::early_warning::run_scenario(chain))) },
 ];
