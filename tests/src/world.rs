@@ -112,11 +112,17 @@ impl World {
         Ok(until(format!("slot {slot} landed or over"), max_wait, look).await?)
     }
 
+    /// Returns the slots to add to a wait for the cluster's checkpoint, because L1 may draw proposers whose keys the cluster lacks.
+    /// One of four validators gets ten slots in a row once in a million runs.
+    pub fn slots_of_other_proposers(&self) -> u32 {
+        if self.l1_info().validators.len() == 1 { 0 } else { 10 }
+    }
+
     /// Waits for the first checkpoint on L1 and returns it. A new cluster may skip earlier slots, because they are at or below
     /// its floor.
     pub async fn wait_for_first_checkpoint(&self) -> Result<LandedCheckpoint> {
         let look = || async { self.site.chain.landed().await.ok()?.into_values().next() };
-        let max_wait = self.site.clock.slots(6) + Duration::from_secs(20);
+        let max_wait = self.site.clock.slots(6 + self.slots_of_other_proposers()) + Duration::from_secs(20);
         until("the first checkpoint on L1", max_wait, look).await.map_err(|fault| self.with_log_tails(fault))
     }
 

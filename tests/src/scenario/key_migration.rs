@@ -84,7 +84,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let height = world.chain().head_number().await?;
     let mut former = world.replace_cluster(next);
     former.kill_all()?;
-    world.wait_for_checkpoint_since(height, SLOTS_TO_LAND).await.context("the new cluster's checkpoint")?;
+    let slots = SLOTS_TO_LAND + world.slots_of_other_proposers();
+    world.wait_for_checkpoint_since(height, slots).await.context("the new cluster's checkpoint")?;
     let first = world.replicas().iter().filter_map(|one| first_slot(&one.outlet_path())).min();
     outcome.check(
         format!("the new cluster signed nothing at or below the stop line (first slot {first:?})"),

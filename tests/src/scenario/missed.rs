@@ -48,5 +48,6 @@ pub(super) async fn wait_for_missed_duty(world: &World, id: u64, wanted: impl Fn
         let shown: MissedDuties = serde_json::from_value(last_json(&output)?).ok()?;
         shown.missed.into_iter().find(|missed| wanted(missed))
     };
-    until("a missed duty in the record", MISS_RECORD_TIMEOUT, look).await.with_context(|| world.log_tails(6))
+    let max_wait = MISS_RECORD_TIMEOUT + world.clock().slots(world.slots_of_other_proposers());
+    until("a missed duty in the record", max_wait, look).await.with_context(|| world.log_tails(6))
 }
