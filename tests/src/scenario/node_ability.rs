@@ -1,7 +1,5 @@
 //! Cuts one of two official nodes off from L1, and then from its peers. The nodes also pay another `coinbase` than the replicas expect.
 
-use std::time::Duration;
-
 use alloy::primitives::Address;
 use anyhow::{Result, ensure};
 use ollin_protocol::official::Family;
@@ -16,10 +14,6 @@ use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
 
 const WARNING: &str = "node_cannot_work";
-/// The block that the node must have before it loses L1. Each empty checkpoint has one block, and none is proven here. Around the
-/// start of an epoch, the replicas excuse a node at the proven checkpoint, because a prune would have taken it there. They allow
-/// one more checkpoint for each slot that they have not read yet, which are up to two.
-const HEIGHT_BEFORE_CUT: u64 = 3;
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("node-ability", &[]);
@@ -42,7 +36,6 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let status = cluster.wait_for_status(1, "the rollups of both nodes", has_rollups).await?;
     outcome.check("nodes that have never had a peer cause no warning", !status["warnings"].to_string().contains(WARNING));
 
-    faulty.wait_for_height(HEIGHT_BEFORE_CUT, Duration::from_secs(120)).await?;
     proxy.set(L1ProxyMode::Down);
     check_cut(site, &cluster, "node-2 cannot work, because it does not follow L1", &mut outcome).await?;
     check_metric(&cluster, "behind_l1").await?;

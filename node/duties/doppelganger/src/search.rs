@@ -64,6 +64,8 @@ struct RecordState {
     /// The last proven checkpoint at the latest complete update.
     proven: CheckpointNumber,
     committee_size: u64,
+    /// The number of epochs after its own in which a checkpoint can still be proven.
+    proof_submission_epochs: u64,
     /// False if the rollup's release lacks the functions that the search needs.
     is_searchable: bool,
     /// The number of requests for which the record was brought up to date, or for which that has proved impossible.
@@ -214,6 +216,7 @@ impl RecordState {
             pending: CheckpointNumber::new(0),
             proven: CheckpointNumber::new(0),
             committee_size: 0,
+            proof_submission_epochs: 0,
             is_searchable: true,
             answered: 0,
             progress: None,

@@ -177,6 +177,7 @@ impl RecordFollower {
             state.pending = tip.checkpoint;
             state.proven = proven;
             state.committee_size = l1.constants().target_committee_size;
+            state.proof_submission_epochs = l1.constants().proof_submission_epochs;
         });
         let is_outdated = self.search.now().is_some_and(|now| lag(&schedule, head.timestamp, now).is_some());
         Ok(if is_outdated { UpdateOutcome::Outdated } else { UpdateOutcome::Complete })
