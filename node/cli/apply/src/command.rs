@@ -12,7 +12,7 @@ use crate::arguments::ApplyArgs;
 use crate::changes::Comparison;
 use crate::execute::{AccessLost, StepExecutor};
 use crate::fetch::{Fetch, FetchScope};
-use crate::fleet::POLL_INTERVAL;
+use crate::fleet::{POLL_INTERVAL, SETTLING_TIMEOUT};
 use crate::observed::HostName;
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner};
 use crate::record::new_run_id;
@@ -163,7 +163,7 @@ impl ApplyRun<'_> {
         {
             self.session.fleet.find_cut_off_nodes(&mut self.session.observed).await;
         }
-        let mut plan = self.plan(&wanted)?;
+        let mut plan = self.first_plan(&wanted).await?;
         let filter = SecretFilter::of(&rendered);
         let comparison = Comparison {
             fleet: &self.session.fleet,
@@ -213,6 +213,22 @@ impl ApplyRun<'_> {
 
     fn plan(&self, wanted: &Wanted) -> Result<ApplyPlan, CommandRefused> {
         Planner { wanted, observed: &self.session.observed, consent: &self.arguments.consent }.plan()
+    }
+
+    /// Returns the plan that the operator approves. It waits a while for a restart that is held back for a reason that may pass,
+    /// because a run takes no step that was not approved.
+    async fn first_plan(&mut self, wanted: &Wanted) -> Result<ApplyPlan, CommandRefused> {
+        let started = Instant::now();
+        let mut plan = self.plan(wanted)?;
+        if let Some(obstacle) = &plan.temporary_obstacle {
+            errln!("waiting up to {} s: {obstacle}", SETTLING_TIMEOUT.as_secs());
+        }
+        while plan.temporary_obstacle.is_some() && started.elapsed() < SETTLING_TIMEOUT {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.session.observe_again().await;
+            plan = self.plan(wanted)?;
+        }
+        Ok(plan)
     }
 
     async fn ask(&self, plan: &ApplyPlan, filter: &SecretFilter) -> Result<()> {

@@ -24,7 +24,7 @@ use crate::ssh::HostBusy;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which the hosts are read again while the cluster is not settled. It outlasts an election and a key comparison.
-const SETTLING_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const SETTLING_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What one replica reports about the cluster.
 type ReplicaView = (ClusterStatus, Vec<AttesterSummary>);

@@ -51,6 +51,8 @@ pub(crate) enum AcceptWord {
 pub(crate) struct ApplyPlan {
     pub(crate) steps: Vec<ApplyStep>,
     pub(crate) findings: ApplyFindings,
+    /// The reason why a restart is missing from the steps, if it may pass by itself.
+    pub(crate) temporary_obstacle: Option<String>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -80,7 +82,8 @@ impl Planner<'_> {
             step.predict(self.wanted, &mut expected);
             steps.push(step);
         }
-        Ok(ApplyPlan { steps, findings: Planner { observed: &expected, ..self }.findings() })
+        let afterwards = Planner { observed: &expected, ..self };
+        Ok(ApplyPlan { steps, findings: afterwards.findings(), temporary_obstacle: afterwards.temporary_obstacle() })
     }
 
     /// Returns the most urgent step. Files that need no restart come first, because one of them may revoke a secret.

@@ -34,11 +34,8 @@ pub(super) async fn slow_host(site: &OperatorSite) -> Result<()> {
     let (output, ()) = tokio::try_join!(site.folder.try_run("ollin cluster apply --dry-run --json"), fail_meanwhile)?;
 
     let steps = output.json["steps"].as_array().context("the run has printed no steps")?;
-    match steps.iter().find(|step| step["action"] == "start" || step["action"] == "restart") {
-        // On a busy machine, the run may have found replica 1 already stopped, and then starts it first.
-        Some(first) => ensure!(first["replica"] == 1, "the run would end the quorum: {}", output.text),
-        None => output.ensure_mentions(&["replica 2 needs a restart, but"])?,
-    }
+    let first = steps.iter().find(|step| step["action"] == "start" || step["action"] == "restart");
+    ensure!(first.is_some_and(|step| step["replica"] == 1), "the run would not start replica 1 first: {}", output.text);
     failing.run("systemctl start ollin").await?;
     site.revert_description(&description).await
 }

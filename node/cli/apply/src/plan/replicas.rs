@@ -127,6 +127,20 @@ impl<'a> Planner<'a> {
         self.stop_rule(id, cluster).obstacle(id).map(|obstacle| obstacle.to_string())
     }
 
+    /// Names a restart that is held back.
+    fn held_restart(self, id: u64) -> Option<String> {
+        let obstacle = self.stop_obstacle(id).filter(|_| self.needs_restart(id))?;
+        Some(format!("replica {id} needs a restart, but {obstacle}"))
+    }
+
+    /// Names a restart that is held back although all replicas run. One of them may have just started, or lag for a moment.
+    pub(super) fn temporary_obstacle(self) -> Option<String> {
+        let is_lost = |name: &HostName| matches!(name, HostName::Replica(id) if self.is_in_use(*id));
+        let needs_operator = self.observed.unreachable.keys().any(is_lost)
+            || self.replicas().any(|(_, replica)| !replica.host.is_running || replica.halt.is_some());
+        if needs_operator { None } else { self.replicas().find_map(|(id, _)| self.held_restart(id)) }
+    }
+
     /// Collects the facts that decide whether replica `id` may stop.
     fn stop_rule(self, id: u64, cluster: &ObservedCluster) -> StopRule {
         let replicas = &self.observed.replicas;
@@ -215,8 +229,8 @@ impl<'a> Planner<'a> {
                 "replica {id} is stopped, and no running majority lists it. Add --start-stopped, but only if `cluster recover` has \
                  never given this host up, because it could otherwise sign beside the new cluster"
             ))
-        } else if let Some(obstacle) = self.stop_obstacle(id).filter(|_| self.needs_restart(id)) {
-            Some(format!("replica {id} needs a restart, but {obstacle}: see `ollin status`"))
+        } else if let Some(held) = self.held_restart(id) {
+            Some(format!("{held}: see `ollin status`"))
         } else if self.deliverable(id) != self.differences(id) {
             Some(format!("replica {id} gets new keys only while the cluster has a quorum: apply again then"))
         } else {

@@ -12,7 +12,8 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::*;
-use crate::observed::{ObservedHalt, ObservedMember};
+use crate::health::ReplicaHealth;
+use crate::observed::{ObservedHalt, ObservedMember, ObservedReplica};
 
 /// Lets the operator change the folder, or lets a host fail or recover.
 fn disturb(model: &mut HostsModel, random: &mut StdRng) {
@@ -61,7 +62,7 @@ fn no_history_of_edits_faults_and_interruptions_breaks_a_rule_and_each_can_be_co
                 model.run().unwrap();
                 model.restart_nodes();
             }
-            let ApplyPlan { steps, findings } = model.plan().unwrap();
+            let ApplyPlan { steps, findings, .. } = model.plan().unwrap();
             assert!(steps.is_empty() && findings.errors.is_empty() && findings.remaining.is_empty(), "{steps:?} {findings:?}");
             let folder = Some(model.folder.wanted().folder);
             assert!(model.hosts.replicas.values().all(|replica| replica.host.record.folder == folder));
@@ -93,6 +94,43 @@ fn a_wrong_setting_stops_one_replica_which_is_then_restored() {
 }
 
 #[test]
+fn a_restart_that_is_held_back_is_worth_waiting_for_only_while_all_replicas_run() {
+    let obstacle_after = |change: fn(&mut Observed)| {
+        let mut model = HostsModel::signing();
+        model.replica(1).running_release = Some("earlier".to_owned());
+        let mut observed = model.observe();
+        change(&mut observed);
+        Planner { wanted: &model.folder.wanted(), observed: &observed, consent: &model.consent }
+            .plan()
+            .unwrap()
+            .temporary_obstacle
+    };
+    fn second(observed: &mut Observed) -> &mut ObservedReplica {
+        observed.replicas.get_mut(&2).unwrap()
+    }
+    fn silence_second(observed: &mut Observed) {
+        observed.cluster.as_mut().unwrap().members.get_mut(&2).unwrap().is_heard = false;
+    }
+
+    assert_eq!(obstacle_after(|_| ()), None, "nothing holds the restart back");
+    let starting = obstacle_after(|observed| second(observed).health = Some(ReplicaHealth::Voting));
+    assert!(starting.unwrap().starts_with("replica 1 needs a restart, but"));
+    assert!(obstacle_after(|observed| second(observed).health = None).is_some(), "a status has timed out");
+    assert!(obstacle_after(silence_second).is_some(), "the leader has not heard a replica for a moment");
+    let halted = obstacle_after(|observed| {
+        second(observed).health = Some(ReplicaHealth::Idle);
+        second(observed).halt = Some(ObservedHalt::WithEntries);
+    });
+    assert_eq!(halted, None);
+    let switched_off = obstacle_after(|observed| {
+        silence_second(observed);
+        observed.replicas.remove(&2);
+        observed.unreachable.insert(HostName::Replica(2), "down".to_owned());
+    });
+    assert_eq!(switched_off, None);
+}
+
+#[test]
 fn a_stopped_cluster_starts_only_on_request_and_then_all_at_once() {
     let mut model = HostsModel::signing();
     (1..=3).for_each(|id| model.replica(id).is_running = false);
@@ -119,7 +157,7 @@ fn a_revocation_comes_first_and_does_not_wait_for_a_host_that_is_down() {
     model.hosts.unreachable.insert(HostName::Replica(1), "down".to_owned());
     model.folder.secrets = "a 1\n".to_owned();
     model.consent.remove.push("b".to_owned());
-    let ApplyPlan { steps, findings } = model.plan().unwrap();
+    let ApplyPlan { steps, findings, .. } = model.plan().unwrap();
     assert_eq!([0, 1].map(|index| steps[index].to_string()), [2, 3].map(|id| format!("replica {id}: update cluster/secrets")));
     assert_eq!(findings.errors, ["replica 1 is not up to date: down"]);
 }
