@@ -195,6 +195,12 @@ impl Observed {
         }
     }
 
+    /// Checks whether a node runs with a login of this cluster, of which the replicas' status does not know yet.
+    pub(crate) fn has_never_heard(&self, node: &ObservedNode, cluster_id: &str) -> bool {
+        let known = self.cluster.as_ref().zip(node.login_at(cluster_id));
+        known.is_some_and(|(cluster, login)| !cluster.heard_logins.contains(&login) && !cluster.silent_logins.contains(&login))
+    }
+
     /// Checks whether every replica's host shows that the cluster has not been created.
     pub(crate) fn is_new(&self) -> bool {
         let has_all = self.unreachable.keys().all(|name| matches!(name, HostName::Node(_)));

@@ -8,11 +8,13 @@ use ollin_console::errln;
 use ollin_init::source::{RenderedCluster, SourceFolder, WayBackRecord};
 use ollin_schema::{CommandRefused, RefusalCode};
 
-use crate::fleet::Fleet;
+use crate::fleet::{Fleet, POLL_INTERVAL};
 use crate::observed::Observed;
 
 /// The time in which a creation must show in the status.
 const CREATION_DELAY: Duration = Duration::from_secs(10);
+/// The time in which a node's first request must show in the status of every replica. It takes about two seconds.
+const FIRST_REQUEST_DELAY: Duration = Duration::from_secs(4);
 
 pub struct FolderSession {
     pub folder: SourceFolder,
@@ -28,7 +30,20 @@ impl FolderSession {
     pub async fn lock(folder: SourceFolder) -> Result<Self> {
         errln!("Reading the hosts.");
         let mut fleet = Fleet::lock(&folder).await?;
-        Ok(Self { observed: fleet.observe().await, folder, fleet })
+        let mut session = Self { observed: fleet.observe().await, folder, fleet };
+        session.await_first_requests().await;
+        Ok(session)
+    }
+
+    /// Observes the hosts again for a moment while a node seems never to have connected, because it may just have done so.
+    async fn await_first_requests(&mut self) {
+        let started = Instant::now();
+        while self.observed.nodes.values().any(|node| self.observed.has_never_heard(node, self.cluster_id()))
+            && started.elapsed() < FIRST_REQUEST_DELAY
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.observe_again().await;
+        }
     }
 
     pub async fn observe_again(&mut self) {

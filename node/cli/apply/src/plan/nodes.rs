@@ -162,11 +162,6 @@ impl<'a> Planner<'a> {
             .collect()
     }
 
-    fn has_never_connected(self, node: &ObservedNode) -> bool {
-        let known = self.observed.cluster.as_ref().zip(node.login_at(&self.wanted.cluster_id));
-        known.is_some_and(|(cluster, login)| !cluster.heard_logins.contains(&login) && !cluster.silent_logins.contains(&login))
-    }
-
     fn operator_task(self, name: &String, node: &ObservedNode) -> Option<String> {
         let wanted = &self.wanted.rendered.nodes[name];
         if self.observed.is_new() {
@@ -202,7 +197,7 @@ impl<'a> Planner<'a> {
                 String::new()
             };
             Some(format!("restart {name}{token}: {}", restart("")))
-        } else if self.has_never_connected(node) {
+        } else if self.observed.has_never_heard(node, &self.wanted.cluster_id) {
             Some(format!("{name} runs with its settings, but has never connected: let it sync, or run `ollin doctor`"))
         } else {
             node.has_outdated_keys
