@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use alloy::primitives::{Address, U256};
@@ -25,6 +26,7 @@ use crate::parameters::ETHEREUM_SLOT_DURATION_S;
 use crate::profile::{FundedAccounts, RollupProfile};
 use crate::prover::ProvingTask;
 use crate::rpc::AnvilRpc;
+use crate::seed;
 use crate::state_cache;
 use crate::warm_up;
 
@@ -63,10 +65,13 @@ pub struct Options {
     pub prover: Prover,
     /// The cache directory. It defaults to `OLLIN_CACHE`, or else `~/.cache/ollin`.
     pub cache: Option<PathBuf>,
+    /// The seed that decides the committees, the proposers and the offsets of further rollups. The chain then always begins in the
+    /// same slot. The profile `real` keeps its changing randao, because its duties must be as hard to foresee as on a network.
+    pub seed: Option<u64>,
 }
 
 impl Options {
-    /// Returns options that use free loopback ports, no prover and the default cache directory.
+    /// Returns options that use free loopback ports, no prover, no seed and the default cache directory.
     pub fn new(profile: RollupProfile) -> Self {
         Self {
             profile,
@@ -77,6 +82,7 @@ impl Options {
             blob_port: 0,
             prover: Prover::Off,
             cache: None,
+            seed: None,
         }
     }
 }
@@ -128,6 +134,8 @@ pub struct DevL1 {
     anvil: Anvil,
     description: DevL1Info,
     cache: PathBuf,
+    /// The seed for the next further rollup. Each rollup gets the number after that of the one before.
+    next_seed: Option<AtomicU64>,
     /// The mining state. It is shared with the simulated prover, which must not resume mining while a test has paused it.
     mining: Arc<Mutex<Mining>>,
     /// The background tasks: the blob server and, if enabled, the simulated prover. A task returns only if it fails.
@@ -164,6 +172,9 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
     if is_paced {
         ethereum_pace::start(&rpc, deployed.deployment.rollup_address, options.profile).await?;
     } else {
+        if let Some(seed) = options.seed {
+            seed::fix_first_rollup(&rpc, deployed.deployment.rollup_address, options.profile, seed).await?;
+        }
         clock::start(&rpc, ETHEREUM_SLOT_DURATION_S).await?;
         clock::wait_until_aligned(&rpc).await?;
     }
@@ -184,7 +195,7 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
     if options.prover == Prover::On {
         tasks.spawn(ProvingTask { rpc, rollup: description.rollup, mining: Arc::clone(&mining), is_paced }.run());
     }
-    Ok(DevL1 { anvil, description, cache, mining, tasks })
+    Ok(DevL1 { anvil, description, cache, next_seed: options.seed.map(AtomicU64::new), mining, tasks })
 }
 
 impl DevL1 {
@@ -215,6 +226,11 @@ impl DevL1 {
 
     pub(crate) fn cache(&self) -> &Path {
         &self.cache
+    }
+
+    /// Returns the seed for a further rollup, or `None` if this L1 has no seed.
+    pub(crate) fn take_seed(&self) -> Option<u64> {
+        self.next_seed.as_ref().map(|seed| seed.fetch_add(1, Ordering::Relaxed))
     }
 
     pub(crate) fn mining(&self) -> &Mutex<Mining> {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use alloy::primitives::{Address, B256, U256, keccak256};
+use alloy::primitives::Address;
 use tokio::sync::Mutex;
 
 use crate::clock::{since_1970, unix_now_s};
@@ -14,6 +14,7 @@ use crate::control::Mining;
 use crate::error::DevL1Error;
 use crate::profile::RollupProfile;
 use crate::rpc::AnvilRpc;
+use crate::seed::set_genesis_time;
 
 /// The epoch in which the chain starts. It is the first one that has a committee, because the validator set lags by two epochs.
 const FIRST_EPOCH: u64 = 3;
@@ -23,18 +24,13 @@ const SLOTS_TO_EPOCH_END: u64 = 4;
 
 /// Moves the rollup's genesis so that a slot shortly before the end of an epoch begins now, and mines that slot's first block.
 /// anvil then mines only on request.
-///
-/// Source: npm @aztec/l1-artifacts 4.1.2, `TimeLib.sol`. The genesis time is the lower half of the storage word.
 pub(crate) async fn start(rpc: &AnvilRpc, rollup: Address, profile: RollupProfile) -> Result<(), DevL1Error> {
     rpc.request::<_, ()>("evm_setAutomine", (false,)).await?;
     rpc.request::<_, bool>("anvil_removeBlockTimestampInterval", ()).await?;
     let now_s = unix_now_s();
     let slot = (FIRST_EPOCH + 1) * profile.epoch_duration_slots() - SLOTS_TO_EPOCH_END;
     let genesis_s = now_s.saturating_sub(slot * profile.slot_duration_s());
-    let position = keccak256("aztec.time.storage");
-    let word: U256 = rpc.request("eth_getStorageAt", (rollup, position, "latest")).await?;
-    let word = B256::from(((word >> 128) << 128) | U256::from(genesis_s));
-    rpc.request::<_, bool>("anvil_setStorageAt", (rollup, position, word)).await?;
+    set_genesis_time(rpc, rollup, genesis_s).await?;
     mine(rpc, now_s).await
 }
 

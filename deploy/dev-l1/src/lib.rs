@@ -7,7 +7,8 @@
 //!    this repository.
 //! 2. `state_cache` loads the deployed state of the chosen [`RollupProfile`]. If none is cached, `deployment` creates it with the
 //!    official deploy script.
-//! 3. `Anvil` starts an anvil child process, and the state is loaded into that process.
+//! 3. `Anvil` starts an anvil child process, and the state is loaded into that process. If the options have a seed, `seed`
+//!    makes the rollup's slot numbers and proposers follow from it.
 //! 4. `clock` makes anvil mine a block every second, with timestamps that match the wall clock. In the profile `real`,
 //!    `ethereum_pace` mines one every 12 s instead.
 //! 5. Once the current epoch has a committee, `BlobServer` starts to serve blobs over HTTP for the official blob client.
@@ -39,6 +40,7 @@ mod parameters;
 mod profile;
 mod prover;
 mod rpc;
+mod seed;
 mod staking;
 mod state_cache;
 mod transaction;

@@ -42,6 +42,9 @@ struct DevL1Args {
     /// Simulate a prover by marking the checkpoints of finished epochs as proven
     #[arg(long)]
     prover: bool,
+    /// Begin in a fixed slot, and derive the committees and proposers from this number. The profile real ignores it
+    #[arg(long, value_name = "NUMBER")]
+    seed: Option<u64>,
     /// The directory that caches packages and deployed states [default: $OLLIN_CACHE, else ~/.cache/ollin]
     #[arg(long, value_name = "DIR")]
     cache: Option<PathBuf>,
@@ -116,6 +119,7 @@ fn options(arguments: &DevL1Args) -> Options {
         blob_port: arguments.blob_port,
         prover: if arguments.prover { Prover::On } else { Prover::Off },
         cache: arguments.cache.clone(),
+        seed: arguments.seed,
     }
 }
 

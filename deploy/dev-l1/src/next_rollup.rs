@@ -16,6 +16,7 @@ use crate::dev_l1::{DevL1, DevL1Info, saturate_to_u64};
 use crate::error::DevL1Error;
 use crate::packages::Packages;
 use crate::parameters::DeployParameters;
+use crate::seed::{fix_randao, further_genesis_time, set_genesis_time};
 use crate::staking::failed;
 
 /// The differences between a further rollup and the rollup of the L1's profile.
@@ -46,8 +47,11 @@ struct DeployedRollup {
 }
 
 impl DevL1 {
-    /// Deploys a rollup whose slot 0 begins now, and returns this L1's description with that rollup in place of the first. The
+    /// Deploys a rollup whose slot 0 has just begun, and returns this L1's description with that rollup in place of the first. The
     /// registry does not list the rollup yet. Calls must not overlap, because they send from the same account.
+    ///
+    /// If L1 has a seed, the new rollup's slots begin that many seconds after those of the first rollup, modulo the length of a
+    /// slot. Each further call adds one second.
     ///
     /// # Errors
     /// [`DevL1Error::Forge`] if the upgrade script fails, [`DevL1Error::Timeout`] if an earlier transaction of that account is
@@ -72,11 +76,17 @@ impl DevL1 {
         let deployed: DeployedRollup =
             project.run_script("DeployRollupForUpgrade", &parameters, &first.rpc_url, Sending::Together).await?;
         let genesis_time = IRollup::new(deployed.rollup_address, self.rpc().provider()).getGenesisTime().call().await;
+        let mut genesis_time = saturate_to_u64("getGenesisTime", genesis_time)?;
+        if let Some(seed) = self.take_seed() {
+            genesis_time = further_genesis_time(first.genesis_time, genesis_time, slot_duration, seed);
+            set_genesis_time(self.rpc(), deployed.rollup_address, genesis_time).await?;
+            fix_randao(self.rpc(), deployed.rollup_address, seed).await?;
+        }
         Ok(DevL1Info {
             rollup: deployed.rollup_address,
             inbox: deployed.inbox_address,
             rollup_version: deployed.rollup_version,
-            genesis_time: saturate_to_u64("getGenesisTime", genesis_time)?,
+            genesis_time,
             slot_duration,
             ..first.clone()
         })
