@@ -267,14 +267,6 @@ impl TestCluster {
         self.replicas.iter_mut().map(collect).collect()
     }
 
-    /// Makes the replicas use the named timer profile instead of the tests' own Raft timers, from their next start on.
-    pub fn use_timer_profile(&mut self, profile: &str) {
-        for replica in &mut self.replicas {
-            replica.use_default_timers();
-            replica.set_env("OLLIN_TIMER_PROFILE", profile);
-        }
-    }
-
     /// Returns the last `lines` lines of every replica's log, for use in an error message.
     pub fn log_tails(&self, lines: usize) -> String {
         let tails = self.replicas.iter().map(|replica| format!("-- replica {}\n{}", replica.id(), replica.log_tail(lines)));

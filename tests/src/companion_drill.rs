@@ -75,7 +75,7 @@ pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -
     let attesters: Vec<_> = (0..2 * ATTESTERS_PER_PAIR).map(|number| attester(number.into())).collect();
     let (of_companions, of_direct) = attesters.split_at(ATTESTERS_PER_PAIR.into());
     let mut cluster = TestCluster::prepare_in(&site, directory.join("cluster"), ClusterMode::DropIn, network, &attesters).await?;
-    cluster.use_timer_profile(&plan.timers);
+    cluster.set_env("OLLIN_TIMER_PROFILE", &plan.timers);
     let (endpoints, mut collectors) = (cluster.use_l1_proxies().await?, cluster.use_log_collectors()?);
     cluster.start().await?;
     let floor = cluster.create(Family::V4, &attesters).await?;

@@ -157,13 +157,6 @@ impl ReplicaProcess {
         self.environment.remove(name);
     }
 
-    /// Removes all settings of Raft's timers, so that the replica has its program's defaults from its next start on.
-    pub fn use_default_timers(&mut self) {
-        for name in ["OLLIN_TIMER_PROFILE", "OLLIN_HEARTBEAT_INTERVAL_MS", "OLLIN_ELECTION_TIMEOUT_MS"] {
-            self.unset_env(name);
-        }
-    }
-
     /// Returns the description of the replica's `ollin start` process. Its output goes to the file `log` in the replica's
     /// directory.
     pub fn process_spec(&self, log: &str) -> ProcessSpec {

@@ -31,7 +31,6 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     // Each failover has an attester of its own, so that no two claim the same duty.
     let (site, keys) = (TestChain::start(RollupProfile::Demo, &setting.path("ours")).await?, attesters(0..2 * times));
     let mut cluster = drop_in::prepare(&site, "cluster", &keys).await?;
-    cluster.use_timer_profile("shared-hosts");
     cluster.start().await?;
     site.wait_for_slot(cluster.create(Family::V4, &keys).await? + 1).await?;
     let (mut killed, mut silent) = (Vec::new(), Vec::new());

@@ -85,7 +85,6 @@ async fn start_signing_cluster(world: &World) -> Result<(TestCluster, Vec<L1Prox
         let endpoint = L1Proxy::start(world.l1_info()).await?;
         endpoint.set(L1ProxyMode::LateBlocks(BLOCK_DELAY));
         replica.set_env("ETHEREUM_HOSTS", endpoint.url());
-        replica.use_default_timers();
         endpoints.push(endpoint);
     }
     cluster.start().await?;

@@ -88,7 +88,7 @@ async fn measure(setting: &BenchSettings, mut official: OfficialSignerProcess, p
 
 /// Puts each replica into a region of its own. A proxy takes the replica's registered address, and the replica listens behind it.
 fn separate_replicas(cluster: &mut TestCluster) -> Result<Vec<TcpProxy>> {
-    cluster.use_timer_profile("multi-region");
+    cluster.set_env("OLLIN_TIMER_PROFILE", "multi-region");
     let mut proxies = Vec::new();
     for (replica, port) in cluster.replicas.iter_mut().zip(port::free(3)?) {
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, port));

@@ -21,11 +21,6 @@ use crate::program::program;
 use crate::replica::{ReplicaPorts, ReplicaProcess};
 use crate::test_chain::TestChain;
 
-/// The interval between a leader's heartbeats, in milliseconds.
-const HEARTBEAT_MS: &str = "100";
-/// The time without a heartbeat after which a follower starts an election, in milliseconds.
-const ELECTION_TIMEOUT_MS: &str = "300";
-
 /// The way in which the replicas reach each other.
 #[derive(Debug)]
 pub enum Placement {
@@ -265,10 +260,6 @@ pub(crate) fn shared_environment(facts: &DevL1Info, keystore: &Path, l1_host: Ip
         ("P2P_MIN_TX_POOL_AGE_MS", "0".to_owned()),
         ("AZTEC_ADMIN_API_KEY_HASH", alloy::hex::encode(Sha256::digest(ADMIN_KEY))),
         ("RUST_BACKTRACE", "1".to_owned()),
-        // Use generous Raft timers, because test machines are slow and shared, and a spurious election would disturb the
-        // scenario. A killed leader is detected without timers.
-        ("OLLIN_HEARTBEAT_INTERVAL_MS", HEARTBEAT_MS.to_owned()),
-        ("OLLIN_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS.to_owned()),
     ];
     pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }

@@ -156,13 +156,9 @@ pub(super) async fn run_third(world: &mut World) -> Result<ScenarioOutcome> {
     Ok(outcome)
 }
 
-/// Starts all replicas with `program` and its default timers, and creates the cluster.
+/// Starts all replicas with `program`, and creates the cluster.
 pub(super) async fn create_cluster(world: &mut World, program: &Path) -> Result<()> {
-    for id in 1..=3 {
-        let replica = world.replica_mut(id);
-        replica.set_program(program.to_owned());
-        replica.use_default_timers();
-    }
+    world.replicas.iter_mut().for_each(|replica| replica.set_program(program.to_owned()));
     world.create_cluster().await
 }
 

@@ -41,9 +41,6 @@ struct Disturbance {
 /// Runs each kind of stall and each kind of failover `rounds` times.
 pub(in crate::scenario) async fn run_scenario(world: &mut World, rounds: usize) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("stalls", &["timers", "what stalls", "times", "elections", "pauses"]);
-    for id in 1..=3 {
-        world.replica_mut(id).use_default_timers();
-    }
     world.create_cluster().await?;
     world.wait_for_first_checkpoint().await?;
     for (stall, what, times) in [
