@@ -30,11 +30,9 @@ pub(crate) async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -
     Ok(cluster)
 }
 
-/// Removes the failpoint directory, which the package's program refuses, and the outlet record, which is off by default.
+/// Switches the outlet record off, as it is by default.
 pub(crate) fn remove_test_settings(cluster: &mut TestCluster) {
-    for replica in &mut cluster.replicas {
-        ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset_env(name));
-    }
+    cluster.replicas.iter_mut().for_each(|replica| replica.unset_env("OLLIN_OUTLET_RECORD"));
 }
 
 /// Returns a test client that has started as a node of 4.x, and uses only the ports of `replica`. It keeps no record of its

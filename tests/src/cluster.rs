@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::backup;
 use crate::clock::now_ms;
-use crate::failpoint::Failpoint;
+use crate::failpoint::{Failpoint, FailpointSetting};
 use crate::l1_proxy::{L1Proxy, ProviderTerms};
 use crate::log_collector::LogCollector;
 use crate::network::VirtualNetwork;
@@ -63,6 +63,7 @@ pub struct TestCluster {
     /// The settings with which further replicas are prepared.
     environment: BTreeMap<String, String>,
     placement: Placement,
+    failpoints: FailpointSetting,
     node_ports: NodePorts,
     /// An in-memory directory with one subdirectory for each replica's anchor.
     anchors: TempDir,

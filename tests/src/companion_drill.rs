@@ -70,8 +70,8 @@ struct CompanionDrillRound {
 pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -> Result<ScenarioOutcome> {
     std::fs::create_dir_all(directory)?;
     let network = Placement::Namespaces(VirtualNetwork::start(directory)?);
-    let site =
-        TestChain::start_with(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(PROFILE) }, directory).await?;
+    let options = Options { listen: Ipv4Addr::UNSPECIFIED.into(), seed: Some(seed), ..Options::new(PROFILE) };
+    let site = TestChain::start_with(options, directory).await?;
     let attesters: Vec<_> = (0..2 * ATTESTERS_PER_PAIR).map(|number| attester(number.into())).collect();
     let (of_companions, of_direct) = attesters.split_at(ATTESTERS_PER_PAIR.into());
     let mut cluster = TestCluster::prepare_in(&site, directory.join("cluster"), ClusterMode::DropIn, network, &attesters).await?;

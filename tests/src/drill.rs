@@ -136,14 +136,6 @@ impl DrillName {
         !matches!((mode, self), (ClusterMode::DropIn, Self::L1Drop | Self::L1Underprice))
     }
 
-    /// Checks whether the drill needs failpoints, which a release build lacks.
-    const fn uses_failpoints(self) -> bool {
-        matches!(
-            self,
-            Self::KillAtPoint | Self::StopAtPoint | Self::DiskFrozen | Self::DiskSlow | Self::Members | Self::SnapshotFailover
-        )
-    }
-
     pub fn cli_name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }

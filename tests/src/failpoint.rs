@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use serde::Deserialize;
 
@@ -103,22 +103,31 @@ pub struct FailpointHit {
     pub time_ms: u64,
 }
 
+/// The choice to start a test's replicas with or without failpoints. A release build refuses to start with them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FailpointSetting {
+    #[default]
+    Off,
+    On,
+}
+
 /// The directory whose files control one replica's failpoints.
 #[derive(Clone, Debug)]
 pub struct Failpoints(PathBuf);
 
 impl Failpoints {
-    /// Opens the failpoint directory at `path`, creating it if needed.
+    /// Names the directory of a replica's failpoints. None can be armed before [`Self::enable`].
+    pub const fn at(path: PathBuf) -> Self {
+        Self(path)
+    }
+
+    /// Creates the directory, and returns its path.
     ///
     /// # Errors
     /// When the directory cannot be created.
-    pub fn at(path: PathBuf) -> Result<Self> {
-        std::fs::create_dir_all(&path).with_context(|| format!("making {}", path.display()))?;
-        Ok(Self(path))
-    }
-
-    pub fn path(&self) -> &Path {
-        &self.0
+    pub fn enable(&self) -> Result<&Path> {
+        std::fs::create_dir_all(&self.0).with_context(|| format!("making {}", self.0.display()))?;
+        Ok(&self.0)
     }
 
     /// Arms `point`, so that the replica pauses when it next reaches that failpoint.
@@ -126,7 +135,7 @@ impl Failpoints {
     /// # Errors
     /// When the file cannot be written.
     pub fn arm(&self, point: Failpoint) -> Result<()> {
-        std::fs::write(self.file(point, "arm"), b"").with_context(|| format!("arming {point}"))
+        self.write(point, "arm", "")
     }
 
     /// Arms `point` for the block with this index in its checkpoint.
@@ -136,9 +145,8 @@ impl Failpoints {
     pub fn arm_for_block(&self, point: Failpoint, index: usize) -> Result<()> {
         // Write a temporary file and rename it. If the replica saw the file while still empty, it would arm the failpoint for
         // every block.
-        let draft = self.file(point, "draft");
-        std::fs::write(&draft, index.to_string())?;
-        std::fs::rename(draft, self.file(point, "arm")).with_context(|| format!("arming {point}"))
+        self.write(point, "draft", &index.to_string())?;
+        std::fs::rename(self.file(point, "draft"), self.file(point, "arm")).with_context(|| format!("arming {point}"))
     }
 
     /// Disarms `point`. Does nothing if the replica has already reached it.
@@ -158,7 +166,7 @@ impl Failpoints {
     /// # Errors
     /// When the file cannot be written.
     pub fn delay(&self, point: Failpoint, each_ms: u64) -> Result<()> {
-        std::fs::write(self.file(point, "slow"), each_ms.to_string()).with_context(|| format!("slowing {point}"))
+        self.write(point, "slow", &each_ms.to_string())
     }
 
     /// Returns the record that the replica wrote at `point`, or `None` if it has not reached that failpoint.
@@ -185,7 +193,7 @@ impl Failpoints {
     /// # Errors
     /// When the file cannot be written.
     pub fn release(&self, point: Failpoint) -> Result<()> {
-        std::fs::write(self.file(point, "go"), b"").with_context(|| format!("releasing {point}"))
+        self.write(point, "go", "")
     }
 
     /// Resets all failpoints, so that none is armed, reached, released or delayed.
@@ -204,6 +212,15 @@ impl Failpoints {
         Ok(())
     }
 
+    fn write(&self, point: Failpoint, ending: &str, text: &str) -> Result<()> {
+        ensure!(
+            self.0.is_dir(),
+            "this test uses the failpoint {point}: add Failpoints to its line in tests/system/catalogue.txt"
+        );
+        let file = self.file(point, ending);
+        std::fs::write(&file, text).with_context(|| format!("writing {}", file.display()))
+    }
+
     fn file(&self, point: Failpoint, ending: &str) -> PathBuf {
         self.0.join(format!("{point}.{ending}"))
     }
@@ -216,16 +233,18 @@ mod tests {
     #[test]
     fn a_failpoint_hit_is_read_from_its_file_and_clearing_removes_all_failpoint_files() {
         let directory = tempfile::tempdir().unwrap();
-        let points = Failpoints::at(directory.path().join("points")).unwrap();
+        let points = Failpoints::at(directory.path().join("points"));
+        assert!(points.arm(Failpoint::LogSync).unwrap_err().to_string().contains("catalogue.txt"));
+        let path = points.enable().unwrap();
         points.arm(Failpoint::BlockSigned).unwrap();
         assert!(points.hit(Failpoint::BlockSigned).is_none(), "armed is not reached");
         // Write the hit file in the same way as `ollin_consensus::failpoint`.
         let line = b"{\"point\":\"block-signed\",\"slot\":9,\"time_ms\":5}\n";
-        std::fs::write(points.path().join("block-signed.arm"), line).unwrap();
-        std::fs::rename(points.path().join("block-signed.arm"), points.path().join("block-signed.hit")).unwrap();
+        std::fs::write(path.join("block-signed.arm"), line).unwrap();
+        std::fs::rename(path.join("block-signed.arm"), path.join("block-signed.hit")).unwrap();
         assert_eq!(points.hit(Failpoint::BlockSigned).unwrap().slot, 9);
         points.release(Failpoint::BlockSigned).unwrap();
         points.clear().unwrap();
-        assert_eq!(std::fs::read_dir(points.path()).unwrap().count(), 0);
+        assert_eq!(std::fs::read_dir(path).unwrap().count(), 0);
     }
 }

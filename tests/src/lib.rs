@@ -23,6 +23,7 @@
 pub mod agreement;
 pub mod backup;
 pub mod browser;
+pub mod catalogue;
 pub mod chain;
 pub mod child;
 pub mod classify;

@@ -61,7 +61,7 @@ impl ReplicaProcess {
     ) -> Result<Self> {
         let directory = directory.join(format!("replica-{id}"));
         std::fs::create_dir_all(directory.join("data")).with_context(|| format!("making {}", directory.display()))?;
-        let failpoints = Failpoints::at(directory.join("failpoints"))?;
+        let failpoints = Failpoints::at(directory.join("failpoints"));
         let mut environment = environment.clone();
         let text = |path: &Path| path.display().to_string();
         environment.extend([
@@ -71,7 +71,6 @@ impl ReplicaProcess {
             ("P2P_PORT".to_owned(), ports.p2p.to_string()),
             ("OLLIN_REPLICA_ID".to_owned(), id.to_string()),
             ("OLLIN_OUTLET_RECORD".to_owned(), text(&directory.join("outlets.jsonl"))),
-            ("OLLIN_FAILPOINTS".to_owned(), text(failpoints.path())),
         ]);
         Ok(Self {
             id,
@@ -122,6 +121,13 @@ impl ReplicaProcess {
     /// Returns a client for the replica's admin port, which sends the admin key.
     pub const fn admin(&self) -> &Rpc {
         &self.admin
+    }
+
+    /// Lets the test hold the replica at failpoints, from its next start on.
+    pub(crate) fn enable_failpoints(&mut self) -> Result<()> {
+        let directory = self.failpoints.enable()?.display().to_string();
+        self.set_env("OLLIN_FAILPOINTS", directory);
+        Ok(())
     }
 
     pub const fn failpoints(&self) -> &Failpoints {

@@ -16,6 +16,7 @@ use serde_json::json;
 use crate::chain::{L1RollupReader, LandedCheckpoint};
 use crate::clock::SlotClock;
 use crate::drop_in::{TestRollup, TypedDataContracts};
+use crate::failpoint::FailpointSetting;
 use crate::rpc::Rpc;
 use crate::wait::until;
 
@@ -35,6 +36,8 @@ pub struct TestChain {
     pub rollup: TypedDataContracts,
     /// The directory that holds all of the scenario's files.
     pub directory: PathBuf,
+    /// The setting for the replicas of all clusters that are prepared on this L1.
+    pub failpoints: FailpointSetting,
     /// The directory of each cluster. The oracles read their records, even after the clusters are gone.
     clusters: Mutex<Vec<PathBuf>>,
 }
@@ -57,7 +60,15 @@ impl TestChain {
         let l1 = ollin_dev_l1::start(options).await.context("the development L1")?;
         let (clock, rollup) = (SlotClock::of(l1.info()), TypedDataContracts::read(l1.info()).await?);
         let chain = L1RollupReader::new(l1.info(), clock)?;
-        Ok(Self { l1, clock, chain, rollup, directory: directory.to_owned(), clusters: Mutex::default() })
+        Ok(Self {
+            l1,
+            clock,
+            chain,
+            rollup,
+            directory: directory.to_owned(),
+            failpoints: FailpointSetting::Off,
+            clusters: Mutex::default(),
+        })
     }
 
     pub(crate) fn register_cluster(&self, directory: &Path) {

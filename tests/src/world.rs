@@ -1,6 +1,5 @@
 //! A development L1 with one test cluster on it.
 
-use std::net::Ipv4Addr;
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,13 +8,12 @@ use std::time::Duration;
 use alloy::primitives::Address;
 use anyhow::Result;
 use ollin_chaos::{OutletHistory, Wake};
-use ollin_dev_l1::{DevL1, DevL1Info, FundedAccounts, Options, Prover, RollupProfile};
+use ollin_dev_l1::{DevL1, DevL1Info, RollupProfile};
 
 use crate::chain::{L1RollupReader, LandedCheckpoint};
 use crate::clock::{SlotClock, now_ms};
 use crate::cluster::{ClusterMode, Placement, TestCluster};
 use crate::failpoint::Failpoint;
-use crate::network::VirtualNetwork;
 use crate::test_chain::TestChain;
 use crate::wait::until;
 
@@ -32,36 +30,16 @@ pub struct World {
 }
 
 impl World {
-    /// Starts a development L1 and creates a native cluster of three replicas on it, with all files under `directory`.
-    pub async fn start(profile: RollupProfile, prover: Prover, directory: &Path) -> Result<Self> {
-        let mut world =
-            Self::unstarted_with(Options { prover, funded: FundedAccounts::TestAccounts, ..Options::new(profile) }, directory)
-                .await?;
-        world.create_cluster().await?;
-        Ok(world)
-    }
-
     /// Starts a development L1 with funded accounts and prepares the files of three native replicas. The caller configures and
     /// starts them.
     pub async fn unstarted(profile: RollupProfile, directory: &Path) -> Result<Self> {
-        Self::unstarted_with(Options { funded: FundedAccounts::TestAccounts, ..Options::new(profile) }, directory).await
+        Self::prepare(TestChain::start(profile, directory).await?, ClusterMode::Native, Placement::Loopback).await
     }
 
-    /// Does the same as [`World::unstarted`], on an L1 with these options.
-    pub async fn unstarted_with(options: Options, directory: &Path) -> Result<Self> {
-        Self::prepare(options, directory, ClusterMode::Native, Placement::Loopback).await
-    }
-
-    /// Starts a development L1, and prepares three replicas that each have their own network namespace.
-    pub async fn unstarted_in_namespaces(profile: RollupProfile, mode: ClusterMode, directory: &Path) -> Result<Self> {
-        std::fs::create_dir_all(directory)?;
-        let placement = Placement::Namespaces(VirtualNetwork::start(directory)?);
-        Self::prepare(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(profile) }, directory, mode, placement).await
-    }
-
-    async fn prepare(options: Options, directory: &Path, mode: ClusterMode, placement: Placement) -> Result<Self> {
-        let (site, ready_ms) = (TestChain::start_with(options, directory).await?, now_ms());
-        let cluster = TestCluster::prepare_in(&site, directory.to_owned(), mode, placement, &site.l1_info().validators).await?;
+    /// Prepares the files of three replicas with all attesters of an L1 that has just started.
+    pub async fn prepare(site: TestChain, mode: ClusterMode, placement: Placement) -> Result<Self> {
+        let ready_ms = now_ms();
+        let cluster = TestCluster::prepare_in(&site, site.directory.clone(), mode, placement, &site.l1_info().validators).await?;
         Ok(Self { cluster, site, ready_ms, wakes: Vec::new(), other_publishers: Vec::new() })
     }
 

@@ -10,28 +10,28 @@ use crate::TestStart;
 /// The variable that names the test's directory for the process in the new namespaces.
 const DIRECTORY_VARIABLE: &str = "OLLIN_TEST_MACHINES";
 
-pub(crate) fn all() -> impl Iterator<Item = (String, TestStart)> {
+pub(crate) fn all(seed: u64) -> impl Iterator<Item = (String, TestStart)> {
     let after_the_move = Vec::from_iter(CASES.iter().filter(|case| case.start == CaseStart::Moved));
-    CASES.iter().map(|case| (case.name, vec![case])).chain([("all-changes", after_the_move)]).map(|(name, cases)| {
-        let start: TestStart = Box::new(move || Box::pin(run(name, cases)));
+    CASES.iter().map(|case| (case.name, vec![case])).chain([("all-changes", after_the_move)]).map(move |(name, cases)| {
+        let start: TestStart = Box::new(move || Box::pin(run(name, cases, seed)));
         (format!("machines::{name}"), start)
     })
 }
 
-async fn run(name: &str, cases: Vec<&MachineCase>) -> Result<()> {
+async fn run(name: &str, cases: Vec<&MachineCase>, seed: u64) -> Result<()> {
     match std::env::var_os(DIRECTORY_VARIABLE) {
-        Some(directory) => case::run(&cases, directory.as_ref()).await,
-        None => repeat_in_namespaces(name, cases[0].start).await,
+        Some(directory) => case::run(&cases, seed, directory.as_ref()).await,
+        None => repeat_in_namespaces(name, cases[0].start, seed).await,
     }
 }
 
 /// Runs this test again in namespaces of its own, so that none of its processes, mounts and network devices outlives it.
-async fn repeat_in_namespaces(name: &str, start: CaseStart) -> Result<()> {
+async fn repeat_in_namespaces(name: &str, start: CaseStart, seed: u64) -> Result<()> {
     ensure!(nix::unistd::geteuid().is_root(), "the test machines have several users, so run this test as root");
     // The new network namespace cannot download the development L1.
     ollin_dev_l1::prepare(start.rollup()).await.context("the development L1")?;
     let directory = cache_directory()?.join(format!("scenarios/machines-{name}-{:08x}", rand::random::<u32>()));
-    println!("the machines' files and logs are in {}, and are kept if the test fails", directory.display());
+    println!("seed {seed}; the machines' files and logs are in {}, and are kept if the test fails", directory.display());
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child"]);
     command.arg(std::env::current_exe()?).args(["--include-ignored", "--quiet", &format!("machines::{name}::")]);

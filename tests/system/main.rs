@@ -2,7 +2,6 @@
 //!
 //! This target only lists and starts them. Nextest selects, schedules, times out and reports them, as `.config/nextest.toml` says.
 
-mod catalogue;
 mod command;
 mod machines;
 mod process;
@@ -12,10 +11,11 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, ensure};
-use catalogue::CatalogueEntry;
 use futures::future::LocalBoxFuture;
 use libtest_mimic::{Arguments, Completion, Trial};
 use ollin_tests::scenario::{RunLength, ScenarioOptions};
+
+const SEED_VARIABLE: &str = "OLLIN_TEST_SEED";
 
 /// A system test that has not started yet.
 struct SystemTest {
@@ -47,7 +47,8 @@ impl SystemTest {
 
 /// Gives each line of the catalogue its code. Fails if a scenario, a drill or a case has no line, because it would never run.
 fn all_tests(options: ScenarioOptions) -> Result<Vec<SystemTest>> {
-    let mut by_name = BTreeMap::from_iter(scenario::all(options).chain(command::single_drills(options)).chain(machines::all()));
+    let mut by_name =
+        BTreeMap::from_iter(scenario::all(options).chain(command::single_drills(options)).chain(machines::all(options.seed)));
     let mut tests = Vec::new();
     for entry in catalogue::entries()? {
         let command = entry.command.map(|line| command::start(line.replace("SEED", &options.seed.to_string())));
@@ -84,7 +85,7 @@ fn form_of_profile() -> Option<RunLength> {
 }
 
 fn seed() -> Result<u64> {
-    let Some(text) = std::env::var_os("OLLIN_TEST_SEED") else { return Ok(rand::random::<u32>().into()) };
+    let Some(text) = std::env::var_os(SEED_VARIABLE) else { return Ok(rand::random::<u32>().into()) };
     let text = text.to_string_lossy();
-    text.parse().with_context(|| format!("OLLIN_TEST_SEED is '{text}', expected a whole number; unset it for a random seed"))
+    text.parse().with_context(|| format!("{SEED_VARIABLE} is '{text}', expected a whole number; unset it for a random seed"))
 }

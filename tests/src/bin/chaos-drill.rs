@@ -133,7 +133,7 @@ async fn drill(
     println!("seed {seed}");
     let requests: Vec<DrillRequest> =
         names.iter().map(|name| DrillRequest { name: *name, mode, times: times(*name), seed }).collect();
-    let reports = tokio::task::LocalSet::new().run_until(run_drills(&requests, &common.run_directory()?)).await;
+    let reports = tokio::task::LocalSet::new().run_until(run_drills(&requests, &common.run_directory()?)).await?;
     Ok(verdict(&reports))
 }
 

@@ -15,6 +15,7 @@ use sha2::{Digest, Sha256};
 use super::for_nodes::{NodePorts, secrets};
 use super::{ADMIN_KEY, ClusterMode, TestCluster, TestReplicaKind};
 use crate::drop_in::{HOST_NAME, keystore};
+use crate::failpoint::FailpointSetting;
 use crate::network::{self, VirtualNetwork};
 use crate::port;
 use crate::program::program;
@@ -62,6 +63,7 @@ impl TestCluster {
             mode,
             l1: site.l1_info().clone(),
             placement,
+            failpoints: site.failpoints,
             node_ports: NodePorts::default(),
             anchors: tempfile::tempdir_in("/dev/shm")?,
             endpoint: None,
@@ -189,6 +191,9 @@ impl TestCluster {
     fn configured_replica(&self, id: u64, ports: ReplicaPorts, kind: TestReplicaKind) -> Result<ReplicaProcess> {
         let mut replica = prepare_member(id, &self.directory, ports, &self.environment)?;
         let path = |file: &str| self.directory.join(file).display().to_string();
+        if self.failpoints == FailpointSetting::On {
+            replica.enable_failpoints()?;
+        }
         if kind == TestReplicaKind::Witness {
             // A witness needs neither keys nor access to L1.
             for name in ["KEY_STORE_DIRECTORY", "ETHEREUM_HOSTS", "BLOB_FILE_STORE_URLS", "REGISTRY_CONTRACT_ADDRESS"] {

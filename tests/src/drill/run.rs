@@ -1,12 +1,13 @@
 //! Runs drills. It starts test clusters, runs the rounds on them, and passes the resulting history to the oracles.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
 use ollin_chaos::ChainFact;
-use ollin_dev_l1::RollupProfile;
+use ollin_dev_l1::{Options, RollupProfile};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
@@ -15,11 +16,15 @@ use super::history;
 use super::nodes::DrillNodes;
 use super::report::SlotCounts;
 use super::{DrillName, DrillReport};
+use crate::catalogue;
 use crate::classify::{Outages, SlotVerdict, verdicts};
-use crate::cluster::ClusterMode;
+use crate::cluster::{ClusterMode, Placement};
+use crate::failpoint::FailpointSetting;
 use crate::judge::Verdict;
 use crate::l1_proxy::L1Proxy;
 use crate::network::SNAPSHOT_EVERY;
+use crate::network::VirtualNetwork;
+use crate::test_chain::TestChain;
 use crate::world::World;
 
 /// The profile of the development L1 that drills use. Its slots last 6 s.
@@ -53,18 +58,18 @@ impl DrillRequest {
 ///
 /// Drills share a test cluster where possible. After a failed drill, the next drill gets a fresh cluster. The caller must
 /// provide a `LocalSet`, on which the nodes run in drop-in mode.
-pub async fn run_drills(requests: &[DrillRequest], directory: &Path) -> Vec<DrillReport> {
+pub async fn run_drills(requests: &[DrillRequest], directory: &Path) -> Result<Vec<DrillReport>> {
     let mut reports = Vec::new();
     let mut scene: Option<DrillCluster> = None;
-    let failpoints =
-        if requests.iter().any(|request| request.name.uses_failpoints()) { FailpointSetting::On } else { FailpointSetting::Off };
+    let needs = requests.iter().map(|request| catalogue::failpoints_of(&format!("drill::{}", request.report_name())));
+    let failpoints = needs.collect::<Result<Vec<_>>>()?.into_iter().max().unwrap_or_default();
     for (number, request) in requests.iter().flat_map(split_request).enumerate() {
         let place = directory.join(format!("{number}-{}", request.report_name()));
         // Save a failing report first and overwrite it at the end, so that `chaos tally` shows an interrupted drill as failed.
         if let Err(fault) = failed_report(request, "broken off").save(&place) {
             println!("{fault:#}");
         }
-        let report = match reuse_or_start_cluster(scene.take(), request.mode, failpoints, &place).await {
+        let report = match reuse_or_start_cluster(scene.take(), request, failpoints, &place).await {
             Ok(mut ready) => {
                 let report = ready.drill(request, &place).await;
                 ready.rounds += request.times;
@@ -89,7 +94,7 @@ pub async fn run_drills(requests: &[DrillRequest], directory: &Path) -> Vec<Dril
     if let Some(scene) = scene {
         scene.end(KeepFiles::No).await;
     }
-    reports
+    Ok(reports)
 }
 
 /// Splits a request into requests of at most `MAX_ROUNDS_PER_CLUSTER` rounds, each with its own seed.
@@ -106,16 +111,16 @@ fn split_request(request: &DrillRequest) -> impl Iterator<Item = DrillRequest> +
 /// Returns the previous test cluster if it has run fewer than `MAX_ROUNDS_PER_CLUSTER` rounds. Otherwise starts a fresh cluster.
 async fn reuse_or_start_cluster(
     former: Option<DrillCluster>,
-    mode: ClusterMode,
+    request: DrillRequest,
     failpoints: FailpointSetting,
     place: &Path,
 ) -> Result<DrillCluster> {
     match former {
-        Some(scene) if scene.rounds < MAX_ROUNDS_PER_CLUSTER && scene.world.mode == mode => return Ok(scene),
+        Some(scene) if scene.rounds < MAX_ROUNDS_PER_CLUSTER && scene.world.mode == request.mode => return Ok(scene),
         Some(scene) => scene.end(KeepFiles::No).await,
         None => {}
     }
-    DrillCluster::start(mode, failpoints, place.join("world")).await
+    DrillCluster::start(request, failpoints, place.join("world")).await
 }
 
 /// A test cluster that consecutive drills share. It remembers the violations found so far, so that each is reported only once.
@@ -136,20 +141,15 @@ enum KeepFiles {
     No,
 }
 
-/// The choice to start a test cluster's replicas with or without failpoints. A release build refuses to start with them.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum FailpointSetting {
-    On,
-    Off,
-}
-
 impl DrillCluster {
-    async fn start(mode: ClusterMode, failpoints: FailpointSetting, place: PathBuf) -> Result<Self> {
-        let mut world = World::unstarted_in_namespaces(PROFILE, mode, &place).await?;
+    async fn start(DrillRequest { mode, seed, .. }: DrillRequest, failpoints: FailpointSetting, place: PathBuf) -> Result<Self> {
+        std::fs::create_dir_all(&place)?;
+        let placement = Placement::Namespaces(VirtualNetwork::start(&place)?);
+        let options = Options { listen: Ipv4Addr::UNSPECIFIED.into(), seed: Some(seed), ..Options::new(PROFILE) };
+        let mut site = TestChain::start_with(options, &place).await?;
+        site.failpoints = failpoints;
+        let mut world = World::prepare(site, mode, placement).await?;
         world.set_env("OLLIN_SNAPSHOT_EVERY", &SNAPSHOT_EVERY.to_string());
-        if failpoints == FailpointSetting::Off {
-            world.replicas.iter_mut().for_each(|replica| replica.unset_env("OLLIN_FAILPOINTS"));
-        }
         let nodes = match mode {
             ClusterMode::Native => {
                 world.create_cluster().await?;

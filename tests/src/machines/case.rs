@@ -91,9 +91,9 @@ pub enum CaseStart {
 }
 
 /// Runs cases with the same start on one site, whose files are in `directory`. The oracles then check all that the nodes have signed.
-pub async fn run(cases: &[&MachineCase], directory: &Path) -> Result<()> {
+pub async fn run(cases: &[&MachineCase], seed: u64, directory: &Path) -> Result<()> {
     let start = cases.first().context("no case is selected")?.start;
-    let mut site = OperatorSite::start(start, directory).await.context("the machines did not start")?;
+    let mut site = OperatorSite::start(start, seed, directory).await.context("the machines did not start")?;
     for index in 0..start.node_count() {
         site.add_old_node(site.hosts[index].clone()).await?;
     }

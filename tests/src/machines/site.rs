@@ -57,7 +57,7 @@ pub struct OperatorSite {
 
 impl OperatorSite {
     /// Starts three hosts, the operator's machine and an empty table of duties, but no node.
-    pub async fn start(start: CaseStart, directory: &Path) -> Result<Self> {
+    pub async fn start(start: CaseStart, seed: u64, directory: &Path) -> Result<Self> {
         // The machines' other users must be able to read the files that the harness writes.
         umask(Mode::S_IWGRP | Mode::S_IWOTH);
         fs::create_dir_all(directory)?;
@@ -72,9 +72,8 @@ impl OperatorSite {
         let folder = ClusterFolder::create(desk.into(), "cluster").await?;
 
         let postgres = PostgresServer::start()?;
-        let chain =
-            TestChain::start_with(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(start.rollup()) }, directory)
-                .await?;
+        let options = Options { listen: Ipv4Addr::UNSPECIFIED.into(), seed: Some(seed), ..Options::new(start.rollup()) };
+        let chain = TestChain::start_with(options, directory).await?;
         chain.register_cluster(directory);
         let _database_proxy = open_to_machines(&postgres)?;
         let database = NodeAccess { hosts: vec![HARNESS], ..NodeAccess::create_database(&postgres, "aztec")? };

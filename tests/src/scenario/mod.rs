@@ -88,6 +88,8 @@ use anyhow::{Context, Result};
 use futures::future::LocalBoxFuture;
 use ollin_dev_l1::{FundedAccounts, Options, Prover, RollupProfile};
 
+use crate::catalogue;
+use crate::cluster::{ClusterMode, Placement};
 use crate::judge::Verdict;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
@@ -118,7 +120,7 @@ impl RunLength {
 #[derive(Clone, Copy, Debug)]
 pub struct ScenarioOptions {
     pub form: RunLength,
-    /// The seed for random choices, such as the order of failpoints and the times of kills.
+    /// The seed for random choices, such as L1's proposers, the order of failpoints and the times of kills.
     pub seed: u64,
 }
 
@@ -169,21 +171,21 @@ impl Scenario {
     /// # Errors
     /// When the setup fails, or the scenario cannot continue.
     pub async fn run(&self, options: ScenarioOptions, directory: &Path) -> Result<ScenarioOutcome> {
+        let mut site = TestChain::start_with(self.l1_options(options.seed), directory).await?;
+        site.failpoints = catalogue::failpoints_of(&format!("scenario::{}", self.name))?;
         let mut outcome = match self.body {
             Body::OnChain(play) => {
-                let site = TestChain::start(self.rollup, directory).await?;
                 let mut outcome = play(&site, options).await?;
                 Verdict::of_drop_in_clusters(&site)?.record(&mut outcome);
                 outcome
             }
             Body::WithoutDuties(play) => {
-                let site = TestChain::start(self.rollup, directory).await?;
                 let mut outcome = play(&site).await?;
                 Verdict::of_drop_in_clusters(&site)?.record_violations(&mut outcome);
                 outcome
             }
             Body::InWorld(replicas, play) => {
-                let mut world = replicas.start(self.rollup, directory).await.context("the test cluster did not start")?;
+                let mut world = replicas.start(site).await.context("the test cluster did not start")?;
                 let mut outcome = play(&mut world, options).await?;
                 if replicas != Replicas::NeverSigning {
                     Verdict::of_world(&world).await?.record(&mut outcome);
@@ -199,31 +201,29 @@ impl Scenario {
         }
         Ok(outcome)
     }
+
+    fn l1_options(&self, seed: u64) -> Options {
+        let usual = Options { funded: FundedAccounts::TestAccounts, seed: Some(seed), ..Options::new(self.rollup) };
+        let Body::InWorld(replicas, _) = self.body else { return usual };
+        match replicas {
+            Replicas::SigningWithProver => Options { prover: Prover::On, ..usual },
+            // The first release cannot sync a chain with funded accounts.
+            Replicas::FirstRelease => Options { funded: FundedAccounts::Nobody, ..usual },
+            Replicas::UnstartedOnSepolia => Options { chain_id: networks::SEPOLIA, ..usual },
+            Replicas::Signing | Replicas::Following | Replicas::Unstarted | Replicas::NeverSigning => usual,
+        }
+    }
 }
 
 impl Replicas {
-    async fn start(self, rollup: RollupProfile, directory: &Path) -> Result<World> {
-        let mut world = match self {
-            Self::Signing => World::start(rollup, Prover::Off, directory).await?,
-            Self::SigningWithProver => World::start(rollup, Prover::On, directory).await?,
-            Self::FirstRelease => {
-                // The first release cannot sync a chain with funded accounts.
-                let mut world = World::unstarted_with(Options::new(rollup), directory).await?;
-                rolling::create_cluster(&mut world, &rolling::first_release()?).await?;
-                world
-            }
-            Self::Following => {
-                let mut world = World::unstarted(rollup, directory).await?;
-                world.start().await?;
-                return Ok(world);
-            }
-            Self::Unstarted | Self::NeverSigning => return World::unstarted(rollup, directory).await,
-            Self::UnstartedOnSepolia => {
-                let options =
-                    Options { funded: FundedAccounts::TestAccounts, chain_id: networks::SEPOLIA, ..Options::new(rollup) };
-                return World::unstarted_with(options, directory).await;
-            }
-        };
+    async fn start(self, site: TestChain) -> Result<World> {
+        let mut world = World::prepare(site, ClusterMode::Native, Placement::Loopback).await?;
+        match self {
+            Self::Signing | Self::SigningWithProver => world.create_cluster().await?,
+            Self::FirstRelease => rolling::create_cluster(&mut world, &rolling::first_release()?).await?,
+            Self::Following => return world.start().await.map(|()| world),
+            Self::Unstarted | Self::UnstartedOnSepolia | Self::NeverSigning => return Ok(world),
+        }
         world.wait_until_settled(SETTLE_TIMEOUT).await?;
         world.wait_for_first_checkpoint().await?;
         Ok(world)

@@ -13,6 +13,8 @@ pub(super) async fn go_back(site: &mut OperatorSite) -> Result<()> {
     site.move_to_ollin().await?;
     let first = site.chain.first_rollup();
     let second = site.chain.deploy_rollup(NextRollup::default()).await?;
+    let offset_s = (second.clock.genesis_time - first.clock.genesis_time) % second.clock.slot_duration;
+    println!("the slots of the second rollup begin {offset_s} s after those of the first");
     let add = format!("ollin rollup add {} --accept unheard", second.address());
     retry("the admission of the second rollup", async || site.folder.run(&add).await).await?;
     site.nodes[1].use_rollup(second)?;
