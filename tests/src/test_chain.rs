@@ -18,7 +18,7 @@ use crate::clock::SlotClock;
 use crate::drop_in::{TestRollup, TypedDataContracts};
 use crate::failpoint::FailpointSetting;
 use crate::rpc::Rpc;
-use crate::wait::until;
+use crate::wait::{WaitTimeout, until, until_counted};
 
 alloy::sol! {
     function getProposerAt(uint256 timestamp) external returns (address);
@@ -136,6 +136,32 @@ impl TestChain {
         let call = Bytes::from(getProposerAtCall { timestamp: U256::from(self.clock.slot_start(slot)) }.abi_encode());
         let word = self.rpc()?.call("eth_call", json!([{"to": self.rollup.address, "data": call}, "latest"])).await?;
         self.l1_info().validators.iter().find(|key| key.address == Address::from_word(word)).context("the proposer's key")
+    }
+
+    /// Polls `look` like [`until`], but counts towards `max_wait` only the slots that one of `proposers` proposes. A slot whose
+    /// proposer cannot be read counts too.
+    ///
+    /// # Errors
+    /// When that time has passed.
+    pub async fn until_in_slots_of<T, Fut: Future<Output = Option<T>>>(
+        &self,
+        proposers: &[Address],
+        what: &str,
+        max_wait: Duration,
+        look: impl FnMut() -> Fut,
+    ) -> Result<T, WaitTimeout> {
+        let judged = Cell::new(None);
+        let counts = || async {
+            let slot = self.clock.slot_now();
+            if let Some((_, counts)) = judged.get().filter(|(known, _)| *known == slot) {
+                return counts;
+            }
+            let Ok(proposer) = self.proposer(slot).await else { return true };
+            let counts = proposers.contains(&proposer.address);
+            judged.set(Some((slot, counts)));
+            counts
+        };
+        until_counted(what, max_wait, counts, look).await
     }
 
     /// Returns a client for L1 itself, with a long timeout.

@@ -59,6 +59,34 @@ where
     }
 }
 
+/// Polls like [`until`], but time passes only while `counts` holds.
+///
+/// # Errors
+/// The same error as [`until`].
+pub async fn until_counted<T, Counts: Future<Output = bool>, Fut: Future<Output = Option<T>>>(
+    what: &str,
+    max_wait: Duration,
+    counts: impl Fn() -> Counts,
+    mut look: impl FnMut() -> Fut,
+) -> Result<T, WaitTimeout> {
+    let mut waited = Duration::ZERO;
+    let mut last_poll = Instant::now();
+    loop {
+        if let Some(value) = look().await {
+            return Ok(value);
+        }
+        let is_counted = counts().await;
+        let since = std::mem::replace(&mut last_poll, Instant::now());
+        if is_counted {
+            waited += last_poll - since;
+        }
+        if waited >= max_wait {
+            return Err(WaitTimeout { what: what.to_owned(), waited });
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -78,5 +106,17 @@ mod tests {
             async move { (look == 3).then_some(look) }
         });
         assert_eq!(seen.await.unwrap(), 3);
+    }
+
+    #[tokio::test]
+    async fn a_counted_wait_times_out_only_in_the_time_that_counts() {
+        let looks = std::cell::Cell::new(0);
+        let never = || {
+            looks.update(|count| count + 1);
+            std::future::ready(None::<()>)
+        };
+        let counts = || std::future::ready(looks.get() >= 5);
+        until_counted("the moon", POLL_INTERVAL, counts, never).await.unwrap_err();
+        assert_eq!(looks.get(), 5);
     }
 }

@@ -90,27 +90,35 @@ impl World {
         Ok(until(format!("slot {slot} landed or over"), max_wait, look).await?)
     }
 
-    /// Returns the slots to add to a wait for the cluster's checkpoint, because L1 may draw proposers whose keys the cluster lacks.
-    /// One of four validators gets ten slots in a row once in a million runs.
-    pub fn slots_of_other_proposers(&self) -> u32 {
-        if self.l1_info().validators.len() == 1 { 0 } else { 10 }
+    /// Polls `look` like [`until`], but counts towards `max_wait` only the slots that the cluster's attesters propose.
+    pub async fn until_in_own_slots<T, Fut: Future<Output = Option<T>>>(
+        &self,
+        what: &str,
+        max_wait: Duration,
+        look: impl FnMut() -> Fut,
+    ) -> Result<T> {
+        let found = match self.l1_info().validators.len() {
+            1 => until(what, max_wait, look).await,
+            _ => self.site.until_in_slots_of(&self.attesters().await?, what, max_wait, look).await,
+        };
+        found.map_err(|fault| self.with_log_tails(fault))
     }
 
     /// Waits for the first checkpoint on L1 and returns it. A new cluster may skip earlier slots, because they are at or below
     /// its floor.
     pub async fn wait_for_first_checkpoint(&self) -> Result<LandedCheckpoint> {
         let look = || async { self.site.chain.landed().await.ok()?.into_values().next() };
-        let max_wait = self.site.clock.slots(6 + self.slots_of_other_proposers()) + Duration::from_secs(20);
-        until("the first checkpoint on L1", max_wait, look).await.map_err(|fault| self.with_log_tails(fault))
+        let max_wait = self.site.clock.slots(6) + Duration::from_secs(20);
+        self.until_in_own_slots("the first checkpoint on L1", max_wait, look).await
     }
 
-    /// Waits up to `slots` slots for a checkpoint in the L1 block `first_block` or a later one, and returns the first.
+    /// Waits up to `slots` of the cluster's own slots for a checkpoint in the L1 block `first_block` or a later one.
     pub async fn wait_for_checkpoint_since(&self, first_block: u64, slots: u32) -> Result<LandedCheckpoint> {
         let look = || async { self.site.chain.landed_since(first_block).await.ok()?.into_values().next() };
-        until("a further checkpoint on L1", self.site.clock.slots(slots), look).await.map_err(|fault| self.with_log_tails(fault))
+        self.until_in_own_slots("a further checkpoint on L1", self.site.clock.slots(slots), look).await
     }
 
-    /// Waits up to `slots` slots for a checkpoint after L1's current head, and returns it.
+    /// Waits up to `slots` of the cluster's own slots for a checkpoint after L1's current head, and returns it.
     pub async fn wait_for_next_checkpoint(&self, slots: u32) -> Result<LandedCheckpoint> {
         self.wait_for_checkpoint_since(self.site.chain.head_number().await? + 1, slots).await
     }

@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
+use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
+use futures::future::join_all;
 use ollin_schema::view::{ClusterStatus, DutyState};
 use serde_json::Value;
 
 use super::TestCluster;
 use crate::clock::now_ms;
+use crate::replica::ReplicaProcess;
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::{WaitTimeout, until};
 
@@ -78,6 +81,15 @@ impl TestCluster {
     /// Waits until a replica is the active leader, and returns its id.
     pub async fn leader(&self) -> Result<u64> {
         Ok(self.wait_for_leader(None, STEP_TIMEOUT).await?.0)
+    }
+
+    /// Returns the cluster's attesters, once a replica's status shows them.
+    pub async fn attesters(&self) -> Result<Vec<Address>> {
+        let look = || async {
+            let statuses = join_all(self.replicas.iter().map(ReplicaProcess::status)).await;
+            statuses.into_iter().flatten().map(|status| status.attesters).find(|attesters| !attesters.is_empty())
+        };
+        until("the cluster's attesters", STEP_TIMEOUT, look).await.map_err(|fault| self.with_log_tails(fault))
     }
 
     /// Waits until all replicas have opened their ports for official nodes, and returns the leader's id.

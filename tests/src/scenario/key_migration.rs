@@ -19,7 +19,7 @@ use crate::world::World;
 
 /// The timeout for the replicas of the new cluster to start responding.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
-/// The number of slots within which the new cluster must land a checkpoint on L1.
+/// The number of its own slots within which the new cluster must land a checkpoint on L1.
 const SLOTS_TO_LAND: u32 = 6;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
@@ -84,8 +84,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let height = world.chain().head_number().await?;
     let mut former = world.replace_cluster(next);
     former.kill_all()?;
-    let slots = SLOTS_TO_LAND + world.slots_of_other_proposers();
-    world.wait_for_checkpoint_since(height, slots).await.context("the new cluster's checkpoint")?;
+    let landed = world.wait_for_checkpoint_since(height, SLOTS_TO_LAND).await.context("the new cluster's checkpoint")?;
+    outcome.figure("slot of the new cluster's first checkpoint", landed.slot().to_string());
     let first = world.replicas().iter().filter_map(|one| first_slot(&one.outlet_path())).min();
     outcome.check(
         format!("the new cluster signed nothing at or below the stop line (first slot {first:?})"),

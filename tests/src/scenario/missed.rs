@@ -8,7 +8,6 @@ use ollin_schema::view::{MissReason, MissedDuties, MissedDuty};
 use crate::clock::now_ms;
 use crate::program::last_json;
 use crate::report::ScenarioOutcome;
-use crate::wait::until;
 use crate::world::World;
 
 /// The timeout for a replica to record a missed duty after its slot has ended.
@@ -48,6 +47,5 @@ pub(super) async fn wait_for_missed_duty(world: &World, id: u64, wanted: impl Fn
         let shown: MissedDuties = serde_json::from_value(last_json(&output)?).ok()?;
         shown.missed.into_iter().find(|missed| wanted(missed))
     };
-    let max_wait = MISS_RECORD_TIMEOUT + world.clock().slots(world.slots_of_other_proposers());
-    until("a missed duty in the record", max_wait, look).await.with_context(|| world.log_tails(6))
+    world.until_in_own_slots("a missed duty in the record", MISS_RECORD_TIMEOUT, look).await
 }

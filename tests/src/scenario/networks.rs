@@ -182,9 +182,8 @@ async fn restart_without_the_file(world: &mut World, outcome: &mut ScenarioOutco
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let restarted = world.clock().slot_now();
     let look = || async { world.chain().landed().await.ok()?.into_keys().find(|slot| *slot > restarted) };
-    let max_wait = world.clock().slots(8 + world.slots_of_other_proposers()) + Duration::from_secs(20);
-    let slot = until("a checkpoint after the restart", max_wait, look).await;
-    let slot = slot.with_context(|| world.log_tails(8))?;
+    let max_wait = world.clock().slots(8) + Duration::from_secs(20);
+    let slot = world.until_in_own_slots("a checkpoint after the restart", max_wait, look).await?;
     let says_so = std::fs::read_to_string(world.replica(2).log_path())?.contains("using the copy of the network's file");
     outcome.check(format!("without the file, the replicas start from their copies and land slot {slot}"), says_so);
     let message = until("the warning p2p_off", SETTLE_TIMEOUT, || world.replica(3).warning("p2p_off")).await?;

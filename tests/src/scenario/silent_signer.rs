@@ -14,12 +14,10 @@ use serde_json::{Value, json};
 
 use crate::port;
 use crate::report::ScenarioOutcome;
-use crate::wait::until;
 use crate::world::World;
 
-/// The maximum number of slots to wait for a checkpoint. One of the four attesters cannot sign in this scenario, so the wait must
-/// be long enough to include a slot with another proposer.
-const SLOTS_TO_LAND: u32 = 8;
+/// The number of slots, of the attesters that can sign, within which a checkpoint must land.
+const SLOTS_TO_LAND: u32 = 4;
 
 /// Restarts a follower with an unreachable remote signer for one attester, and makes it the leader. Checks that a checkpoint
 /// lands with the attestations of all other attesters.
@@ -41,7 +39,9 @@ pub(super) async fn run_scenario(world: &mut World, outcome: &mut ScenarioOutcom
             (world.chain().landed_since(height + 1).await.ok()?, attested_by(id, &world.outlets().ok()?));
         landed.into_keys().find_map(|slot| Some((slot, attested.remove(&slot)?)))
     };
-    let (slot, attesters) = until("a checkpoint without that signer", world.clock().slots(SLOTS_TO_LAND), look).await?;
+    let able = Vec::from_iter(world.attesters().await?.into_iter().filter(|attester| *attester != silent));
+    let max_wait = world.clock().slots(SLOTS_TO_LAND);
+    let (slot, attesters) = world.site.until_in_slots_of(&able, "a checkpoint without that signer", max_wait, look).await?;
     let all = world.l1_info().validators.len();
     outcome.check(
         format!("slot {slot} is on L1 with a signer that does not answer: {} of {all} attesters signed", attesters.len()),
