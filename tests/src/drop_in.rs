@@ -32,7 +32,7 @@ pub use duty::{TestDuty, TestDutyKind, TypedDataContracts, digest, signer_of};
 pub use keys::{attester, attesters, keystore};
 pub use later_signer::{LaterRelease, LaterSigner};
 pub use node::{NodeSettings, TestNode};
-pub use operator::{Operator, retry};
+pub use operator::Operator;
 pub use rollup::TestRollup;
 pub use routine::{Pace, SlotRoutine, TransactionPool};
 pub use setup::SigningSetup;

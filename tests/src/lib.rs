@@ -15,7 +15,7 @@
 //! The commands that change hosts over SSH are tested on [`machines`] instead.
 //!
 //! The harness never reads the signing log, and never just waits for time to pass. Every wait is for a condition and has a
-//! deadline (see [`wait::until`]).
+//! deadline (see [`wait::until`]). It runs a command once, unless the test's own fault has interrupted that command.
 //!
 //! The test target `system` presents the scenarios and drills to cargo and nextest. It needs the `ollin` binary of a build with the
 //! cargo feature `failpoints`. Child processes are killed when the harness exits.

@@ -1,10 +1,17 @@
 //! Polls a condition until it holds or a timeout expires.
 
+use std::cell::RefCell;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
+use anyhow::Context;
+
+use crate::test_chain::STEP_TIMEOUT;
+
 /// The default interval between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The interval for an observation that starts a process or opens a connection.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// An error for a condition that did not become true before its timeout.
 #[derive(Debug)]
@@ -85,6 +92,17 @@ pub async fn until_counted<T, Counts: Future<Output = bool>, Fut: Future<Output 
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Polls `observe` until it succeeds. It is for queries, and for requests that a node or its supervisor repeats by itself. An
+/// operator's command that changes something must succeed at the first attempt.
+///
+/// # Errors
+/// After [`STEP_TIMEOUT`], with `what` and the last error.
+pub async fn until_ok<T>(what: &str, observe: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let last_error = RefCell::new(String::new());
+    let poll = || async { observe().await.map_err(|error| last_error.replace(format!("{error:#}"))).ok() };
+    until_every(SLOW_POLL_INTERVAL, what, STEP_TIMEOUT, poll).await.with_context(|| last_error.take())
 }
 
 #[cfg(test)]

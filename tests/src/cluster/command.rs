@@ -12,7 +12,6 @@ use super::TestCluster;
 use crate::child::{ProcessSpec, run};
 use crate::program::{command, last_json, program};
 use crate::test_chain::STEP_TIMEOUT;
-use crate::wait::until;
 
 #[derive(Debug)]
 pub struct CommandOutput {
@@ -43,26 +42,17 @@ impl TestCluster {
         Ok((output.code.unwrap_or(-1), output.json))
     }
 
-    /// Repeats `ollin cluster WORDS...` at replica `via` until it succeeds. A transfer, for example, is refused until a replica that has
-    /// just started is fit.
-    pub async fn repeat_until_done(&self, via: u64, words: &[&str], max_wait: Duration) -> Result<()> {
-        let done =
-            || async { self.cluster_command(via, words, STEP_TIMEOUT).await.ok().filter(|(exit, _)| *exit == 0).map(drop) };
-        until(format!("a success of `ollin cluster {}`", words.join(" ")), max_wait, done)
-            .await
-            .map_err(|fault| self.with_log_tails(fault))
+    /// Makes replica `id` the active leader with one transfer, once the status shows that it may lead.
+    pub async fn make_leader(&self, id: u64) -> Result<()> {
+        let leader = self.wait_until_able_to_lead(id).await?;
+        self.transfer(leader, id).await
     }
 
-    /// Transfers leadership until replica `id` is the active leader.
-    pub async fn make_leader(&self, id: u64) -> Result<()> {
-        let leads = || async {
-            let leader = self.leader().await.ok()?;
-            if leader != id {
-                self.ollin(leader, &["cluster", "transfer", "--to", &id.to_string()]).await.ok()?;
-            }
-            (leader == id).then_some(())
-        };
-        until(format!("replica {id} as the leader"), STEP_TIMEOUT, leads).await.map_err(|fault| self.with_log_tails(fault))
+    /// Has replica `via` transfer leadership to replica `to`, and waits until that replica is the active leader.
+    pub async fn transfer(&self, via: u64, to: u64) -> Result<()> {
+        let said = self.ollin(via, &["cluster", "transfer", "--to", &to.to_string()]).await?;
+        said.ensure_success().with_context(|| self.log_tails(6))?;
+        self.wait_until_leading(to).await
     }
 
     /// Starts the replicas that do not run yet, and creates the cluster with the keystore's attesters in native mode.
@@ -80,9 +70,8 @@ impl TestCluster {
         let addresses = attesters.iter().map(|account| account.address.to_string()).collect::<Vec<_>>().join(",");
         let words =
             ["cluster", "create", "--json", "--drop-in", &addresses, "--family", &family.to_string(), "--accept", "unheard"];
-        // Retry on the error code `witness`, which a newly started replica returns until it has had a response from L1.
-        let create = || async { self.ollin(1, &words).await.ok().filter(|said| said.json["error"]["code"] != "witness") };
-        self.created = until("an answer to `cluster create`", STEP_TIMEOUT, create).await?.ensure_success()?.json;
+        self.wait_for_l1().await?;
+        self.created = self.ollin(1, &words).await?.ensure_success()?.json;
         self.wait_until_serving().await?;
         self.created["floor"].as_u64().context("`cluster create` names no floor")
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
-use ollin_schema::view::{ClusterStatus, DutyState};
+use ollin_schema::view::{ClusterStatus, DutyState, FitnessName};
 use serde_json::Value;
 
 use super::TestCluster;
@@ -13,6 +13,9 @@ use crate::clock::now_ms;
 use crate::replica::ReplicaProcess;
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::{WaitTimeout, until};
+
+/// The age up to which a report on a replica's fitness is current. The replicas exchange one every second.
+const MAX_REPORT_AGE_MS: u64 = 1_500;
 
 impl TestCluster {
     /// Returns the id of a replica that reports itself as the active leader, ignoring the replica `except`.
@@ -81,6 +84,52 @@ impl TestCluster {
     /// Waits until a replica is the active leader, and returns its id.
     pub async fn leader(&self) -> Result<u64> {
         Ok(self.wait_for_leader(None, STEP_TIMEOUT).await?.0)
+    }
+
+    /// Waits until replica `id` is the active leader.
+    pub async fn wait_until_leading(&self, id: u64) -> Result<()> {
+        let leads = || async { self.replica(id).status().await.filter(|status| status.replica.duty_state == DutyState::Active) };
+        until(format!("replica {id} as the leader"), STEP_TIMEOUT, leads)
+            .await
+            .map(drop)
+            .map_err(|fault| self.with_log_tails(fault))
+    }
+
+    /// Waits until the statuses of replica `id` and of the leader both show that the replica may lead. Returns the leader's id.
+    pub async fn wait_until_able_to_lead(&self, id: u64) -> Result<u64> {
+        let shows_able = async |at: u64| {
+            let reports = self.replica(at).status().await?.leadership.replicas;
+            let report = reports.into_iter().find(|report| report.id.get() == id)?;
+            let is_recent = at == id || report.age_ms.is_some_and(|age_ms| age_ms < MAX_REPORT_AGE_MS);
+            (is_recent && report.class >= Some(FitnessName::Degraded)).then_some(())
+        };
+        self.wait_until_caught_up(id, STEP_TIMEOUT).await?;
+        let look = || async {
+            let leader = self.active_except(None).await?;
+            (leader == id || shows_able(id).await.and(shows_able(leader).await).is_some()).then_some(leader)
+        };
+        until(format!("replica {id} able to lead"), STEP_TIMEOUT, look).await.map_err(|fault| self.with_log_tails(fault))
+    }
+
+    /// Waits until each replica's status shows the rules that every member supports, which `ollin cluster upgrade` needs.
+    pub async fn wait_until_rules_are_known(&self) -> Result<()> {
+        for id in self.ids() {
+            let own = self.wait_for_status(id, "its rules", |status| status["rules"]["supported"].is_array()).await?;
+            let is_current = |member: &Value| member["id"] == id && member["rules"] == own["rules"]["supported"];
+            let knows = |status: &Value| status["members"].as_array().is_some_and(|members| members.iter().any(is_current));
+            for other in self.others(id) {
+                self.wait_for_status(other, &format!("the rules of replica {id}"), knows).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until every replica's status shows a block of L1. A replica that has started without L1 refuses most commands.
+    pub async fn wait_for_l1(&self) -> Result<()> {
+        for id in self.ids() {
+            self.wait_for_status(id, "an answer from L1", |status| status["l1"]["head"].is_u64()).await?;
+        }
+        Ok(())
     }
 
     /// Returns the cluster's attesters, once a replica's status shows them.

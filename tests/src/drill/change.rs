@@ -1,11 +1,11 @@
 //! Drills that kill or pause a replica during a planned operation: a membership change, a leadership transfer or a rolling
 //! restart.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use nix::sys::signal::Signal;
 use rand::Rng;
 
-use super::context::{DrillContext, RECOVERY_TIMEOUT};
+use super::context::{DrillContext, RECOVERY_TIMEOUT, may_be_repeated};
 use crate::clock::{now_ms, sleep_until_ms};
 use crate::cluster::TestReplicaKind;
 use crate::failpoint::Failpoint;
@@ -52,7 +52,7 @@ pub(super) async fn members(stage: &mut DrillContext<'_>) -> Result<()> {
         // The new replica cannot be demoted or removed while it leads, so move leadership to replica 1 first.
         if number >= 2 && stage.world.wait_for_leader(None, RECOVERY_TIMEOUT).await?.0 == id {
             stage.wait_until_healthy().await?;
-            stage.world.make_leader(1).await?;
+            stage.make_leader(1).await?;
         }
         let points = (number == fatal).then_some(FAILPOINTS_BY_STEP[number]);
         run_until_done(stage, words, done, points, id).await?;
@@ -64,7 +64,7 @@ pub(super) async fn members(stage: &mut DrillContext<'_>) -> Result<()> {
     stage.world.remove_replica(id)
 }
 
-/// Runs the membership command `ollin cluster <words>`, and retries until it succeeds. The error code given in `done` also counts
+/// Runs the membership command `ollin cluster <words>`, and repeats it if it may still succeed. The error code given in `done` also counts
 /// as success, because it means that an earlier try took effect.
 ///
 /// If `points` is given, one replica other than `newcomer` (the replica whose membership changes) is killed or paused during the
@@ -106,13 +106,13 @@ async fn run_until_done(
         } else {
             stage.world.cluster_command(via, words, RECOVERY_TIMEOUT * 2).await
         };
-        match answer {
-            Ok((0, _)) => return Ok(()),
-            Ok((_, answer)) if answer.pointer("/error/code").and_then(serde_json::Value::as_str) == Some(done) => return Ok(()),
-            // The outcome is unknown or the refusal is temporary, so retry the command at whichever replica leads next.
-            Ok((exit, answer)) => tracing::debug!(exit, %answer, "given again"),
-            Err(fault) => tracing::debug!(%fault, "given again"),
+        // A command that the fault has cut off prints no result, and is repeated at whichever replica leads next.
+        let Ok((exit, answer)) = answer else { continue };
+        let code = answer["error"]["code"].as_str().unwrap_or_default();
+        if exit == 0 || code == done {
+            return Ok(());
         }
+        ensure!(may_be_repeated(exit, code), "ollin cluster {}: exit {exit}, {answer}", words.join(" "));
     }
     bail!("`ollin cluster {}` is not carried out", words.join(" "))
 }

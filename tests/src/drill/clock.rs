@@ -20,7 +20,7 @@ pub(super) async fn jump(stage: &mut DrillContext<'_>, monotonic: MonotonicClock
     stage.restart(victim).await.context("under libfaketime")?;
     if leading {
         stage.wait_until_healthy().await?;
-        stage.world.make_leader(victim).await?;
+        stage.make_leader(victim).await?;
     }
     let jump = stage.pick(&JUMPS_S)?;
     stage.record_lasting_fault(victim, format!("clock {jump:+} s, {}", if leading { "leading" } else { "following" })).await?;

@@ -24,8 +24,20 @@ use crate::world::World;
 pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(150);
 /// The exit code of an `ollin cluster` command whose outcome is unknown.
 const EXIT_UNKNOWN_OUTCOME: i32 = 1;
-/// The error codes after which an `ollin cluster` command may be retried.
-const RETRYABLE_CODES: [&str; 6] = ["not_leader", "under_way", "lags", "recent", "busy", "quorum_lost"];
+/// The refusals that a drill's faults can cause for a while, and after which an operator would repeat an `ollin cluster` command.
+const RETRYABLE_CODES: [&str; 11] = [
+    "not_leader",
+    "no_leader",
+    "under_way",
+    "lags",
+    "recent",
+    "busy",
+    "quorum_lost",
+    "unreachable",
+    "behind",
+    "unfit",
+    "not_taken",
+];
 /// The delay before a failed command or L1 query is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The timeout for L1 queries. It is generous because the machine may be busy with other jobs.
@@ -206,6 +218,12 @@ impl DrillContext<'_> {
         self.run_with_retries(1, words).await
     }
 
+    /// Transfers leadership to replica `id`, and waits until it is the active leader.
+    pub(super) async fn make_leader(&self, id: u64) -> Result<()> {
+        self.run_command(&["transfer", "--to", &id.to_string()]).await?;
+        self.world.wait_until_leading(id).await
+    }
+
     async fn run_with_retries(&self, mut given: u32, words: &[&str]) -> Result<()> {
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         loop {
@@ -216,7 +234,7 @@ impl DrillContext<'_> {
             if exit == 0 || (given > 0 && code == "alive") {
                 return Ok(());
             }
-            let again = (exit == EXIT_UNKNOWN_OUTCOME || RETRYABLE_CODES.contains(&code)) && Instant::now() < deadline;
+            let again = may_be_repeated(exit, code) && Instant::now() < deadline;
             ensure!(again, "ollin cluster {}: exit {exit}, {answer}", words.join(" "));
             given += 1;
             tokio::time::sleep(RETRY_DELAY).await;
@@ -246,4 +264,9 @@ impl DrillContext<'_> {
         }
         self.world.recover().await
     }
+}
+
+/// Checks whether an `ollin cluster` command that has ended with this exit code and error code may succeed when it is repeated.
+pub(super) fn may_be_repeated(exit: i32, code: &str) -> bool {
+    exit == EXIT_UNKNOWN_OUTCOME || RETRYABLE_CODES.contains(&code)
 }

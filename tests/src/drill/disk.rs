@@ -55,7 +55,7 @@ pub(super) async fn full(stage: &mut DrillContext<'_>) -> Result<()> {
     let data = move_to_small_disk(stage, victim).await?;
     if leading {
         stage.wait_until_healthy().await?;
-        stage.world.make_leader(victim).await?;
+        stage.make_leader(victim).await?;
     }
     let ballast = data.join("ballast");
     stage.record_lasting_fault(victim, if leading { "disk full, leading" } else { "disk full, following" }).await?;

@@ -85,7 +85,7 @@ pub(super) async fn paused_machine(stage: &mut DrillContext<'_>) -> Result<()> {
         FakeClock::uninstall(stage.world.replica_mut(victim));
         if is_leader {
             stage.wait_until_healthy().await?;
-            stage.world.make_leader(victim).await?;
+            stage.make_leader(victim).await?;
         }
         stage.world.signal(victim, Signal::SIGSTOP)?;
         let paused_at = stage.record_fault(victim, format!("its machine is paused for {MACHINE_PAUSE_S} s"));

@@ -9,7 +9,8 @@ use super::hosted_node::{HostedNode, RETRY_BACKOFF};
 use super::site::OperatorSite;
 use crate::clock::now_ms;
 use crate::drop_in::wire::PgServerError;
-use crate::drop_in::{RecordedSignature, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup, retry};
+use crate::drop_in::{RecordedSignature, SignerClient, SigningOutcome, TestDuty, TestDutyKind, TestRollup};
+use crate::wait::until_ok;
 
 const FIRST_BLOCK: TestDutyKind = TestDutyKind::Block(0);
 /// The slots of the first rollup that a pause of the signing includes, because a clock may be wrong.
@@ -40,7 +41,7 @@ impl OperatorSite {
     /// Waits until a node has signed a block for `slot` or a later one.
     pub async fn wait_for_block(&self, slot: u64) -> Result<()> {
         let find = async || self.slots_with_blocks()?.into_iter().find(|signed| *signed >= slot).context("no node has signed it");
-        retry(&format!("a block from slot {slot} on"), find).await.map(drop)
+        until_ok(&format!("a block from slot {slot} on"), find).await.map(drop)
     }
 
     /// Lets `node` try other contents for each block that was signed so far, and fails if it obtains a signature. PostgreSQL does not

@@ -11,7 +11,6 @@ use toml_edit::{DocumentMut, Item, Table};
 use super::machine::Machine;
 use crate::child::Child;
 use crate::cluster::CommandOutput;
-use crate::drop_in::retry;
 
 /// The exit code of a command that has succeeded, and leaves a task such as a node's restart to the operator.
 pub(super) const WORK_REMAINS: i32 = 5;
@@ -88,31 +87,16 @@ impl ClusterFolder {
 
     /// Runs `ollin cluster apply --yes` with further flags, which must succeed.
     pub async fn apply(&self, flags: &str) -> Result<CommandOutput> {
-        let output = self.try_apply(flags).await?;
+        let output = self.try_run(&format!("ollin cluster apply --yes {flags}")).await?;
         ensure!(matches!(output.code, Some(0 | WORK_REMAINS)), "`ollin cluster apply` has failed: {}", output.text);
         Ok(output)
     }
 
     /// Runs `ollin cluster apply --yes` with further flags, of which a step must fail.
     pub async fn apply_fails(&self, flags: &str) -> Result<CommandOutput> {
-        let output = self.try_apply(flags).await?;
+        let output = self.try_run(&format!("ollin cluster apply --yes {flags}")).await?;
         ensure!(output.code == Some(1), "no step has failed: {}", output.text);
         Ok(output)
-    }
-
-    /// On a busy machine, `apply` may read the hosts while a replica lags, and then rightly holds a restart back. This repeats such
-    /// a run up to twice, as an operator would. The result has the text of all runs.
-    async fn try_apply(&self, flags: &str) -> Result<CommandOutput> {
-        let command = format!("ollin cluster apply --yes {flags}");
-        let mut output = self.try_run(&command).await?;
-        let mut text = output.text.clone();
-        for _ in 0..2 {
-            if matches!(output.code, Some(WORK_REMAINS | REFUSED)) && output.text.contains("not known to have a working quorum") {
-                output = self.try_run(&command).await?;
-                text += &output.text;
-            }
-        }
-        Ok(CommandOutput { text, ..output })
     }
 
     /// Runs `ollin cluster apply --yes` with further flags, which must be refused with the error `code`.
@@ -124,9 +108,7 @@ impl ClusterFolder {
 
     /// Fails if a further run would take a step, or leave a task to the operator.
     pub async fn ensure_applied(&self) -> Result<()> {
-        // A node that has just started counts as never connected until the replicas have told each other of it.
-        let without_task = async || self.run_with_code("ollin cluster apply --dry-run --json", 0).await;
-        let output = retry("a dry run without a task", without_task).await?;
+        let output = self.run_with_code("ollin cluster apply --dry-run --json", 0).await?;
         ensure!(output.json["steps"] == json!([]), "the hosts are not up to date: {}", output.text);
         Ok(())
     }

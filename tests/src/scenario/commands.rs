@@ -15,8 +15,6 @@ use crate::world::World;
 /// The exit code of an `ollin` command that failed, for example because it could not connect.
 const EXIT_FAILED: i32 = 1;
 const EXIT_REFUSED: i32 = 3;
-/// The maximum number of retries of a command that fails with `not_leader` because leadership has moved.
-const MAX_NOT_LEADER_RETRIES: usize = 5;
 /// An address whose private key nobody has.
 const KEYLESS_ADDRESS: &str = "0x00000000000000000000000000000000000000ff";
 
@@ -124,13 +122,7 @@ async fn refuse(world: &World, leader: u64, outcome: &mut ScenarioOutcome) -> Re
         (format!("attester unfreeze {attester} --last-seen 1 --reason none"), "rejected"),
         (format!("attester release {attester} --last-slot 1"), "rejected"),
     ] {
-        let (mut exit, mut answer) = run_json(world, leader, &line).await?;
-        // On a slow machine leadership may have moved, so retry at the new leader.
-        for _ in 0..MAX_NOT_LEADER_RETRIES {
-            if answer["error"]["code"] == "not_leader" {
-                (exit, answer) = run_json(world, world.leader().await?, &line).await?;
-            }
-        }
+        let (exit, answer) = run_json(world, leader, &line).await?;
         let error = &answer["error"];
         let has_message = error["message"].as_str().is_some_and(|message| message.len() > 10);
         outcome.check(format!("{line}: exit {exit}, {error}"), exit == EXIT_REFUSED && error["code"] == code && has_message);

@@ -169,14 +169,7 @@ async fn step(
     words: &str,
     outcome: &mut ScenarioOutcome,
 ) -> Result<()> {
-    let mut answer = cluster.ollin(at, arguments).await?;
-    if exit == 0 && answer.text.contains("(unknown)") {
-        // On a busy machine an election can interrupt the command and leave its result unknown. Repeating the command is safe and
-        // has the same effect.
-        cluster.leader().await?;
-        answer = cluster.ollin(at, arguments).await?;
-    }
-    let CommandOutput { code: found, text: output, .. } = answer;
+    let CommandOutput { code: found, text: output, .. } = cluster.ollin(at, arguments).await?;
     outcome.check(
         format!("{case}: exit {exit} and says {words:?}: {}", brief(&output)),
         found == Some(exit) && output.contains(words),

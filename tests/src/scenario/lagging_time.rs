@@ -6,11 +6,12 @@ use serde_json::Value;
 
 use crate::backup;
 use crate::cluster::TestCluster;
-use crate::drop_in::{Operator, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, keystore, retry};
+use crate::drop_in::{Operator, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, keystore};
 use crate::fake_clock::{FakeClock, MonotonicClock};
 use crate::l1_proxy::L1ProxyMode;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
+use crate::wait::until_ok;
 
 /// The number of slots by which the time is set back.
 const LAG_SLOTS: u64 = 6;
@@ -84,6 +85,10 @@ impl LaggingTimeScenario<'_> {
         self.set_clocks_back(0)?;
         self.set_l1_back(0);
         let being_built = self.site.clock.slot_now() + 1;
+        let is_corrected = |status: &Value| status["rollups"][0]["slot"].as_u64() >= Some(being_built - 1);
+        for id in 1..=3 {
+            self.cluster.wait_for_status(id, "the corrected clock", is_corrected).await?;
+        }
         operator.run(&add).await?;
         let listed = operator.duty_list(self.site.rollup.address).await?.attesters;
         let floor = listed.iter().find(|key| key.address == attester(1).address).and_then(|key| Some(key.floor?.get()));
@@ -98,7 +103,7 @@ impl LaggingTimeScenario<'_> {
         let is_watching = self.cluster.status(1).await["official_nodes"]["looks_for_foreign"] == true;
         self.outcome.check(format!("the status says that the watch cannot see: {warning}"), !is_watching);
         self.cluster.write_keystore(&keystore(&[0, 2].map(attester)))?;
-        let status = retry("the leader's verdict", async || {
+        let status = until_ok("the leader's verdict", async || {
             let status = self.cluster.status(self.cluster.leader().await?).await;
             let is_refused = status["warnings"].to_string().contains("because the newest L1 block is");
             (is_refused || is_bound(&status)).then_some(status).context("the key is neither admitted nor refused")
@@ -112,7 +117,7 @@ impl LaggingTimeScenario<'_> {
 
     /// Has block 0 of the slot that nodes build now signed, and returns that slot.
     async fn sign_block(&self) -> Result<u64> {
-        retry("a signed block", async || {
+        until_ok("a signed block", async || {
             let duty = TestDuty::new(&attester(0), self.site.clock.slot_now() + 1, TestDutyKind::Block(0));
             let mut node = SignerClient::new(self.cluster.access("node-1", &[1, 2, 3]), Family::V5, self.site.rollup)?;
             (node.sign(&duty).await? == SigningOutcome::Signed).then_some(duty.slot).context("the block is refused")

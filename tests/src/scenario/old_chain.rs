@@ -105,7 +105,7 @@ async fn check_interrupted_copy(world: &mut World, id: u64, old: TxHash, outcome
 
 /// Makes replica `id` the leader, and checks that it publishes transactions. Returns the hash of one of them.
 async fn check_leads(world: &World, id: u64, outcome: &mut ScenarioOutcome) -> Result<TxHash> {
-    world.repeat_until_done(id, &["transfer", "--to", &id.to_string()], TIMEOUT).await?;
+    world.make_leader(id).await?;
     let hash = land_transactions(world).await?;
     let slot = traffic::slot_of(world, hash).await?;
     let leaders = wait_for_status(world, id, "the slot's leaders", |status| {

@@ -6,7 +6,7 @@ mod round_trip;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use ollin_schema::view::ProtectionName;
 
 use self::leader_change::LeaderChange;
@@ -14,7 +14,7 @@ pub(super) use self::mixed::{run_fifth, run_fourth, run_previous, run_sixth};
 pub(super) use self::round_trip::run_round_trip;
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
-use super::members::{COMMAND_TIMEOUT, status};
+use super::members::{COMMAND_TIMEOUT, run, status};
 use crate::program::{earlier_program, program};
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
@@ -146,7 +146,7 @@ pub(super) async fn run_third(world: &mut World) -> Result<ScenarioOutcome> {
         }
     }
     upgrade_replica(world, 3).await?;
-    world.repeat_until_done(1, &["upgrade", "--all"], SETTLE_TIMEOUT).await?;
+    upgrade_all(world).await?;
     check_nothing_lost(world, first_slot, &mut outcome).await?;
     for id in 1..=3 {
         let rules = status(world, id).await?.rules;
@@ -162,13 +162,18 @@ pub(super) async fn create_cluster(world: &mut World, program: &Path) -> Result<
     world.create_cluster().await
 }
 
-/// Raises the rules to `version`. The command is retried, because it is refused until the leader knows every member's release.
+/// Raises the rules by one version, which must then be `version`.
 async fn upgrade_rules(world: &World, version: u64) -> Result<()> {
-    let raise = || async {
-        let (_, answer) = world.cluster_command(1, &["upgrade"], COMMAND_TIMEOUT).await.ok()?;
-        (answer["version"] == version).then_some(())
-    };
-    Ok(until(format!("rules of version {version}"), SETTLE_TIMEOUT, raise).await?)
+    world.wait_until_rules_are_known().await?;
+    let answer = run(world, 1, &["upgrade"]).await?;
+    ensure!(answer["version"] == version, "the rules were not raised to version {version}: {answer}");
+    Ok(())
+}
+
+/// Raises the rules as far as all replicas support them.
+async fn upgrade_all(world: &World) -> Result<()> {
+    world.wait_until_rules_are_known().await?;
+    run(world, 1, &["upgrade", "--all"]).await.map(drop)
 }
 
 async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
@@ -180,9 +185,10 @@ async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
     world.restart(id).await
 }
 
-/// Transfers leadership to replica `to`. The command is retried, because it fails while that replica is still syncing from L1.
+/// Transfers leadership to replica `to`. The request goes to replica `via`.
 async fn transfer(world: &World, via: u64, to: u64) -> Result<()> {
-    world.repeat_until_done(via, &["transfer", "--to", &to.to_string()], SETTLE_TIMEOUT).await
+    world.wait_until_able_to_lead(to).await?;
+    world.transfer(via, to).await
 }
 
 /// Waits for a rehearsed slot, and checks that no slot was lost from `first_slot` up to it, and that none was closed.

@@ -31,7 +31,7 @@ pub(super) async fn run_scenario(world: &mut World, outcome: &mut ScenarioOutcom
     let changed = replica.directory().join("keystore.json");
     with_remote(Path::new(&keystore), &changed, silent, &signer)?;
     world.restart_with(&[id], &[("KEY_STORE_DIRECTORY", &changed.display().to_string())]).await?;
-    world.repeat_until_done(leader, &["transfer", "--to", &id.to_string()], super::SETTLE_TIMEOUT).await?;
+    world.make_leader(id).await?;
 
     let height = world.chain().head_number().await?;
     let look = || async {

@@ -95,12 +95,7 @@ async fn wait_for_build_start(rollup: TestRollup, slot: u64) -> Result<u64> {
         .await?)
 }
 
-/// Runs an `ollin` command with `--json` at a follower, which forwards it to the leader. The leader may change on a busy machine.
+/// Runs an `ollin` command with `--json` at a follower, which forwards it to the leader.
 async fn at_follower(cluster: &TestCluster, words: &[&str]) -> Result<CommandOutput> {
-    let words = [words, &["--json"]].concat();
-    let run = || async {
-        let said = cluster.ollin(cluster.leader().await.ok()? % 3 + 1, &words).await.ok()?;
-        (said.json["error"]["code"] != "not_leader").then_some(said)
-    };
-    Ok(until(format!("the leader's answer to {words:?}"), STEP_TIMEOUT, run).await?)
+    cluster.ollin(cluster.leader().await? % 3 + 1, &[words, &["--json"]].concat()).await
 }

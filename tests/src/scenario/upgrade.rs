@@ -45,14 +45,10 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     Ok(outcome)
 }
 
-/// Runs `ollin cluster upgrade --all`, and returns its exit code and result. Retries after temporary refusals, such as when a
-/// restarted member has not contacted the leader yet.
+/// Runs `ollin cluster upgrade --all` once the status shows every member's release, and returns its exit code and result.
 async fn request_upgrade(world: &World, via: u64) -> Result<(i32, Value)> {
-    let look = || async {
-        let (exit, answer) = world.cluster_command(via, &["upgrade", "--all"], COMMAND_TIMEOUT).await.ok()?;
-        ["unheard", "not_leader", "unknown", "busy"].iter().all(|code| answer["error"]["code"] != *code).then_some((exit, answer))
-    };
-    Ok(until("an answer to the upgrade", STATUS_TIMEOUT, look).await?)
+    world.wait_until_rules_are_known().await?;
+    world.cluster_command(via, &["upgrade", "--all"], COMMAND_TIMEOUT).await
 }
 
 /// Checks that every replica has switched to the test-only rules version `version`. That version makes the floor follow the

@@ -7,7 +7,6 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 
-use crate::drop_in::retry;
 use crate::machines::folder::{WORK_REMAINS, steps_in};
 use crate::machines::site::{MIGRATE, MIGRATE_BACK};
 use crate::machines::{ClusterFolder, OperatorSite};
@@ -133,11 +132,7 @@ pub(super) async fn resumed_move(site: &OperatorSite) -> Result<()> {
     site.while_competing(async {
         kill_after_the_lock(site).await?;
         site.hosts[2].power_off().await?;
-        // The other replicas may have to elect a leader first.
-        retry("a move that goes on", async || {
-            site.folder.run_with_code(MIGRATE, 1).await?.ensure_mentions(&["is locked", "replica 3", "restart node-1"])
-        })
-        .await?;
+        site.folder.run_with_code(MIGRATE, 1).await?.ensure_mentions(&["is locked", "replica 3", "restart node-1"])?;
         site.restart_in_turn().await?;
         site.hosts[2].power_on().await?;
         site.wait_for_replicas().await?;

@@ -8,12 +8,13 @@ use futures::future::try_join_all;
 use serde_json::json;
 
 use crate::child::tail;
-use crate::drop_in::{NodeAccess, retry};
+use crate::drop_in::NodeAccess;
 use crate::machines::folder::WORK_REMAINS;
 use crate::machines::site::{COINBASE, MIGRATE_BACK, keystore_with, seen_from_machines};
 use crate::machines::{HostedNode, Machine, OperatorSite};
 use crate::official::{environment, mainnet_timetable};
 use crate::rpc::Rpc;
+use crate::wait::until_ok;
 
 /// The public port, the admin port and the p2p port of Aztec's guide.
 const PORTS: [u16; 3] = [8080, 8880, 40400];
@@ -81,5 +82,5 @@ async fn restart(node: &HostedNode) -> Result<()> {
         ensure!(rpc.call::<bool>("node_isReady", json!([])).await?, "the node is not ready");
         Ok(())
     };
-    retry("the start of an official node", is_ready).await.with_context(|| tail(&node.machine.path("/var/log/aztec.log"), 20))
+    until_ok("the start of an official node", is_ready).await.with_context(|| tail(&node.machine.path("/var/log/aztec.log"), 20))
 }

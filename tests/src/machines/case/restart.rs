@@ -3,8 +3,8 @@
 use anyhow::{Context, Result, ensure};
 
 use crate::cluster::CommandOutput;
-use crate::drop_in::retry;
 use crate::machines::OperatorSite;
+use crate::wait::until_ok;
 
 const SETTINGS: &str = "/etc/ollin/ollin.env";
 
@@ -18,12 +18,13 @@ pub(super) async fn rollback(site: &OperatorSite) -> Result<()> {
 pub(super) async fn slow_host(site: &OperatorSite) -> Result<()> {
     let (failing, slow) = (&site.hosts[0], &site.hosts[2]);
     // If replica 1 were the leader, the election would reveal its stop even to a run with old statuses.
-    retry("the transfer to replica 2", async || site.folder.run("ollin cluster transfer --to 2").await).await?;
+    site.wait_for_replicas().await?;
+    site.folder.run("ollin cluster transfer --to 2").await?;
     let description = site.folder.read("cluster.toml")?;
     site.folder.set("hosts.2.settings.LOG_JSON", "true")?;
     let lock = slow.run("ls /run/ollin-apply-*.step | head -n 1").await?;
     let earlier_step = slow.spawn(&format!("exec 9> {lock}; flock 9; exec tail -f /dev/null"))?;
-    retry("the lock of the earlier step", async || slow.run(&format!("! flock --nonblock {lock} true")).await).await?;
+    until_ok("the lock of the earlier step", async || slow.run(&format!("! flock --nonblock {lock} true")).await).await?;
     let fail_meanwhile = async {
         // The earlier step lasts for more than a slot, in which the run has time to read the other hosts.
         site.chain.wait_for_slot(site.chain.clock.slot_now() + 2).await?;

@@ -6,10 +6,11 @@ use ollin_dev_l1::DevAccount;
 use serde_json::json;
 
 use super::{node_release, refusal};
-use crate::drop_in::{attester, retry};
+use crate::drop_in::attester;
 use crate::machines::folder::{REFUSED, WORK_REMAINS};
 use crate::machines::site::{COINBASE, MIGRATE, MIGRATE_BACK, old_keystore, publisher_of};
 use crate::machines::{KeySource, OperatorSite};
+use crate::wait::until_ok;
 
 /// The coinbase that the operator chooses while the nodes sign through Ollin.
 const LATER_COINBASE: Address = Address::repeat_byte(0x22);
@@ -44,8 +45,7 @@ async fn prepare(site: &OperatorSite) -> Result<()> {
     refusal::promoted_standby(site).await?;
     node_release::unknown_duty_stops_the_move(site).await?;
     refusal::firewall(site).await?;
-    let dry_run = format!("{MIGRATE} --dry-run");
-    retry("a dry run without the firewall", async || site.folder.run_with_code(&dry_run, 0).await).await?;
+    site.folder.run_with_code(&format!("{MIGRATE} --dry-run"), 0).await?;
     ensure!(site.restart_nodes().await? == before, "a node has got Ollin's keystore before the move");
     Ok(())
 }
@@ -73,9 +73,9 @@ async fn move_to_ollin(site: &OperatorSite) -> Result<()> {
 
 /// Runs the commands that show the state of a working cluster.
 async fn examine(site: &OperatorSite) -> Result<()> {
-    let status = retry("a healthy status", async || site.folder.run_with_code("ollin status", 0).await).await?;
+    let status = until_ok("a healthy status", async || site.folder.run_with_code("ollin status", 0).await).await?;
     status.ensure_mentions(&["healthy", "2 of 2 alive"])?;
-    let table = retry("a doctor without a failure", async || site.folder.doctor().await).await?;
+    let table = site.folder.doctor().await?;
     table.ensure_mentions(&["replica 3", "node-1", "node-2"])?;
     for (name, host, service) in [("3", &site.hosts[2], "ollin"), ("node-2", &site.hosts[1], "ollin-companion")] {
         let shown = site.folder.run(&format!("ollin cluster logs {name} --lines 2")).await?.text;

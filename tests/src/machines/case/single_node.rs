@@ -3,10 +3,10 @@
 use anyhow::{Context, Result, ensure};
 
 use crate::cluster::CommandOutput;
-use crate::drop_in::retry;
 use crate::machines::folder::WORK_REMAINS;
 use crate::machines::site::{MIGRATE, MIGRATE_BACK, old_keystore};
 use crate::machines::{HostedNode, OperatorSite};
+use crate::wait::until_ok;
 
 /// Moves the node to Ollin with the commands that `migrate` prints, and then back to its own keys.
 pub(super) async fn there_and_back(site: &mut OperatorSite) -> Result<()> {
@@ -43,7 +43,7 @@ async fn move_to_ollin(site: &OperatorSite, node: &HostedNode) -> Result<()> {
 
 async fn go_back(site: &OperatorSite, node: &HostedNode) -> Result<()> {
     let last = node.wait_for_signature(&site.attester).await?;
-    let key_arrives = retry("the key's arrival", async || {
+    let key_arrives = until_ok("the key's arrival", async || {
         ensure!(node.has_received(&site.attester).await?, "the node lacks the key");
         Ok(site.chain.clock.slot_now())
     });

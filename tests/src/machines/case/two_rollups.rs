@@ -3,7 +3,6 @@
 use anyhow::{Result, ensure};
 use ollin_dev_l1::NextRollup;
 
-use crate::drop_in::retry;
 use crate::machines::OperatorSite;
 use crate::machines::folder::WORK_REMAINS;
 use crate::machines::site::MIGRATE_BACK;
@@ -16,7 +15,7 @@ pub(super) async fn go_back(site: &mut OperatorSite) -> Result<()> {
     let offset_s = (second.clock.genesis_time - first.clock.genesis_time) % second.clock.slot_duration;
     println!("the slots of the second rollup begin {offset_s} s after those of the first");
     let add = format!("ollin rollup add {} --accept unheard", second.address());
-    retry("the admission of the second rollup", async || site.folder.run(&add).await).await?;
+    site.folder.run(&add).await?;
     site.nodes[1].use_rollup(second)?;
     site.nodes[1].restart().await?;
     site.wait_for_signatures(&site.attester).await?;

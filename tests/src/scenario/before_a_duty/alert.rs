@@ -11,10 +11,11 @@ use serde_json::{Value, json};
 use super::{LONG_PERIOD, SHORT_PERIOD, delete_stuck_duties};
 use crate::clock::now_ms;
 use crate::cluster::TestCluster;
-use crate::drop_in::{CompanionProcess, SignerClient, retry};
+use crate::drop_in::{CompanionProcess, SignerClient};
 use crate::prometheus::{METRICS_KEY_SETTING, Prometheus, metrics_key_hash};
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
+use crate::wait::until_ok;
 
 const ALERT: &str = r#"ALERTS{alertname="OllinDutyWithoutNode", severity="critical", alertstate="firing"}"#;
 
@@ -67,7 +68,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
 }
 
 async fn wait_for_series(prometheus: &Prometheus, expression: &str) -> Result<Value> {
-    retry(expression, async || prometheus.query(expression).await?.pop().context("there is no such series")).await
+    until_ok(expression, async || prometheus.query(expression).await?.pop().context("there is no such series")).await
 }
 
 async fn committee_at(site: &TestChain, timestamp: u64) -> Result<Vec<Address>> {
@@ -82,7 +83,7 @@ async fn store_randao(site: &TestChain) -> Result<()> {
     let _: Value = l1.call("anvil_impersonateAccount", json!([sender])).await?;
     let call = Bytes::from(checkpointRandaoCall {}.abi_encode());
     let hash: Value = l1.call("eth_sendTransaction", json!([{"from": sender, "to": site.rollup.address, "data": call}])).await?;
-    retry("the stored randao", async || {
+    until_ok("the stored randao", async || {
         let receipt: Value = l1.call("eth_getTransactionReceipt", json!([hash])).await?;
         (receipt["status"] == "0x1").then_some(()).context("the transaction has not succeeded")
     })

@@ -8,9 +8,10 @@ use ollin_protocol::official::Family;
 
 use super::{LONG_PERIOD, delete_stuck_duties};
 use crate::cluster::TestCluster;
-use crate::drop_in::{SignerClient, attesters, keystore, retry};
+use crate::drop_in::{SignerClient, attesters, keystore};
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
+use crate::wait::until_ok;
 
 pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("differing-keys", &[]);
@@ -66,7 +67,7 @@ async fn check_whole_list(cluster: &TestCluster, outcome: &mut ScenarioOutcome) 
 
 /// Repeats a command until it exits with `code` and prints `words`. Returns its output.
 async fn wait_for_output(cluster: &TestCluster, replica: u64, command: &str, (code, words): (i32, &str)) -> Result<String> {
-    retry(&format!("{words:?} from `ollin {command}` at replica {replica}"), async || {
+    until_ok(&format!("{words:?} from `ollin {command}` at replica {replica}"), async || {
         let output = cluster.ollin(replica, &Vec::from_iter(command.split(' '))).await?;
         ensure!(output.code == Some(code) && output.text.contains(words), "it prints:\n{}", output.text);
         Ok(output.text)

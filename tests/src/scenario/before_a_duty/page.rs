@@ -7,10 +7,11 @@ use ollin_protocol::official::Family;
 use super::{LONG_PERIOD, SHORT_PERIOD, delete_stuck_duties};
 use crate::browser::Browser;
 use crate::cluster::{ADMIN_KEY, TestCluster};
-use crate::drop_in::{SignerClient, SigningSetup, TestDuty, TestDutyKind, attester, retry};
+use crate::drop_in::{SignerClient, SigningSetup, TestDuty, TestDutyKind, attester};
 use crate::prometheus::{METRICS_KEY, METRICS_KEY_SETTING, metrics_key_hash};
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
+use crate::wait::until_ok;
 
 pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let (validator, poor_publisher) = (&site.l1_info().validators[0], attester(0));
@@ -102,7 +103,7 @@ impl StatusPage {
     /// Waits until an element contains all of `phrases`.
     async fn check_shows(&mut self, id: &str, phrases: &[&str]) -> Result<()> {
         let what = format!("#{id} shows {phrases:?}");
-        retry(&what, async || {
+        until_ok(&what, async || {
             let text = self.text(id).await?;
             ensure!(phrases.iter().all(|phrase| text.contains(phrase)), "it shows {text:?}");
             Ok(())

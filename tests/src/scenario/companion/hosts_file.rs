@@ -3,7 +3,8 @@
 use anyhow::{Context, Result};
 
 use super::CompanionScenario;
-use crate::drop_in::{CompanionProcess, retry};
+use crate::drop_in::CompanionProcess;
+use crate::wait::until_ok;
 
 pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let companion = CompanionProcess::start(&setup.cluster.access("node-1", &[1]), &setup.next_directory()).await?;
@@ -13,7 +14,7 @@ pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()
     companion.wait_until_preferred(setup.cluster.host(3)).await?;
     std::fs::write(&file, "")?;
     let has_warned = async || companion.child.tail(5).contains("names no host").then_some(()).context("the log has none");
-    retry("the warning of an empty file", has_warned).await?;
+    until_ok("the warning of an empty file", has_warned).await?;
     setup.signs(&mut node, "a duty at a replica that only an earlier file of hosts has named").await;
     let removed = format!("ollin_companion_replica_serves{{replica=\"{}\"}} NaN", setup.cluster.host(1));
     setup.outcome.check("a removed replica raises no alert", companion.get("/metrics").await?.1.contains(&removed));

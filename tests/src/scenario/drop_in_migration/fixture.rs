@@ -20,7 +20,7 @@ use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
 
 pub(super) const SEPOLIA: u64 = 11_155_111;
-/// The delay before a failed signing request or operator command is retried.
+/// The delay before a failed signing request is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 pub(super) struct AdoptionFixture<'a> {
@@ -145,21 +145,11 @@ pub(super) fn configure_for_testnet(replica: &mut ReplicaProcess) {
     replica.set_env("L1_CHAIN_ID", SEPOLIA.to_string());
 }
 
-/// Runs an `ollin` command, against the leader if the command needs it. Retries errors that an election or a stalled L1 can
-/// cause. `line` is split at spaces, so it cannot contain quoted arguments.
+/// Runs an `ollin` command, against the leader if the command needs it. `line` is split at spaces, so it cannot contain quoted
+/// arguments.
 pub(super) async fn ollin(cluster: &TestCluster, line: &str) -> Result<CommandOutput> {
-    let (words, deadline) = (Vec::from_iter(line.split(' ').chain(["--json"])), Instant::now() + STEP_TIMEOUT);
-    loop {
-        let via = if line.starts_with("attester") || line.starts_with("duties export") { cluster.leader().await? } else { 1 };
-        let said = cluster.ollin(via, &words).await?;
-        let may_pass = ["not_leader", "not_taken", "unfit", "behind", "unreachable", "clock", "l1", "witness"]
-            .iter()
-            .any(|code| said.json["error"]["code"] == *code);
-        if !may_pass || Instant::now() >= deadline {
-            return Ok(said);
-        }
-        tokio::time::sleep(RETRY_DELAY).await;
-    }
+    let via = if line.starts_with("attester") || line.starts_with("duties export") { cluster.leader().await? } else { 1 };
+    cluster.ollin(via, &Vec::from_iter(line.split(' ').chain(["--json"]))).await
 }
 
 /// Runs an `ollin` command that must succeed, and returns its JSON output.

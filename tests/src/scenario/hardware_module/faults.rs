@@ -14,9 +14,10 @@ use ollin_test_servers::soft_token::PIN;
 use serde_json::json;
 
 use crate::cluster::TestCluster;
-use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, retry};
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester};
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
+use crate::wait::until_ok;
 
 const WARNING: &str = "hardware_module";
 
@@ -107,7 +108,7 @@ impl ModuleFixture<'_> {
             "maxPriorityFeePerGas": "0x1",
         }]);
         let node = self.node(1)?;
-        let signed = retry("a transaction", async || node.call("eth_signTransaction", request.clone()).await).await?;
+        let signed = until_ok("a transaction", async || node.call("eth_signTransaction", request.clone()).await).await?;
         self.outcome
             .check("a repeated transaction has the same bytes", node.call("eth_signTransaction", request).await? == signed);
         let sender = TxEnvelope::decode_2718_exact(&serde_json::from_value::<Bytes>(signed)?)?.recover_signer()?;

@@ -1,9 +1,8 @@
 //! Tests `ollin cluster drain`: drains one replica, then all three, and then undoes the drains.
 
-use std::time::Instant;
-
 use anyhow::Result;
 use ollin_schema::view::{DutyState, FitnessName};
+use serde_json::Value;
 
 use super::{becomes, cluster, others, status};
 use crate::failpoint::Failpoint;
@@ -34,14 +33,12 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     let other = if next == first { second } else { first };
     let exit = step(world, &mut outcome, other, &[]).await?;
     outcome.check(format!("replica {other}, a follower, is drained at once"), exit == Some(0));
-    let (mut next, mut exit) = (next, step(world, &mut outcome, next, &[]).await?);
-    // The last two replicas hand leadership back and forth until each has learned that the other is drained too. Repeat the
-    // command until it is refused.
-    let deadline = Instant::now() + SETTLE_TIMEOUT;
-    while exit == Some(0) && Instant::now() < deadline {
-        (next, _) = world.wait_for_leader(None, SETTLE_TIMEOUT).await?;
-        exit = step(world, &mut outcome, next, &[]).await?;
-    }
+    let knows_drains = |status: &Value| {
+        let reports = status["leadership"]["replicas"].as_array().into_iter().flatten();
+        reports.filter(|report| report["class"] == "draining").count() == 2
+    };
+    world.wait_for_status(next, "the drains of both other replicas", knows_drains).await?;
+    let exit = step(world, &mut outcome, next, &[]).await?;
     let leads = becomes(world, next, DutyState::Active).await;
     outcome.check(format!("replica {next} is the last one: it says so, exit {exit:?}, and leads on"), exit == Some(3) && leads);
     let slot = world.clock().slot_now() + 1;

@@ -8,12 +8,13 @@ use ollin_protocol::tx::TxHash;
 use serde_json::{Value, json};
 
 use super::{FIRST_KEYS, NODES, NodePair};
-use crate::drop_in::{CompanionProcess, SigningSetup, retry};
+use crate::drop_in::{CompanionProcess, SigningSetup};
 use crate::official::{OfficialNodeProcess, PeerDiscovery};
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::test_chain::TestChain;
 use crate::traffic;
+use crate::wait::until_ok;
 
 pub(super) struct OfficialPair<'a> {
     site: &'a TestChain,
@@ -30,7 +31,7 @@ impl<'a> OfficialPair<'a> {
         let first = pair.setup(0, attesters)?.start(site, NODES[0], PeerDiscovery::Listen).await?;
         let record: String = first.rpc().call("node_getEncodedEnr", json!([])).await?;
         let second = pair.setup(1, attesters)?.start(site, NODES[1], PeerDiscovery::Bootstrap(&record)).await?;
-        let peers = retry("a connection between the nodes", async || {
+        let peers = until_ok("a connection between the nodes", async || {
             let peers: Vec<Value> = second.rpc().call("p2p_getPeers", json!([false])).await?;
             peers.into_iter().next().context("the second node has no peer")
         });
@@ -46,7 +47,7 @@ impl<'a> OfficialPair<'a> {
                 let receipt: Value = node.rpc().call("node_getTxReceipt", json!([hash])).await?;
                 (receipt["status"] == "checkpointed").then_some(()).context("it is in no checkpoint")
             };
-            outcome.check(format!("transaction {hash} is on L1"), retry("a receipt", is_checkpointed).await.is_ok());
+            outcome.check(format!("transaction {hash} is on L1"), until_ok("a receipt", is_checkpointed).await.is_ok());
         }
         let offences = node.offences().await?;
         outcome.check(format!("the remaining node lists the offences {offences:?}"), offences.is_empty());
@@ -71,8 +72,10 @@ impl NodePair for OfficialPair<'_> {
         for (index, admin) in admins.iter().enumerate() {
             self.setup(index, attesters)?.install(&self.site.directory.join(NODES[index]))?;
             // The node refuses the keystore until the replicas have read theirs, and list the new key.
-            retry("a reload of the node's keystore", async || admin.call::<Value>("nodeAdmin_reloadKeystore", json!([])).await)
-                .await?;
+            until_ok("a reload of the node's keystore", async || {
+                admin.call::<Value>("nodeAdmin_reloadKeystore", json!([])).await
+            })
+            .await?;
         }
         Ok(())
     }

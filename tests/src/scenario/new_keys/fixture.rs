@@ -8,7 +8,7 @@ use ollin_schema::view::DutyList;
 use serde_json::Value;
 
 use crate::cluster::{CommandOutput, TestCluster};
-use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, attesters, retry};
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, attesters};
 use crate::test_chain::TestChain;
 
 pub(super) struct KeysFixture<'a> {
@@ -30,7 +30,7 @@ impl<'a> KeysFixture<'a> {
         cluster.create(Family::V5, &keys[..1_000]).await?;
         let stage = Self { site, cluster, keys };
         let add = format!("rollup add {} --accept unheard", site.rollup.address);
-        let added = retry("the second rollup", async || stage.ollin(&add).await?.ensure_success()).await?;
+        let added = stage.ollin(&add).await?.ensure_success()?;
         site.wait_for_slot(added.json["floor"].as_u64().context("the rollup has no floor")?).await?;
         Ok(stage)
     }
@@ -38,11 +38,7 @@ impl<'a> KeysFixture<'a> {
     /// Runs a command with `--json` at a follower, which forwards it to the leader.
     pub(super) async fn ollin(&self, line: &str) -> Result<CommandOutput> {
         let words: Vec<_> = line.split(' ').chain(["--json"]).collect();
-        retry("an answer of the leader", async || {
-            let output = self.cluster.ollin(self.cluster.leader().await? % 3 + 1, &words).await?;
-            Some(output).filter(|output| output.json["error"]["code"] != "not_leader").context("the leader has changed")
-        })
-        .await
+        self.cluster.ollin(self.cluster.leader().await? % 3 + 1, &words).await
     }
 
     pub(super) async fn leader_status(&self) -> Result<Value> {

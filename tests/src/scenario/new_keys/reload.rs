@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 
 use super::fixture::{KeysFixture, addresses};
-use crate::drop_in::{SigningOutcome, keystore, retry};
+use crate::drop_in::{SigningOutcome, keystore};
 use crate::report::ScenarioOutcome;
+use crate::wait::until_ok;
 
 const DUTY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -24,7 +25,7 @@ pub(super) async fn gain_keys_under_load(stage: &KeysFixture<'_>, outcome: &mut 
     let done = format!(r#"{{attester="{}",kind="attestation",result="done"}} 1"#, stage.keys[0].address);
     let scrape =
         async || Some(replica.admin().text("/metrics/attesters").await?).filter(|text| text.contains(&done)).context("it is 0");
-    let metrics = retry("the count of a duty", scrape).await?;
+    let metrics = until_ok("the count of a duty", scrape).await?;
     outcome.check("each unreleased attester has four series", metrics.matches("{attester=").count() == 4 * 1_500);
     let public =
         replica.public().text("/metrics").await? + &replica.public().text("/metrics/attesters").await.unwrap_or_default();
@@ -50,7 +51,7 @@ async fn gain_keys(stage: &KeysFixture<'_>, outcome: &mut ScenarioOutcome) -> Re
     std::fs::write(stage.cluster.keystore_path(), &text)?;
     let written = Instant::now();
     let floor =
-        retry("the admission of 500 keys", async || stage.floor(newest.address).await?.context("they are unbound")).await?;
+        until_ok("the admission of 500 keys", async || stage.floor(newest.address).await?.context("they are unbound")).await?;
     outcome.figure("time until 500 keys are admitted", format!("{} ms", written.elapsed().as_millis()));
     stage.cluster.wait_for_end_of_warning("keystore_not_reloaded").await?;
     stage.site.wait_for_slot(floor).await?;

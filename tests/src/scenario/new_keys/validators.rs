@@ -6,16 +6,17 @@ use ollin_dev_l1::DevAccount;
 use ollin_protocol::blob::BlobCommitment;
 
 use super::fixture::KeysFixture;
-use crate::drop_in::{SigningOutcome, TestDuty, TestDutyKind, attester, keystore, retry};
+use crate::drop_in::{SigningOutcome, TestDuty, TestDutyKind, attester, keystore};
 use crate::report::ScenarioOutcome;
 use crate::scenario::hostile_checkpoints::proposal::{CorruptedField, HostileProposal, ProposalRoute};
+use crate::wait::until_ok;
 
 pub(super) async fn admit_and_watch(stage: &KeysFixture<'_>, outcome: &mut ScenarioOutcome) -> Result<()> {
     let (busy, stranger) = (publish(stage, None).await?, attester(3_000));
     let idle = stage.site.l1_info().validators.iter().find(|key| key.address != busy.address).context("a second validator")?;
     // Another signer may have signed this block a moment ago, and L1 would not show it.
     let block = TestDuty { kind: TestDutyKind::Block(0), ..stage.attestation(idle) };
-    let floor = retry("the decisions on the inserts", async || {
+    let floor = until_ok("the decisions on the inserts", async || {
         for key in [&stranger, &busy, idle] {
             stage.sign_with_own_key(&stage.attestation(key)).await?;
         }
@@ -49,7 +50,7 @@ pub(super) async fn admit_and_watch(stage: &KeysFixture<'_>, outcome: &mut Scena
 async fn publish(stage: &KeysFixture<'_>, further: Option<&DevAccount>) -> Result<DevAccount> {
     let (site, further_key) = (stage.site, further.map(|key| key.private_key));
     let proposal = HostileProposal { word: CorruptedField::FeeRecipient(B256::ZERO), route: ProposalRoute::Direct, further_key };
-    retry("another signer's checkpoint", async || {
+    until_ok("another signer's checkpoint", async || {
         let slot = site.clock.slot_now() + 1;
         site.wait_for_slot(slot).await?;
         let key = site.proposer(slot).await?;

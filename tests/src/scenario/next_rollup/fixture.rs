@@ -17,7 +17,7 @@ use crate::scenario::drop_in_migration::contract::deploy;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until_every;
 
-/// The delay before a signing request or an operator's command is repeated.
+/// The delay before a signing request is repeated.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The address of the stub slasher of [`SECOND`]. The other stub rollups have no slasher.
 const SLASHER: Address = Address::repeat_byte(0x51);
@@ -128,14 +128,10 @@ pub(super) fn rollups(status: &Value) -> Vec<Address> {
     status["rollups"].as_array().into_iter().flatten().filter_map(|rollup| rollup["address"].as_str()?.parse().ok()).collect()
 }
 
-/// Runs an `ollin` command with `--json`, at the leader if there is one. Retries the errors that an election or a stalled L1 causes.
+/// Runs an `ollin` command with `--json`, at the leader if there is one.
 pub(super) async fn ollin(cluster: &TestCluster, line: &str) -> Result<CommandOutput> {
-    let words = Vec::from_iter(line.split(' ').chain(["--json"]));
-    let ask = || async {
-        let said = cluster.ollin(cluster.status(1).await["leader"].as_u64().unwrap_or(1), &words).await.ok()?;
-        ["not_leader", "unknown", "clock", "l1", "witness"].iter().all(|code| said.json["error"]["code"] != *code).then_some(said)
-    };
-    Ok(until_every(RETRY_DELAY, format!("an answer to `{line}`"), STEP_TIMEOUT, ask).await?)
+    let via = cluster.status(1).await["leader"].as_u64().unwrap_or(1);
+    cluster.ollin(via, &Vec::from_iter(line.split(' ').chain(["--json"]))).await
 }
 
 /// Runs an `ollin` command with the settings of `replica`, and without its admin port.

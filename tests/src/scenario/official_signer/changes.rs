@@ -16,10 +16,11 @@ use crate::drop_in::statement::{self, Schema};
 use crate::drop_in::wire::PgTestClient;
 use crate::drop_in::{
     CompanionProcess, LaterRelease, LaterSigner, NodeAccess, OfficialSignerScript, Operator, SigningOutcome, SigningSetup,
-    TestDuty, TestDutyKind, TestRollup, attester, attesters, keystore, retry,
+    TestDuty, TestDutyKind, TestRollup, attester, attesters, keystore,
 };
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
+use crate::wait::until_ok;
 
 const HEADING: &str = "A provider changes something";
 const NODES: [&str; 2] = ["node-1", "node-2"];
@@ -181,7 +182,7 @@ impl<'a> ChangeFixture<'a> {
         let start = async |node, schema: Schema| {
             LaterSigner::start(self.script, &self.setup(node, &key)?, rollup.contracts, &schema.into()).await
         };
-        let upgraded = retry("the start of the new release", async || start(0, Schema::WithExpiry).await).await?;
+        let upgraded = until_ok("the start of the new release", async || start(0, Schema::WithExpiry).await).await?;
         ensure!(attests(&upgraded, &key, rollup).await?, "the new release does not sign");
         match start(1, Schema::Second).await {
             Err(error) if error.to_string().contains("newer than expected") => Ok("the old release cannot restart"),
@@ -192,7 +193,7 @@ impl<'a> ChangeFixture<'a> {
     /// Starts a node of the second schema, and retries as a supervisor would.
     async fn start(&self, node: usize, key: &DevAccount, rollup: &TestRollup) -> Result<LaterSigner<'a>> {
         let (setup, release) = (self.setup(node, key)?, Schema::Second.into());
-        retry("the start of a node", async || LaterSigner::start(self.script, &setup, rollup.contracts, &release).await).await
+        until_ok("the start of a node", async || LaterSigner::start(self.script, &setup, rollup.contracts, &release).await).await
     }
 
     fn setup(&self, node: usize, key: &DevAccount) -> Result<SigningSetup> {

@@ -15,11 +15,12 @@ use crate::cluster::TestCluster;
 use crate::drop_in::manual::ManualSection;
 use crate::drop_in::wire::PgTestClient;
 use crate::drop_in::{
-    CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, keystore, new_lock_token, retry, statement,
+    CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, keystore, new_lock_token, statement,
 };
 use crate::program::program;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
+use crate::wait::until_ok;
 
 const SETTING: &str = "OLLIN_PORTS_LOGIN_KEYS_FILE";
 const FILE: &str = "login-keys";
@@ -186,7 +187,7 @@ async fn admission(probe: &mut PortProbe<'_>, duty: &TestDuty) -> Result<()> {
     let is_admitted =
         async || cluster.status(1).await["official_nodes"]["attesters"].to_string().to_lowercase().contains(&address);
     probe.check("another login's claim has not admitted a validator", !is_admitted().await);
-    let admitted = retry("the admission", async || {
+    let admitted = until_ok("the admission", async || {
         let duty = TestDuty { slot: probe.site.clock.slot_now() + 1, ..duty.clone() };
         direct(probe, "node-1")?.insert(&duty, &new_lock_token()).await?;
         is_admitted().await.then_some(()).context("the validator is not admitted")
@@ -204,7 +205,7 @@ async fn changed_files(probe: &mut PortProbe<'_>, other: &mut SignerClient, text
     for id in probe.cluster.ids() {
         let client = SignerClient::new(probe.cluster.access("node-2", &[id]), Family::V5, probe.site.rollup)?;
         let is_empty = async || (client.call("eth_accounts", json!([])).await? == json!([])).then_some(()).context("it has keys");
-        retry("the changed file", is_empty).await?;
+        until_ok("the changed file", is_empty).await?;
     }
     probe.cluster.wait_for_end_of_warning("login_keys_file").await?;
     let duty = probe.duty(1, TestDutyKind::Bundle);
@@ -217,7 +218,7 @@ async fn changed_files(probe: &mut PortProbe<'_>, other: &mut SignerClient, text
     probe.cluster.write_file("secrets", &format!("node-1 {second}\nnode-2 {first}\n"))?;
     let open = tokio::sync::Mutex::new(open);
     let refusal = async || open.lock().await.query(statement::VERSION, &[]).await.err().context("the connection still works");
-    let refusal = retry("the end of a connection whose secret has another name", refusal).await?.to_string();
+    let refusal = until_ok("the end of a connection whose secret has another name", refusal).await?.to_string();
     probe.check(format!("a secret does not keep its earlier name: {refusal}"), refusal.contains("28P01"));
     Ok(())
 }

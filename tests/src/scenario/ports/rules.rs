@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::probe::PortProbe;
 use crate::cluster::TestCluster;
-use crate::drop_in::{attester, retry, statement};
+use crate::drop_in::{attester, statement};
 use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until;
@@ -32,18 +32,17 @@ pub(super) async fn check_newest_version(cluster: &TestCluster, outcome: &mut Sc
 pub(super) async fn check_late_replica(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {
     let mut cluster = TestCluster::prepare(site, "late", &[attester(5)]).await?;
     cluster.start().await?;
+    cluster.wait_for_l1().await?;
     let mut late = cluster.replicas.pop().context("the cluster has no replica")?;
     late.kill()?;
     let (address, family) = (attester(5).address.to_string(), Family::V4.to_string());
     let words = ["cluster", "create", "--json", "--drop-in", &address, "--family", &family, "--accept", "unheard"];
-    // A replica answers with the code `witness` until it has had a response from L1.
-    let create = || async { cluster.ollin(1, &words).await.ok().filter(|said| said.json["error"]["code"] != "witness") };
     let start_late = async {
         let is_waiting = || std::future::ready(cluster.replica(1).log_tail(100).find("creation is waiting for all replicas"));
         until("a creation that waits for replica 3", STEP_TIMEOUT, is_waiting).await?;
         late.start()
     };
-    let (said, started) = tokio::join!(until("an answer to `cluster create`", STEP_TIMEOUT, create), start_late);
+    let (said, started) = tokio::join!(cluster.ollin(1, &words), start_late);
     let said = said?;
     outcome
         .check(format!("a creation waits for a replica that starts late: {:.200}", said.json.to_string()), said.code == Some(0));
@@ -104,8 +103,8 @@ pub(super) async fn check_second_rollup(site: &TestChain, outcome: &mut Scenario
     let next = site.deploy_rollup(NextRollup::default()).await?.address().to_string();
     let mut cluster = TestCluster::prepare(site, "second-version", &keys).await?;
     cluster.start().await?;
-    retry("the first `cluster upgrade`", async || cluster.ollin(1, &["cluster", "upgrade"]).await?.ensure_success()).await?;
-    cluster.wait_for_status(1, "an answer from L1", |status| status["l1"]["head"].is_u64()).await?;
+    cluster.ollin(1, &["cluster", "upgrade"]).await?.ensure_success()?;
+    cluster.wait_for_l1().await?;
     let file = write_history(site, &cluster, &keys, site.clock.slot_now())?;
     cluster.ollin(1, &["duties", "import", &file, "--drop-in", "--family", "5/6"]).await?.ensure_success()?;
     kill_replica_3(&mut cluster).await?;

@@ -11,7 +11,8 @@ use ollin_dev_l1::DevAccount;
 use super::provider::{NODES, Provider, YearFixture};
 use super::{GAINED_KEYS, RELEASED_KEYS};
 use crate::clock::now_ms;
-use crate::drop_in::{TestDuty, TestDutyKind, attesters, keystore, retry};
+use crate::drop_in::{TestDuty, TestDutyKind, attesters, keystore};
+use crate::wait::until_ok;
 
 /// The number of attestations that are requested at once when every key gets a duty.
 const PARALLEL_ATTESTATIONS: usize = 4;
@@ -33,13 +34,13 @@ impl Provider<'_, '_> {
         self.start_node(self.settings(NODES[0])).await?;
         let new = addresses(&new);
         let read_floors = async || {
-            let listed = self.operator.duty_list(self.rollup.address()).await?.attesters;
+            let listed = self.duty_list(self.rollup.address()).await?.attesters;
             let floors: Vec<u64> =
                 listed.iter().filter(|key| new.contains(&key.address)).filter_map(|key| Some(key.floor?.get())).collect();
             ensure!(floors.len() == new.len(), "{} of {} new keys have a floor", floors.len(), new.len());
             Ok(BTreeSet::from_iter(floors))
         };
-        let floors = retry("the admission of the new keys", read_floors).await?;
+        let floors = until_ok("the admission of the new keys", read_floors).await?;
         for floor in floors {
             self.check_floor(&format!("the {} keys that the cluster admits by itself", new.len()), floor, asked_ms);
         }
@@ -53,10 +54,8 @@ impl Provider<'_, '_> {
         let released = addresses(&attesters(RELEASED_KEYS));
         let slot_being_built = self.rollup.clock.slot_now() + 1;
         let words: Vec<String> = released.iter().map(ToString::to_string).collect();
-        self.operator
-            .run(&["attester", "release"].into_iter().chain(words.iter().map(String::as_str)).collect::<Vec<_>>())
-            .await?;
-        let listed = self.operator.duty_list(self.rollup.address()).await?.attesters;
+        self.run(&["attester", "release"].into_iter().chain(words.iter().map(String::as_str)).collect::<Vec<_>>()).await?;
+        let listed = self.duty_list(self.rollup.address()).await?.attesters;
         let shown: BTreeSet<Address> = listed.iter().filter(|key| key.released.is_some()).map(|key| key.address).collect();
         self.outcome.check(format!("one command releases {} keys", shown.len()), shown == released);
 

@@ -8,7 +8,7 @@ use super::provider::{NODES, Provider, YearFixture};
 use super::{FIRST_KEYS, KEYS_WITH_ROWS, OllinRelease};
 use crate::clock::now_ms;
 use crate::drop_in::wire::PgTestClient;
-use crate::drop_in::{NodeAccess, NodeSettings, TestDuty, TestDutyKind, attesters, retry, statement};
+use crate::drop_in::{NodeAccess, NodeSettings, TestDuty, TestDutyKind, attesters, statement};
 
 impl Provider<'_, '_> {
     /// Moves the running nodes to the cluster with the commands of the release `creator`.
@@ -62,15 +62,17 @@ impl Provider<'_, '_> {
         Ok(())
     }
 
-    /// Repeats a command until the signing log is in `phase`, and returns the output of `duties list`. The exit code does not
+    /// Runs a command that must bring the signing log to `phase`, and returns the output of `duties list`. The exit code does not
     /// decide, because a kill can hide a success, and the command is refused after one.
     async fn run_until_phase(&self, words: &[&str], phase: &str) -> Result<Value> {
-        retry(&format!("the phase '{phase}'"), async || {
-            let output = self.operator.try_run(words).await?;
-            let list = self.operator.run(&["duties", "list"]).await?;
-            ensure!(list["phase"] == phase, "{}", output.text);
-            Ok(list)
-        })
-        .await
+        self.fixture
+            .supervisor
+            .despite_kills(async || {
+                let output = self.operator.try_run(words).await?;
+                let list = self.operator.run(&["duties", "list"]).await?;
+                ensure!(list["phase"] == phase, "{}", output.text);
+                Ok(list)
+            })
+            .await
     }
 }

@@ -7,6 +7,8 @@ use alloy::primitives::Address;
 use anyhow::{Context, Result};
 use ollin_dev_l1::DevAccount;
 use ollin_protocol::units::Slot;
+use ollin_schema::view::DutyList;
+use serde_json::Value;
 
 use super::ledger::OpenSlots;
 use super::stream::DutyStream;
@@ -15,10 +17,10 @@ use super::{FIRST_KEYS, SLOT_DURATIONS_S};
 use crate::clock::now_ms;
 use crate::cluster::TestCluster;
 use crate::drop_in::statement::Schema;
-use crate::drop_in::{CompanionProcess, NodeSettings, OfficialSignerScript, Operator, TestNode, TestRollup, attesters, retry};
+use crate::drop_in::{CompanionProcess, NodeSettings, OfficialSignerScript, Operator, TestNode, TestRollup, attesters};
 use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
-use crate::wait::until;
+use crate::wait::{until, until_ok};
 
 /// The ids and logins of the nodes. The first signs with the test client, and the second with the official code.
 pub(super) const NODES: [&str; 2] = ["node-1", "node-2"];
@@ -80,6 +82,16 @@ impl<'a, 'script> Provider<'a, 'script> {
         Ok(())
     }
 
+    /// Runs a command that must succeed unless a kill disturbs it, and returns its result.
+    pub(super) async fn run(&self, words: &[&str]) -> Result<Value> {
+        self.fixture.supervisor.despite_kills(async || self.operator.run(words).await).await
+    }
+
+    /// Returns the floors and attesters of a rollup that the cluster serves.
+    pub(super) async fn duty_list(&self, rollup: Address) -> Result<DutyList> {
+        self.fixture.supervisor.despite_kills(async || self.operator.duty_list(rollup).await).await
+    }
+
     /// Returns the settings with which the node `id` signs through its companion.
     pub(super) fn settings(&self, id: &'static str) -> NodeSettings {
         let access = self.companions[id].access.clone();
@@ -92,7 +104,7 @@ impl<'a, 'script> Provider<'a, 'script> {
             true => TestNode::start(settings.clone()).await,
             false => TestNode::start_official(settings.clone(), self.fixture.script).await,
         };
-        self.fixture.stream.add_node(retry(&format!("the start of {}", settings.id), start).await?);
+        self.fixture.stream.add_node(until_ok(&format!("the start of {}", settings.id), start).await?);
         Ok(())
     }
 

@@ -18,13 +18,13 @@ impl Provider<'_, '_> {
         self.check_start_is_refused("a node of the new schema without an entry in the schema file", "expected version 3").await?;
         let mut entries = String::new();
         for id in NODES {
-            self.operator.run(&["node", "drain", id]).await?;
+            self.run(&["node", "drain", id]).await?;
             stream.stop_node(&self.rollup, id).await?;
             entries += &format!("{id} {}\n", self.schema.version());
             cluster.write_file("schemas", &entries)?;
             self.start_node(self.settings(id)).await?;
             tokio::try_join!(stream.wait_for_signature(NODES[0]), stream.wait_for_signature(NODES[1]))?;
-            self.operator.run(&["node", "drain", id, "--undo"]).await?;
+            self.run(&["node", "drain", id, "--undo"]).await?;
             let versions: Vec<u32> = stream.nodes_of(&self.rollup).iter().map(|node| node.settings.schema.version()).collect();
             self.outcome.check(format!("after the upgrade of {id}, nodes of the schemas {versions:?} sign"), versions.len() == 2);
         }
@@ -35,7 +35,7 @@ impl Provider<'_, '_> {
     pub(super) async fn upgrade_replicas(&mut self) -> Result<()> {
         self.fixture.supervisor.upgrade().await?;
         self.operator.program = program("ollin")?;
-        let version = self.operator.run(&["cluster", "upgrade", "--all"]).await?["version"].take();
+        let version = self.run(&["cluster", "upgrade", "--all"]).await?["version"].take();
         let is_newest = version == self.operator.status().await?["rules"]["supported"][1];
         self.outcome.check(format!("the upgraded cluster has the newest rules, version {version}"), is_newest);
         Ok(())

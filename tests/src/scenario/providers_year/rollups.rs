@@ -4,7 +4,8 @@ use anyhow::{Context, Result};
 
 use super::provider::{NODES, Provider, YearFixture};
 use crate::clock::now_ms;
-use crate::drop_in::{TestNode, TestRollup, retry};
+use crate::drop_in::{TestNode, TestRollup};
+use crate::wait::until_ok;
 
 impl Provider<'_, '_> {
     /// Makes `next` canonical and starts nodes for it, without any command to the cluster. The old rollup has duties until the new
@@ -18,7 +19,7 @@ impl Provider<'_, '_> {
         site.make_canonical(&next).await?;
         stream.rollups.borrow_mut().insert(next.address());
         self.start_nodes().await?;
-        let list = self.operator.duty_list(next.address()).await?;
+        let list = self.duty_list(next.address()).await?;
         let floor = list.floor.context("the new rollup has no floor")?.get();
         self.check_floor(&format!("the new rollup with slots of {} s", next.clock.slot_duration), floor, asked_ms);
         self.floors.insert(next.address(), floor);
@@ -37,7 +38,7 @@ impl Provider<'_, '_> {
             Err(error) if !format!("{error:#}").contains(reason) => Err(error),
             started => Ok(started.is_err()),
         };
-        let is_refused = retry(&format!("an error with '{reason}'"), start).await?;
+        let is_refused = until_ok(&format!("an error with '{reason}'"), start).await?;
         self.outcome.check(format!("{what} does not start"), is_refused);
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use rand::rngs::StdRng;
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::OllinRelease;
 use crate::child::Child;
 use crate::cluster::TestCluster;
-use crate::drop_in::{Operator, retry};
+use crate::drop_in::Operator;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::{until, until_every};
@@ -32,6 +32,8 @@ pub(super) struct Supervisor<'a> {
     pub(super) kills: Cell<u32>,
     pub(super) leader_kills: Cell<u32>,
     upgrades: Cell<u32>,
+    /// The time since which all replicas have been back, or `None` while one is killed or upgraded.
+    whole_since: Cell<Option<Instant>>,
 }
 
 /// The process and the release of each replica, by id.
@@ -39,15 +41,21 @@ pub(super) type Replicas = BTreeMap<u64, (Child, OllinRelease)>;
 
 impl<'a> Supervisor<'a> {
     pub(super) fn new(cluster: &'a TestCluster, release: OllinRelease) -> Self {
-        Self { cluster, release: release.into(), kills: 0.into(), leader_kills: 0.into(), upgrades: 0.into() }
+        Self {
+            cluster,
+            release: release.into(),
+            kills: 0.into(),
+            leader_kills: 0.into(),
+            upgrades: 0.into(),
+            whole_since: None.into(),
+        }
     }
 
     /// Starts all replicas, and raises the rules as the manual does before an import. That command causes the first election.
     pub(super) async fn start(&self) -> Result<Replicas> {
         let mut replicas = (1..=3).map(|id| Ok((id, self.launch(id, self.release.get())?))).collect::<Result<_>>()?;
-        let ollin = self.release.get().program()?;
-        let words = &["cluster", "upgrade", "--all"];
-        retry("the first `cluster upgrade`", async || self.cluster.run_program(&ollin, 1, words).await?.ensure_success()).await?;
+        self.cluster.wait_for_l1().await?;
+        self.cluster.run_program(&self.release.get().program()?, 1, &["cluster", "upgrade", "--all"]).await?.ensure_success()?;
         self.wait_until_whole(&mut replicas).await?;
         Ok(replicas)
     }
@@ -62,6 +70,7 @@ impl<'a> Supervisor<'a> {
             let follower = TestCluster::ids_starting_with(leader)[random.random_range(1..3)];
             let victim = if self.kills.get().is_multiple_of(2) { leader } else { follower };
             let (mut process, release) = replicas.remove(&victim).context("an unknown replica leads")?;
+            self.whole_since.set(None);
             process.kill()?;
             self.kills.update(|count| count + 1);
             self.leader_kills.update(|count| count + u32::from(victim == leader));
@@ -72,6 +81,21 @@ impl<'a> Supervisor<'a> {
         }
         self.wait_until_whole(&mut replicas).await?;
         Ok(replicas)
+    }
+
+    /// Runs an operator's `command`. If it fails while a replica is down, it is repeated once that replica is back, as an operator
+    /// would have to. Any other failure is final.
+    pub(super) async fn despite_kills<T>(&self, command: impl AsyncFn() -> Result<T>) -> Result<T> {
+        let deadline = Instant::now() + STEP_TIMEOUT;
+        loop {
+            let started = Instant::now();
+            let result = command().await;
+            let was_whole = self.whole_since.get().is_some_and(|since| since <= started);
+            if result.is_ok() || was_whole || started > deadline {
+                return result;
+            }
+            until("the return of the killed replica", STEP_TIMEOUT, || async { self.whole_since.get() }).await?;
+        }
     }
 
     /// Has [`Self::run`] install the current build, and waits until all replicas run it.
@@ -91,6 +115,7 @@ impl<'a> Supervisor<'a> {
     async fn upgrade_one(&self, replicas: &mut Replicas) -> Result<()> {
         let wanted = self.release.get();
         let Some((&id, (process, _))) = replicas.iter_mut().find(|(_, (_, release))| *release != wanted) else { return Ok(()) };
+        self.whole_since.set(None);
         let status = process.terminate(STEP_TIMEOUT).await?;
         ensure!(status.success(), "replica {id} ended with {status}:\n{}", process.tail(10));
         replicas.insert(id, self.launch(id, wanted)?);
@@ -123,6 +148,8 @@ impl<'a> Supervisor<'a> {
                 bail!("replica {id} ended by itself with {status}:\n{}", process.tail(10));
             }
         }
+        self.cluster.wait_until_rules_are_known().await?;
+        self.whole_since.update(|since| since.or(Some(Instant::now())));
         Ok(())
     }
 }

@@ -38,7 +38,7 @@ pub(in crate::scenario) async fn run_sixth(world: &mut World) -> Result<Scenario
 async fn run_mixed(world: &mut World, name: &'static str, earlier: &Path) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new(name, &[]);
     create_cluster(world, earlier).await?;
-    world.repeat_until_done(1, &["upgrade", "--all"], SETTLE_TIMEOUT).await?;
+    super::upgrade_all(world).await?;
     let first_slot = world.wait_for_first_checkpoint().await?.slot();
     for (upgraded, majority) in [(1, "old"), (2, "new")] {
         world.kill(upgraded)?;

@@ -37,8 +37,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     set_second_slasher(site, &l1, read(&l1, site.rollup.address, getSlasherCall {}).await?).await?;
     make_canonical(&l1, site.l1_info().registry, SECOND_ROLLUP).await?;
     let words = ["rollup", "add", &SECOND_ROLLUP.to_string(), "--accept", "unheard"];
-    let add = || async { signing.ollin(signing.leader().await.ok()?, &words).await.ok()?.ensure_success().ok() };
-    until("the second rollup", STEP_TIMEOUT, add).await?;
+    signing.ollin(signing.leader().await?, &words).await?.ensure_success()?;
 
     let round = site.clock.slot_now() / ROUND_SLOTS + 1;
     let [once, thrice, always] = [0, 1, 2].map(|index| keys[index].address);
