@@ -35,6 +35,7 @@ pub mod drill;
 pub mod drop_in;
 pub mod explorer;
 pub mod failpoint;
+pub mod failure;
 pub mod fake_clock;
 pub mod idle_clients;
 pub mod judge;

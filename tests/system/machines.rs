@@ -5,7 +5,7 @@ use ollin_tests::machines::case::{self, CASES, CaseStart, MachineCase};
 use ollin_tests::program::cache_directory;
 use tokio::process::Command;
 
-use crate::TestStart;
+use crate::{SEED_VARIABLE, TestStart, with_terms_on_failure};
 
 /// The variable that names the test's directory for the process in the new namespaces.
 const DIRECTORY_VARIABLE: &str = "OLLIN_TEST_MACHINES";
@@ -35,7 +35,12 @@ async fn repeat_in_namespaces(name: &str, start: CaseStart, seed: u64) -> Result
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child"]);
     command.arg(std::env::current_exe()?).args(["--include-ignored", "--quiet", &format!("machines::{name}::")]);
-    let status = command.env(DIRECTORY_VARIABLE, &directory).status().await.context("setpriv (util-linux)")?;
-    ensure!(status.success(), "the test ended with {status}");
+    command.env(DIRECTORY_VARIABLE, &directory).env(SEED_VARIABLE, seed.to_string());
+    let run = async {
+        let status = command.status().await.context("setpriv (util-linux)")?;
+        ensure!(status.success(), "the test ended with {status}");
+        Ok(())
+    };
+    with_terms_on_failure(&directory, run).await?;
     std::fs::remove_dir_all(&directory).with_context(|| format!("removing {}", directory.display()))
 }

@@ -8,12 +8,16 @@ mod process;
 mod scenario;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use futures::future::LocalBoxFuture;
 use libtest_mimic::{Arguments, Completion, Trial};
+use ollin_tests::catalogue::{self, CatalogueEntry};
+use ollin_tests::failure;
 use ollin_tests::scenario::{RunLength, ScenarioOptions};
+use tokio::signal::unix::{SignalKind, signal};
 
 const SEED_VARIABLE: &str = "OLLIN_TEST_SEED";
 
@@ -30,7 +34,7 @@ impl SystemTest {
         Trial::test(self.entry.name, || {
             // The runtime has a single thread, because the kernel kills each child process when the thread that spawned it exits.
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on((self.start)()).map_err(|fault| format!("{fault:#}").into())
+            runtime.block_on((self.start)()).map_err(|fault| format!("{fault:#}\n{}", failure::load()).into())
         })
     }
 
@@ -43,6 +47,17 @@ impl SystemTest {
         let CatalogueEntry { name, needs, .. } = self.entry;
         Trial::ignorable_test(name, move || Ok(Completion::ignored_with(format!("needs the build of tests/run ({needs})"))))
     }
+}
+
+/// Runs a test whose clusters lie in `directory`, and adds their last terms to its error. The SIGTERM with which nextest ends a
+/// test that takes too long is an error too.
+async fn with_terms_on_failure(directory: &Path, test: impl Future<Output = Result<()>>) -> Result<()> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let result = tokio::select! {
+        result = test => result,
+        _ = terminate.recv() => Err(anyhow!("the test was ended by SIGTERM")),
+    };
+    result.map_err(|fault| anyhow!("{fault:#}\n{}", failure::last_terms(directory)))
 }
 
 /// Gives each line of the catalogue its code. Fails if a scenario, a drill or a case has no line, because it would never run.

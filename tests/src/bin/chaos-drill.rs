@@ -9,6 +9,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use ollin_tests::cluster::ClusterMode;
 use ollin_tests::companion_drill;
 use ollin_tests::drill::{DrillName, DrillReport, DrillRequest, DrillSize, PROFILE, load_reports, print_summary, run_drills};
+use ollin_tests::failure;
 use ollin_tests::network::which;
 use ollin_tests::program::cache_directory;
 
@@ -141,9 +142,11 @@ async fn companion(plan: &companion_drill::CompanionDrillPlan, common: &CommonDr
     enter_namespaces().await?;
     let (seed, place) = (common.seed.unwrap_or_else(rand::random), common.run_directory()?);
     println!("seed {seed}; logs are in {}, and are kept if the drill fails", place.display());
-    let outcome = companion_drill::run_drill(plan, seed, &place).await?;
+    let print_terms = || println!("{}", failure::last_terms(&place));
+    let outcome = companion_drill::run_drill(plan, seed, &place).await.inspect_err(|_| print_terms())?;
     print!("{outcome}");
     if !outcome.passed() {
+        print_terms();
         return Ok(ExitCode::FAILURE);
     }
     std::fs::remove_dir_all(&place)?;

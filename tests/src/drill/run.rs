@@ -16,7 +16,6 @@ use super::history;
 use super::nodes::DrillNodes;
 use super::report::SlotCounts;
 use super::{DrillName, DrillReport};
-use crate::catalogue;
 use crate::classify::{Outages, SlotVerdict, verdicts};
 use crate::cluster::{ClusterMode, Placement};
 use crate::failpoint::FailpointSetting;
@@ -26,6 +25,7 @@ use crate::network::SNAPSHOT_EVERY;
 use crate::network::VirtualNetwork;
 use crate::test_chain::TestChain;
 use crate::world::World;
+use crate::{catalogue, failure};
 
 /// The profile of the development L1 that drills use. Its slots last 6 s.
 pub const PROFILE: RollupProfile = RollupProfile::Demo;
@@ -76,13 +76,14 @@ pub async fn run_drills(requests: &[DrillRequest], directory: &Path) -> Result<V
                 if report.passed() {
                     scene = Some(ready);
                 } else {
+                    println!("{}", failure::last_terms(&ready.place));
                     ready.end(KeepFiles::Yes).await;
                 }
                 report
             }
             Err(fault) => {
                 let reason = format!("the world did not start: {fault:#}");
-                println!("  FAILED {reason}");
+                println!("  FAILED {reason}\n{}", failure::last_terms(&place));
                 failed_report(request, &reason)
             }
         };
