@@ -4,6 +4,7 @@
 // is one, is the folder of the packages. The release's modules have the type `any`, because they differ between releases.
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { builtinModules } from 'node:module';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
@@ -17,6 +18,9 @@ import { pathToFileURL } from 'node:url';
 
 const FOLDER_IN_IMAGE = '/usr/src/yarn-project';
 const SCOPES = ['@aztec-labs', '@aztec'];
+const COMMONJS_VARIABLES = ['__dirname', '__filename', 'exports', 'module', 'require'];
+/** The names of built-in modules that are global variables in every program. */
+const STANDARD_GLOBALS = ['console', 'crypto', 'process'];
 const BLOB_BYTES = 131_072;
 /** A call of Multicall3's `aggregate3` with an empty list. */
 const EMPTY_MULTICALL = `0x82ad56cb${'20'.padStart(64, '0')}${'0'.repeat(64)}`;
@@ -31,6 +35,16 @@ let setup;
 let keystore;
 /** @type {any} The release's HAKeyStore, which claims a duty before it signs. */
 let protectedKeys;
+
+/**
+ * Removes the global variables that `node --eval` defines, and that the node's own program lacks. With a `__dirname`, bb.js searches
+ * for its native module for ever. The flag `--input-type=module` would leave `module`, and would keep worker threads from starting.
+ */
+function removeVariablesOfEval() {
+  for (const name of [...COMMONJS_VARIABLES, ...builtinModules]) {
+    if (!STANDARD_GLOBALS.includes(name)) Reflect.deleteProperty(globalThis, name);
+  }
+}
 
 /** Writes a message on a line of its own, whatever the release has printed before. @param {object} message */
 function send(message) {
@@ -202,6 +216,7 @@ async function signTransaction({ to }) {
 /** @type {Record<string, (argument: any) => Promise<void>>} */
 const ACTIONS = { loadKeystore, start, sign, signTransaction, stop };
 
+removeVariablesOfEval();
 process.env.LOG_LEVEL = 'silent';
 process.stdout.on('error', () => process.exit(1));
 process.on('uncaughtException', error => send({ crash: messageOf(error) }));
