@@ -27,6 +27,9 @@ const EMPTY_MULTICALL = `0x82ad56cb${'20'.padStart(64, '0')}${'0'.repeat(64)}`;
 
 /** @type {import('node:net').Socket[]} */
 const sockets = [];
+/** The exceptions with which a call of the release has ended after the replica had answered it. @type {Set<unknown>} */
+const exceptionsAfterAnswer = new Set();
+let deliveredChunks = 0;
 /** @type {string} */
 let packages;
 /** @type {NodeSetup} */
@@ -61,7 +64,22 @@ async function reply(action) {
   try {
     send({ reply: { value: await action() } });
   } catch (error) {
-    send({ reply: { error: messageOf(error) } });
+    const exception = { followsAnswer: exceptionsAfterAnswer.has(error), isTypeError: error instanceof TypeError };
+    send({ reply: { exception: { ...exception, message: messageOf(error) } } });
+  }
+}
+
+/**
+ * Makes one call of the release that talks to the replica. The replica cannot have caused an exception outside such a call.
+ * @param {() => any} call
+ */
+async function talk(call) {
+  const deliveredBefore = deliveredChunks;
+  try {
+    return await call();
+  } catch (error) {
+    if (deliveredChunks > deliveredBefore) exceptionsAfterAnswer.add(error);
+    throw error;
   }
 }
 
@@ -80,6 +98,7 @@ async function listen(port) {
 /** @param {Chunk} chunk */
 function deliver({ connection, bytes }) {
   const socket = sockets[connection.number];
+  deliveredChunks += 1;
   if (bytes === null) socket.end();
   else socket.write(Buffer.from(bytes.slice('0x'.length), 'hex'));
 }
@@ -128,7 +147,7 @@ async function loadKeystore(given) {
   } finally {
     rmSync(folder, { recursive: true });
   }
-  await keystore.validateSigners();
+  await talk(() => keystore.validateSigners());
 }
 
 async function start() {
@@ -146,23 +165,22 @@ async function startSigner() {
   const { createHASigner } = await load('validator-ha-signer/dest/factory.js');
   const { HAKeyStore } = await load('validator-client/dest/key_store/ha_key_store.js');
   const { NodeKeystoreAdapter } = await load('validator-client/dest/key_store/node_keystore_adapter.js');
-  // An exception after the first statement counts as a failure, so whatever this script may get wrong comes before it.
-  if (!HAKeyStore?.prototype.start || !HAKeyStore.prototype.stop) throw new Error('the release has no HAKeyStore with start and stop');
   const keys = NodeKeystoreAdapter.fromKeyStoreManager(keystore);
   const rollupAddress = await loadRollupAddress();
-  const { signer } = await createHASigner({
+  const config = {
     ...getConfigEnvVars(),
     rollupAddress,
     l1Contracts: { rollupAddress },
     aztecSlotDuration: setup.slotDuration,
     cleanupOldDutiesAfterHours: 24,
-  });
+  };
+  const { signer } = await talk(() => createHASigner(config));
   protectedKeys = new HAKeyStore(keys, signer);
-  await protectedKeys.start();
+  await talk(() => protectedKeys.start());
 }
 
 async function stop() {
-  await protectedKeys.stop();
+  await talk(() => protectedKeys.stop());
 }
 
 /** @param {SignRequest} request */
@@ -177,8 +195,9 @@ async function sign(request) {
   const { dutyType, primaryType, slot } = request;
   const { chainId, rollup } = setup;
   const attester = protectedKeys.getAddress(0);
+  const context = signingContext(request);
   /** @param {object} typedData */
-  const signTyped = async typedData => String(await protectedKeys.signTypedDataWithAddress(attester, typedData, signingContext(request)));
+  const signTyped = async typedData => String(await talk(() => protectedKeys.signTypedDataWithAddress(attester, typedData, context)));
   const { getCoordinationSignatureTypedData } = await load('stdlib/dest/p2p/signature_utils.js');
   if (dutyType === 'GOVERNANCE_VOTE') {
     const { signSignalWithSig } = await load('ethereum/dest/contracts/empire_base.js');
@@ -192,14 +211,14 @@ async function sign(request) {
     await signTyped(getCoordinationSignatureTypedData({ primaryType, signatureContext, getPayloadToSign: () => Buffer.from(`${slot}`) }));
   } else {
     const { Buffer32 } = await load('foundation/dest/buffer/index.js');
-    await protectedKeys.signMessageWithAddress(attester, Buffer32.random(), signingContext(request));
+    await talk(() => protectedKeys.signMessageWithAddress(attester, Buffer32.random(), context));
   }
 }
 
 /** @param {{ to: string }} request */
 async function signTransaction({ to }) {
   const [publisher] = keystore.createPublisherSigners(0);
-  await publisher.signTransaction({
+  const transaction = {
     to,
     data: EMPTY_MULTICALL,
     chainId: setup.chainId,
@@ -210,7 +229,8 @@ async function signTransaction({ to }) {
     maxFeePerBlobGas: 1_000_000n,
     blobVersionedHashes: [`0x${'01'.repeat(32)}`],
     blobs: [new Uint8Array(BLOB_BYTES)],
-  });
+  };
+  await talk(() => publisher.signTransaction(transaction));
 }
 
 /** @type {Record<string, (argument: any) => Promise<void>>} */

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -73,10 +73,20 @@ pub(crate) struct NodeSetup<'a> {
 /// The end of a call of one of the script's functions.
 #[derive(Deserialize)]
 pub(crate) struct DriverReply {
-    /// The message of the exception, if there was one.
-    pub(crate) error: Option<String>,
+    pub(crate) exception: Option<DriverException>,
     #[serde(default)]
     value: Value,
+}
+
+/// An exception with which one of the script's functions has ended.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct DriverException {
+    pub(crate) message: String,
+    /// True if the exception comes from a call of the release that the replica had answered.
+    pub(crate) follows_answer: bool,
+    /// True for a `TypeError`, with which JavaScript reports a missing argument or field.
+    pub(crate) is_type_error: bool,
 }
 
 #[derive(Deserialize)]
@@ -102,8 +112,10 @@ impl ReleaseDriver {
     /// Loads the script, which replies with the release's facts.
     pub(crate) async fn load(&mut self) -> Result<ReleaseFacts> {
         self.write_line(format!("data:text/javascript,{}", utf8_percent_encode(SCRIPT, NON_ALPHANUMERIC))).await;
-        let DriverReply { error, value } = self.relay_until_reply().await?;
-        ensure!(error.is_none(), error.unwrap_or_default());
+        let DriverReply { exception, value } = self.relay_until_reply().await?;
+        if let Some(exception) = exception {
+            bail!(exception.message);
+        }
         serde_json::from_value(value).context("the release's schema version or kinds of duty cannot be read")
     }
 

@@ -102,8 +102,8 @@ impl RehearsalSession {
         let (request, duty) = request_and_duty(step, replica);
         let reply = self.driver.call(&request).await;
         let refusals = self.new_refusals(replica);
-        let error = match reply {
-            Ok(reply) => reply.error,
+        let exception = match reply {
+            Ok(reply) => reply.exception,
             Err(error) if refusals.is_empty() => return Err(error),
             // A release that crashes after a refusal is judged by that refusal.
             Err(error) => {
@@ -114,13 +114,13 @@ impl RehearsalSession {
         let record = || replica.log.drop_in().record(duty.as_ref()?);
         let is_recorded =
             || record().is_some_and(|record| if gives_back { record.given_back } else { record.signature.is_some() });
-        if record().is_some() && refusals.is_empty() && (gives_back || error.is_none()) {
+        if record().is_some() && refusals.is_empty() && (gives_back || exception.is_none()) {
             wait_until(is_recorded).await;
         }
         // After the start, bytes at the database port may belong to a cleanup in the background.
         let port = if step == RehearsalStep::Start { RelayedPort::Database } else { RelayedPort::Signer };
         let has_reached_replica = record().is_some() || self.driver.relay.reached.contains(&port);
-        Ok(StepObservation { error, refusals, has_reached_replica, is_recorded: is_recorded() })
+        Ok(StepObservation { exception, refusals, has_reached_replica, is_recorded: is_recorded() })
     }
 
     fn new_refusals(&mut self, replica: &ThrowAwayReplica) -> Vec<RefusalSummary> {

@@ -4,6 +4,7 @@ use ollin_consensus::DutyKind;
 use ollin_drop_in::RefusalSummary;
 use ollin_protocol::official::Family;
 
+use crate::driver::DriverException;
 use crate::report::StepResult::{Expected, Failed, Unknown};
 use crate::report::StepRow;
 
@@ -28,8 +29,7 @@ pub(crate) enum RehearsalStep {
 /// The events of one step.
 #[derive(Default)]
 pub(crate) struct StepObservation {
-    /// The message of the exception with which the release's call has ended.
-    pub(crate) error: Option<String>,
+    pub(crate) exception: Option<DriverException>,
     pub(crate) refusals: Vec<RefusalSummary>,
     /// True if the release has claimed the step's duty, has called the signer port, or has used the database port to start.
     pub(crate) has_reached_replica: bool,
@@ -78,17 +78,31 @@ impl RehearsalStep {
                 &format!("refused for all nodes of {family}, which do not need it with their default settings"),
             );
         }
-        match (self, &seen.error) {
+        match (self, &seen.exception) {
             (Self::Start | Self::Stop, None) => StepRow::passed(self.name()),
-            (_, error) if !seen.has_reached_replica => {
-                row(Unknown, error.as_deref().unwrap_or("the release has sent no request"))
+            (_, Some(exception)) if !seen.has_reached_replica || self.is_mistake_of_script(exception) => {
+                row(Unknown, &format!("the rehearsal cannot run this release's classes: {}", exception.message))
             }
+            (_, None) if !seen.has_reached_replica => row(Unknown, "the release has sent no request"),
             (Self::GiveBack, _) if seen.is_recorded => StepRow::passed(self.name()),
             (Self::GiveBack, _) => row(Failed, "the release keeps a duty that it cannot sign"),
-            (_, Some(error)) => row(Failed, error),
+            (_, Some(DriverException { message, .. })) => row(
+                Failed,
+                &format!(
+                    "Ollin has refused nothing, so the release rejects an answer or the rehearsal calls it wrongly: {message}"
+                ),
+            ),
             (Self::Duty(_), None) if !seen.is_recorded => row(Failed, "the release has reported no signature for this duty"),
             (_, None) => StepRow::passed(self.name()),
         }
+    }
+
+    /// Checks whether an exception shows a wrong call by the script, and no fault of the replica's answers.
+    ///
+    /// Until a release has started, it gets only its accounts, its schema version and counts of rows, and a `TypeError` points to
+    /// a setting that the script lacks. Later it reads rows and signatures, in which it may miss a value.
+    const fn is_mistake_of_script(self, exception: &DriverException) -> bool {
+        !exception.follows_answer || (exception.is_type_error && matches!(self, Self::Keystore | Self::Start))
     }
 }
 
@@ -104,6 +118,10 @@ mod tests {
 
     fn reached() -> StepObservation {
         StepObservation { has_reached_replica: true, ..StepObservation::default() }
+    }
+
+    fn after_answer() -> DriverException {
+        DriverException { follows_answer: true, ..DriverException::default() }
     }
 
     fn refused(reason: &'static str) -> StepObservation {
@@ -123,10 +141,19 @@ mod tests {
     }
 
     #[test]
-    fn an_exception_is_a_failure_only_after_a_request() {
-        let thrown = |seen| ATTESTATION.judge(Family::V5, &StepObservation { error: Some("error".into()), ..seen }).result;
-        assert_eq!(thrown(StepObservation::default()), Unknown);
-        assert_eq!(thrown(StepObservation { is_recorded: true, ..reached() }), Failed);
+    fn an_exception_is_a_failure_only_if_an_answer_may_have_caused_it() {
+        let thrown = |step: RehearsalStep, exception| {
+            step.judge(Family::V5, &StepObservation { exception: Some(exception), is_recorded: true, ..reached() }).result
+        };
+        let type_error = || DriverException { is_type_error: true, ..after_answer() };
+        for step in [Start, ATTESTATION] {
+            assert_eq!(thrown(step, DriverException::default()), Unknown);
+            assert_eq!(thrown(step, after_answer()), Failed);
+        }
+        assert_eq!(thrown(Start, type_error()), Unknown);
+        assert_eq!(thrown(ATTESTATION, type_error()), Failed);
+        let without_claim = StepObservation { exception: Some(after_answer()), ..StepObservation::default() };
+        assert_eq!(ATTESTATION.judge(Family::V5, &without_claim).result, Unknown);
     }
 
     #[test]
