@@ -2,6 +2,7 @@
 //
 // The classes connect to two ports of this process, whose bytes travel over standard input and output. The first argument, if there
 // is one, is the folder of the packages. The release's modules have the type `any`, because they differ between releases.
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { builtinModules } from 'node:module';
@@ -11,7 +12,7 @@ import { pathToFileURL } from 'node:url';
 
 /**
  * @typedef {{ connection: { number: number }, bytes: string | null }} Chunk
- * @typedef {{ dutyType: string, primaryType: string | null, slot: number }} SignRequest
+ * @typedef {{ dutyType: string, primaryType: string | null, slot: number, variant: number }} SignRequest
  * @typedef {{ database: string, login: string, secret: string, attester: string, publisher: string, chainId: number, rollup: string,
  *   governanceProposer: string, slashingProposer: string, slotDuration: number, signsRollupTypes: boolean }} NodeSetup
  */
@@ -152,6 +153,8 @@ async function loadKeystore(given) {
 
 async function start() {
   process.env.VALIDATOR_HA_SIGNING_ENABLED = 'true';
+  // A node that waits for another asks again after 100 ms, and would by default go on for 3 s.
+  process.env.VALIDATOR_HA_SIGNING_TIMEOUT_MS = '250';
   process.env.VALIDATOR_HA_NODE_ID = setup.login;
   process.env.VALIDATOR_HA_DATABASE_URL = `postgresql://${setup.login}:${setup.secret}@${await listen('database')}/${setup.database}`;
   // The first cleanup runs in the background, and only a stop waits for it. Its statements thus count for this step.
@@ -190,12 +193,13 @@ function signingContext({ dutyType, slot }) {
   return dutyType === 'BLOCK_PROPOSAL' ? { ...context, blockIndexWithinCheckpoint: 0 } : context;
 }
 
-/** Signs invented contents in the form that the release gives them. @param {SignRequest} request */
+/** Signs invented contents in the form that the release gives them. Equal requests give equal messages. @param {SignRequest} request */
 async function sign(request) {
   const { dutyType, primaryType, slot } = request;
   const { chainId, rollup } = setup;
   const attester = protectedKeys.getAddress(0);
   const context = signingContext(request);
+  const contents = createHash('sha256').update(JSON.stringify(request)).digest();
   /** @param {object} typedData */
   const signTyped = async typedData => String(await talk(() => protectedKeys.signTypedDataWithAddress(attester, typedData, context)));
   const { getCoordinationSignatureTypedData } = await load('stdlib/dest/p2p/signature_utils.js');
@@ -208,10 +212,29 @@ async function sign(request) {
     await signTyped(new Proposer({ chain: { id: chainId } }, setup.slashingProposer).buildVoteTypedData('0x01', slot));
   } else if (primaryType && (getCoordinationSignatureTypedData || setup.signsRollupTypes)) {
     const signatureContext = { chainId, rollupAddress: await loadRollupAddress() };
-    await signTyped(getCoordinationSignatureTypedData({ primaryType, signatureContext, getPayloadToSign: () => Buffer.from(`${slot}`) }));
+    await signTyped(getCoordinationSignatureTypedData({ primaryType, signatureContext, getPayloadToSign: () => contents }));
   } else {
     const { Buffer32 } = await load('foundation/dest/buffer/index.js');
-    await talk(() => protectedKeys.signMessageWithAddress(attester, Buffer32.random(), context));
+    const message = new Buffer32(contents);
+    await talk(() => protectedKeys.signMessageWithAddress(attester, message, context));
+  }
+}
+
+/**
+ * Tries to sign a duty that is taken. Returns true after one of the two exceptions that a node's callers take for a lost claim.
+ * @param {SignRequest} request
+ */
+async function signOrYield(request) {
+  const { DutyAlreadySignedError, SlashingProtectionError } = await load('validator-ha-signer/dest/errors.js');
+  if (!DutyAlreadySignedError || !SlashingProtectionError) {
+    throw new Error('the release lacks DutyAlreadySignedError or SlashingProtectionError');
+  }
+  try {
+    await sign(request);
+    return false;
+  } catch (error) {
+    if (error instanceof DutyAlreadySignedError || error instanceof SlashingProtectionError) return true;
+    throw error;
   }
 }
 
@@ -233,8 +256,8 @@ async function signTransaction({ to }) {
   await talk(() => publisher.signTransaction(transaction));
 }
 
-/** @type {Record<string, (argument: any) => Promise<void>>} */
-const ACTIONS = { loadKeystore, start, sign, signTransaction, stop };
+/** @type {Record<string, (argument: any) => Promise<unknown>>} */
+const ACTIONS = { loadKeystore, start, sign, signOrYield, signTransaction, stop };
 
 removeVariablesOfEval();
 process.env.LOG_LEVEL = 'silent';

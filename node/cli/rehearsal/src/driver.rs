@@ -48,9 +48,21 @@ pub(crate) enum DriverRequest<'a> {
     Chunk(Chunk),
     LoadKeystore(NodeSetup<'a>),
     Start,
-    Sign { duty_type: &'a str, primary_type: Option<&'a str>, slot: u64 },
+    Sign(InventedMessage),
+    SignOrYield(InventedMessage),
     SignTransaction { to: Address },
     Stop,
+}
+
+/// The values from which the script makes a message to sign.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct InventedMessage {
+    pub(crate) duty_type: &'static str,
+    pub(crate) primary_type: Option<&'static str>,
+    pub(crate) slot: u64,
+    /// A number that tells two messages for one duty apart. It has no effect on a vote.
+    pub(crate) variant: u8,
 }
 
 /// The values that a node would have from its settings and from L1.
@@ -75,7 +87,7 @@ pub(crate) struct NodeSetup<'a> {
 pub(crate) struct DriverReply {
     pub(crate) exception: Option<DriverException>,
     #[serde(default)]
-    value: Value,
+    pub(crate) value: Value,
 }
 
 /// An exception with which one of the script's functions has ended.

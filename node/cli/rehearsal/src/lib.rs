@@ -4,6 +4,7 @@
 //! 2. `driver` gives that process the script `driver.mjs`, which reports the release's schema and its kinds of duty.
 //! 3. `replica` opens the real database port and signer port, over a new signing log with random keys and an invented rollup.
 //! 4. The script performs one `step` at a time. The `relay` carries its connections over standard input and output.
+//!    For some steps, the `rival` takes the duty first.
 //! 5. Each step is judged by what the replica has refused and recorded, and becomes a row of the [`RehearsalReport`].
 //!
 //! Invariants:
@@ -20,6 +21,7 @@ mod relay;
 mod release;
 mod replica;
 mod report;
+mod rival;
 mod session;
 mod step;
 

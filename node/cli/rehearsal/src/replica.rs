@@ -27,7 +27,7 @@ use crate::relay::RelayedPort;
 
 pub(crate) const LOGIN: &str = "rehearsal";
 const REPLICA: ReplicaId = ReplicaId::new(1);
-const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const ETHER_WEI: u128 = 10_u128.pow(18);
 const SPENDING_LIMITS: SpendingLimits = SpendingLimits {
@@ -39,6 +39,8 @@ const SPENDING_LIMITS: SpendingLimits = SpendingLimits {
 
 pub(crate) struct ThrowAwayReplica {
     pub(crate) log: SigningLog,
+    pub(crate) keystore: Arc<Keystore>,
+    pub(crate) l1: InventedL1,
     pub(crate) family: Family,
     pub(crate) attester: Address,
     pub(crate) publisher: Address,
@@ -51,7 +53,7 @@ pub(crate) struct ThrowAwayReplica {
 impl ThrowAwayReplica {
     /// Creates a cluster in the empty `log` for nodes with this schema, and waits until its ports are open.
     pub(crate) async fn start(log: &SigningLog, directory: &Path, family: Family, schema_version: i32) -> Result<Self> {
-        let keystore = random_keystore(directory)?;
+        let keystore = Arc::new(random_keystore(directory)?);
         let attester = keystore.attesters().next().context("the keystore has no attester")?.address;
         create_cluster(log, family, attester).await?;
         let publisher = keystore.node_senders(log).into_iter().next().context("the keystore has no publisher")?;
@@ -72,7 +74,7 @@ impl ThrowAwayReplica {
         let parts = PortsContext {
             spending: SpendingLedger::new(SPENDING_LIMITS),
             l1: Arc::new(l1),
-            keystore: Some(Arc::new(keystore)),
+            keystore: Some(Arc::clone(&keystore)),
             data_directory: directory.to_owned(),
         };
         let activity = ports.activity();
@@ -80,7 +82,7 @@ impl ThrowAwayReplica {
         task.spawn(ports.run(claim_context(log, l1), parts, CancellationToken::new()));
         wait_until(|| activity.snapshot().closed_because.is_none()).await.context("its ports stay closed")?;
         let addresses = [(RelayedPort::Database, database), (RelayedPort::Signer, signer)].into();
-        Ok(Self { log: log.clone(), family, attester, publisher, secret, addresses, activity, _ports: task })
+        Ok(Self { log: log.clone(), keystore, l1, family, attester, publisher, secret, addresses, activity, _ports: task })
     }
 }
 

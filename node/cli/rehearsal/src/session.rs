@@ -11,13 +11,14 @@ use ollin_protocol::official::{Family, RollupEip712Type};
 use ollin_protocol::units::Slot;
 
 use crate::cleanup::Cleanup;
-use crate::driver::{DriverRequest, NodeSetup, ReleaseDriver, ReleaseFacts};
+use crate::driver::{DriverReply, DriverRequest, InventedMessage, NodeSetup, ReleaseDriver, ReleaseFacts};
 use crate::invented_l1::{CHAIN_ID, CURRENT_SLOT, GOVERNANCE_PROPOSER, ROLLUP, SLASHING_PROPOSER, SLOT_DURATION_SECS};
 use crate::relay::RelayedPort;
 use crate::release::{NodeRelease, ReleaseHost, ThisMachine};
 use crate::replica::{LOGIN, ThrowAwayReplica, open_log, wait_until};
 use crate::report::{RehearsalReport, StepResult, StepRow};
-use crate::step::{RehearsalStep, StepObservation};
+use crate::rival::TakenDuty;
+use crate::step::{LostClaimReaction, RehearsalStep, StepObservation};
 
 const FIRST_ROW: &str = "packages";
 
@@ -80,37 +81,28 @@ impl RehearsalSession {
         self.current_row = "throw-away replica";
         let log = self.log.insert(open_log(directory).await?);
         let replica = ThrowAwayReplica::start(log, directory, family, version).await?;
+        let mut not_passed = Vec::new();
         for step in RehearsalStep::all() {
+            if not_passed.iter().any(|earlier| step.needs(*earlier)) {
+                continue;
+            }
             self.current_row = step.name();
             let row = step.judge(family, &self.perform(step, &replica).await?);
-            let is_last = step.is_needed_by_later_steps() && row.result != StepResult::Passed;
-            self.rows.push(row);
-            if is_last {
-                break;
+            if row.result != StepResult::Passed {
+                not_passed.push(step);
             }
+            self.rows.push(row);
         }
         Ok(())
     }
 
     async fn perform(&mut self, step: RehearsalStep, replica: &ThrowAwayReplica) -> Result<StepObservation> {
-        let gives_back = step == RehearsalStep::GiveBack;
-        self.driver.relay.routes.clone_from(&replica.addresses);
-        if gives_back {
-            self.driver.relay.routes.remove(&RelayedPort::Signer);
-        }
-        self.driver.relay.reached.clear();
         let (request, duty) = request_and_duty(step, replica);
-        let reply = self.driver.call(&request).await;
-        let refusals = self.new_refusals(replica);
-        let exception = match reply {
-            Ok(reply) => reply.exception,
-            Err(error) if refusals.is_empty() => return Err(error),
-            // A release that crashes after a refusal is judged by that refusal.
-            Err(error) => {
-                self.rows.push(step.judge(replica.family, &StepObservation { refusals, ..StepObservation::default() }));
-                return Err(error);
-            }
-        };
+        if let (RehearsalStep::LostClaim(taken), Some(duty)) = (step, duty) {
+            return self.lose_claim(taken, &request, duty, replica).await;
+        }
+        let gives_back = step == RehearsalStep::GiveBack;
+        let (DriverReply { exception, .. }, refusals) = self.call(step, &request, replica).await?;
         let record = || replica.log.drop_in().record(duty.as_ref()?);
         let is_recorded =
             || record().is_some_and(|record| if gives_back { record.given_back } else { record.signature.is_some() });
@@ -120,7 +112,55 @@ impl RehearsalSession {
         // After the start, bytes at the database port may belong to a cleanup in the background.
         let port = if step == RehearsalStep::Start { RelayedPort::Database } else { RelayedPort::Signer };
         let has_reached_replica = record().is_some() || self.driver.relay.reached.contains(&port);
-        Ok(StepObservation { exception, refusals, has_reached_replica, is_recorded: is_recorded() })
+        Ok(StepObservation { exception, refusals, has_reached_replica, is_recorded: is_recorded(), reaction: None })
+    }
+
+    async fn lose_claim(
+        &mut self,
+        taken: TakenDuty,
+        request: &DriverRequest<'_>,
+        duty: Duty,
+        replica: &ThrowAwayReplica,
+    ) -> Result<StepObservation> {
+        taken.prepare(replica, duty).await.context("the throw-away replica cannot give the duty to another node")?;
+        let holder = || replica.log.drop_in().record(&duty).and_then(|record| record.holder);
+        let earlier_holder = holder();
+        let (DriverReply { exception, value }, refusals) = self.call(RehearsalStep::LostClaim(taken), request, replica).await?;
+        let reached = &self.driver.relay.reached;
+        let reaction = if holder() != earlier_holder {
+            Some(LostClaimReaction::TookOver)
+        } else if reached.contains(&RelayedPort::Signer) {
+            Some(LostClaimReaction::AskedSigner)
+        } else {
+            (value == true).then_some(LostClaimReaction::Yielded)
+        };
+        let has_reached_replica = reached.contains(&RelayedPort::Database);
+        Ok(StepObservation { exception, refusals, has_reached_replica, is_recorded: false, reaction })
+    }
+
+    /// Sends a step's request, and returns the reply with the refusals that the ports have given meanwhile.
+    async fn call(
+        &mut self,
+        step: RehearsalStep,
+        request: &DriverRequest<'_>,
+        replica: &ThrowAwayReplica,
+    ) -> Result<(DriverReply, Vec<RefusalSummary>)> {
+        self.driver.relay.routes.clone_from(&replica.addresses);
+        if step == RehearsalStep::GiveBack {
+            self.driver.relay.routes.remove(&RelayedPort::Signer);
+        }
+        self.driver.relay.reached.clear();
+        let reply = self.driver.call(request).await;
+        let refusals = self.new_refusals(replica);
+        match reply {
+            Ok(reply) => Ok((reply, refusals)),
+            Err(error) if refusals.is_empty() => Err(error),
+            // A release that crashes after a refusal is judged by that refusal.
+            Err(error) => {
+                self.rows.push(step.judge(replica.family, &StepObservation { refusals, ..StepObservation::default() }));
+                Err(error)
+            }
+        }
     }
 
     fn new_refusals(&mut self, replica: &ThrowAwayReplica) -> Vec<RefusalSummary> {
@@ -133,25 +173,25 @@ impl RehearsalSession {
 /// Returns the request that performs a step, and the duty that the release then claims.
 fn request_and_duty(step: RehearsalStep, replica: &ThrowAwayReplica) -> (DriverRequest<'_>, Option<Duty>) {
     let slot = CURRENT_SLOT.saturating_add(replica.family.slots_ahead());
-    let sign = |duty_type, primary_type: Option<RollupEip712Type>, slot: Slot| DriverRequest::Sign {
+    let message = |duty_type, primary_type: Option<RollupEip712Type>, slot: Slot| InventedMessage {
         duty_type,
         primary_type: primary_type.map(RollupEip712Type::name),
         slot: slot.get(),
+        variant: u8::from(step == RehearsalStep::LostClaim(TakenDuty::OtherMessage)),
     };
-    let claim = |kind: DutyKind, slot| {
-        (
-            sign(kind.official_name(), RollupEip712Type::for_duty(kind), slot),
-            Some(Duty { slot, kind, attester: replica.attester }),
-        )
-    };
+    let message_of = |Duty { kind, slot, .. }| message(kind.official_name(), RollupEip712Type::for_duty(kind), slot);
+    let sign = |duty| (DriverRequest::Sign(message_of(duty)), Some(duty));
+    let sign_unclaimed = |primary_type| (DriverRequest::Sign(message(step.name(), primary_type, slot)), None);
+    let contested = Duty { slot: slot.saturating_sub(1), kind: DutyKind::FIRST_BLOCK, attester: replica.attester };
     match step {
         RehearsalStep::Keystore => (DriverRequest::LoadKeystore(node_setup(replica)), None),
         RehearsalStep::Start => (DriverRequest::Start, None),
-        RehearsalStep::Duty(kind) => claim(kind, slot),
-        RehearsalStep::AttachedTransactions => (sign(step.name(), Some(RollupEip712Type::SignedTxs), slot), None),
-        RehearsalStep::PeerChallenge => (sign(step.name(), None, slot), None),
+        RehearsalStep::Duty(kind) => sign(Duty { slot, kind, attester: replica.attester }),
+        RehearsalStep::AttachedTransactions => sign_unclaimed(Some(RollupEip712Type::SignedTxs)),
+        RehearsalStep::PeerChallenge => sign_unclaimed(None),
         RehearsalStep::BlobTransaction => (DriverRequest::SignTransaction { to: MULTICALL3 }, None),
-        RehearsalStep::GiveBack => claim(DutyKind::Attestation, slot.saturating_sub(1)),
+        RehearsalStep::GiveBack => sign(contested),
+        RehearsalStep::LostClaim(_) => (DriverRequest::SignOrYield(message_of(contested)), Some(contested)),
         RehearsalStep::Stop => (DriverRequest::Stop, None),
     }
 }

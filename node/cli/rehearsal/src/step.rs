@@ -7,6 +7,7 @@ use ollin_protocol::official::Family;
 use crate::driver::DriverException;
 use crate::report::StepResult::{Expected, Failed, Unknown};
 use crate::report::StepRow;
+use crate::rival::TakenDuty;
 
 /// The ports' code for the refusal of a message that no claim backs.
 const UNCLAIMED: &str = "no_duty";
@@ -21,8 +22,10 @@ pub(crate) enum RehearsalStep {
     AttachedTransactions,
     PeerChallenge,
     BlobTransaction,
-    /// The release claims an attestation while the signer port cannot be reached, and must give that duty back.
+    /// The release claims a block while the signer port cannot be reached, and must give that duty back.
     GiveBack,
+    /// The release claims that block again after another node has taken it, and must leave it to that node.
+    LostClaim(TakenDuty),
     Stop,
 }
 
@@ -32,15 +35,33 @@ pub(crate) struct StepObservation {
     pub(crate) exception: Option<DriverException>,
     pub(crate) refusals: Vec<RefusalSummary>,
     /// True if the release has claimed the step's duty, has called the signer port, or has used the database port to start.
+    /// For [`RehearsalStep::LostClaim`], only the database port counts.
     pub(crate) has_reached_replica: bool,
     /// True if the signing log has the duty's signature or, for [`RehearsalStep::GiveBack`], its return.
     pub(crate) is_recorded: bool,
+    /// The release's reaction in a [`RehearsalStep::LostClaim`], if it is one that the rehearsal knows.
+    pub(crate) reaction: Option<LostClaimReaction>,
+}
+
+/// A reaction of the release to a duty that another node has taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LostClaimReaction {
+    /// The release has ended its call with an exception that a node takes for a lost claim.
+    Yielded,
+    /// The replica has granted the duty after all, because the release has waited until the holder counted as silent.
+    TookOver,
+    /// The release has called the signer port without holding the duty.
+    AskedSigner,
 }
 
 impl RehearsalStep {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
-        let last = [Self::AttachedTransactions, Self::PeerChallenge, Self::BlobTransaction, Self::GiveBack, Self::Stop];
-        [Self::Keystore, Self::Start].into_iter().chain(DutyKind::ALL.map(Self::Duty)).chain(last)
+        [Self::Keystore, Self::Start]
+            .into_iter()
+            .chain(DutyKind::ALL.map(Self::Duty))
+            .chain([Self::AttachedTransactions, Self::PeerChallenge, Self::BlobTransaction, Self::GiveBack])
+            .chain(TakenDuty::ALL.map(Self::LostClaim))
+            .chain([Self::Stop])
     }
 
     /// Returns the name of the step's row. A step that signs a message has the name of the node's `DutyType`.
@@ -53,12 +74,16 @@ impl RehearsalStep {
             Self::PeerChallenge => "AUTH_REQUEST",
             Self::BlobTransaction => "blob transaction",
             Self::GiveBack => "give-back",
+            Self::LostClaim(TakenDuty::Held) => "claim of a held duty",
+            Self::LostClaim(TakenDuty::Signed) => "claim of a signed duty",
+            Self::LostClaim(TakenDuty::OtherMessage) => "claim of another message",
             Self::Stop => "stop",
         }
     }
 
-    pub(crate) const fn is_needed_by_later_steps(self) -> bool {
-        matches!(self, Self::Keystore | Self::Start)
+    /// Checks whether this step can be performed only if the `earlier` one has passed.
+    pub(crate) const fn needs(self, earlier: Self) -> bool {
+        matches!((self, earlier), (_, Self::Keystore | Self::Start) | (Self::LostClaim(_), Self::GiveBack))
     }
 
     pub(crate) fn judge(self, family: Family, seen: &StepObservation) -> StepRow {
@@ -80,6 +105,9 @@ impl RehearsalStep {
         }
         match (self, &seen.exception) {
             (Self::Start | Self::Stop, None) => StepRow::passed(self.name()),
+            _ if seen.reaction == Some(LostClaimReaction::AskedSigner) => {
+                row(Failed, "the release asks for the signature of a duty that another node has taken")
+            }
             (_, Some(exception)) if !seen.has_reached_replica || self.is_mistake_of_script(exception) => {
                 row(Unknown, &format!("the rehearsal cannot run this release's classes: {}", exception.message))
             }
@@ -93,6 +121,10 @@ impl RehearsalStep {
                 ),
             ),
             (Self::Duty(_), None) if !seen.is_recorded => row(Failed, "the release has reported no signature for this duty"),
+            (Self::LostClaim(_), None) if seen.reaction.is_none() => row(
+                Unknown,
+                "the release has neither signed nor thrown an exception, so its callers may or may not leave the duty",
+            ),
             (_, None) => StepRow::passed(self.name()),
         }
     }
@@ -110,7 +142,7 @@ impl RehearsalStep {
 mod tests {
     use std::time::Duration;
 
-    use super::RehearsalStep::{GiveBack, PeerChallenge, Start};
+    use super::RehearsalStep::{GiveBack, LostClaim, PeerChallenge, Start};
     use super::*;
     use crate::report::StepResult::Passed;
 
@@ -154,6 +186,18 @@ mod tests {
         assert_eq!(thrown(ATTESTATION, type_error()), Failed);
         let without_claim = StepObservation { exception: Some(after_answer()), ..StepObservation::default() };
         assert_eq!(ATTESTATION.judge(Family::V5, &without_claim).result, Unknown);
+    }
+
+    #[test]
+    fn a_lost_claim_passes_only_if_the_release_yields_or_is_granted_the_duty() {
+        let result = |reaction, seen| LostClaim(TakenDuty::Held).judge(Family::V5, &StepObservation { reaction, ..seen }).result;
+        assert_eq!(result(Some(LostClaimReaction::Yielded), reached()), Passed);
+        assert_eq!(result(Some(LostClaimReaction::TookOver), reached()), Passed);
+        assert_eq!(result(Some(LostClaimReaction::Yielded), refused("statement")), Failed);
+        assert_eq!(result(Some(LostClaimReaction::Yielded), StepObservation::default()), Unknown);
+        assert_eq!(result(Some(LostClaimReaction::AskedSigner), StepObservation::default()), Failed);
+        assert_eq!(result(None, StepObservation { exception: Some(after_answer()), ..reached() }), Failed);
+        assert_eq!(result(None, reached()), Unknown);
     }
 
     #[test]
