@@ -36,6 +36,7 @@ pub struct MoveConsent {
     pub vouched_nodes: BTreeSet<String>,
     pub given_up_attesters: BTreeSet<Address>,
     pub accepts_coinbases: bool,
+    pub accepts_failed_rehearsal: bool,
 }
 
 impl NodeMove {
@@ -95,7 +96,7 @@ impl NodeMove {
         // While all nodes are stopped, each second costs duties. A run that has recorded their keys has also rehearsed them.
         let are_all_stopped = self.session.observed.nodes.values().all(|node| node.variables.is_none());
         if !are_all_stopped || self.session.folder.before_move()?.keys.is_empty() {
-            rehearse_nodes(&self.session.folder, family).await?;
+            rehearse_nodes(&self.session.folder, family, &self.consent).await?;
         }
         self.session.folder.edit_before_move(|record| record.keys.extend(keys.in_use))
     }
@@ -216,8 +217,12 @@ mod tests {
 
     #[test]
     fn the_word_for_a_node_overrides_neither_a_seen_fault_nor_another_node() {
-        let consent =
-            MoveConsent { vouched_nodes: ["a".to_owned()].into(), given_up_attesters: BTreeSet::new(), accepts_coinbases: false };
+        let consent = MoveConsent {
+            vouched_nodes: ["a".to_owned()].into(),
+            given_up_attesters: BTreeSet::new(),
+            accepts_coinbases: false,
+            accepts_failed_rehearsal: false,
+        };
         let [vouched, other] = ["a", "b"].map(|host| CheckTopic { host, subject: "signing" });
         assert_eq!(consent.objection(&vouched.unknown("why", "remedy")), None);
         assert_eq!(consent.objection(&vouched.fail("why", "remedy")).unwrap(), "a: why: remedy");

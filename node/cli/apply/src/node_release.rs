@@ -11,6 +11,7 @@ use ollin_rehearsal::{NodeRelease, RehearsalReport, ReleaseHost, StepResult, reh
 use ollin_schema::{CommandRefused, RefusalCode};
 use tokio::process::Command;
 
+use crate::node_move::MoveConsent;
 use crate::remote::AS_ROOT;
 use crate::ssh::SshConnection;
 
@@ -28,11 +29,12 @@ const REHEARSAL_TIMEOUT: Duration = Duration::from_secs(120);
 /// A connection that runs commands as root. It changes no file, so it needs no lock.
 struct NodeHost(SshConnection);
 
-/// Rehearses the release of each node, and prints a warning for each whose result is unknown.
+/// Rehearses the release of each node, and prints a warning for each whose result is unknown, or is a failure that `consent` accepts.
 ///
 /// # Errors
-/// A refusal that names the first node whose release fails, or would not start on a cluster of `family` with this folder.
-pub(crate) async fn rehearse_nodes(folder: &SourceFolder, family: Option<Family>) -> Result<()> {
+/// A refusal that names the first node whose release fails, or would not start on a cluster of `family` with this folder. No consent
+/// covers the latter.
+pub(crate) async fn rehearse_nodes(folder: &SourceFolder, family: Option<Family>, consent: &MoveConsent) -> Result<()> {
     let description = folder.description();
     for name in description.nodes.keys() {
         errln!("Rehearsing the release of {name}.");
@@ -46,10 +48,18 @@ pub(crate) async fn rehearse_nodes(folder: &SourceFolder, family: Option<Family>
             Ok(report) => match report.result {
                 StepResult::Passed | StepResult::Expected => continue,
                 StepResult::Unknown => report.reason(),
+                StepResult::Failed if consent.accepts_failed_rehearsal => {
+                    errln!(
+                        "warning: the release of {name} has failed its rehearsal ({}), which `--accept rehearsal` overrides: watch \
+                         `ollin status` and `ollin duties missed` after the move",
+                        report.reason()
+                    );
+                    continue;
+                }
                 StepResult::Failed => {
                     let message = format!(
-                        "the release of {name} would miss duties: use a later Ollin, or another release of \
-                         the node ({})",
+                        "the release of {name} has failed its rehearsal, and would probably miss duties ({}): use a later Ollin, \
+                         or another release of the node. If this release has worked with Ollin on a testnet, add `--accept rehearsal`",
                         report.reason()
                     );
                     return Err(CommandRefused::new(RefusalCode::NodeRelease, message).into());

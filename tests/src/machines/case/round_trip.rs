@@ -52,7 +52,8 @@ async fn prepare(site: &OperatorSite) -> Result<()> {
 
 async fn move_to_ollin(site: &OperatorSite) -> Result<()> {
     site.wait_for_block(site.chain.clock.slot_now()).await?;
-    site.folder.run_with_code(MIGRATE, WORK_REMAINS).await?;
+    // A replica refuses an import with a word that it does not know, so the command must keep this one to itself.
+    site.folder.run_with_code(&format!("{MIGRATE} --accept rehearsal"), WORK_REMAINS).await?;
     let first_slot = site.chain.clock.slot_now() + 2;
     ensure!(site.is_table_locked().await?, "a node can still use the old table");
     site.nodes[0].restart().await?;

@@ -23,8 +23,9 @@ pub(super) async fn there_and_back(site: &mut OperatorSite) -> Result<()> {
 }
 
 async fn move_to_ollin(site: &OperatorSite, node: &HostedNode) -> Result<()> {
-    let first_run = site.folder.run_with_code(MIGRATE, WORK_REMAINS).await?;
+    let first_run = site.folder.run_with_code(&format!("{MIGRATE} --accept rehearsal"), WORK_REMAINS).await?;
     let second_command = printed_command(&first_run, "--accept unheard")?;
+    ensure!(second_command.contains("--accept rehearsal"), "`{second_command}` lacks a word of the first run");
     let last = node.wait_for_signature(&site.attester).await?;
 
     // A unit that is still enabled would return with its keys at the next boot.

@@ -263,7 +263,7 @@ refusal_codes! {
         /// `cluster migrate` needs `cluster apply` first.
         NotApplied = "not_applied": Refused, Never;
         /// A node's release has failed its rehearsal, or does not fit the table or `all-hosts/schemas`. Nothing was locked, and
-        /// the message has the remedy.
+        /// the message has the remedy. `--accept rehearsal` overrides only a failed rehearsal.
         NodeRelease = "node_release": Refused, Never;
         /// A node is not known to be stopped or to sign through the table that would be locked. Correct its database, or stop it.
         /// If it cannot be examined, `--vouch-for` gives your word for it.

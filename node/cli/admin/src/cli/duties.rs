@@ -175,9 +175,10 @@ pub struct MigrateArgs {
     /// Release family of the official nodes, 4.x or 5/6. Needed if it cannot be detected from the rollup
     #[arg(long)]
     pub(crate) family: Option<Family>,
-    /// Override a refusal: `unheard` (the recent signing history is unknown), `at_work` (a key has recently signed elsewhere) or
-    /// `coinbases` (the folder's coinbases are right, although a node has others). Repeatable
-    #[arg(long, value_name = "WORD", value_parser = ["unheard", "at_work", "coinbases"])]
+    /// Override a refusal: `unheard` (the recent signing history is unknown), `at_work` (a key has recently signed elsewhere),
+    /// `coinbases` (the folder's coinbases are right, although a node has others) or `rehearsal` (the nodes' releases work with
+    /// Ollin, although a rehearsal has failed). Repeatable
+    #[arg(long, value_name = "WORD", value_parser = ["unheard", "at_work", "coinbases", "rehearsal"])]
     pub(crate) accept: Vec<String>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,

@@ -29,8 +29,10 @@ const MEMBERS_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 const LOCKED: &str = "The table is locked, and no node signs: correct that, and run this command again";
 const IMPORTED: &str = "An earlier run has locked and imported the table.";
-/// The word of `--accept` that concerns the nodes, and that a replica does not know.
 const COINBASES_WORD: &str = "coinbases";
+const REHEARSAL_WORD: &str = "rehearsal";
+/// The words of `--accept` that concern the nodes, and that a replica does not know.
+const NODE_WORDS: [&str; 2] = [COINBASES_WORD, REHEARSAL_WORD];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum MovePhase {
@@ -106,7 +108,7 @@ fn import_arguments(arguments: &MigrateArgs, url: &str) -> ImportArgs {
 }
 
 fn words_for_replica(arguments: &MigrateArgs) -> Vec<String> {
-    arguments.accept.iter().filter(|word| *word != COINBASES_WORD).cloned().collect()
+    arguments.accept.iter().filter(|word| !NODE_WORDS.contains(&word.as_str())).cloned().collect()
 }
 
 async fn raise_rules(arguments: &ImportArgs) -> Result<(), CliError> {

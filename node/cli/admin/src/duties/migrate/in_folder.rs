@@ -13,7 +13,10 @@ use ollin_init::source::SourceFolder;
 use ollin_schema::{ClusterCreated, RefusalCode};
 use serde_json::json;
 
-use super::{COINBASES_WORD, IMPORTED, LOCKED, MovePhase, create, exists, import_arguments, phase, raise_rules, send_import};
+use super::{
+    COINBASES_WORD, IMPORTED, LOCKED, MovePhase, NODE_WORDS, REHEARSAL_WORD, create, exists, import_arguments, phase,
+    raise_rules, send_import,
+};
 use crate::cli::duties::{ImportArgs, MigrateArgs};
 use crate::duties::connection::DatabaseSession;
 use crate::duties::postgres::{MarkedTable, ProvenTable, TableLock};
@@ -31,6 +34,7 @@ pub(super) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
         vouched_nodes: arguments.vouch_for.iter().cloned().collect(),
         given_up_attesters: AddressList::join(&arguments.remove)?.into_iter().collect(),
         accepts_coinbases: arguments.accept.iter().any(|word| word == COINBASES_WORD),
+        accepts_failed_rehearsal: arguments.accept.iter().any(|word| word == REHEARSAL_WORD),
     };
     let session = FolderSession::lock(SourceFolder::open(Path::new("."))?).await?;
     let has_begun = session.folder.history.has_begun_migration;
@@ -255,7 +259,9 @@ impl FolderMove<'_> {
 /// Returns the command that finishes the move of a stopped node, with the words of this run.
 fn second_command(arguments: &MigrateArgs) -> Result<String, CliError> {
     let mut command = "ollin cluster migrate --accept unheard --accept at_work".to_owned();
-    command.extend(arguments.accept.iter().find(|word| *word == COINBASES_WORD).map(|word| format!(" --accept {word}")));
+    command.extend(
+        arguments.accept.iter().filter(|word| NODE_WORDS.contains(&word.as_str())).map(|word| format!(" --accept {word}")),
+    );
     command.extend(arguments.family.map(|family| format!(" --family {family}")));
     command.extend(arguments.vouch_for.iter().map(|node| format!(" --vouch-for {node}")));
     command.extend(AddressList::join(&arguments.remove)?.iter().map(|attester| format!(" --remove {attester}")));
