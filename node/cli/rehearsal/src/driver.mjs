@@ -65,8 +65,7 @@ async function reply(action) {
   try {
     send({ reply: { value: await action() } });
   } catch (error) {
-    const exception = { followsAnswer: exceptionsAfterAnswer.has(error), isTypeError: error instanceof TypeError };
-    send({ reply: { exception: { ...exception, message: messageOf(error) } } });
+    send({ reply: { exception: { followsAnswer: exceptionsAfterAnswer.has(error), message: messageOf(error) } } });
   }
 }
 

@@ -97,8 +97,6 @@ pub(crate) struct DriverException {
     pub(crate) message: String,
     /// True if the exception comes from a call of the release that the replica had answered.
     pub(crate) follows_answer: bool,
-    /// True for a `TypeError`, with which JavaScript reports a missing argument or field.
-    pub(crate) is_type_error: bool,
 }
 
 #[derive(Deserialize)]

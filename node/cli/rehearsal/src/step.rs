@@ -108,7 +108,7 @@ impl RehearsalStep {
             _ if seen.reaction == Some(LostClaimReaction::AskedSigner) => {
                 row(Failed, "the release asks for the signature of a duty that another node has taken")
             }
-            (_, Some(exception)) if !seen.has_reached_replica || self.is_mistake_of_script(exception) => {
+            (_, Some(exception)) if !seen.has_reached_replica || !exception.follows_answer => {
                 row(Unknown, &format!("the rehearsal cannot run this release's classes: {}", exception.message))
             }
             (_, None) if !seen.has_reached_replica => row(Unknown, "the release has sent no request"),
@@ -127,14 +127,6 @@ impl RehearsalStep {
             ),
             (_, None) => StepRow::passed(self.name()),
         }
-    }
-
-    /// Checks whether an exception shows a wrong call by the script, and no fault of the replica's answers.
-    ///
-    /// Until a release has started, it gets only its accounts, its schema version and counts of rows, and a `TypeError` points to
-    /// a setting that the script lacks. Later it reads rows and signatures, in which it may miss a value.
-    const fn is_mistake_of_script(self, exception: &DriverException) -> bool {
-        !exception.follows_answer || (exception.is_type_error && matches!(self, Self::Keystore | Self::Start))
     }
 }
 
@@ -177,13 +169,10 @@ mod tests {
         let thrown = |step: RehearsalStep, exception| {
             step.judge(Family::V5, &StepObservation { exception: Some(exception), is_recorded: true, ..reached() }).result
         };
-        let type_error = || DriverException { is_type_error: true, ..after_answer() };
         for step in [Start, ATTESTATION] {
             assert_eq!(thrown(step, DriverException::default()), Unknown);
             assert_eq!(thrown(step, after_answer()), Failed);
         }
-        assert_eq!(thrown(Start, type_error()), Unknown);
-        assert_eq!(thrown(ATTESTATION, type_error()), Failed);
         let without_claim = StepObservation { exception: Some(after_answer()), ..StepObservation::default() };
         assert_eq!(ATTESTATION.judge(Family::V5, &without_claim).result, Unknown);
     }
