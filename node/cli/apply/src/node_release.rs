@@ -52,7 +52,7 @@ pub(crate) async fn rehearse_nodes(folder: &SourceFolder, family: Option<Family>
                     errln!(
                         "warning: the release of {name} has failed its rehearsal ({}), which `--accept rehearsal` overrides: watch \
                          `ollin status` and `ollin duties missed` after the move",
-                        report.reason()
+                        failures(&report)
                     );
                     continue;
                 }
@@ -60,7 +60,7 @@ pub(crate) async fn rehearse_nodes(folder: &SourceFolder, family: Option<Family>
                     let message = format!(
                         "the release of {name} has failed its rehearsal, and would probably miss duties ({}): use a later Ollin, \
                          or another release of the node. If this release has worked with Ollin on a testnet, add `--accept rehearsal`",
-                        report.reason()
+                        failures(&report)
                     );
                     return Err(CommandRefused::new(RefusalCode::NodeRelease, message).into());
                 }
@@ -72,6 +72,11 @@ pub(crate) async fn rehearse_nodes(folder: &SourceFolder, family: Option<Family>
         );
     }
     Ok(())
+}
+
+/// Names every failed step, because the operator's word covers all of them, and a doubtful failure must not hide a certain one.
+fn failures(report: &RehearsalReport) -> String {
+    Vec::from_iter(report.reasons()).join("; ")
 }
 
 /// Refuses unless the cluster will state the schema `version` that a node needs. The throw-away replica states any.

@@ -46,8 +46,13 @@ impl RehearsalReport {
 
     /// Describes the first step that has decided the result.
     pub fn reason(&self) -> String {
-        let mut decisive = self.steps.iter().filter(|step| step.result == self.result);
-        decisive.find_map(|step| Some(format!("{}: {}", step.name, step.detail.as_ref()?))).unwrap_or_default()
+        self.reasons().next().unwrap_or_default()
+    }
+
+    /// Returns the name and the detail of every step that has the result of the whole rehearsal.
+    pub fn reasons(&self) -> impl Iterator<Item = String> {
+        let decisive = self.steps.iter().filter(|step| step.result == self.result);
+        decisive.filter_map(|step| Some(format!("{}: {}", step.name, step.detail.as_ref()?)))
     }
 }
 
