@@ -11,7 +11,7 @@ use ollin_console::errln;
 use ollin_schema::view::{AttesterList, AttesterSummary, ClusterStatus};
 use ollin_schema::{
     ClusterCreated, CommandRefused, CreateRequest, DutiesRequest, DutiesResponse, LeadershipRequest, LeadershipRequestOutcome,
-    MemberChange, MembersChanged, RulesUpgraded,
+    MemberChange, MembersChanged, RefusalCode, RulesUpgraded,
 };
 use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode, Url};
@@ -24,6 +24,8 @@ use crate::retry::{RETRY_INTERVAL, Repetition, Retries};
 use exchange::ResponseLimits;
 
 const STATUS_ROUTE: &str = "/cluster/status";
+/// The time in which all replicas of a new cluster must have answered.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client for one replica. The status and the list of attesters can also be read from a public port.
 pub struct AdminClient {
@@ -140,7 +142,9 @@ impl AdminClient {
 
     /// Raises the rules by one version, which cannot be undone.
     pub async fn raise_rules(&self) -> Result<RulesUpgraded, AdminError> {
-        self.command("/cluster/upgrade", &Value::Null, Retries::new(Repetition::Harmful)).await
+        // The first change of a new cluster's log needs a quick answer from every replica, which a busy host may miss.
+        let retries = Retries::new(Repetition::Harmful).also_after(RefusalCode::Sealed).with_timeout(MEMBERS_TIMEOUT);
+        self.command("/cluster/upgrade", &Value::Null, retries).await
     }
 
     async fn command<T: DeserializeOwned>(&self, route: &str, body: &impl Serialize, retries: Retries) -> Result<T, AdminError> {

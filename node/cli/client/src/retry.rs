@@ -12,6 +12,8 @@ const BRIEF_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) struct Retries {
     repetition: Repetition,
     timeout: Duration,
+    /// A code that is final for other requests, and after which this one is repeated until its timeout.
+    temporary_code: Option<RefusalCode>,
     /// The start of the current series of brief refusals. The leader may change late in a long wait for a learner.
     brief_since: Option<Duration>,
     /// The last refusal in that series after which the request may have taken effect.
@@ -28,15 +30,23 @@ pub(crate) enum Repetition {
 
 impl Retries {
     pub(crate) fn new(repetition: Repetition) -> Self {
-        Self { repetition, timeout: BRIEF_TIMEOUT, brief_since: None, doubt: None }
+        Self { repetition, timeout: BRIEF_TIMEOUT, temporary_code: None, brief_since: None, doubt: None }
     }
 
     pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
     }
 
+    /// Also repeats the request after `code`, until the timeout.
+    pub(crate) fn also_after(self, code: RefusalCode) -> Self {
+        Self { temporary_code: Some(code), ..self }
+    }
+
     /// Permits another attempt after `refusal`, or returns the error with which the request ends.
     pub(crate) fn permit(&mut self, refusal: &CommandRefused, now: Duration) -> Result<(), CommandRefused> {
+        if self.temporary_code.as_ref() == Some(&refusal.code) && now < self.timeout {
+            return Ok(());
+        }
         match refusal.code.retry() {
             RetryRule::Briefly => self.permit_briefly(refusal, now),
             RetryRule::IfHarmless if self.repetition == Repetition::Harmless => {
@@ -68,7 +78,7 @@ impl Retries {
 
 #[cfg(test)]
 mod tests {
-    use RefusalCode::{Busy, Exists, Lags, NotLeader, TooLong, Unknown};
+    use RefusalCode::{Busy, Exists, Lags, NotLeader, Sealed, TooLong, Unknown};
 
     use super::*;
 
@@ -85,6 +95,17 @@ mod tests {
         assert_eq!(end(600, |_| NotLeader), (15, NotLeader));
         assert_eq!(end(2, |_| NotLeader), (2, NotLeader));
         assert_eq!(end(600, |_| Lags), (600, TooLong));
+    }
+
+    #[test]
+    fn a_final_code_that_is_temporary_for_one_request_is_retried_until_the_timeout() {
+        let mut retries = Retries::new(Repetition::Harmful).also_after(Sealed).with_timeout(Duration::from_secs(30));
+        let mut permit = |code, second| {
+            retries.permit(&CommandRefused::new(code, ""), Duration::from_secs(second)).map_err(|refusal| refusal.code)
+        };
+        assert_eq!(permit(Sealed, 29), Ok(()));
+        assert_eq!(permit(Exists, 29), Err(Exists));
+        assert_eq!(permit(Sealed, 30), Err(Sealed));
     }
 
     #[test]

@@ -7,7 +7,6 @@ mod in_folder;
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use anyhow::{Context, anyhow};
@@ -16,7 +15,6 @@ use ollin_console::{errln, outln};
 use ollin_schema::{ClusterCreated, CreateRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use ollin_text::counted;
 use serde_json::json;
-use tokio::time::sleep;
 
 use super::{checked_table, import, import_options, keystore_attesters, send_request, take_over_table};
 use crate::cli::AdminAccess;
@@ -24,9 +22,6 @@ use crate::cli::duties::{ImportArgs, MigrateArgs};
 use crate::http::{connect, request_creation, uses_folder};
 use crate::refusal::CliError;
 
-/// The time in which all replicas of a new cluster must have answered.
-const MEMBERS_TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 const LOCKED: &str = "The table is locked, and no node signs: correct that, and run this command again";
 const IMPORTED: &str = "An earlier run has locked and imported the table.";
 const COINBASES_WORD: &str = "coinbases";
@@ -115,16 +110,8 @@ async fn raise_rules(arguments: &ImportArgs) -> Result<(), CliError> {
     arguments.l1_chain_id.context("give --l1-chain-id, which is 1 for mainnet")?;
     errln!("Step: raising the rules, and checking the table.");
     let client = connect(&arguments.admin).await?;
-    let started = Instant::now();
-    loop {
-        match client.raise_rules().await.map_err(CliError::from) {
-            Ok(raised) if raised.already => return Ok(()),
-            Ok(_) => {}
-            // The first change of a sealed log needs a quick answer from every replica, which a busy host may miss.
-            Err(error) if error.is(&RefusalCode::Sealed) && started.elapsed() < MEMBERS_TIMEOUT => sleep(RETRY_BACKOFF).await,
-            Err(error) => return Err(error),
-        }
-    }
+    while !client.raise_rules().await?.already {}
+    Ok(())
 }
 
 async fn send_import(arguments: &ImportArgs, file: String) -> Result<(), CliError> {
