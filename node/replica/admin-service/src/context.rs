@@ -39,7 +39,12 @@ pub struct AdminContext {
 
 impl AdminContext {
     pub(crate) fn chain(&self) -> Result<&ChainHandles, CommandRefused> {
-        let message = "this replica is a witness and holds no keys, or L1 has not answered yet: ask another one";
+        let message = if self.chain.as_ref().is_some_and(|chain| chain.is_witness) {
+            "this replica is a witness and holds no keys: ask another one"
+        } else {
+            "this replica is a witness, or L1 has not answered since its start: wait until `ollin status` shows L1's head, or ask \
+             another replica"
+        };
         self.chain.as_ref().filter(|chain| !chain.is_witness).ok_or_else(|| refused(RefusalCode::Witness, message.to_owned()))
     }
 

@@ -92,7 +92,8 @@ refusal_codes! {
         Sealed = "sealed": Refused, Never;
         /// What the command would create or add already exists.
         Exists = "exists": Refused, Never;
-        /// A witness replica cannot perform this command, lead, or be the survivor of a recovery.
+        /// A witness replica cannot perform this command, lead, or be the survivor of a recovery. A replica that has not reached L1
+        /// since its start gives this code too.
         Witness = "witness": Refused, Never;
         /// The command needs newer rules. Run `ollin cluster upgrade --all` first.
         Rules = "rules": Refused, Never;
