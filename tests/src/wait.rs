@@ -10,6 +10,8 @@ use crate::test_chain::STEP_TIMEOUT;
 
 /// The default interval between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The time by which [`until_counted`] may outlast its timeout. It ends a wait in which no time ever counts.
+const MAX_UNCOUNTED: Duration = Duration::from_secs(600);
 /// The interval for an observation that starts a process or opens a connection.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -77,7 +79,8 @@ pub async fn until_counted<T, Counts: Future<Output = bool>, Fut: Future<Output 
     mut look: impl FnMut() -> Fut,
 ) -> Result<T, WaitTimeout> {
     let mut waited = Duration::ZERO;
-    let mut last_poll = Instant::now();
+    let start = Instant::now();
+    let mut last_poll = start;
     loop {
         if let Some(value) = look().await {
             return Ok(value);
@@ -87,7 +90,7 @@ pub async fn until_counted<T, Counts: Future<Output = bool>, Fut: Future<Output 
         if is_counted {
             waited += last_poll - since;
         }
-        if waited >= max_wait {
+        if waited >= max_wait || start.elapsed() >= max_wait + MAX_UNCOUNTED {
             return Err(WaitTimeout { what: what.to_owned(), waited });
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -47,14 +47,13 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     Ok(outcome)
 }
 
-/// Waits until L1 has a checkpoint that the cluster published, because the oracles need one. Proposers are drawn at random, so
-/// the official validator may have had every slot so far.
+/// Waits until L1 has a checkpoint that the cluster published, because the oracles need one.
 async fn wait_for_our_checkpoint(world: &World) -> Result<()> {
     let has_landed = || async {
         let landed = world.chain().landed().await.ok()?;
         landed.values().any(|checkpoint| !world.other_publishers.contains(&checkpoint.publisher)).then_some(())
     };
-    Ok(until("a checkpoint of the cluster on L1", world.clock().slots(20), has_landed).await?)
+    world.until_in_own_slots("a checkpoint of the cluster on L1", world.clock().slots(10), has_landed).await
 }
 
 /// Checks that a replica without verification passes no forged transaction to the others, and then restarts it with verification.

@@ -20,8 +20,8 @@ use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::world::World;
 
-/// The number of slots to wait for something that our next proposer does. Each slot is ours with a probability of three in four.
-const SLOTS_TO_WAIT: u32 = 14;
+/// The number of the cluster's own slots to wait for something that its proposers do.
+const SLOTS_TO_WAIT: u32 = 10;
 
 /// An event on L1, with the slot and the transaction that it belongs to.
 struct L1Event {

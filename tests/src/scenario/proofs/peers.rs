@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::wrapper::{with_accepted_proof, with_forged_proof};
 use super::{OBSERVED, counts, is_stored, private_tx};
-use crate::peering::{CONNECT_TIMEOUT, HarnessPeer, MixedCommittee};
+use crate::peering::{CONNECT_TIMEOUT, HarnessPeer, MixedCommittee, OUR_KEYS};
 use crate::report::ScenarioOutcome;
 use crate::scenario::metrics::series;
 use crate::traffic;
@@ -51,7 +51,9 @@ pub(super) async fn blocks(world: &World, committee: &MixedCommittee, outcome: &
         let effect = world.replicas()[0].public().call("node_getTxEffect", json!([valid.hash])).await;
         effect.ok().and_then(|effect: Option<serde_json::Value>| effect)
     };
-    until("a block of the official validator", world.clock().slots(20), is_mined).await?;
+    let official = Vec::from_iter(world.l1_info().validators[OUR_KEYS..].iter().map(|key| key.address));
+    let max_wait = world.clock().slots(10);
+    world.site.until_in_slots_of(&official, "a block of the official validator", max_wait, is_mined).await?;
     let slot = traffic::slot_of(world, valid.hash).await?;
     outcome.figure("slot in which a fetched transaction with an accepted proof landed", slot.to_string());
 
@@ -64,7 +66,8 @@ pub(super) async fn blocks(world: &World, committee: &MixedCommittee, outcome: &
     };
     let before = refused().await.context("the replicas' status")?;
     send_unseen(&forged).await?;
-    until("a refused proof of a block", world.clock().slots(20), || async { (refused().await? > before).then_some(()) }).await?;
+    let is_refused = || async { (refused().await? > before).then_some(()) };
+    world.site.until_in_slots_of(&official, "a refused proof of a block", max_wait, is_refused).await?;
     world.wait_for_slot_end(world.clock().slot_now() + 1).await?;
     let on_l1 = traffic::transactions_on_l1(world, slot).await?;
     outcome.check("a block with a forged proof is not attested", on_l1.values().flatten().all(|hash| *hash != forged.hash));

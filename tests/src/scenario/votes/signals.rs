@@ -2,7 +2,7 @@
 
 use alloy::primitives::Address;
 use alloy::sol_types::SolEvent;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::{L1Event, SLOTS_TO_WAIT, events, set_config};
@@ -57,7 +57,8 @@ pub(super) async fn run(world: &mut World, outcome: &mut ScenarioOutcome) -> Res
             |signal: &&L1Event| landed.get(&signal.slot).is_some_and(|one| one.fact.transaction == signal.transaction);
         (signals.iter().filter(is_with_checkpoint).count() >= 2).then_some(())
     };
-    let together = until("two signals beside their checkpoints", world.clock().slots(SLOTS_TO_WAIT), look).await;
+    let together =
+        world.until_in_own_slots("two signals beside their checkpoints", world.clock().slots(SLOTS_TO_WAIT), look).await;
     outcome.check("signals travel in their checkpoint's transaction", together.is_ok());
 
     let slot = hold_at_vote(world, leader, &[]).await?;
@@ -84,7 +85,8 @@ async fn hold_at_vote(world: &World, leader: u64, also: &[Failpoint]) -> Result<
     let points = world.replica(leader).failpoints();
     points.clear()?;
     also.iter().chain(&[Failpoint::VoteClaimed]).try_for_each(|point| points.arm(*point))?;
-    Ok(points.wait_for_hit(Failpoint::VoteClaimed, world.clock().slots(SLOTS_TO_WAIT)).await?.slot)
+    let hit = || std::future::ready(points.hit(Failpoint::VoteClaimed));
+    Ok(world.until_in_own_slots("a claimed vote", world.clock().slots(SLOTS_TO_WAIT), hit).await?.slot)
 }
 
 async fn signals(world: &World) -> Result<Vec<L1Event>> {
@@ -98,7 +100,7 @@ fn payload_of(signal: &L1Event) -> Address {
 async fn wait_for_signal(world: &World, payload: Address, first_slot: u64) -> Result<L1Event> {
     let is_wanted = |signal: &L1Event| signal.slot >= first_slot && payload_of(signal) == payload;
     let look = || async { signals(world).await.ok()?.into_iter().find(is_wanted) };
-    until(format!("a signal for {payload}"), world.clock().slots(SLOTS_TO_WAIT), look).await.with_context(|| world.log_tails(12))
+    world.until_in_own_slots(&format!("a signal for {payload}"), world.clock().slots(SLOTS_TO_WAIT), look).await
 }
 
 /// Returns the payload that `nodeAdmin_getConfig` shows at each replica.

@@ -76,8 +76,7 @@ pub(super) async fn run(world: &World, official: &OfficialNodeProcess, outcome: 
     outcome.check(format!("{with_checkpoint} of them travel with their checkpoint"), with_checkpoint > 0);
 
     let look = || async { events(world, RoundExecuted::SIGNATURE_HASH).await.ok()?.pop() };
-    let executed =
-        until("the round's execution", world.clock().slots(SLOTS_TO_WAIT), look).await.with_context(|| world.log_tails(12))?;
+    let executed = world.until_in_own_slots("the round's execution", world.clock().slots(SLOTS_TO_WAIT), look).await?;
     let (sender, calls) = sender_and_calls(world, executed.transaction).await?;
     let is_apart =
         sender == world.l1_info().publisher_keys[0].address && calls.iter().all(|call| call.target != world.l1_info().rollup);
