@@ -193,13 +193,7 @@ impl TestCluster {
 
     /// Restarts replica `id` if it exited because the machine was too slow for its timers, as an operator's supervisor would.
     pub fn supervise(&mut self, id: u64) -> Result<()> {
-        let replica = self.replica_mut(id);
-        if replica.alive() {
-            return Ok(());
-        }
-        let said = replica.log_tail(15);
-        ensure!(said.contains("timers do not fit"), "replica {id} has ended by itself:\n{said}");
-        replica.start()
+        self.replica_mut(id).supervise()
     }
 
     /// Restarts a replica gracefully, as an upgrade would, and waits until all replicas' ports are open.

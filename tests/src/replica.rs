@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use ollin_schema::view::ClusterStatus;
 
 use crate::child::{Child, ProcessSpec};
@@ -196,6 +196,20 @@ impl ReplicaProcess {
         self.failpoints.clear()?;
         self.child = Some(Child::start(self.process_spec("log"))?);
         Ok(())
+    }
+
+    /// Restarts the replica if it has exited because the machine was too slow for its timers, as systemd and Compose would.
+    ///
+    /// # Errors
+    /// When it has ended for another reason.
+    pub(crate) fn supervise(&mut self) -> Result<()> {
+        if self.alive() {
+            return Ok(());
+        }
+        let said = self.log_tail(15);
+        ensure!(said.contains("timers do not fit"), "replica {} has ended by itself:\n{said}", self.id);
+        println!("replica {} is started again, because this machine was too slow for its timers", self.id);
+        self.start()
     }
 
     /// Kills the replica's process with SIGKILL, if it is running.

@@ -111,7 +111,8 @@ impl TestCluster {
         until(format!("replica {id} able to lead"), STEP_TIMEOUT, look).await.map_err(|fault| self.with_log_tails(fault))
     }
 
-    /// Waits until each replica's status shows the rules that every member supports, which `ollin cluster upgrade` needs.
+    /// Waits until each replica's status shows the rules that every member supports, which `ollin cluster upgrade` needs. All
+    /// replicas must be running.
     pub async fn wait_until_rules_are_known(&self) -> Result<()> {
         for id in self.ids() {
             let own = self.wait_for_status(id, "its rules", |status| status["rules"]["supported"].is_array()).await?;
@@ -124,7 +125,8 @@ impl TestCluster {
         Ok(())
     }
 
-    /// Waits until every replica's status shows a block of L1. A replica that has started without L1 refuses most commands.
+    /// Waits until every replica's status shows a block of L1. A replica that has started without L1 refuses most commands. All
+    /// replicas must be running, and none may be a witness.
     pub async fn wait_for_l1(&self) -> Result<()> {
         for id in self.ids() {
             self.wait_for_status(id, "an answer from L1", |status| status["l1"]["head"].is_u64()).await?;
@@ -191,7 +193,7 @@ impl TestCluster {
         let (replica, holds) = (self.replica_mut(id), &holds);
         let admin = &replica.admin().clone();
         let look = || {
-            let runs = replica.alive() || (replica.log_tail(15).contains("timers do not fit") && replica.start().is_ok());
+            let runs = replica.supervise().is_ok();
             async move { if runs { admin.get("/cluster/status").await.ok().filter(holds).map(|_| true) } else { Some(false) } }
         };
         let shown = until(what, STEP_TIMEOUT, look).await;

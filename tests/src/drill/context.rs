@@ -25,7 +25,7 @@ pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(150);
 /// The exit code of an `ollin cluster` command whose outcome is unknown.
 const EXIT_UNKNOWN_OUTCOME: i32 = 1;
 /// The refusals that a drill's faults can cause for a while, and after which an operator would repeat an `ollin cluster` command.
-const RETRYABLE_CODES: [&str; 11] = [
+const RETRYABLE_CODES: [&str; 12] = [
     "not_leader",
     "no_leader",
     "under_way",
@@ -37,6 +37,7 @@ const RETRYABLE_CODES: [&str; 11] = [
     "behind",
     "unfit",
     "not_taken",
+    "leads",
 ];
 /// The delay before a failed command or L1 query is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);

@@ -1,6 +1,5 @@
 //! The drill that kills or pauses the sender of a Raft snapshot, or kills its receiver, while the snapshot is being installed.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -43,20 +42,9 @@ pub(super) async fn failover(stage: &mut DrillContext<'_>) -> Result<()> {
     let words = ["heal", name.as_str()];
     // Use a short timeout, because the follower may be killed during the command and is restarted only after the command returns.
     let first = ["heal", name.as_str(), "--timeout", "20"];
-    let is_over = AtomicBool::new(false);
-    let order = async {
-        loop {
-            let healed = stage.world.cluster_command(leader, &first, RECOVERY_TIMEOUT * 2).await;
-            // Retry on failure, because the leader may not have noticed yet that the follower lost its log.
-            if matches!(healed, Ok((0, _))) || is_over.load(Ordering::Relaxed) {
-                return healed;
-            }
-        }
-    };
+    let order = stage.world.cluster_command(leader, &first, RECOVERY_TIMEOUT * 2);
     let strike = async {
-        let received = points.wait_for_hit(Failpoint::SnapshotReceived, RECOVERY_TIMEOUT).await;
-        is_over.store(true, Ordering::Relaxed);
-        received?;
+        points.wait_for_hit(Failpoint::SnapshotReceived, RECOVERY_TIMEOUT).await?;
         let struck_ms = now_ms();
         stage.world.signal(struck, blow)?;
         points.release(Failpoint::SnapshotReceived)?;

@@ -203,14 +203,10 @@ impl PortFaultScenario<'_> {
         self.cluster.start().await?;
         self.cluster.wait_until_serving().await?;
         self.wait_past_closed_slots().await?;
-        let look = || async {
-            let leader = self.cluster.leader().await.ok()?;
-            if leader == VICTIM {
-                self.cluster.ollin(VICTIM, &["cluster", "transfer"]).await.ok()?;
-            }
-            (leader != VICTIM).then_some(leader)
-        };
-        Ok(until("another leader than the victim", STEP_TIMEOUT, look).await?)
+        if self.cluster.leader().await? == VICTIM {
+            self.cluster.make_leader(self.cluster.others(VICTIM)[0]).await?;
+        }
+        self.cluster.leader().await
     }
 
     async fn wait_past_closed_slots(&self) -> Result<()> {

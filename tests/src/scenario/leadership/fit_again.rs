@@ -84,15 +84,10 @@ async fn check_hands_over(world: &World, outcome: &mut ScenarioOutcome, id: u64,
 
 /// Waits until replica `at` rates replica `id` as fit, and checks that a transfer of leadership to `id` succeeds.
 async fn may_lead(world: &World, outcome: &mut ScenarioOutcome, at: u64, id: u64) -> Result<()> {
-    // The transfer is retried, because the status may still show the fitness that the replica reported before its last restart.
-    let deadline = Instant::now() + SETTLE_TIMEOUT;
-    let (exit, said) = loop {
-        fitness(world, at, id, |one| one.class == Some(FitnessName::Fit)).await?;
-        let answer = cluster(world, at, &["transfer", "--to", &id.to_string()]).await?;
-        if answer.0 == Some(0) || Instant::now() >= deadline {
-            break answer;
-        }
-    };
+    // The leader may still show the fitness from before the replica's last restart, so the replica's own status counts too.
+    world.wait_until_able_to_lead(id).await?;
+    fitness(world, at, id, |one| one.class == Some(FitnessName::Fit)).await?;
+    let (exit, said) = cluster(world, at, &["transfer", "--to", &id.to_string()]).await?;
     outcome.check(
         format!("replica {id} is fit and may lead: {said}"),
         exit == Some(0) && becomes(world, id, DutyState::Active).await,
