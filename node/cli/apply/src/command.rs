@@ -163,6 +163,7 @@ impl ApplyRun<'_> {
         {
             self.session.fleet.find_cut_off_nodes(&mut self.session.observed).await;
         }
+        self.session.find_bypasses().await;
         let mut plan = self.first_plan(&wanted).await?;
         let filter = SecretFilter::of(&rendered);
         let comparison = Comparison {
@@ -193,7 +194,7 @@ impl ApplyRun<'_> {
         self.report.findings.errors = plan.findings.errors.iter().map(|error| filter.hide(error)).collect();
         let planner = Planner { wanted: &wanted, observed: &self.session.observed, consent: &self.arguments.consent };
         self.report.findings.remaining = [plan.findings.remaining, planner.own_keystore_tasks(&self.report.steps)].concat();
-        self.report.findings.warnings.extend(plan.findings.warnings);
+        self.report.findings.warnings.extend(plan.findings.warnings.iter().map(|warning| filter.hide(warning)));
         if !self.arguments.dry_run {
             self.note_applied(&wanted)?;
             self.session.folder.clear_funding_requests();
@@ -226,6 +227,7 @@ impl ApplyRun<'_> {
         while plan.temporary_obstacle.is_some() && started.elapsed() < SETTLING_TIMEOUT {
             tokio::time::sleep(POLL_INTERVAL).await;
             self.session.observe_again().await;
+            self.session.find_bypasses(&wanted.rendered).await;
             plan = self.plan(wanted)?;
         }
         Ok(plan)
@@ -300,6 +302,7 @@ impl ApplyRun<'_> {
         let started = Instant::now();
         loop {
             self.session.observe_again().await;
+            self.session.find_bypasses().await;
             self.note_applied(wanted)?;
             let plan = self.plan(wanted)?;
             let is_at_replica = |step: &ApplyStep| matches!(step.host(), Some(HostName::Replica(id)) if self.session.observed.replicas.contains_key(&id));

@@ -244,6 +244,7 @@ impl Fleet {
             restart_command: line(HostFact::RestartCommand),
             layout: report.fact(HostFact::Layout).map(str::to_owned),
             is_cut_off: false,
+            bypass: None,
             variables: report.fact(HostFact::NodeVariables).map(env_file::parse),
             has_outdated_settings: report.has(HostFlag::NodeOutdated),
             has_outdated_keys: report.has(HostFlag::KeysOutdated),

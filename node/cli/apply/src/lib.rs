@@ -16,6 +16,7 @@
 
 mod admin_port;
 mod arguments;
+mod bypass;
 mod changes;
 mod command;
 mod companion_files;

@@ -153,7 +153,7 @@ impl NodeMove {
         folder.history.has_begun_migration = true;
         folder.edit_before_move(|record| record.awaits_creation = true)?;
         folder.save()?;
-        let FolderSession { folder, fleet, observed } = &self.session;
+        let FolderSession { folder, fleet, observed, .. } = &self.session;
         let wanted = &Wanted::new(folder, self.rendered.clone(), None);
         let timeout = ApplyArgs::unattended().timeout();
         let executor =

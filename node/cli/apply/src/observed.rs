@@ -6,10 +6,13 @@ use std::fmt;
 use alloy_primitives::Address;
 use ollin_client::NeededKey;
 use ollin_init::source::env_file::{self, EnvVariables};
-use ollin_init::source::{ApplyHistory, Description, FetchedEdits, Files, node_variables, text_of};
+use ollin_init::source::{
+    ApplyHistory, Description, FetchedEdits, Files, OVERRIDE_FILE, has_way_back_notice, node_variables, text_of,
+};
 use ollin_protocol::official::Family;
 use serde::{Deserialize, Serialize};
 
+use crate::bypass::Bypass;
 use crate::companion_files::COMPANION_SETTINGS;
 use crate::health::ReplicaHealth;
 use crate::record::{AppliedRecord, is_keystore};
@@ -93,6 +96,8 @@ pub(crate) struct ObservedNode {
     pub(crate) layout: Option<String>,
     /// True if the companion was asked, and reaches no replica.
     pub(crate) is_cut_off: bool,
+    /// The way in which the node may sign beside the cluster, once the session has looked for one.
+    pub(crate) bypass: Option<Bypass>,
     pub(crate) has_outdated_settings: bool,
     pub(crate) has_outdated_keys: bool,
     pub(crate) has_outdated_companion: bool,
@@ -272,6 +277,13 @@ impl ObservedNode {
     /// Checks whether the node runs, and does not sign through this cluster.
     pub(crate) fn runs_without(&self, cluster_id: &str) -> bool {
         self.variables.is_some() && (self.login_at(cluster_id).is_none() || self.database_in_use().is_none())
+    }
+
+    /// Checks whether the node has a file of the way back that no command has delivered. The record knows that of an earlier cluster.
+    pub(crate) fn has_left_by_hand(&self) -> bool {
+        let Installation { files, record, .. } = &self.host;
+        let has_notice = |path| files.get(path).is_some_and(|file| has_way_back_notice(file));
+        [OVERRIDE_FILE, "node.env"].into_iter().any(|path| has_notice(path) && !record.knows(files, path))
     }
 
     pub(crate) fn stop_advice(&self) -> String {

@@ -1,5 +1,6 @@
 //! Decides the steps from the wanted and the observed state. This module does no IO.
 
+mod bypasses;
 mod companions;
 mod nodes;
 mod refusals;
@@ -113,6 +114,7 @@ impl Planner<'_> {
             }
         }
         self.replica_findings(&mut findings);
+        self.bypass_findings(&mut findings);
         self.node_findings(&mut findings);
         findings
     }

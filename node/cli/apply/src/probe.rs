@@ -20,6 +20,8 @@ pub enum ProbeRequest {
     Table(TableMark),
     /// The probe logs in at the node's database, and replies with the accounts that the signer lists.
     Login { signer_url: Option<String> },
+    /// The probe logs in at the node's database, and replies whether its table of duties is locked.
+    Lock,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -8,6 +8,7 @@ use ollin_console::errln;
 use ollin_init::source::{RenderedCluster, SourceFolder, WayBackRecord};
 use ollin_schema::{CommandRefused, RefusalCode};
 
+use crate::bypass::BypassCache;
 use crate::fleet::{Fleet, POLL_INTERVAL};
 use crate::observed::Observed;
 
@@ -20,6 +21,9 @@ pub struct FolderSession {
     pub folder: SourceFolder,
     pub(crate) fleet: Fleet,
     pub(crate) observed: Observed,
+    pub(crate) bypasses: BypassCache,
+    /// True if this command has created the cluster, for which it had to prove that no node can bypass it.
+    pub(crate) has_created_cluster: bool,
 }
 
 impl FolderSession {
@@ -30,7 +34,8 @@ impl FolderSession {
     pub async fn lock(folder: SourceFolder) -> Result<Self> {
         errln!("Reading the hosts.");
         let mut fleet = Fleet::lock(&folder).await?;
-        let mut session = Self { observed: fleet.observe().await, folder, fleet };
+        let mut session =
+            Self { observed: fleet.observe().await, folder, fleet, bypasses: BypassCache::default(), has_created_cluster: false };
         session.await_first_requests().await;
         Ok(session)
     }
@@ -52,6 +57,7 @@ impl FolderSession {
 
     /// Observes the hosts until a replica's status shows the cluster that was just created, for a limited time.
     pub async fn await_created_cluster(&mut self) {
+        self.has_created_cluster = true;
         let started = Instant::now();
         while self.observed.cluster.is_none() && started.elapsed() < CREATION_DELAY {
             self.observe_again().await;

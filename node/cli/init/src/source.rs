@@ -45,7 +45,7 @@ use ollin_consensus::ClusterFile;
 pub use render::RenderedCluster;
 use serde::{Deserialize, Serialize};
 use toml_edit::DocumentMut;
-pub use way_back::{Destination, ReleaseLimits, WAY_BACK_FOLDER, WayBackRecord, WayBackStage};
+pub use way_back::{Destination, ReleaseLimits, WAY_BACK_FOLDER, WayBackRecord, WayBackStage, has_way_back_notice};
 
 use crate::assignment::SettingOrigin;
 

@@ -3,10 +3,11 @@
 use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
 use ollin_dev_l1::DevAccount;
+use ollin_protocol::official::Family;
 use serde_json::json;
 
 use super::{node_release, refusal};
-use crate::drop_in::attester;
+use crate::drop_in::{SignerClient, attester};
 use crate::machines::folder::{REFUSED, WORK_REMAINS};
 use crate::machines::site::{COINBASE, MIGRATE, MIGRATE_BACK, old_keystore, publisher_of};
 use crate::machines::{KeySource, OperatorSite};
@@ -56,6 +57,7 @@ async fn move_to_ollin(site: &OperatorSite) -> Result<()> {
     site.folder.run_with_code(&format!("{MIGRATE} --accept rehearsal"), WORK_REMAINS).await?;
     let first_slot = site.chain.clock.slot_now() + 2;
     ensure!(site.is_table_locked().await?, "a node can still use the old table");
+    restart_is_advised_only_while_the_lock_is_seen(site).await?;
     site.nodes[0].restart().await?;
 
     site.nodes[1].machine.run("systemctl stop aztec").await?;
@@ -70,6 +72,18 @@ async fn move_to_ollin(site: &OperatorSite) -> Result<()> {
     }
     site.wait_for_block(first_slot).await?;
     site.ensure_blocks_are_protected(&site.nodes[1]).await
+}
+
+/// Renames the lock's trigger. The table then looks open to `apply`, and still lets none of the competing nodes sign.
+async fn restart_is_advised_only_while_the_lock_is_seen(site: &OperatorSite) -> Result<()> {
+    const DRY_RUN: &str = "ollin cluster apply --dry-run";
+    let mut database = SignerClient::new(site.database.clone(), Family::V5, site.chain.rollup)?;
+    database.query("ALTER TRIGGER ollin_has_taken_over ON validator_duties RENAME TO hidden", &[]).await?;
+    let output = site.folder.run_with_code(DRY_RUN, 1).await?;
+    output.ensure_mentions(&["table that is not locked", "--accept old-nodes-stopped"])?;
+    ensure!(!output.text.contains("restart node-"), "a restart is advised although the table may be open");
+    database.query("ALTER TRIGGER hidden ON validator_duties RENAME TO ollin_has_taken_over", &[]).await?;
+    site.folder.run_with_code(DRY_RUN, WORK_REMAINS).await?.ensure_mentions(&["restart node-1"]).map(drop)
 }
 
 /// Runs the commands that show the state of a working cluster.

@@ -18,10 +18,12 @@ use serde_json::{Value, json};
 use url::Url;
 
 use super::connection::DatabaseSession;
-use super::postgres::sees_mark;
+use super::postgres::{is_locked, sees_mark};
 
 const MAX_REQUEST_BYTES: u64 = 1 << 16;
 const TIMEOUT: Duration = Duration::from_secs(40);
+/// The time in which the old database must answer. It may be switched off for good, and `ollin cluster apply` waits meanwhile.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Answers the request on standard input.
 pub(crate) async fn run() -> Result<ExitCode> {
@@ -47,6 +49,13 @@ async fn answer(request: ProbeRequest) -> Result<Value> {
             let transaction = database.client.transaction().await?;
             let role = transaction.query_one("SELECT current_user::text", &[]).await?.try_get(0)?;
             json!(TableView { is_marked: sees_mark(&transaction, mark).await?, role, url })
+        }
+        ProbeRequest::Lock => {
+            let read = async {
+                let mut database = DatabaseSession::open(&database_url()?).await?;
+                anyhow::Ok(is_locked(&database.client.transaction().await?).await?)
+            };
+            json!(tokio::time::timeout(LOCK_TIMEOUT, read).await.ok().context("the database does not answer")??)
         }
         ProbeRequest::Login { signer_url } => {
             DatabaseSession::open(&database_url()?).await.context("the database port")?.close().await;

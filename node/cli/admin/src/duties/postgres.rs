@@ -26,7 +26,7 @@ use super::connection::with_client;
 use super::official::{OfficialDutyRow, OfficialDutyTable};
 use crate::refusal::CliError;
 pub(super) use live::{LiveTable, RecordedClaim};
-pub(super) use mark::{MarkedTable, TableLock, sees_mark};
+pub(super) use mark::{MarkedTable, TableLock, is_locked, sees_mark};
 pub(super) use reopen::Reopening;
 pub(super) use schema::TableSchema;
 

@@ -7,7 +7,7 @@ use ollin_init::source::logins::{login_keys, secrets};
 use ollin_init::source::{OVERRIDE_FILE, is_generated_override};
 use ollin_text::counted;
 
-use super::{AcceptWord, ApplyFindings, ApplyStep, Planner, first_few};
+use super::{ApplyFindings, ApplyStep, Planner, first_few};
 use crate::observed::{HostName, ObservedNode};
 use crate::record::is_keystore;
 use crate::wanted::FileScope;
@@ -15,10 +15,9 @@ use crate::wanted::FileScope;
 impl<'a> Planner<'a> {
     /// Returns the nodes that can be reached, and whose files this command may write.
     pub(super) fn nodes(self) -> impl Iterator<Item = (&'a String, &'a ObservedNode)> {
-        self.observed
-            .nodes
-            .iter()
-            .filter(move |(name, node)| self.wanted.rendered.nodes.contains_key(*name) && !has_foreign_override(node))
+        self.observed.nodes.iter().filter(move |(name, node)| {
+            self.wanted.rendered.nodes.contains_key(*name) && !has_foreign_override(node) && !self.stays_away(node)
+        })
     }
 
     pub(super) fn uses_cluster(self, node: &ObservedNode) -> bool {
@@ -31,12 +30,12 @@ impl<'a> Planner<'a> {
         let node = &self.observed.nodes[name];
         let Some(cluster) = &self.observed.cluster else { return Some("the cluster is created and has a quorum") };
         let is_moved = self.wanted.has_moved(node) || self.uses_cluster(node);
-        let is_closed = self.wanted.history.is_old_database_closed || self.consent.accept.contains(&AcceptWord::OldNodesStopped);
+        let is_closed = self.wanted.history.is_old_database_closed || self.has_word_for_old_nodes();
         let has_new_keys = !self.wanted.accounts(&HostName::Node(name.clone())).is_subset(&node.host.record.accounts);
         let logins = self.wanted.rendered.replicas.values().next().map(secrets).unwrap_or_default();
         let leaves_valid_login =
             node.login_at(&self.wanted.cluster_id).is_some_and(|old| old != wanted.login && logins.contains_key(&old));
-        if !is_closed && !is_moved {
+        if (!is_closed && !is_moved) || self.is_held_back(node) {
             Some("no node can sign without Ollin. If that is so, apply with `--accept old-nodes-stopped`")
         } else if leaves_valid_login && !self.all_replicas_have(|path| path == "cluster/secrets") {
             Some("all replicas have its new secret")
@@ -169,6 +168,9 @@ impl<'a> Planner<'a> {
         }
         if let Some(obstacle) = self.unmet_condition(name).filter(|_| !self.node_differences(name, FileScope::All).is_empty()) {
             return Some(format!("{name} gets its settings and its keystore only when {obstacle}"));
+        }
+        if self.is_held_back(node) {
+            return Some(format!("{name} must not start with Ollin's settings while a node can sign without them"));
         }
         let described = &self.wanted.description.nodes[name];
         let restart = |companion: &str| match (self.wanted.description.runtime, &node.restart_command) {

@@ -14,6 +14,7 @@ use crate::companion_files::{COMPANION_SETTINGS, companion_setting};
 use crate::health::ReplicaHealth;
 use crate::observed::{HostName, Observed, ObservedReplica, settings_in};
 use crate::record::is_keystore;
+use crate::wanted::FileScope;
 
 /// The settings that other hosts rely on. A replica with another value looks healthy, so all would be changed in turn.
 const FIXED_SETTINGS: [&str; 3] = ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT", "OLLIN_PORTS_LISTEN_ADDRESS"];
@@ -116,9 +117,10 @@ impl Planner<'_> {
     /// Returns the files that a step would overwrite, and that no run has written.
     fn edited_files(self) -> Vec<String> {
         let replicas = self.replicas().map(|(id, _)| (HostName::Replica(id), self.differences(id)));
-        let nodes = self
-            .nodes()
-            .map(|(name, _)| (HostName::Node(name.clone()), self.node_differences(name, crate::wanted::FileScope::All)));
+        let nodes = self.nodes().map(|(name, node)| {
+            let scope = if self.is_held_back(node) { FileScope::CompanionOnly } else { FileScope::All };
+            (HostName::Node(name.clone()), self.node_differences(name, scope))
+        });
         let mut edited = Vec::new();
         for (name, paths) in replicas.chain(nodes) {
             let host = self.observed.host(&name);

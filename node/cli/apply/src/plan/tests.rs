@@ -1,5 +1,6 @@
 //! Checks the rules of the plan on random histories, and on one example for each refusal.
 
+mod bypasses;
 mod companions;
 mod model;
 mod recovery;

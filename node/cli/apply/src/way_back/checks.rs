@@ -11,7 +11,7 @@ use ollin_schema::{CommandRefused, RefusalCode};
 use super::decision::{binding_record, first_record, forget_retired_hosts, require_current_copy};
 use super::{WayBack, WayBackArgs, is_recipient, refusal};
 use crate::finding::{Finding, FindingVerdict};
-use crate::observed::{HostName, Installation, NodePresence, ObservedNode};
+use crate::observed::{HostName, Installation, NodePresence, Observed, ObservedNode};
 use crate::plan::{ApplyFindings, first_few};
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
 use crate::record::{differing, is_keystore, with_hashed_keys};
@@ -174,6 +174,10 @@ impl<'a> WayBack<'a> {
     }
 
     async fn check_nodes(&mut self) -> Result<()> {
+        // The nodes of a cluster that was never created can only have such files from an earlier one.
+        if self.was_created() && !self.is_resumed {
+            require_none_left(&self.session.observed)?;
+        }
         for (name, node) in self.session.observed.nodes.clone() {
             if let Err(error) = self.check_node(&name, &node).await {
                 self.leave_out(&name, error)?;
@@ -266,6 +270,15 @@ impl<'a> WayBack<'a> {
         let fault = findings.iter().find(|finding| finding.verdict >= FindingVerdict::Unknown);
         fault.map_or(Ok(()), |finding| Err(refusal(SecretFilter::of(&self.rendered).hide(&finding.to_string()))))
     }
+}
+
+/// Refuses after a way back by hand. Its files are no edit that `ollin cluster apply` should replace.
+fn require_none_left(observed: &Observed) -> Result<(), CommandRefused> {
+    let Some((name, _)) = observed.nodes.iter().find(|(_, node)| node.has_left_by_hand()) else { return Ok(()) };
+    Err(refusal(format!(
+        "{name} has gone back by hand, so finish by hand too: stop every replica and companion for good, and move each replica's \
+         keys off its host, as docs/go-back.md says. Do not apply this folder again"
+    )))
 }
 
 fn require_unedited(name: &str, host: &Installation) -> Result<(), CommandRefused> {

@@ -64,6 +64,11 @@ pub struct ReleaseLimits {
     pub attestations_end_at: u64,
 }
 
+/// Checks whether a node's override or `node.env` is one that the way back has written.
+pub fn has_way_back_notice(file: &[u8]) -> bool {
+    String::from_utf8_lossy(file).contains(NOTICE.trim_end())
+}
+
 impl WayBackRecord {
     pub fn returned_attesters(&self) -> BTreeSet<Address> {
         &self.attesters - &self.given_up

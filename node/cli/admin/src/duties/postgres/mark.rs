@@ -21,6 +21,11 @@ const LOCK_QUERY: &str = "
 SELECT obj_description(oid, 'pg_trigger') FROM pg_trigger
 WHERE tgrelid = to_regclass('validator_duties') AND tgname = 'ollin_has_taken_over' AND tgenabled = 'A'";
 
+/// A query for whether the table has the constraint with which an operator locks it by hand.
+const LOCK_BY_HAND_QUERY: &str = "
+SELECT EXISTS (
+    SELECT FROM pg_constraint WHERE conrelid = to_regclass('validator_duties') AND pg_get_constraintdef(oid) LIKE 'CHECK (false)%')";
+
 /// An open transaction that holds the mark. It blocks none of the nodes' statements.
 pub(in crate::duties) struct MarkedTable<'a> {
     pub(super) transaction: Transaction<'a>,
@@ -76,4 +81,10 @@ impl TableLock {
 
 pub(in crate::duties) async fn sees_mark(transaction: &Transaction<'_>, mark: TableMark) -> Result<bool, tokio_postgres::Error> {
     transaction.query_one(MARK_QUERY, &[&mark.lock[0], &mark.lock[1], &mark.table_oid]).await?.try_get(0)
+}
+
+/// Checks whether the table refuses every new duty. It reads only the catalogue, which needs no rights on the table.
+pub(in crate::duties) async fn is_locked(transaction: &Transaction<'_>) -> Result<bool, tokio_postgres::Error> {
+    let has_trigger = transaction.query_opt(LOCK_QUERY, &[]).await?.is_some();
+    Ok(has_trigger || transaction.query_one(LOCK_BY_HAND_QUERY, &[]).await?.try_get(0)?)
 }

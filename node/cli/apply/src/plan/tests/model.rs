@@ -55,7 +55,9 @@ impl ModelFolder {
                 .insert(id, files(&[(".env", &settings), ("keys/k.json", &keys), ("cluster/secrets", &self.secrets)]));
         }
         for name in NODES {
-            let variables = format!("KEY_STORE_DIRECTORY=k\nVALIDATOR_HA_DATABASE_URL=postgresql://{name}@companion/ollin-c");
+            let variables = format!(
+                "KEY_STORE_DIRECTORY=k\nVALIDATOR_HA_SIGNING_ENABLED=true\nVALIDATOR_HA_DATABASE_URL=postgresql://{name}@companion/ollin-c"
+            );
             let companion = format!("OLLIN_DATABASE_NAME=ollin-c\n{}", self.companion_setting);
             let node = RenderedNode {
                 login: name.to_owned(),

@@ -1,0 +1,74 @@
+//! Checks that no node is brought onto Ollin beside one that may sign without it.
+
+use super::model::{HostsModel, NODES};
+use crate::bypass::Bypass;
+use crate::observed::{HostName, ObservedNode};
+use crate::plan::{AcceptWord, ApplyStep};
+
+const ON_POSTGRES: &str = "VALIDATOR_HA_SIGNING_ENABLED=true\nVALIDATOR_HA_DATABASE_URL=postgresql://aztec@old/aztec\n";
+const NOTICE: &str =
+    "# This node has left Ollin, so you may edit this file. Keep it, because it names the node's database and keys.\n";
+
+fn node<'a>(model: &'a mut HostsModel, name: &str) -> &'a mut ObservedNode {
+    model.hosts.nodes.get_mut(name).unwrap()
+}
+
+/// Returns a cluster whose nodes both run with this `node.env`.
+fn with_settings(file: &str, bypass: Option<&Bypass>) -> HostsModel {
+    let mut model = HostsModel::signing();
+    for name in NODES {
+        node(&mut model, name).host.files.insert("node.env".to_owned(), file.into());
+        node(&mut model, name).bypass = bypass.cloned();
+    }
+    model.restart_nodes();
+    model
+}
+
+/// Checks whether a plan delivers a node's settings, or asks for a node's start.
+fn brings_a_node_back(model: &HostsModel) -> bool {
+    let plan = model.plan().unwrap();
+    let delivers = |step: &ApplyStep| matches!(step, ApplyStep::Deliver { files, .. } if files.contains("node.env"));
+    plan.steps.iter().any(delivers)
+        || plan.findings.remaining.iter().any(|task| task.starts_with("restart ") || task.starts_with("start "))
+}
+
+#[test]
+fn a_node_that_may_sign_outside_returns_only_at_the_operators_word() {
+    let left = format!("{ON_POSTGRES}{NOTICE}");
+    let unknown = Bypass::UnknownTable("no answer".to_owned());
+    for (file, bypass) in [(&*left, Bypass::HasLeft), (ON_POSTGRES, Bypass::OpenTable), (ON_POSTGRES, unknown)] {
+        let mut model = with_settings(file, Some(&bypass));
+        assert!(!brings_a_node_back(&model), "a node that {bypass}, without the advice to overwrite");
+        model.consent.overwrite = true;
+        assert!(!brings_a_node_back(&model), "a node that {bypass}");
+        assert!(model.plan().unwrap().findings.errors[0].contains("--accept old-nodes-stopped"));
+        model.consent.accept.push(AcceptWord::OldNodesStopped);
+        assert!(brings_a_node_back(&model), "a node that {bypass}, with the word");
+    }
+}
+
+#[test]
+fn nodes_on_a_locked_table_need_no_word() {
+    let mut model = with_settings(ON_POSTGRES, None);
+    model.consent.overwrite = true;
+    assert!(brings_a_node_back(&model));
+}
+
+#[test]
+fn a_node_that_has_its_files_is_not_told_to_start_beside_one_on_an_open_table() {
+    let mut model = HostsModel::signing();
+    node(&mut model, "a").variables = None;
+    assert!(brings_a_node_back(&model));
+    node(&mut model, "b").variables = with_settings(ON_POSTGRES, None).hosts.nodes["b"].variables.clone();
+    node(&mut model, "b").bypass = Some(Bypass::OpenTable);
+    assert!(!brings_a_node_back(&model));
+}
+
+#[test]
+fn a_node_that_has_left_gets_no_file_even_without_a_quorum_and_holds_up_no_replica() {
+    let mut model = with_settings(&format!("{ON_POSTGRES}{NOTICE}"), None);
+    (2..=3).for_each(|id| model.replica(id).is_running = false);
+    model.folder.secrets += "c 3\n";
+    let hosts = Vec::from_iter(model.plan().unwrap().steps.iter().filter_map(ApplyStep::host));
+    assert!(!hosts.is_empty() && hosts.iter().all(|host| matches!(host, HostName::Replica(_))), "{hosts:?}");
+}
