@@ -1,7 +1,7 @@
 //! The files of a node's companion.
 
 pub(crate) use ollin_init::source::COMPANION_SETTINGS;
-use ollin_init::source::{Files, OVERRIDE_FILE, env_file, text_of};
+use ollin_init::source::{Files, NodeOverride, OVERRIDE_FILE, env_file, text_of};
 
 pub(crate) const COMPANION_AUTHORITY: &str = "companion/ca.pem";
 /// The list of replicas. A running companion reads it again, as it does its secret.
@@ -12,9 +12,8 @@ pub(crate) fn companion_setting(files: &Files, name: &str) -> Option<String> {
     env_file::parse(&text_of(files, COMPANION_SETTINGS)).remove(name)
 }
 
-/// Returns the line of the generated override that names the companion's image.
-pub(crate) fn image_line(files: &Files) -> Option<String> {
-    text_of(files, OVERRIDE_FILE).lines().find(|line| line.starts_with("    image: ")).map(str::to_owned)
+pub(crate) fn companion_image(files: &Files) -> Option<String> {
+    Some(NodeOverride::of(files)?.companion?.image)
 }
 
 /// Returns the files that give a companion its `previous` settings and image back, and that leave its node's as they are.
@@ -24,10 +23,13 @@ pub(crate) fn reverted_files(present: &Files, mut previous: Files) -> Files {
     if old_database != database {
         previous.remove(COMPANION_SETTINGS);
     }
-    let images = image_line(present).zip(image_line(&previous));
+    let old_image = companion_image(&previous).filter(|old| companion_image(present).as_ref() != Some(old));
     previous.remove(OVERRIDE_FILE);
-    if let Some((new, old)) = images {
-        previous.insert(OVERRIDE_FILE.to_owned(), text_of(present, OVERRIDE_FILE).replace(&new, &old).into_bytes());
+    if let Some((mut file, image)) = NodeOverride::of(present).zip(old_image)
+        && let Some(companion) = &mut file.companion
+    {
+        companion.image = image;
+        previous.insert(OVERRIDE_FILE.to_owned(), file.to_string().into_bytes());
     }
     previous.retain(|path, file| present.get(path).is_some_and(|present| present != file));
     previous
@@ -43,8 +45,14 @@ mod tests {
 
     #[test]
     fn a_reverted_override_has_the_old_image_and_the_nodes_new_settings() {
-        let reverted = reverted_files(&file(OVERRIDE_FILE, "URL: new\n    image: b\n"), file(OVERRIDE_FILE, "    image: a\n"));
-        assert_eq!(text_of(&reverted, OVERRIDE_FILE), "URL: new\n    image: a\n");
+        let with = |url: &str, image: &str| {
+            file(
+                OVERRIDE_FILE,
+                &format!("services: {{node: {{environment: {{URL: {url}}}}}, ollin-companion: {{image: {image}}}}}"),
+            )
+        };
+        let reverted = reverted_files(&with("new", "b"), with("old", "a"));
+        assert_eq!(NodeOverride::of(&reverted).unwrap(), NodeOverride::of(&with("new", "a")).unwrap());
     }
 
     #[test]

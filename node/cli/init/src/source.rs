@@ -40,7 +40,10 @@ pub use checks::COMPANION_SETTINGS;
 pub use description::{DESCRIPTION_FILE, Description, HostDescription, NodeDescription, Standing};
 pub use node_files::{NODE_KEYS, OVERRIDE_FILE, RenderedNode};
 pub use node_layout::NodeNetwork;
-pub use node_override::{is_generated_override, node_variables};
+pub use node_override::{
+    COMPANION_SERVICE, CompanionNetwork, CompanionService, NodeOverride, environment_of, is_generated_override, node_variables,
+    parse_yaml,
+};
 use ollin_consensus::ClusterFile;
 pub use render::RenderedCluster;
 use serde::{Deserialize, Serialize};

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use ollin_init::source::logins::login_keys;
-use ollin_init::source::{OVERRIDE_FILE, RenderedNode, node_variables, text_of};
+use ollin_init::source::{OVERRIDE_FILE, RenderedNode, node_variables};
 
 use super::{ApplyStep, Planner};
-use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS, companion_setting, image_line};
+use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS, companion_image, companion_setting};
 use crate::observed::{HostName, ObservedNode};
 
 impl Planner<'_> {
@@ -16,7 +16,7 @@ impl Planner<'_> {
         if !host.is_running {
             return BTreeSet::new();
         }
-        let has_other_image = image_line(&host.files) != image_line(&self.wanted.rendered.nodes[name].companion_files);
+        let has_other_image = companion_image(&host.files) != companion_image(&self.wanted.rendered.nodes[name].companion_files);
         let mut paths = self.node_differences(name, self.scope_of(name));
         paths.retain(|path| {
             path == COMPANION_SETTINGS || path == COMPANION_AUTHORITY || (path == OVERRIDE_FILE && has_other_image)
@@ -88,7 +88,7 @@ impl Planner<'_> {
     fn awaits_tried_image(self, name: &String) -> bool {
         let present = &self.observed.nodes[name].host.files;
         let wanted = &self.wanted.rendered.nodes[name].signing_files;
-        let has_new_name = image_line(present).zip(image_line(wanted)).is_some_and(|(old, new)| old != new);
+        let has_new_name = companion_image(present).zip(companion_image(wanted)).is_some_and(|(old, new)| old != new);
         has_new_name && !self.replicas_run_release() && node_variables(present) == node_variables(wanted)
     }
 
@@ -152,7 +152,6 @@ impl Planner<'_> {
 
 /// Checks whether the running node looks for its companion at another port than its delivered settings name.
 fn uses_former_port(node: &ObservedNode) -> bool {
-    let delivered = [OVERRIDE_FILE, "node.env"].map(|path| text_of(&node.host.files, path)).concat();
-    let Some(url) = node.database_url().filter(|url| delivered.contains(url.path())) else { return false };
-    url.port().is_some_and(|port| !delivered.contains(&format!(":{port}{}", url.path())))
+    let delivered = node.delivered_database().and_then(|url| url.parse::<reqwest::Url>().ok());
+    node.database_url().zip(delivered).is_some_and(|(used, new)| used.path() == new.path() && used.port() != new.port())
 }

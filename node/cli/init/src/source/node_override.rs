@@ -1,7 +1,12 @@
 //! Writes and reads the file that gives a node its variables: a Compose override, or `node.env` under systemd.
 
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
 use anyhow::Result;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::description::DEFAULT_IMAGE;
 use super::env_file::{self, EnvVariables};
@@ -11,6 +16,116 @@ use super::{Description, Files, NODE_KEYS, OVERRIDE_FILE, SourceFolder, text_of}
 use crate::runtime::Runtime;
 use crate::templates::COMPOSE_COMPANION;
 
+/// The name of the companion's Compose service.
+pub const COMPANION_SERVICE: &str = "ollin-companion";
+
+/// The Compose file that Ollin adds to a node's own. `Display` writes it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeOverride {
+    /// The node's service, or `None` if the file leaves that service alone.
+    pub service: Option<String>,
+    pub variables: EnvVariables,
+    pub companion: Option<CompanionService>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CompanionService {
+    pub image: String,
+    pub network: CompanionNetwork,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CompanionNetwork {
+    /// The networks `aztec` and `default`.
+    Guide,
+    Host {
+        status_port: String,
+    },
+    /// A network that only the companion and its node are on. A node without networks of its own must be kept on the default one.
+    Private {
+        alias: String,
+        keeps_default: bool,
+    },
+}
+
+impl NodeOverride {
+    /// Reads the override among a node's files. Returns `None` if there is none, or if it is no Compose file.
+    pub fn of(files: &Files) -> Option<Self> {
+        Self::parse(&text_of(files, OVERRIDE_FILE))
+    }
+
+    /// Reads an override of this release or an earlier one, however it is indented and quoted.
+    pub fn parse(text: &str) -> Option<Self> {
+        let document = parse_yaml(text)?;
+        let services = document.get("services")?.as_object()?;
+        let node = services.iter().find(|(name, _)| *name != COMPANION_SERVICE);
+        let fields = node.map_or(&Value::Null, |(_, fields)| fields);
+        let companion = services.get(COMPANION_SERVICE).and_then(|companion| CompanionService::parse(companion, fields));
+        Some(Self { service: node.map(|(name, _)| name.clone()), variables: environment_of(fields), companion })
+    }
+
+    /// Writes the node's part. It uses `environment`, which Compose prefers to any `env_file`.
+    fn write_node(&self, service: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "  {}:\n    environment:{}", json!(service), if self.variables.is_empty() { " {}" } else { "" })?;
+        for (name, value) in &self.variables {
+            writeln!(f, "      {name}: {}", json!(value.replace('$', "$$")))?;
+        }
+        if let Some(path) = self.variables.get("KEY_STORE_DIRECTORY").filter(|path| !path.is_empty()) {
+            writeln!(f, "    volumes: [{}]", json!(format!("./{NODE_KEYS}:{path}:ro")))?;
+        }
+        match self.companion.as_ref().map(|companion| &companion.network) {
+            Some(CompanionNetwork::Private { keeps_default: true, .. }) => writeln!(f, "    networks: [default, ollin-link]"),
+            Some(CompanionNetwork::Private { keeps_default: false, .. }) => writeln!(f, "    networks: [ollin-link]"),
+            Some(CompanionNetwork::Guide | CompanionNetwork::Host { .. }) | None => Ok(()),
+        }
+    }
+}
+
+impl fmt::Display for NodeOverride {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{GENERATED_NOTICE}\nservices:")?;
+        self.service.iter().try_for_each(|service| self.write_node(service, f))?;
+        self.companion.iter().try_for_each(|companion| companion.write(f))
+    }
+}
+
+impl CompanionService {
+    fn parse(companion: &Value, node: &Value) -> Option<Self> {
+        let network = if companion["network_mode"] == "host" {
+            CompanionNetwork::Host { status_port: environment_of(companion).remove("AZTEC_PORT")? }
+        } else if let Some(alias) = companion["networks"]["ollin-link"]["aliases"][0].as_str() {
+            CompanionNetwork::Private { alias: alias.to_owned(), keeps_default: node["networks"][0] == "default" }
+        } else {
+            CompanionNetwork::Guide
+        };
+        Some(Self { image: companion["image"].as_str()?.to_owned(), network })
+    }
+
+    /// Writes the companion's service, followed by the networks.
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (_, template) = COMPOSE_COMPANION.split_once("\nservices:\n").expect("the companion's Compose file has services");
+        // `docker compose pull` gives up the node's image too if it looks for one that no registry has.
+        let policy = if self.image.contains('/') { "if_not_present" } else { "never" };
+        let image = format!("{}\n    pull_policy: {policy}", self.image);
+        let guide = template.replace(&format!("${{OLLIN_IMAGE:-{DEFAULT_IMAGE}}}"), &image);
+        let (common, _) = guide.split_once("    environment:\n").expect("the companion's service has variables");
+        match &self.network {
+            CompanionNetwork::Guide => f.write_str(&guide),
+            CompanionNetwork::Host { status_port } => {
+                write!(
+                    f,
+                    include_str!("../../../../../deploy/init/companion-on-host.part"),
+                    common = common,
+                    port = json!(status_port)
+                )
+            }
+            CompanionNetwork::Private { alias, .. } => {
+                write!(f, include_str!("../../../../../deploy/init/companion-on-link.part"), common = common, alias = alias)
+            }
+        }
+    }
+}
+
 /// Checks whether a Compose override beside a node was written by `ollin cluster init` or `ollin cluster apply`.
 pub fn is_generated_override(contents: &[u8]) -> bool {
     contents == COMPOSE_COMPANION.as_bytes() || contents.starts_with(GENERATED_NOTICE.as_bytes())
@@ -19,15 +134,23 @@ pub fn is_generated_override(contents: &[u8]) -> bool {
 /// Returns the variables that the generated files on a node's host give to the node, including the empty ones.
 pub fn node_variables(files: &Files) -> EnvVariables {
     let mut variables = env_file::parse_all(&text_of(files, "node.env"));
-    let text = text_of(files, OVERRIDE_FILE);
-    // Only the node's own service has its name in quotes, and its variables follow the line `environment`.
-    let block = text.lines().skip_while(|line| !line.starts_with("  \"")).skip(2).map_while(|line| line.strip_prefix("      "));
-    let assignment = |line: &str| {
-        let (name, value) = line.split_once(": ")?;
-        Some((name.to_owned(), serde_json::from_str::<String>(value).ok()?.replace("$$", "$")))
-    };
-    variables.extend(block.filter_map(assignment));
+    variables.extend(NodeOverride::of(files).unwrap_or_default().variables);
     variables
+}
+
+/// Parses a Compose file, or the output of `compose config`. The error is dropped, because it may quote a secret.
+pub fn parse_yaml(text: &str) -> Option<Value> {
+    serde_saphyr::from_str(text).ok()
+}
+
+/// Returns the variables to which a Compose service's `environment` gives a value.
+pub fn environment_of(service: &Value) -> EnvVariables {
+    let assignment = |(name, value): (&String, &Value)| match value {
+        Value::String(text) => Some((name.clone(), text.replace("$$", "$"))),
+        Value::Bool(_) | Value::Number(_) => Some((name.clone(), value.to_string())),
+        Value::Null | Value::Array(_) | Value::Object(_) => None,
+    };
+    service["environment"].as_object().into_iter().flatten().filter_map(assignment).collect()
 }
 
 impl SourceFolder {
@@ -37,13 +160,15 @@ impl SourceFolder {
     /// # Errors
     /// If the node is not listed, or a value cannot be written.
     pub fn files_without_companion(&self, name: &str, environment: &EnvVariables) -> Result<Files> {
-        let service = &self.description.node(name)?.service;
+        let service = Some(self.description.node(name)?.service.clone());
         let variables = env_file::format(environment)?;
         let (path, text) = match self.description.runtime {
-            Runtime::Systemd => ("node.env", variables),
-            Runtime::Compose => (OVERRIDE_FILE, format!("\nservices:\n{}", node_service(service, environment))),
+            Runtime::Systemd => ("node.env", [GENERATED_NOTICE, &variables].concat()),
+            Runtime::Compose => {
+                (OVERRIDE_FILE, NodeOverride { service, variables: environment.clone(), companion: None }.to_string())
+            }
         };
-        Ok([(path.to_owned(), [GENERATED_NOTICE, &text].concat().into_bytes())].into())
+        Ok([(path.to_owned(), text.into_bytes())].into())
     }
 }
 
@@ -51,46 +176,23 @@ impl Description {
     /// Returns the override that runs a node's companion, and gives the node these variables.
     pub(super) fn override_with_companion(&self, name: &str, environment: &EnvVariables) -> Vec<u8> {
         let node = &self.nodes[name];
-        let mut own = node_service(&node.service, environment);
-        if self.companion_link(name) == CompanionLink::PrivateNetwork {
-            // A service without networks of its own would leave the default one.
-            let may_use_default = node.network.is_none_or(|network| network == NodeNetwork::Default);
-            own += if may_use_default { "    networks: [default, ollin-link]\n" } else { "    networks: [ollin-link]\n" };
-        } else if environment.is_empty() {
-            own.clear();
-        }
-        format!("{GENERATED_NOTICE}\nservices:\n{own}{}", self.companion_service(name)).into_bytes()
+        let link = self.companion_link(name);
+        let network = match link {
+            CompanionLink::GuideNetworks => CompanionNetwork::Guide,
+            CompanionLink::Loopback => CompanionNetwork::Host {
+                status_port: self.companion_settings(name).remove("AZTEC_PORT").unwrap_or(COMPANION_STATUS_PORT.to_string()),
+            },
+            CompanionLink::PrivateNetwork => CompanionNetwork::Private {
+                alias: self.companion_host(name),
+                keeps_default: node.network.is_none_or(|network| network == NodeNetwork::Default),
+            },
+        };
+        let changes_node = link == CompanionLink::PrivateNetwork || !environment.is_empty();
+        let file = NodeOverride {
+            service: changes_node.then(|| node.service.clone()),
+            variables: environment.clone(),
+            companion: Some(CompanionService { image: self.image().to_owned(), network }),
+        };
+        file.to_string().into_bytes()
     }
-
-    /// Returns the companion's service, followed by the networks.
-    fn companion_service(&self, name: &str) -> String {
-        let (_, template) = COMPOSE_COMPANION.split_once("\nservices:\n").expect("the companion's Compose file has services");
-        // `docker compose pull` gives up the node's image too if it looks for one that no registry has.
-        let policy = if self.image().contains('/') { "if_not_present" } else { "never" };
-        let image = format!("{}\n    pull_policy: {policy}", self.image());
-        let guide = template.replace(&format!("${{OLLIN_IMAGE:-{DEFAULT_IMAGE}}}"), &image);
-        let (common, _) = guide.split_once("    environment:\n").expect("the companion's service has variables");
-        match self.companion_link(name) {
-            CompanionLink::GuideNetworks => guide,
-            CompanionLink::Loopback => format!(
-                include_str!("../../../../../deploy/init/companion-on-host.part"),
-                common = common,
-                port = json!(self.companion_settings(name).remove("AZTEC_PORT").unwrap_or(COMPANION_STATUS_PORT.to_string())),
-            ),
-            CompanionLink::PrivateNetwork => format!(
-                include_str!("../../../../../deploy/init/companion-on-link.part"),
-                common = common,
-                alias = self.companion_host(name),
-            ),
-        }
-    }
-}
-
-/// Returns the node's part of an override. It uses `environment`, which Compose prefers to any `env_file`.
-fn node_service(service: &str, environment: &EnvVariables) -> String {
-    let mut text = format!("  {}:\n    environment:{}\n", json!(service), if environment.is_empty() { " {}" } else { "" });
-    text.extend(environment.iter().map(|(name, value)| format!("      {name}: {}\n", json!(value.replace('$', "$$")))));
-    let keys = environment.get("KEY_STORE_DIRECTORY").filter(|path| !path.is_empty());
-    text.extend(keys.map(|path| format!("    volumes: [{}]\n", json!(format!("./{NODE_KEYS}:{path}:ro")))));
-    text
 }

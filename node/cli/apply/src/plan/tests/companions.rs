@@ -1,6 +1,6 @@
 //! Checks that a change which may be faulty reaches one companion at a time.
 
-use ollin_init::source::OVERRIDE_FILE;
+use ollin_init::source::{CompanionNetwork, CompanionService, NodeOverride, OVERRIDE_FILE};
 
 use super::model::HostsModel;
 use crate::observed::HostName;
@@ -89,8 +89,9 @@ fn the_signer_port_of_a_running_node_with_its_own_keystore_stays() {
 
 #[test]
 fn a_companion_gets_an_image_under_a_new_name_after_the_replicas_and_before_its_override() {
-    let file = |image| {
-        format!("# This file is generated from cluster.toml. Edit that file, and run `ollin cluster apply`.\n    image: {image}")
+    let file = |image: &str| {
+        let companion = CompanionService { image: image.to_owned(), network: CompanionNetwork::Guide };
+        NodeOverride { companion: Some(companion), ..NodeOverride::default() }.to_string()
     };
     let mut model = HostsModel::signing();
     model.folder.release += 1;
