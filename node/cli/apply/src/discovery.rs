@@ -74,7 +74,7 @@ impl NodeReader {
 
     /// Returns a node's keystores, and the files that they refer to.
     async fn read_keys(&self, node: &RunningNode) -> Result<Files> {
-        let Some(path) = node.keystore_path() else { return keys::from_variables(node) };
+        let Some(path) = node.variables().keystore_path() else { return keys::from_variables(node.variables()) };
         let read = self.read_paths(node, &[path.to_owned()]).await?;
         ensure!(!read.is_empty(), "its KEY_STORE_DIRECTORY {} has no keystore that it can read", path.escape_default());
         let name_of = |name: &str| name.strip_prefix("0/").unwrap_or("keystore.json").to_owned();

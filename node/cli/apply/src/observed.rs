@@ -7,7 +7,7 @@ use alloy_primitives::Address;
 use ollin_client::NeededKey;
 use ollin_init::source::env_file::{self, EnvVariables};
 use ollin_init::source::{
-    ApplyHistory, Description, FetchedEdits, Files, OVERRIDE_FILE, has_way_back_notice, node_variables, text_of,
+    ApplyHistory, Description, FetchedEdits, Files, NodeVariables, OVERRIDE_FILE, has_way_back_notice, node_variables, text_of,
 };
 use ollin_protocol::official::Family;
 use serde::{Deserialize, Serialize};
@@ -253,14 +253,12 @@ impl ObservedNode {
     }
 
     pub(crate) fn database_url(&self) -> Option<reqwest::Url> {
-        self.variables.as_ref()?.get("VALIDATOR_HA_DATABASE_URL")?.parse().ok()
+        NodeVariables(self.variables.as_ref()?).database_url()?.parse().ok()
     }
 
     /// Returns the URL of the database through which the running node signs. A URL has no effect while HA is off.
     pub(crate) fn database_in_use(&self) -> Option<&str> {
-        let variables = self.variables.as_ref()?;
-        variables.get("VALIDATOR_HA_SIGNING_ENABLED").filter(|value| ["true", "TRUE", "1"].contains(&value.as_str()))?;
-        variables.get("VALIDATOR_HA_DATABASE_URL").map(String::as_str).filter(|url| !url.is_empty())
+        NodeVariables(self.variables.as_ref()?).database_in_use()
     }
 
     /// Returns the database URL in the generated files on the node's host. It is empty if they switch the database off.

@@ -22,6 +22,7 @@ mod node_files;
 mod node_keystore;
 mod node_layout;
 mod node_override;
+mod node_variables;
 pub(crate) mod old_keys;
 mod publishers;
 mod render;
@@ -44,6 +45,7 @@ pub use node_override::{
     COMPANION_SERVICE, CompanionNetwork, CompanionService, NodeOverride, environment_of, is_generated_override, node_variables,
     parse_yaml,
 };
+pub use node_variables::{AccountList, NodeVariables};
 use ollin_consensus::ClusterFile;
 pub use render::RenderedCluster;
 use serde::{Deserialize, Serialize};

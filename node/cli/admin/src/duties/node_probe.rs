@@ -11,7 +11,8 @@ use alloy_primitives::{Address, B256};
 use anyhow::{Context, Result, anyhow, bail};
 use ollin_apply::{ProbeReply, ProbeRequest, TableView};
 use ollin_console::{outln, secret};
-use ollin_init::source::NodeKeys;
+use ollin_init::source::env_file::EnvVariables;
+use ollin_init::source::{AccountList, NodeKeys, NodeVariables};
 use ollin_keystore::document::{KeystoreFolder, TableAccount};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -39,26 +40,28 @@ pub(crate) async fn run() -> Result<ExitCode> {
 }
 
 async fn answer(request: ProbeRequest) -> Result<Value> {
-    let database_url = || variable("VALIDATOR_HA_DATABASE_URL").context("VALIDATOR_HA_DATABASE_URL is not set");
+    let environment = environment();
+    let variables = NodeVariables(&environment);
+    let database_url = || variables.database_url().context("VALIDATOR_HA_DATABASE_URL is not set");
     Ok(match request {
-        ProbeRequest::Keys { signer_url } => json!(read_keys(signer_url.as_deref(), variable)?),
+        ProbeRequest::Keys { signer_url } => json!(read_keys(signer_url.as_deref(), variables)?),
         ProbeRequest::Table(mark) => {
             let url = database_url()?;
-            let mut database = DatabaseSession::open(&url).await?;
+            let mut database = DatabaseSession::open(url).await?;
             // Behind a pooler, only a transaction keeps a prepared statement on one connection.
             let transaction = database.client.transaction().await?;
             let role = transaction.query_one("SELECT current_user::text", &[]).await?.try_get(0)?;
-            json!(TableView { is_marked: sees_mark(&transaction, mark).await?, role, url })
+            json!(TableView { is_marked: sees_mark(&transaction, mark).await?, role, url: url.to_owned() })
         }
         ProbeRequest::Lock => {
             let read = async {
-                let mut database = DatabaseSession::open(&database_url()?).await?;
+                let mut database = DatabaseSession::open(database_url()?).await?;
                 anyhow::Ok(is_locked(&database.client.transaction().await?).await?)
             };
             json!(tokio::time::timeout(LOCK_TIMEOUT, read).await.ok().context("the database does not answer")??)
         }
         ProbeRequest::Login { signer_url } => {
-            DatabaseSession::open(&database_url()?).await.context("the database port")?.close().await;
+            DatabaseSession::open(database_url()?).await.context("the database port")?.close().await;
             match signer_url {
                 Some(url) => json!(list_accounts(&url).await.context("the signer port")?),
                 None => json!([]),
@@ -67,14 +70,14 @@ async fn answer(request: ProbeRequest) -> Result<Value> {
     })
 }
 
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
+fn environment() -> EnvVariables {
+    std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?))).collect()
 }
 
-fn read_keys(signer_url: Option<&str>, variable: impl Fn(&str) -> Option<String>) -> Result<NodeKeys> {
-    let mut keys = keys_in_variables(&variable)?;
-    let Some(directory) = variable("KEY_STORE_DIRECTORY") else { return Ok(keys) };
-    let keystores = KeystoreFolder::read(Path::new(&directory))?;
+fn read_keys(signer_url: Option<&str>, variables: NodeVariables<'_>) -> Result<NodeKeys> {
+    let mut keys = keys_in_variables(variables)?;
+    let Some(directory) = variables.keystore_path() else { return Ok(keys) };
+    let keystores = KeystoreFolder::read(Path::new(directory))?;
     if let Some(path) = keystores.missing_files().first() {
         bail!("a keystore refers to {}, which cannot be read", secret::hide(path));
     }
@@ -91,23 +94,25 @@ fn read_keys(signer_url: Option<&str>, variable: impl Fn(&str) -> Option<String>
     Ok(keys)
 }
 
-/// Reads the attesters of a node that has no keystore. Their rewards go to `COINBASE`, or else to the first of them.
-///
-/// Source: npm @aztec/aztec-node 4.1.2, `src/aztec-node/config.ts`.
-fn keys_in_variables(variable: impl Fn(&str) -> Option<String>) -> Result<NodeKeys> {
-    let address_of = |item: &str| match item.parse::<B256>() {
+/// Reads the attesters in a node's variables. Those that the node does not use now count too, so that the move names them.
+fn keys_in_variables(variables: NodeVariables<'_>) -> Result<NodeKeys> {
+    let mut attesters = Vec::new();
+    // The first attester in use is the default coinbase.
+    for list in variables.attesters().into_iter().chain(variables.all_attesters()) {
+        attesters.extend(addresses_in(&list)?);
+    }
+    let named = variables.coinbase().map(|text| text.parse::<Address>().ok().context("COINBASE is no address")).transpose()?;
+    let coinbases = attesters.iter().map(|attester| (*attester, named.unwrap_or(attesters[0]))).collect();
+    Ok(NodeKeys { coinbases, ..NodeKeys::default() })
+}
+
+fn addresses_in(list: &AccountList<'_>) -> Result<Vec<Address>> {
+    let address_of = |item: &&str| match item.parse::<B256>() {
         Ok(key) => TableAccount::of_private_key(&key).map(|key| key.address),
         Err(_) => item.parse::<Address>().ok(),
     };
-    let mut attesters = Vec::new();
-    for name in ["VALIDATOR_PRIVATE_KEYS", "VALIDATOR_PRIVATE_KEY", "VALIDATOR_ADDRESSES"] {
-        for item in variable(name).unwrap_or_default().split(',').map(str::trim).filter(|item| !item.is_empty()) {
-            attesters.push(address_of(item).with_context(|| format!("{name} has an item that is neither a key nor an address"))?);
-        }
-    }
-    let named = variable("COINBASE").map(|text| text.parse::<Address>().ok().context("COINBASE is no address")).transpose()?;
-    let coinbases = attesters.iter().map(|attester| (*attester, named.unwrap_or(attesters[0]))).collect();
-    Ok(NodeKeys { coinbases, ..NodeKeys::default() })
+    let addresses: Option<_> = list.items.iter().map(address_of).collect();
+    addresses.with_context(|| format!("{} has an item that is neither a key nor an address", list.variable))
 }
 
 async fn list_accounts(url: &str) -> Result<BTreeSet<Address>> {
@@ -123,7 +128,8 @@ mod tests {
     use super::*;
 
     fn read(variables: &[(&str, &str)]) -> Result<NodeKeys> {
-        read_keys(None, |name| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned()))
+        let environment = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        read_keys(None, NodeVariables(&environment))
     }
 
     #[test]

@@ -4,36 +4,24 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::B256;
 use anyhow::{Context, Result, ensure};
-use ollin_init::source::{Files, sha256};
+use ollin_init::source::{Files, NodeVariables, sha256};
 use ollin_keystore::document::{KeystoreFolder, REFERENCED_FOLDER};
 use serde_json::{Value, json};
 
-use super::running_node::RunningNode;
-
 /// Returns the keystore that a node without `KEY_STORE_DIRECTORY` makes of its variables.
-///
-/// Source: npm @aztec/aztec-node 4.1.2, `src/aztec-node/config.ts`.
-pub(super) fn from_variables(node: &RunningNode) -> Result<Files> {
-    let list = |names: &[&str]| {
-        let items = names.iter().find_map(|name| node.variable(name)).unwrap_or_default().split(',').map(str::trim);
-        Vec::from_iter(items.filter(|item| !item.is_empty()).map(|item| format!("0x{}", item.trim_start_matches("0x"))))
-    };
-    let signer = node.variable("WEB3_SIGNER_URL");
-    let [attesters, publishers] = match signer {
-        Some(_) => [list(&["VALIDATOR_ADDRESSES"]), list(&["SEQ_PUBLISHER_ADDRESSES"])],
-        None => [
-            list(&["VALIDATOR_PRIVATE_KEYS", "VALIDATOR_PRIVATE_KEY"]),
-            list(&["SEQ_PUBLISHER_PRIVATE_KEYS", "SEQ_PUBLISHER_PRIVATE_KEY"]),
-        ],
-    };
+pub(super) fn from_variables(variables: NodeVariables<'_>) -> Result<Files> {
+    let signer = variables.remote_signer();
+    let [attesters, publishers] = [variables.attesters(), variables.publishers()].map(|list| {
+        Vec::from_iter(list.iter().flat_map(|list| &list.items).map(|item| format!("0x{}", item.trim_start_matches("0x"))))
+    });
     let first = attesters.first().context("it has neither KEY_STORE_DIRECTORY nor keys in its variables: use --keystore")?;
-    let fee_recipient = node.variable("FEE_RECIPIENT").map_or(B256::ZERO.to_string(), str::to_owned);
+    let fee_recipient = variables.fee_recipient().map_or(B256::ZERO.to_string(), str::to_owned);
     let mut entry = json!({ "attester": first, "feeRecipient": fee_recipient });
     if let Some(url) = signer {
         entry["remoteSigner"] = url.into();
     }
     // Unlike in a keystore, the first attester gets the rewards of all by default.
-    entry["coinbase"] = node.variable("COINBASE").map_or_else(|| attester_of(&entry), |given| Ok(given.to_owned()))?.into();
+    entry["coinbase"] = variables.coinbase().map_or_else(|| attester_of(&entry), |given| Ok(given.to_owned()))?.into();
     entry["attester"] = attesters.into();
     if !publishers.is_empty() {
         entry["publisher"] = publishers.into();

@@ -3,7 +3,7 @@
 use anyhow::{Result, bail, ensure};
 use ollin_init::FoundNode;
 use ollin_init::source::env_file::EnvVariables;
-use ollin_init::source::{Files, text_of};
+use ollin_init::source::{Files, NodeVariables, text_of};
 use ollin_keystore::document::KeystoreFolder;
 use ollin_text::{comma_separated, counted};
 
@@ -77,35 +77,27 @@ impl RunningNode {
                 flag.escape_default()
             );
         }
-        let database = self.variable("VALIDATOR_HA_DATABASE_URL").and_then(|url| url.rsplit_once("/ollin-"));
         ensure!(
-            !database.is_some_and(|(_, id)| id.len() == 8 && id.bytes().all(|byte| byte.is_ascii_hexdigit())),
+            !self.variables().names_a_cluster(),
             "it signs through a cluster of Ollin already: run `ollin cluster migrate-back` in that cluster's folder first"
         );
         Ok(())
     }
 
     pub(super) fn describe(&self, name: &str, keys: &Files) -> FoundNode {
-        let is_on = |value: &str| ["1", "true"].contains(&value.to_lowercase().as_str());
         FoundNode {
             name: name.to_owned(),
             folder: self.folder.clone(),
             service: self.service.clone(),
-            has_database: self.variable("VALIDATOR_HA_SIGNING_ENABLED").is_some_and(is_on)
-                && self.variable("VALIDATOR_HA_DATABASE_URL").is_some(),
-            keystore_path: self.keystore_path().map(str::to_owned),
+            has_database: self.variables().database_in_use().is_some(),
+            keystore_path: self.variables().keystore_path().map(str::to_owned),
             keystore_count: keys.keys().filter(|name| KeystoreFolder::is_keystore_name(name)).count(),
             layout: self.layout.clone(),
         }
     }
 
-    pub(super) fn keystore_path(&self) -> Option<&str> {
-        self.variable("KEY_STORE_DIRECTORY")
-    }
-
-    /// Returns a variable's value. An empty one counts as unset.
-    pub(super) fn variable(&self, name: &str) -> Option<&str> {
-        self.variables.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    pub(super) const fn variables(&self) -> NodeVariables<'_> {
+        NodeVariables(&self.variables)
     }
 
     pub(super) fn place(&self) -> &str {
@@ -113,6 +105,6 @@ impl RunningNode {
     }
 
     fn matches_name(&self, name: &str) -> bool {
-        [self.variable("VALIDATOR_HA_NODE_ID"), self.place().rsplit('/').next()].contains(&Some(name))
+        [self.variables().node_id(), self.place().rsplit('/').next()].contains(&Some(name))
     }
 }

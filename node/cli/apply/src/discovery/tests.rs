@@ -31,7 +31,8 @@ fn a_node_is_chosen_by_its_id_or_folder_and_never_guessed_among_more_nodes_than_
 
 #[test]
 fn keys_in_variables_pay_their_rewards_to_the_first_attester_by_default() {
-    let read = keys::from_variables(&node_with(&format!("VALIDATOR_PRIVATE_KEYS={:064},0x{:064}\0COINBASE=", 1, 2))).unwrap();
+    let node = node_with(&format!("VALIDATOR_PRIVATE_KEYS={:064},0x{:064}\0COINBASE=", 1, 2));
+    let read = keys::from_variables(node.variables()).unwrap();
     let entry = &serde_json::from_slice::<Value>(&read["variables.json"]).unwrap()["validators"][0];
     assert_eq!(entry["attester"], json!([format!("0x{:064}", 1), format!("0x{:064}", 2)]));
     assert_eq!(entry["coinbase"], "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf");
