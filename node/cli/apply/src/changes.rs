@@ -119,7 +119,9 @@ impl Comparison<'_> {
                 [self.file_changes(&name, FileScope::All, files).await, release].concat()
             }
             ApplyStep::SendRelease { .. } | ApplyStep::StartCompanion { .. } | ApplyStep::RestartCompanion { .. } => release,
-            ApplyStep::Confirm { .. } | ApplyStep::Bind { .. } | ApplyStep::EndDrain { .. } => Vec::new(),
+            ApplyStep::ListFiles { .. } | ApplyStep::Confirm { .. } | ApplyStep::Bind { .. } | ApplyStep::EndDrain { .. } => {
+                Vec::new()
+            }
         }
     }
 

@@ -141,6 +141,7 @@ impl ApplyRun<'_> {
             return Ok(());
         }
         self.session.folder.history.runs.insert(self.id.clone());
+        self.session.note_override_names();
         self.session.folder.save()
     }
 
@@ -209,6 +210,7 @@ impl ApplyRun<'_> {
         if self.session.observed.hosts().any(|(_, host)| host.record.folder_digest == digest) {
             self.session.folder.history.applied_hashes.clone_from(&wanted.folder.hashes);
         }
+        self.session.note_override_names();
         self.session.folder.save()
     }
 
@@ -289,7 +291,8 @@ impl ApplyRun<'_> {
             };
             // One host's full disk must neither keep a revoked secret alive at the others, nor keep them from starting.
             let concerns_one_host =
-                matches!(step, ApplyStep::Deliver { .. } | ApplyStep::StartCompanion { .. }) && !error.is::<AccessLost>();
+                matches!(step, ApplyStep::Deliver { .. } | ApplyStep::ListFiles { .. } | ApplyStep::StartCompanion { .. })
+                    && !error.is::<AccessLost>();
             match step.host().filter(|host| concerns_one_host || !self.session.observed.host(host).is_running) {
                 Some(host) => self.session.fleet.give_up(host, format!("{error:#}")),
                 None => return Err(error.context(format!("the step \"{step}\" failed"))),

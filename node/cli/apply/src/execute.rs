@@ -10,7 +10,7 @@ pub(crate) use access::AccessLost;
 use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow, ensure};
 use ollin_console::errln;
-use ollin_init::source::{Files, RenderedCluster};
+use ollin_init::source::{FileChanges, Files, RenderedCluster};
 use ollin_init::{ClusterUse, OLLIN_SCRIPT};
 use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, NodeDrainAction};
 
@@ -23,6 +23,7 @@ use crate::record::{AppliedRecord, ReachedHosts};
 use crate::release::LocalRelease;
 use crate::remote::{HostAction, HostFact, HostFlag};
 use crate::report::SecretFilter;
+use crate::setup::ListChange;
 use crate::ssh::last_lines;
 use crate::wanted::{FileScope, Wanted, files_for};
 
@@ -54,6 +55,7 @@ impl StepExecutor<'_> {
                 let delivery = self.send(HostAction::Deliver { node_service }, (host, *scope), files);
                 if files.contains(COMPANION_HOSTS) { self.try_hosts_list(name, delivery).await } else { delivery.await }
             }
+            ApplyStep::ListFiles { node, change } => self.list_files(node, change).await,
             ApplyStep::Start { replica, files } | ApplyStep::Restart { replica, files, .. } => {
                 self.restart(*replica, files).await
             }
@@ -80,6 +82,17 @@ impl StepExecutor<'_> {
         let mut facts = record_files([during, after], self.run)?;
         facts.insert("ollin".to_owned(), OLLIN_SCRIPT.into());
         self.fleet.host(name)?.send(action, &changes, &facts).await.map(drop)
+    }
+
+    async fn list_files(&self, node: &str, change: &ListChange) -> Result<()> {
+        let host = self.fleet.host(&HostName::Node(node.to_owned()))?;
+        let lines = match change {
+            ListChange::Link => return host.call(HostAction::LinkOverride).await.map(drop),
+            ListChange::Rename { old_line } => vec![("old-line", old_line)],
+            ListChange::Write { old_line, line, .. } => vec![("old-line", old_line), ("new-line", line)],
+        };
+        let facts = lines.into_iter().map(|(name, line)| (name.to_owned(), format!("{line}\n").into_bytes())).collect();
+        host.send(HostAction::ListOverride { service: self.fleet.service_of(node) }, &FileChanges::new(), &facts).await.map(drop)
     }
 
     /// Returns a replica's health before its restart, which an interrupted run may have begun.

@@ -20,6 +20,7 @@ use crate::observed::{
 };
 use crate::release::printed_version;
 use crate::remote::{HostAction, HostFact, HostFlag, HostReport, HostUse, RemoteHost};
+use crate::setup::NodeSetup;
 use crate::ssh::HostBusy;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -236,13 +237,12 @@ impl Fleet {
     pub(crate) async fn observe_node(&self, name: &str) -> Result<ObservedNode> {
         let service = self.service_of(name);
         let report = self.host(&HostName::Node(name.to_owned()))?.call(HostAction::ObserveNode { service, name }).await?;
-        let line =
-            |fact| report.fact(fact).map(|text| text.trim().replace(char::is_control, " ")).filter(|text| !text.is_empty());
+        let setup = NodeSetup::of(&report.raw);
         Ok(ObservedNode {
-            presence: line(HostFact::Presence).and_then(|name| serde_json::from_value(name.into()).ok()).unwrap_or_default(),
-            stop_command: line(HostFact::StopCommand),
-            restart_command: line(HostFact::RestartCommand),
-            layout: report.fact(HostFact::Layout).map(str::to_owned),
+            presence: setup.presence(),
+            commands: setup.commands(),
+            layout: setup.layout(),
+            settings_file: setup.settings_file_use(),
             is_cut_off: false,
             bypass: None,
             variables: report.fact(HostFact::NodeVariables).map(env_file::parse),
@@ -252,12 +252,12 @@ impl Fleet {
             has_failed_companion: report.has(HostFlag::CompanionFailed),
             is_drained_by_apply: report.has(HostFlag::Drained),
             raw_keys: report.fact(HostFact::RawKeys).unwrap_or_default().lines().map(str::to_owned).collect(),
-            host: installation_of(report)?,
+            host: installation_of(&report)?,
         })
     }
 }
 
-fn installation_of(report: HostReport) -> Result<Installation> {
+fn installation_of(report: &HostReport) -> Result<Installation> {
     let record = report.fact(HostFact::Record).map(serde_json::from_str).transpose();
     let known = |fact| report.fact(fact).filter(|text| !text.is_empty()).map(str::to_owned);
     Ok(Installation {
@@ -270,7 +270,7 @@ fn installation_of(report: HostReport) -> Result<Installation> {
         installed_version: report.fact(HostFact::InstalledVersion).and_then(printed_version),
         running_release: known(HostFact::RunningRelease),
         running_version: report.fact(HostFact::RunningVersion).and_then(printed_version),
-        files: report.files,
+        files: report.files.clone(),
     })
 }
 
@@ -293,7 +293,7 @@ fn replica_of(mut report: HostReport) -> Result<ObservedReplica> {
         has_data: report.has(HostFlag::Data),
         cluster_ids: cluster_file.iter().filter_map(|file| file["cluster_id"].as_str()).map(str::to_owned).collect(),
         pending,
-        host: installation_of(report)?,
+        host: installation_of(&report)?,
         ..ObservedReplica::default()
     })
 }

@@ -2,6 +2,7 @@
 //!
 //! 1. `wanted` derives each host's files from the folder.
 //! 2. `fleet` connects to all hosts with the system's `ssh`, locks them, and observes their files and the replicas' status.
+//!    `setup` decides what a node's raw facts mean.
 //! 3. `plan` compares the two without any IO. It refuses, or returns the steps and what remains for the operator.
 //! 4. `changes` works out what those steps mean, for the question to the operator.
 //! 5. `execute` performs one step. The hosts are then observed again, so each step rests on their present state.
@@ -41,6 +42,7 @@ mod release;
 mod remote;
 mod report;
 mod session;
+mod setup;
 mod ssh;
 mod wanted;
 mod way_back;

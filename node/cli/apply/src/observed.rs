@@ -7,7 +7,8 @@ use alloy_primitives::Address;
 use ollin_client::NeededKey;
 use ollin_init::source::env_file::{self, EnvVariables};
 use ollin_init::source::{
-    ApplyHistory, Description, FetchedEdits, Files, NodeVariables, OVERRIDE_FILE, has_way_back_notice, node_variables, text_of,
+    ApplyHistory, Description, FetchedEdits, Files, HOST_OVERRIDE_FILE, NodeLayout, NodeVariables, OVERRIDE_FILE,
+    has_way_back_notice, node_variables, text_of,
 };
 use ollin_protocol::official::Family;
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,7 @@ use crate::bypass::Bypass;
 use crate::companion_files::COMPANION_SETTINGS;
 use crate::health::ReplicaHealth;
 use crate::record::{AppliedRecord, is_keystore};
+use crate::setup::{NodeCommands, SettingsFileUse};
 
 /// A replica's or a node's place on a machine. One machine may have both.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -90,10 +92,10 @@ pub(crate) struct ObservedNode {
     /// The signing variables of the node's process, or `None` if it does not run.
     pub(crate) variables: Option<EnvVariables>,
     pub(crate) presence: NodePresence,
-    /// The command for the node's host after which the node is [`NodePresence::Stopped`].
-    pub(crate) stop_command: Option<String>,
-    pub(crate) restart_command: Option<String>,
-    pub(crate) layout: Option<String>,
+    /// The commands for the node's host, or `None` if its unit is unknown.
+    pub(crate) commands: Option<NodeCommands>,
+    pub(crate) layout: NodeLayout,
+    pub(crate) settings_file: SettingsFileUse,
     /// True if the companion was asked, and reaches no replica.
     pub(crate) is_cut_off: bool,
     /// The way in which the node may sign beside the cluster, once the session has looked for one.
@@ -109,7 +111,7 @@ pub(crate) struct ObservedNode {
     pub(crate) raw_keys: BTreeSet<String>,
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum NodePresence {
     Running,
@@ -281,19 +283,20 @@ impl ObservedNode {
     pub(crate) fn has_left_by_hand(&self) -> bool {
         let Installation { files, record, .. } = &self.host;
         let has_notice = |path| files.get(path).is_some_and(|file| has_way_back_notice(file));
-        [OVERRIDE_FILE, "node.env"].into_iter().any(|path| has_notice(path) && !record.knows(files, path))
+        let is_replaced = [OVERRIDE_FILE, "node.env"].into_iter().any(|path| has_notice(path) && !record.knows(files, path));
+        is_replaced || self.settings_file.has_way_back_beside
     }
 
     pub(crate) fn stop_advice(&self) -> String {
-        match &self.stop_command {
-            Some(command) => format!("stop it by running `{command}` on its host"),
+        match &self.commands {
+            Some(commands) => format!("stop it by running `{}` on its host", commands.stop),
             None => "stop it, and keep it from starting again".to_owned(),
         }
     }
 
     /// Returns the end of a sentence that asks for the node's restart.
     pub(crate) fn restart_advice(&self) -> String {
-        self.restart_command.iter().map(|command| format!(": on its host, run `{command}`")).collect()
+        self.commands.iter().map(|commands| format!(": on its host, run `{}`", commands.restart)).collect()
     }
 
     /// Returns the login with which the running node uses the database of this cluster.
@@ -309,6 +312,11 @@ pub(crate) fn settings_in(files: &Files) -> EnvVariables {
 }
 
 impl HostName {
+    /// Returns the name under which an operator finds a file on this host. A node's default override may be another tool's.
+    pub(crate) fn shown_path<'a>(&self, path: &'a str) -> &'a str {
+        if matches!(self, Self::Node(_)) && path == OVERRIDE_FILE { HOST_OVERRIDE_FILE } else { path }
+    }
+
     /// Returns the replicas and the nodes that have an `ssh`, with that destination.
     pub(crate) fn with_ssh(description: &Description) -> impl Iterator<Item = (Self, &String)> {
         let replicas = description.hosts.iter().map(|(id, host)| (Self::Replica(*id), &host.ssh));

@@ -96,6 +96,7 @@ impl Planner<'_> {
             .or_else(|| self.restart_replica())
             .or_else(|| self.record_folder())
             .or_else(|| self.bind_attesters())
+            .or_else(|| self.list_files())
             .or_else(|| self.finish_companion())
             .or_else(|| self.upgrade_companion())
             .or_else(|| self.deliver_to_node())

@@ -25,6 +25,7 @@ const SCRIPT: &str = concat!(
     include_str!("../../../../deploy/init/host/node"),
     include_str!("../../../../deploy/init/host/node-compose"),
     include_str!("../../../../deploy/init/host/node-systemd"),
+    include_str!("../../../../deploy/init/host/file-list"),
     include_str!("../../../../deploy/init/host/retire"),
     include_str!("../../../../deploy/init/apply-host"),
 );

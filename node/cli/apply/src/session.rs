@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use ollin_console::errln;
-use ollin_init::source::{RenderedCluster, SourceFolder, WayBackRecord};
+use ollin_init::source::{OVERRIDE_FILE, RenderedCluster, SourceFolder, WayBackRecord};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::bypass::BypassCache;
@@ -91,12 +91,27 @@ impl FolderSession {
         self.folder.render().await.map_err(invalid_folder)
     }
 
+    /// Tells the folder the name of Ollin's Compose file on each host, for a way back that cannot reach the hosts.
+    pub(crate) fn note_override_names(&mut self) {
+        for (name, node) in &self.observed.nodes {
+            let renamed = &mut self.folder.history.renamed_overrides;
+            if node.settings_file.is_renamed {
+                renamed.insert(name.clone())
+            } else {
+                renamed.remove(name)
+            };
+        }
+    }
+
     fn note_hosts(&mut self) -> Result<()> {
         let Self { folder, observed, .. } = self;
         observed.replicas.iter().for_each(|(id, replica)| folder.note_replica_files(*id, &replica.host.files));
         for (name, node) in &observed.nodes {
-            folder.note_node_files(name, &node.host.files);
-            node.layout.iter().try_for_each(|layout| folder.note_node_layout(name, layout))?;
+            // The node does not have the variables of a file that it does not read, so it must not inherit them.
+            let mut files = node.host.files.clone();
+            files.retain(|path, _| path != OVERRIDE_FILE || !node.settings_file.is_ignored);
+            folder.note_node_files(name, &files);
+            folder.note_node_layout(name, node.layout)?;
         }
         let cluster_id = folder.cluster().cluster_id.clone();
         let has_begun = folder.history.has_begun_migration;

@@ -61,6 +61,9 @@ impl Wanted {
         paths.retain(|path| files.contains_key(path) || (has_keystore && is_keystore(path)));
         // The companion's override alone would send the node back to its old database.
         paths.retain(|path| path != OVERRIDE_FILE || scope == FileScope::All || !self.has_moved(node));
+        if node.settings_file.is_unread && files.contains_key("node.env") {
+            paths.insert("node.env".to_owned());
+        }
         paths
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use ollin_text::counted;
 use serde::Serialize;
 
-use crate::source::Files;
+use crate::source::{Files, NodeLayout};
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct FoundNode {
@@ -18,9 +18,8 @@ pub struct FoundNode {
     /// The path of the node's keystores, or `None` if its keys are in its variables.
     pub keystore_path: Option<String>,
     pub keystore_count: usize,
-    /// The text that the folder's `note_node_layout` takes.
     #[serde(skip)]
-    pub layout: String,
+    pub layout: NodeLayout,
 }
 
 /// The result of reading all nodes.

@@ -19,6 +19,7 @@ pub(crate) mod members;
 pub(crate) mod monitoring;
 mod new_cluster;
 mod node_files;
+mod node_flag;
 mod node_keystore;
 mod node_layout;
 mod node_override;
@@ -39,8 +40,9 @@ use before_move::BEFORE_MOVE_FILE;
 pub use before_move::{BeforeMove, NodeKeys};
 pub use checks::COMPANION_SETTINGS;
 pub use description::{DESCRIPTION_FILE, Description, HostDescription, NodeDescription, Standing};
-pub use node_files::{NODE_KEYS, OVERRIDE_FILE, RenderedNode};
-pub use node_layout::NodeNetwork;
+pub use node_files::{HOST_OVERRIDE_FILE, NODE_KEYS, OVERRIDE_FILE, RenderedNode};
+pub use node_flag::{FlagEffect, NodeFlag};
+pub use node_layout::{NodeLayout, NodeNetwork};
 pub use node_override::{
     COMPANION_SERVICE, CompanionNetwork, CompanionService, NodeOverride, environment_of, is_generated_override, node_variables,
     parse_yaml,
@@ -108,6 +110,9 @@ pub struct ApplyHistory {
     pub fetched: BTreeMap<String, FetchedEdits>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub way_back: Option<WayBackRecord>,
+    /// The nodes whose hosts were last seen to have Ollin's Compose file as [`HOST_OVERRIDE_FILE`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub renamed_overrides: BTreeSet<String>,
 }
 
 impl SourceFolder {

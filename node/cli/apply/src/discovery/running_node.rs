@@ -7,15 +7,15 @@ use ollin_init::source::{Files, NodeVariables, text_of};
 use ollin_keystore::document::KeystoreFolder;
 use ollin_text::{comma_separated, counted};
 
+use crate::setup::{NodeSetup, RawFacts};
+
 #[derive(Clone, Default)]
 pub(super) struct RunningNode {
     /// The id of the container or the process.
     pub(super) handle: String,
     folder: Option<String>,
     service: Option<String>,
-    layout: String,
-    /// The flags on the node's command line that override its signing variables, one on each line.
-    flags: String,
+    facts: RawFacts,
     variables: EnvVariables,
 }
 
@@ -30,16 +30,16 @@ impl RunningNode {
     }
 
     fn parse(handle: &str, facts: &Files) -> Self {
-        let fact = |name: &str| text_of(facts, &format!("{handle}/{name}"));
-        let variables = fact("variables");
-        let assignments = variables.split('\0').filter_map(|assignment| assignment.split_once('='));
+        let prefix = format!("{handle}/");
+        let own = facts.keys().filter_map(|name| Some((name.strip_prefix(&prefix)?.to_owned(), text_of(facts, name))));
+        let facts = RawFacts(own.collect());
+        let fact = |name: &str| facts.0.get(name).filter(|text| !text.is_empty()).cloned();
         Self {
             handle: handle.to_owned(),
-            folder: Some(fact("folder")).filter(|folder| !folder.is_empty()),
-            service: Some(fact("service")).filter(|service| !service.is_empty()),
-            layout: fact("layout"),
-            flags: fact("flags"),
-            variables: assignments.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+            folder: fact("folder"),
+            service: fact("service"),
+            variables: facts.variables("variables").unwrap_or_default(),
+            facts,
         }
     }
 
@@ -69,13 +69,18 @@ impl RunningNode {
         Ok(assigned)
     }
 
-    /// Refuses a node whose variables do not lead to its keys.
+    /// Refuses a node that `ollin cluster apply` cannot manage, or whose variables do not lead to its keys and its rewards.
     pub(super) fn require_readable(&self) -> Result<()> {
-        if let Some(flag) = self.flags.lines().next() {
+        let setup = NodeSetup::of(&self.facts);
+        if let Some(folder) = setup.foreign_project() {
             bail!(
-                "its command line has {}, which no variable overrides: use the flag's variable instead, and restart the node",
-                flag.escape_default()
+                "its Compose files are not in {} on its host, so `ollin cluster apply` cannot give it Ollin's settings. That is so if \
+                 a tool such as DAppNode starts it from a container: move it by hand, as docs/by-hand.md says",
+                folder.escape_default()
             );
+        }
+        if let Some(flag) = setup.flags("").first() {
+            bail!("{flag}");
         }
         ensure!(
             !self.variables().names_a_cluster(),
@@ -92,7 +97,7 @@ impl RunningNode {
             has_database: self.variables().database_in_use().is_some(),
             keystore_path: self.variables().keystore_path().map(str::to_owned),
             keystore_count: keys.keys().filter(|name| KeystoreFolder::is_keystore_name(name)).count(),
-            layout: self.layout.clone(),
+            layout: NodeSetup::of(&self.facts).layout(),
         }
     }
 

@@ -44,6 +44,26 @@ fn a_node_that_signs_through_ollin_is_not_read() {
     assert!(node_with("VALIDATOR_HA_DATABASE_URL=postgresql://ollin-db/aztec").require_readable().is_ok());
 }
 
+fn refusal_of(facts: &[(&str, &str)]) -> Option<String> {
+    RunningNode::list(&files(facts))[0].require_readable().err().map(|error| error.to_string())
+}
+
+#[test]
+fn a_flag_for_the_rewards_or_the_publishers_is_refused_unless_a_keystore_overrides_it_already() {
+    for option in ["coinbase", "feeRecipient", "sequencerPublisherPrivateKeys", "sequencerPublisherAddresses"] {
+        let arguments = ("1/arguments", &*format!("start\0--sequencer.{option}\0value"));
+        assert!(refusal_of(&[arguments, ("1/variables", "VALIDATOR_PRIVATE_KEYS=k")]).unwrap().contains(option));
+        assert_eq!(refusal_of(&[arguments, ("1/variables", "KEY_STORE_DIRECTORY=/keys")]), None);
+    }
+}
+
+#[test]
+fn a_node_whose_compose_files_are_not_on_its_host_is_sent_to_the_way_by_hand() {
+    let facts = |own_files| [("1/variables", ""), ("1/project-folder", "/usr/src/app"), ("1/own-files", own_files)];
+    assert!(refusal_of(&facts("\n")).unwrap().contains("by-hand.md"));
+    assert_eq!(refusal_of(&facts("/usr/src/app/compose.yml\n")), None);
+}
+
 const KEYSTORE: &str = r#"{"attester": {"eth": {"path": "/a"}, "bls": {"path": "/b"}}, "remoteSigner": {"certPath": "/c"}}"#;
 
 #[test]

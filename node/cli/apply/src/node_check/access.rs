@@ -12,7 +12,8 @@ use crate::finding::{CheckTopic, Finding, FindingVerdict};
 use crate::observed::HostName;
 use crate::plan::first_few;
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
-use crate::remote::{HostAction, HostFact};
+use crate::remote::HostAction;
+use crate::setup::{NodeSetup, Obstacle};
 
 impl NodeChecks<'_> {
     pub(crate) async fn access(self) -> Vec<Finding> {
@@ -32,12 +33,16 @@ impl NodeChecks<'_> {
     pub(crate) async fn obstacles(self, name: &str) -> Vec<Finding> {
         let topic = CheckTopic { host: name, subject: "start" };
         let fleet = &self.session.fleet;
-        let action = HostAction::FindObstacles { service: fleet.service_of(name), name };
-        match async { fleet.host(&HostName::Node(name.to_owned()))?.call(action).await }.await {
-            Ok(report) => {
-                let lines = report.fact(HostFact::Obstacles).unwrap_or_default().lines();
-                lines.map(|line| topic.fail("it cannot take the generated files", &line.replace(char::is_control, " "))).collect()
+        let action = HostAction::ExamineStart { service: fleet.service_of(name), name };
+        let finding = |obstacle: &Obstacle| {
+            if obstacle.is_warning() {
+                topic.warn("its start has a weakness", &obstacle.to_string())
+            } else {
+                topic.fail("it cannot take the generated files", &obstacle.to_string())
             }
+        };
+        match async { fleet.host(&HostName::Node(name.to_owned()))?.call(action).await }.await {
+            Ok(report) => NodeSetup::of(&report.raw).obstacles().iter().map(finding).collect(),
             Err(error) => vec![topic.unknown(error, REPAIR_HOST)],
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ollin_init::Runtime;
 use ollin_init::source::logins::{login_keys, secrets};
-use ollin_init::source::{OVERRIDE_FILE, is_generated_override};
+use ollin_init::source::{HOST_OVERRIDE_FILE, OVERRIDE_FILE, is_generated_override};
 use ollin_text::counted;
 
 use super::{ApplyFindings, ApplyStep, Planner, first_few};
@@ -37,6 +37,8 @@ impl<'a> Planner<'a> {
             node.login_at(&self.wanted.cluster_id).is_some_and(|old| old != wanted.login && logins.contains_key(&old));
         if (!is_closed && !is_moved) || self.is_held_back(node) {
             Some("no node can sign without Ollin. If that is so, apply with `--accept old-nodes-stopped`")
+        } else if !is_moved && node.settings_file.obstacle.as_ref().is_some_and(|obstacle| !obstacle.is_warning()) {
+            Some("Compose would read them")
         } else if leaves_valid_login && !self.all_replicas_have(|path| path == "cluster/secrets") {
             Some("all replicas have its new secret")
         } else if wanted.lacks_publisher {
@@ -77,6 +79,17 @@ impl<'a> Planner<'a> {
         })
     }
 
+    /// Makes Compose read Ollin's file. That is like a delivery if Compose has not read it so far, so the file must be up to date.
+    pub(super) fn list_files(self) -> Option<ApplyStep> {
+        self.nodes().find_map(|(name, node)| {
+            let change = node.settings_file.change.clone().filter(|_| node.host.files.contains_key(OVERRIDE_FILE))?;
+            let is_outdated = self.node_differences(name, self.scope_of(name)).contains(OVERRIDE_FILE);
+            let is_withheld = self.wanted.has_moved(node) && self.is_held_back(node);
+            let may_be_read = !node.settings_file.is_unread || !(is_outdated || is_withheld);
+            may_be_read.then(|| ApplyStep::ListFiles { node: name.clone(), change })
+        })
+    }
+
     pub(super) fn end_drain(self) -> Option<ApplyStep> {
         self.observed.cluster.as_ref()?;
         let (name, _) = self.observed.nodes.iter().find(|(_, node)| node.is_drained_by_apply)?;
@@ -91,12 +104,21 @@ impl<'a> Planner<'a> {
         }
         findings.remaining.extend(self.login_keys_task());
         findings.warnings.extend(self.unlisted_nodes_warning());
-        for (name, _) in self.observed.nodes.iter().filter(|(_, node)| has_foreign_override(node)) {
+        for (name, node) in self.observed.nodes.iter().filter(|(_, node)| has_foreign_override(node)) {
             findings
                 .errors
-                .push(format!("{name} has a {OVERRIDE_FILE} of your own: merge it into its docker-compose.yml, and delete it"));
+                .push(format!(
+                    "Ollin's Compose file at {name} has been rewritten by hand: move your own parts into another file of that project, \
+                     delete the file {}, and apply again",
+                    if node.settings_file.is_renamed { HOST_OVERRIDE_FILE } else { OVERRIDE_FILE }
+                ));
         }
         for (name, node) in self.nodes() {
+            if let Some(obstacle) = &node.settings_file.obstacle {
+                // The move checks a node that has not moved yet, and refuses with the same words.
+                let is_urgent = !obstacle.is_warning() && self.observed.cluster.is_some();
+                if is_urgent { &mut findings.errors } else { &mut findings.warnings }.push(format!("{name}: {obstacle}"));
+            }
             if self.observed.is_new() && !self.wanted.rendered.nodes[name].lacks_publisher {
                 continue;
             }
@@ -173,8 +195,8 @@ impl<'a> Planner<'a> {
             return Some(format!("{name} must not start with Ollin's settings while a node can sign without them"));
         }
         let described = &self.wanted.description.nodes[name];
-        let restart = |companion: &str| match (self.wanted.description.runtime, &node.restart_command) {
-            (_, Some(command)) => format!("on its host, run `{}`", format!("{command} {companion}").trim_end()),
+        let restart = |companion: &str| match (self.wanted.description.runtime, &node.commands) {
+            (_, Some(commands)) => format!("on its host, run `{}`", format!("{} {companion}", commands.restart).trim_end()),
             (Runtime::Compose, None) => format!(
                 "in {} on its host, run `docker compose up -d --force-recreate {companion}{}`",
                 described.folder, described.service

@@ -132,10 +132,15 @@ impl Planner<'_> {
                 |path: &str| path == "cluster/cluster.json" && self.consent.accept.contains(&AcceptWord::Recovered);
             // Without a record, a missing file may be a key that somebody has deleted.
             let was_set_up_by_hand = host.has_replica() && host.record.files.is_empty();
+            // Nobody's work is lost by restoring a node's settings that another tool has taken away.
+            let is_lost = |path: &str| {
+                matches!(name, HostName::Node(_)) && [OVERRIDE_FILE, "node.env"].contains(&path) && !host.files.contains_key(path)
+            };
             let unknown = paths.iter().filter(|path| {
-                was_set_up_by_hand || !(host.record.knows(&host.files, path) || is_copied(path) || is_recovered(path))
+                was_set_up_by_hand
+                    || !(host.record.knows(&host.files, path) || is_lost(path) || is_copied(path) || is_recovered(path))
             });
-            edited.extend(unknown.map(|path| format!("{path} at {name}")));
+            edited.extend(unknown.map(|path| format!("{} at {name}", name.shown_path(path))));
         }
         edited
     }

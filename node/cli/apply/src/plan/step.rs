@@ -11,6 +11,7 @@ use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS};
 use crate::health::ReplicaHealth;
 use crate::observed::{HostName, Installation, Observed, PendingRestart};
 use crate::record::{AppliedRecord, differing, is_keystore};
+use crate::setup::ListChange;
 use crate::wanted::{FileScope, Wanted, files_for};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -24,6 +25,11 @@ pub(crate) enum ApplyStep {
         host: HostName,
         files: BTreeSet<String>,
         scope: FileScope,
+    },
+    /// The step makes Compose read the right files for a node.
+    ListFiles {
+        node: String,
+        change: ListChange,
     },
     Start {
         replica: u64,
@@ -74,9 +80,16 @@ impl ApplyStep {
                 }
                 if let HostName::Node(name) = host {
                     let node = state.nodes.entry(name.clone()).or_default();
+                    // The delivery of this file also lets the node's unit read it.
+                    node.settings_file.is_unread &= !files.contains("node.env");
                     node.has_outdated_keys |= files.iter().any(|path| is_keystore(path));
                     node.has_outdated_companion |= files.contains(COMPANION_SETTINGS) || files.contains(COMPANION_AUTHORITY);
                 }
+            }
+            Self::ListFiles { node, change } => {
+                let file = &mut state.nodes.entry(node.clone()).or_default().settings_file;
+                file.change = None;
+                file.is_unread &= !matches!(change, ListChange::Write { .. });
             }
             Self::Start { replica: id, files } | Self::Restart { replica: id, files, .. } => {
                 let is_new = state.is_new();
@@ -127,9 +140,10 @@ impl ApplyStep {
             Self::Start { replica, .. } | Self::Restart { replica, .. } | Self::Confirm { replica } => {
                 Some(HostName::Replica(*replica))
             }
-            Self::StartCompanion { node } | Self::RestartCompanion { node } | Self::EndDrain { node } => {
-                Some(HostName::Node(node.clone()))
-            }
+            Self::StartCompanion { node }
+            | Self::RestartCompanion { node }
+            | Self::EndDrain { node }
+            | Self::ListFiles { node, .. } => Some(HostName::Node(node.clone())),
             Self::Bind { .. } => None,
         }
     }
@@ -175,7 +189,10 @@ impl fmt::Display for ApplyStep {
         match self {
             Self::SendRelease { host } => write!(f, "{host}: send the release"),
             Self::Deliver { host, files, .. } if files.is_empty() => write!(f, "{host}: record its present files"),
-            Self::Deliver { host, files, .. } => write!(f, "{host}: update {}", first_few(files)),
+            Self::Deliver { host, files, .. } => {
+                write!(f, "{host}: update {}", first_few(&files.iter().map(|path| host.shown_path(path)).collect()))
+            }
+            Self::ListFiles { node, change } => write!(f, "{node}: {change}"),
             Self::Start { replica, .. } => write!(f, "replica {replica}: deliver its files and start it"),
             Self::Restart { replica, files, .. } if files.is_empty() => {
                 write!(f, "replica {replica}: restart it with the installed release")

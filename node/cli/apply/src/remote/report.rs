@@ -8,9 +8,12 @@ use base64::prelude::BASE64_STANDARD;
 use ollin_init::source::Files;
 use serde::Deserialize;
 
+use crate::setup::RawFacts;
+
 #[derive(Default)]
 pub(crate) struct HostReport {
     pub(crate) files: Files,
+    pub(crate) raw: RawFacts,
     facts: BTreeMap<HostFact, String>,
     flags: BTreeSet<HostFlag>,
 }
@@ -31,14 +34,6 @@ pub(crate) enum HostFact {
     NodeVariables,
     RawKeys,
     Log,
-    /// The name of a `NodePresence`.
-    Presence,
-    StopCommand,
-    RestartCommand,
-    /// The way in which a node is started, as the folder's `note_node_layout` takes it.
-    Layout,
-    /// The reasons why a node would not take Ollin's files, one on each line.
-    Obstacles,
     /// The output of `ollin node probe`.
     Probe,
     /// The companion's answer to `/check`, or to `/status` if it is of release 0.6.0.
@@ -82,6 +77,9 @@ impl HostReport {
                 ["fact", value, name] => {
                     let fact = serde_json::from_value(name.into()).ok().context(DAMAGED)?;
                     report.facts.insert(fact, String::from_utf8_lossy(&decode(value)?).into_owned());
+                }
+                ["raw", value, name] => {
+                    drop(report.raw.0.insert(name.to_owned(), String::from_utf8_lossy(&decode(value)?).into_owned()))
                 }
                 ["flag", _, name] => drop(report.flags.insert(serde_json::from_value(name.into()).ok().context(DAMAGED)?)),
                 _ => {}

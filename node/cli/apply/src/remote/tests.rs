@@ -7,6 +7,7 @@ use std::process::Command;
 use ollin_fuzz::Fuzz;
 
 use super::*;
+use crate::setup::{NodeSetup, Obstacle};
 
 #[test]
 fn no_answer_of_a_host_names_a_file_outside_the_folder() {
@@ -95,6 +96,30 @@ fn a_node_finds_either_all_old_keystores_or_only_the_new_one_wherever_a_delivery
     }
 }
 
+#[test]
+fn compose_finds_ollins_settings_wherever_the_rename_of_their_file_is_killed() {
+    const SETTINGS: &str = "# This file is generated from cluster.toml.\n";
+    const LINE: &str = "COMPOSE_FILE=${A}:ollin.override.yml\n";
+    let facts = [("old-line", "COMPOSE_FILE=${A}:docker-compose.override.yml\n"), ("new-line", LINE)];
+    let input = encode(&FileChanges::new(), &facts.map(|(name, line)| (name.to_owned(), line.into())).into());
+    let is_finished_with = |renames: &usize| {
+        let folder = tempfile::tempdir().unwrap();
+        let read = |name: &str| fs::read_to_string(folder.path().join(name)).ok();
+        let old = format!("A=a.yml\n{}B=2", facts[0].1);
+        fs::write(folder.path().join(".env"), &old).unwrap();
+        fs::write(folder.path().join("docker-compose.override.yml"), SETTINGS).unwrap();
+
+        let is_finished = run_script(folder.path(), HostAction::ListOverride { service: "node" }, &input, *renames).is_some();
+        let is_listed = read(".env").unwrap() == format!("A=a.yml\n{LINE}B=2\n");
+        assert!(is_listed || read(".env").unwrap() == old);
+        assert_eq!(read(if is_listed { "ollin.override.yml" } else { "docker-compose.override.yml" }).unwrap(), SETTINGS);
+        assert_eq!(read("docker-compose.override.yml").is_none(), is_finished);
+        assert!(!is_listed || fs::read_dir(folder.path().join(".ollin-node/replaced")).unwrap().count() == 1, "a copy is kept");
+        is_finished
+    };
+    assert!((0..20).find(is_finished_with).unwrap() >= 3);
+}
+
 /// Runs `commands` with the script's functions, in a node's folder that has `files`, and returns their output.
 fn output_of(commands: &str, files: &[(&str, &str)]) -> String {
     let folder = tempfile::tempdir().unwrap();
@@ -113,40 +138,23 @@ fn the_script_reads_a_file_of_variables_without_running_it() {
 }
 
 #[test]
-fn the_script_tells_a_nodes_network_from_those_of_other_services() {
-    let kind_of = |node: &str, name: &str| {
-        let config =
-            format!("services:\n  node-2:\n    network_mode: host\n  node:\n    {node}\nnetworks:\n  aztec:\n    name: {name}\n");
-        output_of("network_kind < config", &[("config", &config)])
-    };
-    assert_eq!(kind_of("network_mode: host", "aztec"), "host");
-    assert_eq!(kind_of("image: a", "aztec"), "default");
-    assert_eq!(kind_of("networks:\n      aztec: null", "aztec"), "aztec");
-    assert_eq!(kind_of("networks:\n      aztec: {}", "project_aztec"), "other");
+fn the_script_hides_keys_and_passwords_and_leaves_the_rest_readable() {
+    let key = "ab".repeat(32);
+    let text = format!(
+        "A: '0x{key}'\nB: postgresql://user:a$b@db/c\nMNEMONIC: \"one two\"\nAPI_KEY=k docker compose\nKEY_STORE_DIRECTORY: /k"
+    );
+    let masked = "A: '0xhidden'\nB: postgresql://user:hidden@db/c\nMNEMONIC: \"hidden\"\nAPI_KEY=hidden docker compose\nKEY_STORE_DIRECTORY: /k";
+    assert_eq!(output_of("mask < text", &[("text", &text)]), masked);
+    let variables = [("list", "ANY=a\nb\0EMPTY=\0AZTEC_PORT=1\0")];
+    assert_eq!(output_of("mask_variables < list", &variables), "ANY=hidden\0EMPTY=\0AZTEC_PORT=1\0");
 }
 
 #[test]
-fn the_script_names_each_way_of_starting_a_node_that_skips_the_override() {
-    let skips = |started_with: &str, further: (&str, &str)| {
-        let labels = format!("project\n{started_with}\n");
-        let files =
-            [("compose.yaml", ""), ("b.yml", ""), ("docker-compose.override.yml", ""), ("seen-project", &labels), further];
-        output_of("find_project; override_obstacle", &files).contains("COMPOSE_FILE=")
-    };
-    assert!(!skips("compose.yaml", (".env", "")), "the default file");
-    assert!(skips("b.yml", (".env", "")), "another file");
-    assert!(!skips("b.yml,docker-compose.override.yml", (".env", "")), "both files by flags");
-    assert!(skips("b.yml", (".env", "COMPOSE_FILE=b.yml")), "a list without the override");
-    assert!(!skips("b.yml", (".env", "COMPOSE_FILE=b.yml:docker-compose.override.yml")), "a list with the override");
-    assert!(skips("compose.yaml", ("compose.override.yml", "")), "another override");
-}
-
-#[test]
-fn the_script_names_a_file_of_signing_variables_that_a_nodes_wrapper_loads() {
+fn a_file_of_signing_variables_that_a_nodes_wrapper_loads_is_an_obstacle() {
     let files =
         [("start", "#!/bin/sh\n. /other; source /signing\n"), ("other", "A=1"), ("signing", "export KEY_STORE_DIRECTORY=k")];
-    let obstacles = output_of("script_obstacles . <<< '/start --node'", &files);
-    assert!(obstacles.contains("loads /signing,") && obstacles.lines().count() == 1, "{obstacles}");
+    let report = HostReport::parse(output_of("report_scripts . <<< '/start --node'", &files).as_bytes()).unwrap();
+    assert_eq!(NodeSetup::of(&report.raw).obstacles(), [Obstacle::LoadedFile("/signing".to_owned())].into());
 }
 
 #[test]

@@ -285,6 +285,7 @@ fn require_unedited(name: &str, host: &Installation) -> Result<(), CommandRefuse
     let mut replaced = host.files.keys().filter(|path| is_keystore(path) || [OVERRIDE_FILE, "node.env"].contains(&path.as_str()));
     let Some(path) = replaced.find(|path| !host.record.knows(&host.files, path)) else { return Ok(()) };
     let host = HostName::Node(name.to_owned());
+    let path = host.shown_path(path);
     let message = format!("somebody has changed {path} at {host}: make that change in the folder, and apply it with --overwrite");
     Err(CommandRefused::new(RefusalCode::EditedOnHost, message))
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use ollin_console::address::AddressList;
-use ollin_init::source::{Destination, SourceFolder, WayBackRecord};
+use ollin_init::source::{Destination, HOST_OVERRIDE_FILE, OVERRIDE_FILE, SourceFolder, WAY_BACK_FOLDER, WayBackRecord};
 
 use super::report::{WayBackReport, WayBackState};
 use super::{WayBackArgs, is_recipient, refusal};
@@ -29,6 +29,7 @@ pub async fn write_way_back_files(mut folder: SourceFolder, arguments: &WayBackA
     let mut keystores = folder.keystores_with_keys(&rendered, &attesters).map_err(|error| refusal(format!("{error:#}")))?;
     let before = folder.before_move()?.databases;
     let mut nodes = BTreeMap::new();
+    let mut replacements = Vec::new();
     for (name, present) in rendered.nodes.iter().filter(|(name, _)| is_recipient(&destination, name)) {
         let known = arguments.url_of(name).or(arguments.to_postgres.as_deref()).or_else(|| before.get(name)?.as_deref());
         let url = match destination {
@@ -37,10 +38,22 @@ pub async fn write_way_back_files(mut folder: SourceFolder, arguments: &WayBackA
         };
         let mut files = folder.settings_without_ollin(name, present, url.as_deref())?;
         files.extend(keystores.remove(name).unwrap_or_default().signing_files);
+        if let Some(file) = files.remove(OVERRIDE_FILE) {
+            let target = if folder.history.renamed_overrides.contains(name) { HOST_OVERRIDE_FILE } else { OVERRIDE_FILE };
+            files.insert(target.to_owned(), file);
+            let mut task =
+                format!("on the host of {name}, replace {target} with the file of that name in {WAY_BACK_FOLDER}/{name}");
+            // Another copy of this folder may have renamed the file.
+            if target == OVERRIDE_FILE {
+                task.extend([". If that host has an ", HOST_OVERRIDE_FILE, " that is no link, replace that one instead"]);
+            }
+            replacements.push(task);
+        }
         nodes.insert(name.clone(), files);
     }
     folder.write_way_back(&nodes).map_err(invalid_folder)?;
     let mut findings = ApplyFindings { warnings: WARNINGS.map(str::to_owned).into(), ..ApplyFindings::default() };
+    findings.warnings.extend(replacements);
     if arguments.to_postgres.is_some() && nodes.keys().any(|name| arguments.url_of(name).is_none()) {
         findings.warnings.push("each node without a --node-url has the URL of --to-postgres, with its password".to_owned());
     }

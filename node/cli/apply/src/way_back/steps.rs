@@ -66,13 +66,13 @@ impl WayBack<'_> {
             {
                 return Ok(written(self.session.folder.files_without_companion(name, &node.environment)?));
             }
-            // The node keeps the variables that it has, and only its companion goes.
+            // The node keeps the variables that it has, and only its companion goes. The file stays, because COMPOSE_FILE lists it.
             let variables = node_variables(&host.files);
-            return Ok(match host.files.get(OVERRIDE_FILE) {
-                Some(_) if !variables.is_empty() => written(self.session.folder.files_without_companion(name, &variables)?),
-                Some(_) if host.record.files.contains_key(OVERRIDE_FILE) => [(OVERRIDE_FILE.to_owned(), None)].into(),
-                Some(_) | None => FileChanges::new(),
-            });
+            let is_ollins = !variables.is_empty() || host.record.files.contains_key(OVERRIDE_FILE);
+            if !is_ollins || !host.files.contains_key(OVERRIDE_FILE) {
+                return Ok(FileChanges::new());
+            }
+            return Ok(written(self.session.folder.files_without_companion(name, &variables)?));
         };
         let url = match self.record.destination {
             Destination::Postgres => Some(self.databases.get(name).context("a node's database is not proven")?.url.as_str()),

@@ -53,7 +53,12 @@ impl SourceFolder {
             cluster_id: self.cluster.cluster_id.clone(),
             texts: RECORDED_FILES.into_iter().filter_map(text).collect(),
             hashes: files.map(|(path, file)| (path.clone(), sha256(file))).collect(),
-            history: ApplyHistory { applied_hashes: BTreeMap::new(), fetched: BTreeMap::new(), ..self.history.clone() },
+            history: ApplyHistory {
+                applied_hashes: BTreeMap::new(),
+                fetched: BTreeMap::new(),
+                renamed_overrides: BTreeSet::new(),
+                ..self.history.clone()
+            },
         }
     }
 

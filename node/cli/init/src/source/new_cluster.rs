@@ -53,7 +53,7 @@ impl SourceFolder {
             for (field, text) in [("folder", &node.folder), ("service", &node.service)] {
                 self.set_field(["nodes", &node.name, field], text.as_ref().map_or(Item::None, value))?;
             }
-            self.note_node_layout(&node.name, &node.layout)?;
+            self.note_node_layout(&node.name, node.layout)?;
         }
         let copy = disk::temporary_copy(&arguments.out, &found.keys)?;
         let path = copy.path().display().to_string();

@@ -14,7 +14,10 @@ use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
 use crate::fee_ceilings::fee_ceilings_gwei;
 use crate::runtime::Runtime;
 
+/// The name of Ollin's Compose file in the folder and in the hosts' records. Compose reads a file of this name by default.
 pub const OVERRIDE_FILE: &str = "docker-compose.override.yml";
+/// The name of that file on a node's host, where other tools write the default name.
+pub const HOST_OVERRIDE_FILE: &str = "ollin.override.yml";
 /// The folder of a node's generated keystore.
 pub const NODE_KEYS: &str = "ollin-keys";
 

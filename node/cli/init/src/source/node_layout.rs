@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use ollin_drop_in::CompanionConfig;
 use serde::Deserialize;
 use toml_edit::value;
@@ -28,6 +28,17 @@ pub enum NodeNetwork {
     Other,
 }
 
+impl NodeNetwork {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Aztec => "aztec",
+            Self::Default => "default",
+            Self::Host => "host",
+            Self::Other => "other",
+        }
+    }
+}
+
 /// The connection between a node and its companion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CompanionLink {
@@ -38,42 +49,25 @@ pub(super) enum CompanionLink {
     PrivateNetwork,
 }
 
-/// The fact `layout` of the script `apply-host`.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct NodeLayout<'a> {
-    network: Option<&'a str>,
-    port: Option<u16>,
-}
-
-impl<'a> NodeLayout<'a> {
-    fn parse(text: &'a str) -> Result<Self> {
-        let mut layout = Self::default();
-        for line in text.lines() {
-            match line.split_once(' ') {
-                Some(("network", network @ ("aztec" | "default" | "host" | "other"))) => layout.network = Some(network),
-                // A node with an invalid port does not start, which must not hold up the other hosts.
-                Some(("port", port)) => layout.port = port.parse().ok().filter(|port| *port > 0),
-                _ => bail!("it has the unknown line `{}`", line.escape_default()),
-            }
-        }
-        Ok(layout)
-    }
+/// The parts of a node's set-up on which its generated files depend, as far as they are known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NodeLayout {
+    pub network: Option<NodeNetwork>,
+    pub port: Option<u16>,
 }
 
 impl SourceFolder {
     /// Writes a node's observed layout into `cluster.toml`, as far as the generated files depend on it.
     ///
     /// # Errors
-    /// If the node is not listed, or the text is damaged.
-    pub fn note_node_layout(&mut self, name: &str, text: &str) -> Result<()> {
-        let layout = NodeLayout::parse(text).with_context(|| format!("the layout that the host of {name} reports is damaged"))?;
+    /// If the node is not listed.
+    pub fn note_node_layout(&mut self, name: &str, layout: NodeLayout) -> Result<()> {
         let node = self.description.node(name)?.clone();
-        if let Some(network) = layout.network {
-            let observed: NodeNetwork = serde_json::from_value(network.into())?;
+        if let Some(observed) = layout.network {
             let fits_guide = matches!(observed, NodeNetwork::Aztec | NodeNetwork::Default);
             let is_implied = node.network.is_none() && fits_guide && !self.description.shares_host(name);
             if !is_implied && node.network != Some(observed) {
-                self.set_field(["nodes", name, "network"], value(network))?;
+                self.set_field(["nodes", name, "network"], value(observed.name()))?;
             }
         }
         match layout.port {

@@ -5,6 +5,7 @@ use ollin_init::source::{CompanionNetwork, CompanionService, NodeOverride, OVERR
 use super::model::HostsModel;
 use crate::observed::HostName;
 use crate::plan::{AcceptWord, Planner};
+use crate::setup::NodeCommands;
 
 fn with_setting(setting: &str) -> HostsModel {
     let mut model = HostsModel::signing();
@@ -106,7 +107,7 @@ fn a_companion_gets_an_image_under_a_new_name_after_the_replicas_and_before_its_
         let plan = Planner { wanted: &wanted, observed: &model.observe(), consent: &model.consent }.plan().unwrap();
         Vec::from_iter(plan.steps.iter().filter_map(|step| step.to_string().strip_prefix("b: ").map(str::to_owned)))
     };
-    assert_eq!(steps(&model), ["send the release", "update docker-compose.override.yml", "drain it, and restart its companion"]);
+    assert_eq!(steps(&model), ["send the release", "update ollin.override.yml", "drain it, and restart its companion"]);
     model.hosts.unreachable.insert(HostName::Replica(3), "down".to_owned());
     assert!(steps(&model).is_empty());
 }
@@ -131,7 +132,8 @@ fn the_printed_restart_of_a_node_and_its_companion_names_both_units() {
         model.log().nodes_exit_without_companion = true;
         model.folder.release += 1;
         model.run().unwrap();
-        model.hosts.nodes.get_mut("a").unwrap().restart_command = Some("systemctl restart aztec".to_owned());
+        model.hosts.nodes.get_mut("a").unwrap().commands =
+            Some(NodeCommands { stop: String::new(), restart: "systemctl restart aztec".to_owned() });
         let mut wanted = model.folder.wanted();
         wanted.description.nodes.get_mut("a").unwrap().instance = instance.try_into().unwrap();
         let tasks = Planner { wanted: &wanted, observed: &model.observe(), consent: &model.consent }.findings().remaining;

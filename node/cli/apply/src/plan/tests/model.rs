@@ -253,6 +253,7 @@ impl HostsModel {
             }
             ApplyStep::SendRelease { .. }
             | ApplyStep::Deliver { .. }
+            | ApplyStep::ListFiles { .. }
             | ApplyStep::Confirm { .. }
             | ApplyStep::EndDrain { .. } => {}
         }

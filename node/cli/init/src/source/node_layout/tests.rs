@@ -1,4 +1,3 @@
-use ollin_fuzz::Fuzz;
 use serde_json::json;
 
 use super::*;
@@ -32,13 +31,19 @@ impl Site {
         Self { folder, _root: root }
     }
 
-    fn render(&mut self, name: &str, layout: &str) -> RenderedNode {
+    fn render(&mut self, name: &str, layout: NodeLayout) -> RenderedNode {
         self.folder.note_node_layout(name, layout).unwrap();
         let mut rendered =
             RenderedCluster { replicas: [(1, self.folder.host_files(1).unwrap())].into(), ..RenderedCluster::default() };
         self.folder.render_nodes(&FolderKeys::default(), 0, &mut rendered).unwrap();
         rendered.nodes.remove(name).unwrap()
     }
+}
+
+const UNKNOWN: NodeLayout = NodeLayout { network: None, port: None };
+
+const fn on(network: NodeNetwork, port: u16) -> NodeLayout {
+    NodeLayout { network: Some(network), port: Some(port) }
 }
 
 fn returned_variables(url: &str) -> EnvVariables {
@@ -51,14 +56,14 @@ fn returned_variables(url: &str) -> EnvVariables {
 fn the_guides_layout_changes_neither_the_description_nor_the_companions_name() {
     let mut site = Site::new("compose", &["a"]);
     let before = site.folder.text(DESCRIPTION_FILE);
-    assert!(site.render("a", "network aztec\nport 8080\n").environment[URL].contains("@ollin-companion:15432/"));
+    assert!(site.render("a", on(NodeNetwork::Aztec, 8080)).environment[URL].contains("@ollin-companion:15432/"));
     assert_eq!(site.folder.text(DESCRIPTION_FILE), before);
 }
 
 #[test]
 fn on_the_hosts_network_a_companion_stays_on_loopback_even_while_the_layout_is_unknown() {
     let mut site = Site::new("compose", &["a"]);
-    for layout in ["network host\nport 8081", ""] {
+    for layout in [on(NodeNetwork::Host, 8081), UNKNOWN] {
         let node = site.render("a", layout);
         let text = text_of(&node.signing_files, OVERRIDE_FILE);
         assert!(text.contains("network_mode: host") && !text.contains("0.0.0.0") && !text.contains("networks"), "{text}");
@@ -71,8 +76,8 @@ fn on_the_hosts_network_a_companion_stays_on_loopback_even_while_the_layout_is_u
 fn the_companions_of_one_host_share_no_network_and_no_name() {
     let mut site = Site::new("compose", &["a", "b"]);
     for (name, layout, host, networks) in [
-        ("a", "network aztec", "@ollin-companion:", "[ollin-link]"),
-        ("b", "network default", "@ollin-companion-2:", "[default, ollin-link]"),
+        ("a", on(NodeNetwork::Aztec, 8080), "@ollin-companion:", "[ollin-link]"),
+        ("b", on(NodeNetwork::Default, 8080), "@ollin-companion-2:", "[default, ollin-link]"),
     ] {
         let node = site.render(name, layout);
         let text = text_of(&node.signing_files, OVERRIDE_FILE);
@@ -86,7 +91,7 @@ fn the_companions_of_one_host_share_no_network_and_no_name() {
 #[test]
 fn under_systemd_a_second_companion_has_other_ports_and_files() {
     let mut site = Site::new("systemd", &["a", "b"]);
-    assert!(site.render("b", "").environment[URL].contains("@127.0.0.1:15433/"));
+    assert!(site.render("b", UNKNOWN).environment[URL].contains("@127.0.0.1:15433/"));
     assert_eq!(["a", "b"].map(|name| site.folder.description.node_place(name)), ["/etc/ollin", "/etc/ollin-2"]);
 }
 
@@ -106,17 +111,8 @@ fn a_node_that_came_back_keeps_its_variables_and_keys_beside_a_new_companion() {
         let mut site = Site::new("compose", &["a"]);
         let variables = returned_variables(url);
         site.folder.note_node_files("a", &site.folder.files_without_companion("a", &variables).unwrap());
-        let files = site.render("a", "").companion_files;
+        let files = site.render("a", UNKNOWN).companion_files;
         assert_eq!(node_variables(&files), variables);
         assert!(text_of(&files, OVERRIDE_FILE).contains("./ollin-keys:/keys:ro"));
     }
-}
-
-#[test]
-fn a_fuzzed_layout_is_refused_or_names_a_known_network() {
-    Fuzz::new("node-layout").seeds([b"network host\nport 8080\n".to_vec()]).run(|bytes| {
-        let text = String::from_utf8_lossy(bytes);
-        let network = NodeLayout::parse(&text).unwrap_or_default().network;
-        assert!(network.is_none_or(|network| serde_json::from_value::<NodeNetwork>(network.into()).is_ok()));
-    });
 }

@@ -1,0 +1,172 @@
+//! Decides what a host's raw facts about a node mean: its layout, the commands for its restart, and the obstacles to Ollin's files.
+//! This module does no IO. The functions `report_setup` and `examine_start` in `deploy/init/host` fetch the facts.
+
+mod compose;
+mod facts;
+mod file_list;
+mod list_line;
+mod obstacle;
+mod shell_words;
+mod starter;
+#[cfg(test)]
+mod tests;
+mod unit;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use compose::ComposeProject;
+pub(crate) use facts::RawFacts;
+pub(crate) use file_list::ListChange;
+pub(crate) use obstacle::Obstacle;
+use ollin_init::source::env_file::{self, EnvVariables};
+use ollin_init::source::{FlagEffect, NodeFlag, NodeLayout, NodeVariables, has_way_back_notice};
+use unit::NodeUnit;
+
+use crate::observed::NodePresence;
+
+const DEFAULT_PORT: u16 = 8080;
+
+/// The way in which a node runs on its host.
+pub(crate) struct NodeSetup<'a> {
+    facts: &'a RawFacts,
+    runner: NodeRunner<'a>,
+}
+
+enum NodeRunner<'a> {
+    Compose(Box<ComposeProject<'a>>),
+    Systemd(NodeUnit<'a>),
+}
+
+/// The commands that an operator runs on a node's host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct NodeCommands {
+    /// The command after which the node is [`NodePresence::Stopped`].
+    pub(crate) stop: String,
+    pub(crate) restart: String,
+}
+
+/// The relation between a node's starter and the file with Ollin's settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SettingsFileUse {
+    /// True if the node's next start would not read that file, or if a later file could override it.
+    pub(crate) is_unread: bool,
+    /// True if Compose would not read that file at all.
+    pub(crate) is_ignored: bool,
+    /// The step that makes Compose read the right files.
+    pub(crate) change: Option<ListChange>,
+    /// The fault that only the operator can mend.
+    pub(crate) obstacle: Option<Obstacle>,
+    /// True if the file does not have Compose's default name.
+    pub(crate) is_renamed: bool,
+    /// True if a file of the way back lies beside it under the default name.
+    pub(crate) has_way_back_beside: bool,
+}
+
+impl<'a> NodeSetup<'a> {
+    pub(crate) fn of(facts: &'a RawFacts) -> Self {
+        let runner = if facts.has("project-folder") {
+            NodeRunner::Compose(Box::new(ComposeProject::of(facts)))
+        } else {
+            NodeRunner::Systemd(NodeUnit { facts })
+        };
+        Self { facts, runner }
+    }
+
+    pub(crate) fn presence(&self) -> NodePresence {
+        match (self.facts.presence(), &self.runner) {
+            (NodePresence::Dormant, NodeRunner::Compose(project)) if project.has_outdated_container() => NodePresence::Outdated,
+            (presence, _) => presence,
+        }
+    }
+
+    pub(crate) fn layout(&self) -> NodeLayout {
+        let network = match &self.runner {
+            NodeRunner::Compose(project) => project.network(),
+            NodeRunner::Systemd(_) => None,
+        };
+        NodeLayout { network, port: self.port() }
+    }
+
+    /// Returns the running node's public port. A node with an invalid one does not start, which must not hold up the other hosts.
+    fn port(&self) -> Option<u16> {
+        let variables = self.facts.variables("variables")?;
+        let words = self.facts.text("arguments").split(['\0', ' ', '=']);
+        let flag = words.skip_while(|word| *word != "--port").nth(1);
+        flag.or(NodeVariables(&variables).get("AZTEC_PORT"))
+            .map_or(Some(DEFAULT_PORT), |port| port.trim().parse().ok().filter(|port| *port > 0))
+    }
+
+    /// Returns `None` if the node's unit is unknown.
+    pub(crate) fn commands(&self) -> Option<NodeCommands> {
+        match &self.runner {
+            NodeRunner::Compose(project) => Some(project.commands()),
+            NodeRunner::Systemd(unit) => unit.commands(),
+        }
+    }
+
+    pub(crate) fn settings_file_use(&self) -> SettingsFileUse {
+        match &self.runner {
+            NodeRunner::Compose(project) => {
+                let list = project.file_list();
+                let has_notice = has_way_back_notice(self.facts.text("former-settings").as_bytes());
+                SettingsFileUse {
+                    is_unread: !list.is_read(),
+                    is_ignored: list.is_ignored(),
+                    change: list.change(),
+                    obstacle: list.operator_obstacle(),
+                    is_renamed: list.is_renamed(),
+                    has_way_back_beside: list.is_renamed() && has_notice,
+                }
+            }
+            NodeRunner::Systemd(unit) => SettingsFileUse { is_unread: unit.skips_settings(), ..SettingsFileUse::default() },
+        }
+    }
+
+    /// Returns the reasons why the node would not take Ollin's files, or why its variables do not tell how it signs.
+    pub(crate) fn obstacles(&self) -> BTreeSet<Obstacle> {
+        let (command, mut obstacles) = match &self.runner {
+            NodeRunner::Compose(project) => (project.command(), project.obstacles()),
+            NodeRunner::Systemd(unit) => (self.facts.text("command").to_owned(), unit.obstacles()),
+        };
+        obstacles.extend(self.flags(&command).into_iter().map(Obstacle::Flag));
+        obstacles.extend(self.loaded_files(&command).into_iter().map(Obstacle::LoadedFile));
+        obstacles.into_iter().collect()
+    }
+
+    /// Returns the flags of the running node and of its configured `command` that defeat the move, or that the move would defeat.
+    pub(crate) fn flags(&self, command: &str) -> BTreeSet<NodeFlag> {
+        let variables = self.facts.variables("variables");
+        let lacks_keystore = variables.is_some_and(|variables| NodeVariables(&variables).keystore_path().is_none());
+        let mut flags = NodeFlag::all_in(&format!("{} {command}", self.facts.text("arguments")));
+        flags.retain(|flag| flag.effect == FlagEffect::SelectsSigning || lacks_keystore);
+        flags
+    }
+
+    /// Returns the node's project folder if the host has no Compose file of the node there.
+    pub(crate) fn foreign_project(&self) -> Option<&str> {
+        let has_no_file = self.facts.has("project-folder") && self.facts.lines("own-files").is_empty();
+        has_no_file.then(|| self.facts.text("project-folder"))
+    }
+
+    /// Returns the files with signing variables that the node's command, or a script that it names, loads with a shell.
+    fn loaded_files(&self, command: &str) -> Vec<String> {
+        let texts = self.facts.texts("script").into_values().chain([command]);
+        let loaded = Vec::from_iter(texts.flat_map(shell_words::loaded_files));
+        if loaded.iter().any(|path| path.contains("ollin-node") && path.ends_with("/node.env")) {
+            return Vec::new();
+        }
+        let directory = Path::new(self.facts.text("directory"));
+        let assignments = self.facts.texts("assignments");
+        let sets_variables = |path: &String| {
+            let text = assignments.iter().find(|(known, _)| Path::new(known) == directory.join(path));
+            text.is_some_and(|(_, text)| env_file::parse(text).values().any(|value| !value.is_empty()))
+        };
+        loaded.into_iter().filter(sets_variables).collect()
+    }
+}
+
+/// Returns the signing variables in which two lists differ.
+fn differing_variables(left: &EnvVariables, right: &EnvVariables) -> Vec<&'static str> {
+    NodeVariables::SIGNING.into_iter().filter(|name| NodeVariables(left).get(name) != NodeVariables(right).get(name)).collect()
+}
