@@ -8,6 +8,7 @@ mod companion;
 mod earlier_folder;
 mod fetch;
 mod interruption;
+mod lost_settings;
 mod native;
 mod node_release;
 mod official;

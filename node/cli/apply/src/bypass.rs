@@ -5,8 +5,11 @@ use std::fmt;
 
 use anyhow::Result;
 use futures::future::join_all;
+use ollin_init::source::{Files, RenderedCluster, text_of};
 
-use crate::observed::ObservedNode;
+use crate::companion_files::COMPANION_SECRET;
+use crate::fallback::Fallback;
+use crate::observed::{NodePresence, ObservedNode};
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
 use crate::session::FolderSession;
 
@@ -18,57 +21,101 @@ pub(crate) enum Bypass {
     OpenTable,
     /// The node's table could not be examined, for this reason.
     UnknownTable(String),
+    /// The node lacks Ollin's settings, and has keys of the cluster and no locked table.
+    OwnKeys,
+    /// The node runs without a database, and its keys could not be read, for this reason.
+    UnknownKeys(String),
 }
 
 /// The results of a command's probes. Each is repeated only when its node has changed, because the hosts are read before every step.
 #[derive(Default)]
-pub(crate) struct BypassCache(BTreeMap<String, (ProbedState, Option<Bypass>)>);
+pub(crate) struct BypassCache(BTreeMap<String, ProbedNode>);
 
-/// The facts of a node on which the result of a probe depends.
+struct ProbedNode {
+    state: ProbedState,
+    /// The way in which the running node bypasses the cluster.
+    bypass: Option<Bypass>,
+    fallback: Fallback,
+}
+
+/// The facts of a node on which the results of the probes depend.
 #[derive(PartialEq, Eq)]
 struct ProbedState {
     database: Option<String>,
-    installed_release: Option<String>,
-}
-
-impl ProbedState {
-    fn of(node: &ObservedNode) -> Self {
-        Self { database: node.database_in_use().map(str::to_owned), installed_release: node.host.installed_release.clone() }
-    }
+    runs_without_cluster: bool,
+    has_been_moved: bool,
+    /// The release that would run the probe. A host without Ollin's files runs none.
+    release: Option<String>,
 }
 
 impl FolderSession {
-    /// Completes the observed nodes of a created cluster with their bypasses.
-    pub(crate) async fn find_bypasses(&mut self) {
+    /// Completes the observed nodes of a created cluster with their bypasses and their fallbacks.
+    pub(crate) async fn find_bypasses(&mut self, rendered: &RenderedCluster) {
         if self.observed.cluster.is_none() {
             return;
         }
-        let is_known = |name: &String, node| self.bypasses.0.get(name).is_some_and(|(state, _)| *state == ProbedState::of(node));
-        let due = self.observed.nodes.iter().filter(|(name, node)| !is_known(name, node));
-        let probes = due.map(async |(name, node)| (name.clone(), (ProbedState::of(node), self.table_bypass(name, node).await)));
-        let results = join_all(probes).await;
+        let states = self.observed.nodes.iter().map(|(name, node)| (name, self.probed_state(node)));
+        let due = states.filter(|(name, state)| self.bypasses.0.get(*name).is_none_or(|known| known.state != *state));
+        let results = join_all(due.map(async |(name, state)| (name.clone(), self.probe_node(name, state, rendered).await))).await;
         self.bypasses.0.extend(results);
+        let cluster_ids = Vec::from_iter(self.own_cluster_ids().map(str::to_owned));
         for (name, node) in &mut self.observed.nodes {
-            let probed = self.bypasses.0[name].1.clone();
+            let probed = &self.bypasses.0[name];
+            node.fallback = probed.fallback.clone();
             node.bypass = if self.has_created_cluster {
-                // The move has just proven every node safe, so only a table that is seen to be open counts.
-                probed.filter(|bypass| *bypass == Bypass::OpenTable)
+                // The move has just proven every node safe, so only what is seen counts.
+                probed.bypass.clone().filter(|bypass| [Bypass::OpenTable, Bypass::OwnKeys].contains(bypass))
             } else {
-                node.has_left_by_hand().then_some(Bypass::HasLeft).or(probed)
+                node.has_left_by_hand().then_some(Bypass::HasLeft).or(probed.bypass.clone()).or(idle_bypass(node, &cluster_ids))
             };
         }
     }
 
-    async fn table_bypass(&self, name: &str, node: &ObservedNode) -> Option<Bypass> {
-        let url = node.database_in_use()?;
-        let mut own_ids = self.folder.history.retired_clusters.iter().map(String::as_str).chain([self.cluster_id()]);
-        if own_ids.any(|id| node.login_at(id).is_some()) {
-            return None;
+    /// Checks whether a node has had this cluster's settings, even if it has lost them since.
+    pub(crate) fn has_been_moved(&self, node: &ObservedNode) -> bool {
+        let mut logins = self.observed.cluster.iter().flat_map(|cluster| cluster.heard_logins.union(&cluster.silent_logins));
+        let secrets = text_of(&node.host.files, COMPANION_SECRET);
+        let has_connected = logins.any(|login| secrets.lines().any(|line| line.split(' ').next() == Some(login)));
+        has_connected || node.has_files_of(self.cluster_id()) || !node.host.record.accounts.is_empty()
+    }
+
+    /// Returns the cluster's id, and those from before each `cluster recover`. Other rules keep those replicas from signing.
+    fn own_cluster_ids(&self) -> impl Iterator<Item = &str> {
+        self.folder.history.retired_clusters.iter().map(String::as_str).chain([self.cluster_id()])
+    }
+
+    fn probed_state(&self, node: &ObservedNode) -> ProbedState {
+        ProbedState {
+            database: node.database_in_use().map(str::to_owned),
+            runs_without_cluster: self.own_cluster_ids().all(|id| node.runs_without(id)),
+            // During the move, the nodes wait for their files, and their table has just been locked.
+            has_been_moved: self.has_been_moved(node) && !(self.has_created_cluster && node.database_in_use().is_some()),
+            release: node.host.installed_release.clone().filter(|_| !node.host.record.files.is_empty()),
         }
-        match self.is_table_locked(name, url).await {
-            Ok(true) => None,
-            Ok(false) => Some(Bypass::OpenTable),
-            Err(error) => Some(Bypass::UnknownTable(format!("{error:#}"))),
+    }
+
+    async fn probe_node(&self, name: &str, state: ProbedState, rendered: &RenderedCluster) -> ProbedNode {
+        let bypass = if state.runs_without_cluster { self.running_bypass(name, rendered).await } else { None };
+        let mut fallback = Fallback::Harmless;
+        if state.has_been_moved {
+            fallback = self.fallback_of(name, NodeState::Staged(&Files::new()), rendered).await;
+        }
+        ProbedNode { state, bypass, fallback }
+    }
+
+    async fn running_bypass(&self, name: &str, rendered: &RenderedCluster) -> Option<Bypass> {
+        let node = &self.observed.nodes[name];
+        match node.database_in_use() {
+            Some(url) => match self.is_table_locked(name, url).await {
+                Ok(is_locked) => (!is_locked).then_some(Bypass::OpenTable),
+                Err(error) => Some(Bypass::UnknownTable(format!("{error:#}"))),
+            },
+            None if node.runs_without_keys => None,
+            None => match self.fallback_of(name, NodeState::Running, rendered).await {
+                Fallback::Harmless => None,
+                Fallback::Signs(_) => Some(Bypass::OwnKeys),
+                Fallback::Unknown(reason) => Some(Bypass::UnknownKeys(reason)),
+            },
         }
     }
 
@@ -83,6 +130,13 @@ impl FolderSession {
     }
 }
 
+/// Returns the bypass of a node that does not run now, and that would start with its own keys. It may have signed a moment ago.
+fn idle_bypass(node: &ObservedNode, cluster_ids: &[String]) -> Option<Bypass> {
+    let has_file = cluster_ids.iter().any(|id| node.has_files_of(id));
+    let lacks_settings = !has_file || node.settings_file.is_unread || node.presence == NodePresence::Outdated;
+    (node.variables.is_none() && lacks_settings && matches!(node.fallback, Fallback::Signs(_))).then_some(Bypass::OwnKeys)
+}
+
 impl fmt::Display for Bypass {
     /// Writes the words that follow the node's name.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -90,6 +144,8 @@ impl fmt::Display for Bypass {
             Self::HasLeft => f.write_str("has the files of the way back"),
             Self::OpenTable => f.write_str("signs through a PostgreSQL table that is not locked"),
             Self::UnknownTable(reason) => write!(f, "signs through a database that is not seen to be locked ({reason})"),
+            Self::OwnKeys => f.write_str("lacks Ollin's settings, and has keys of the cluster in its own files"),
+            Self::UnknownKeys(reason) => write!(f, "runs without a database, and its keys are unknown ({reason})"),
         }
     }
 }

@@ -164,7 +164,7 @@ impl ApplyRun<'_> {
         {
             self.session.fleet.find_cut_off_nodes(&mut self.session.observed).await;
         }
-        self.session.find_bypasses().await;
+        self.session.find_bypasses(&rendered).await;
         let mut plan = self.first_plan(&wanted).await?;
         let filter = SecretFilter::of(&rendered);
         let comparison = Comparison {
@@ -305,7 +305,7 @@ impl ApplyRun<'_> {
         let started = Instant::now();
         loop {
             self.session.observe_again().await;
-            self.session.find_bypasses().await;
+            self.session.find_bypasses(&wanted.rendered).await;
             self.note_applied(wanted)?;
             let plan = self.plan(wanted)?;
             let is_at_replica = |step: &ApplyStep| matches!(step.host(), Some(HostName::Replica(id)) if self.session.observed.replicas.contains_key(&id));

@@ -9,6 +9,7 @@ use ollin_init::source::SourceFolder;
 use ollin_text::counted;
 use serde::{Deserialize, Serialize};
 
+use crate::fallback::fallback_finding;
 use crate::finding::{CheckTopic, Finding, FindingVerdict};
 use crate::node_check::NodeChecks;
 use crate::observed::{HostName, ObservedCluster, ObservedNode};
@@ -32,6 +33,7 @@ impl FolderDiagnosis {
         let mut session = FolderSession::lock(folder).await?;
         session.require_no_way_back()?;
         let rendered = session.render().await?;
+        session.find_bypasses(&rendered).await;
         let replicas = join_all(rendered.replicas.keys().map(|id| examine_replica(&session, *id)));
         let (replicas, nodes) = join(replicas, examine_nodes(NodeChecks { session: &session, rendered: &rendered })).await;
         let mut checks = [replicas.concat(), nodes?].concat();
@@ -91,6 +93,8 @@ async fn examine_nodes(checks: NodeChecks<'_>) -> Result<Vec<Finding>> {
     }
     if let Some(cluster) = &observed.cluster {
         findings.extend(observed.nodes.iter().map(|(name, node)| connection(name, node, cluster, checks.session.cluster_id())));
+        let moved = observed.nodes.iter().filter(|(_, node)| checks.session.has_been_moved(node));
+        findings.extend(moved.filter_map(|(name, node)| Some(fallback_finding(name, node, checks.rendered.nodes.get(name)?))));
     }
     findings.sort_by(|left, right| left.host.cmp(&right.host));
     Ok(findings)
@@ -98,6 +102,12 @@ async fn examine_nodes(checks: NodeChecks<'_>) -> Result<Vec<Finding>> {
 
 fn connection(name: &str, node: &ObservedNode, cluster: &ObservedCluster, cluster_id: &str) -> Finding {
     let topic = CheckTopic { host: name, subject: "node" };
+    if let Some(bypass) = &node.bypass {
+        return topic.fail(
+            format!("it {bypass}, so a duty may be signed twice"),
+            "do what `ollin cluster apply --dry-run` prints for it",
+        );
+    }
     match node.login_at(cluster_id) {
         Some(login) if cluster.heard_logins.contains(&login) => topic.ok("the replicas hear it"),
         Some(_) => topic.fail("it runs, but no replica hears it", "let it sync, or read its own log"),

@@ -14,6 +14,7 @@ use ollin_schema::view::{AttesterSummary, ClusterStatus, KeyRole, KnownNode};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::admin_port::{AdminPort, admin_address};
+use crate::fallback::Fallback;
 use crate::health::{ReplicaHealth, fault, halt};
 use crate::observed::{
     HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica, PendingRestart, settings_in,
@@ -245,6 +246,9 @@ impl Fleet {
             settings_file: setup.settings_file_use(),
             is_cut_off: false,
             bypass: None,
+            fallback: Fallback::default(),
+            runs_without_keys: setup.runs_without_keys(),
+            mounts: setup.mounts(),
             variables: report.fact(HostFact::NodeVariables).map(env_file::parse),
             has_outdated_settings: report.has(HostFlag::NodeOutdated),
             has_outdated_keys: report.has(HostFlag::KeysOutdated),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use ollin_client::NeededKey;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bypass::Bypass;
 use crate::companion_files::COMPANION_SETTINGS;
+use crate::fallback::Fallback;
 use crate::health::ReplicaHealth;
 use crate::record::{AppliedRecord, is_keystore};
 use crate::setup::{NodeCommands, SettingsFileUse};
@@ -100,6 +102,11 @@ pub(crate) struct ObservedNode {
     pub(crate) is_cut_off: bool,
     /// The way in which the node may sign beside the cluster, once the session has looked for one.
     pub(crate) bypass: Option<Bypass>,
+    pub(crate) fallback: Fallback,
+    /// True if the node runs, and has neither a keystore nor an attester in its variables.
+    pub(crate) runs_without_keys: bool,
+    /// The source on the host of each folder that the node's own files mount in its container.
+    pub(crate) mounts: BTreeMap<String, String>,
     pub(crate) has_outdated_settings: bool,
     pub(crate) has_outdated_keys: bool,
     pub(crate) has_outdated_companion: bool,
@@ -285,6 +292,15 @@ impl ObservedNode {
         let has_notice = |path| files.get(path).is_some_and(|file| has_way_back_notice(file));
         let is_replaced = [OVERRIDE_FILE, "node.env"].into_iter().any(|path| has_notice(path) && !record.knows(files, path));
         is_replaced || self.settings_file.has_way_back_beside
+    }
+
+    /// Returns the place on the node's host of a path that the node sees.
+    pub(crate) fn path_on_host(&self, path: &str) -> String {
+        // Of two mounts around one path, the inner one sorts last.
+        let on_host = self.mounts.iter().rev().find_map(|(target, source)| {
+            Some(Path::new(source).join(Path::new(path).strip_prefix(target).ok()?).components().collect::<PathBuf>())
+        });
+        on_host.map_or_else(|| path.to_owned(), |path| path.display().to_string())
     }
 
     pub(crate) fn stop_advice(&self) -> String {

@@ -41,6 +41,9 @@ pub(crate) enum AcceptWord {
     Unheard,
     /// No official node signs without Ollin any more, so give the nodes Ollin's database
     OldNodesStopped,
+    /// A moved node's own files still have keys, with which it would sign twice if it lost Ollin's settings. Give them to a further
+    /// node anyway
+    OldKeys,
     /// With a fetch: this copy has all hosts, nodes, publishers and keys, so use it although the hosts cannot complete it
     FolderComplete,
     /// `cluster recover` has run on one host, and the lost replicas will never run with their old data, so follow the new cluster

@@ -2,6 +2,9 @@
 //!
 //! The host may have another release of the program, so these types only gain variants and optional fields.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow};
 use ollin_init::source::{Files, RenderedNode};
 use serde::de::DeserializeOwned;
@@ -22,6 +25,8 @@ pub enum ProbeRequest {
     Login { signer_url: Option<String> },
     /// The probe logs in at the node's database, and replies whether its table of duties is locked.
     Lock,
+    /// The probe replies with the node's [`OwnKeys`].
+    OwnKeys { signer_url: Option<String> },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -45,6 +50,15 @@ pub struct TableView {
     pub is_marked: bool,
     pub role: String,
     pub url: String,
+}
+
+/// The attesters for which a node needs no companion.
+#[derive(Default, Serialize, Deserialize)]
+pub struct OwnKeys {
+    /// The attesters in each keystore, by its whole path, and in each variable, by its name. It is empty if the node's database is
+    /// a cluster of Ollin, which would guard them.
+    pub sources: BTreeMap<String, BTreeSet<Address>>,
+    pub has_database: bool,
 }
 
 /// The state of a node that a probe imitates.

@@ -12,7 +12,7 @@ mod starter;
 mod tests;
 mod unit;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use compose::ComposeProject;
@@ -95,6 +95,20 @@ impl<'a> NodeSetup<'a> {
         let flag = words.skip_while(|word| *word != "--port").nth(1);
         flag.or(NodeVariables(&variables).get("AZTEC_PORT"))
             .map_or(Some(DEFAULT_PORT), |port| port.trim().parse().ok().filter(|port| *port > 0))
+    }
+
+    pub(crate) fn runs_without_keys(&self) -> bool {
+        self.facts.variables("variables").is_some_and(|variables| {
+            let variables = NodeVariables(&variables);
+            variables.keystore_path().is_none() && variables.all_attesters().next().is_none()
+        })
+    }
+
+    pub(crate) fn mounts(&self) -> BTreeMap<String, String> {
+        match &self.runner {
+            NodeRunner::Compose(project) => project.mounts(),
+            NodeRunner::Systemd(_) => BTreeMap::new(),
+        }
     }
 
     /// Returns `None` if the node's unit is unknown.

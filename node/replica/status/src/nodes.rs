@@ -47,8 +47,8 @@ pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot
     let silent: Vec<_> = section.liveness.iter().filter(|node| !node.alive && !node.drained).collect();
     if !silent.is_empty() {
         let message = format!(
-            "{} fallen silent: {}. Start each node and its companion. If a node is gone on purpose, drain it or \
-             remove its login",
+            "{} fallen silent: {}. Start each node and its companion. A node that runs may have lost Ollin's settings, so run \
+             `ollin doctor` in the cluster's folder. If a node is gone on purpose, drain it or remove its login",
             counted_as(silent.len(), "official node has", "official nodes have"),
             comma_separated(silent.iter().take(MAX_NAMED).map(|node| name_with_login(node)))
         );

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 
+use super::lost_settings;
 use crate::cluster::CommandOutput;
 use crate::machines::folder::WORK_REMAINS;
 use crate::machines::site::{MIGRATE, MIGRATE_BACK, old_keystore};
@@ -17,6 +18,7 @@ pub(super) async fn there_and_back(site: &mut OperatorSite) -> Result<()> {
     site.init("--read-nodes").await?;
     site.folder.apply("").await?.ensure_mentions(&["ollin cluster migrate"])?;
     move_to_ollin(site, node).await.context("the move")?;
+    lost_settings::each_guard(site, node).await.context("the loss of Ollin's settings")?;
     go_back(site, node).await.context("the way back")?;
     ensure!(node.keystore().await? == before, "the node has another keystore than before the move");
     Ok(())
@@ -57,7 +59,7 @@ async fn go_back(site: &OperatorSite, node: &HostedNode) -> Result<()> {
 }
 
 /// Returns the first command in backticks that has this text.
-fn printed_command<'a>(output: &'a CommandOutput, text: &str) -> Result<&'a str> {
+pub(super) fn printed_command<'a>(output: &'a CommandOutput, text: &str) -> Result<&'a str> {
     let mut quoted = output.text.split('`').skip(1).step_by(2);
     quoted.find(|command| command.contains(text)).with_context(|| format!("no command has `{text}`"))
 }

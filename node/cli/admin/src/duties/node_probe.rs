@@ -2,17 +2,18 @@
 //! node. It signs nothing, prints no key, and sends no statement by which a replica would take it for a node.
 
 use std::collections::BTreeSet;
-use std::io::{Read, stdin};
+use std::io::{ErrorKind, Read, stdin};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use anyhow::{Context, Result, anyhow, bail};
-use ollin_apply::{ProbeReply, ProbeRequest, TableView};
+use ollin_apply::{OwnKeys, ProbeReply, ProbeRequest, TableView};
 use ollin_console::{outln, secret};
 use ollin_init::source::env_file::EnvVariables;
 use ollin_init::source::{AccountList, NodeKeys, NodeVariables};
+use ollin_keystore::KeystoreError;
 use ollin_keystore::document::{KeystoreFolder, TableAccount};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -45,6 +46,7 @@ async fn answer(request: ProbeRequest) -> Result<Value> {
     let database_url = || variables.database_url().context("VALIDATOR_HA_DATABASE_URL is not set");
     Ok(match request {
         ProbeRequest::Keys { signer_url } => json!(read_keys(signer_url.as_deref(), variables)?),
+        ProbeRequest::OwnKeys { signer_url } => json!(read_own_keys(signer_url.as_deref(), variables)?),
         ProbeRequest::Table(mark) => {
             let url = database_url()?;
             let mut database = DatabaseSession::open(url).await?;
@@ -82,15 +84,41 @@ fn read_keys(signer_url: Option<&str>, variables: NodeVariables<'_>) -> Result<N
         bail!("a keystore refers to {}, which cannot be read", secret::hide(path));
     }
     let table = keystores.table()?;
-    let origin = |url: &str| Url::parse(url).ok().map(|url| url.origin());
-    let companion = signer_url.and_then(origin);
-    let is_at_companion = |key: &&TableAccount| {
-        companion.is_some() && key.account.signer().and_then(|signer| origin(&signer.remote_signer_url)) == companion
-    };
     let accounts = table.attesters().map(|(key, _)| key).chain(table.publishers()).chain(table.funders());
-    keys.at_companion = accounts.filter(is_at_companion).map(|key| key.address).collect();
+    keys.at_companion = accounts.filter(|key| is_at_signer(key, signer_url)).map(|key| key.address).collect();
     keys.coinbases.extend(table.attesters().map(|(key, entry)| (key.address, entry.coinbase_of(key))));
     keys.publishers = table.publishers().map(|key| key.address).collect();
+    Ok(keys)
+}
+
+fn is_at_signer(key: &TableAccount, signer_url: Option<&str>) -> bool {
+    let origin = |url: &str| Url::parse(url).ok().map(|url| url.origin());
+    let wanted = signer_url.and_then(origin);
+    wanted.is_some() && key.account.signer().and_then(|signer| origin(&signer.remote_signer_url)) == wanted
+}
+
+fn read_own_keys(signer_url: Option<&str>, variables: NodeVariables<'_>) -> Result<OwnKeys> {
+    let mut keys = OwnKeys { has_database: variables.database_in_use().is_some(), ..OwnKeys::default() };
+    if keys.has_database && variables.names_a_cluster() {
+        return Ok(keys);
+    }
+    let asks_companion = variables.remote_signer().is_some() && variables.remote_signer() == signer_url;
+    for list in variables.all_attesters().filter(|_| !asks_companion) {
+        keys.sources.insert(list.variable.to_owned(), addresses_in(&list)?.into_iter().collect());
+    }
+    let Some(directory) = variables.keystore_path() else { return Ok(keys) };
+    let directory = std::path::absolute(directory)?;
+    let keystores = match KeystoreFolder::read(&directory) {
+        // The operator has moved the keystores offline.
+        Err(KeystoreError::Empty { .. }) => return Ok(keys),
+        Err(KeystoreError::Unreadable { path, source }) if source.kind() == ErrorKind::NotFound && path == directory => {
+            return Ok(keys);
+        }
+        read => read?,
+    };
+    for (key, entry) in keystores.table()?.attesters().filter(|(key, _)| !is_at_signer(key, signer_url)) {
+        keys.sources.entry(entry.file.display().to_string()).or_default().insert(key.address);
+    }
     Ok(keys)
 }
 
@@ -139,6 +167,30 @@ mod tests {
         let keys = [("VALIDATOR_PRIVATE_KEYS", &*format!("{:#066x}, ", 1)), ("VALIDATOR_ADDRESSES", &*format!("{remote}"))];
         assert_eq!(read(&keys).unwrap().coinbases, [(of_key_one, of_key_one), (remote, of_key_one)].into());
         assert_eq!(read(&[keys[0], ("COINBASE", keys[1].1)]).unwrap().coinbases, [(of_key_one, remote)].into());
+    }
+
+    #[test]
+    fn a_nodes_own_keys_are_named_by_file_and_variable_unless_the_cluster_guards_them() {
+        let directory = tempfile::tempdir().unwrap();
+        let sources = |further: &str| {
+            let environment =
+                ollin_init::source::env_file::parse(&format!("KEY_STORE_DIRECTORY={}\n{further}", directory.path().display()));
+            let keys = read_own_keys(Some("http://companion:9000/token"), NodeVariables(&environment)).unwrap();
+            Vec::from_iter(keys.sources.into_keys().map(|source| source.rsplit('/').next().unwrap().to_owned()))
+        };
+        assert!(sources("").is_empty(), "an emptied folder");
+        assert!(sources("KEY_STORE_DIRECTORY=/no/such/folder").is_empty(), "a removed folder");
+        for (name, byte, signer) in
+            [("own.json", 1, "http://web3signer:9000"), ("guarded.json", 2, "http://companion:9000/token")]
+        {
+            let entry = json!({ "attester": Address::repeat_byte(byte), "remoteSigner": signer, "feeRecipient": B256::ZERO });
+            std::fs::write(directory.path().join(name), json!({ "schemaVersion": 1, "validators": [entry] }).to_string())
+                .unwrap();
+        }
+        assert_eq!(sources(&format!("VALIDATOR_PRIVATE_KEY={:#066x}", 1)), ["own.json", "VALIDATOR_PRIVATE_KEY"]);
+        let on_ollin = "VALIDATOR_HA_DATABASE_URL=postgresql://companion/ollin-0123abcd\nVALIDATOR_HA_SIGNING_ENABLED=";
+        assert!(sources(&format!("{on_ollin}true")).is_empty());
+        assert_eq!(sources(&format!("{on_ollin}false")), ["own.json"]);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use super::{AcceptWord, ApplyFindings, Planner};
 use crate::bypass::Bypass;
+use crate::fallback::{Fallback, fallback_finding};
 use crate::observed::ObservedNode;
 
 impl Planner<'_> {
@@ -23,11 +24,28 @@ impl Planner<'_> {
         self.has_word_for_old_nodes() || self.observed.is_new()
     }
 
+    /// Checks whether a node would get an attester for which another node's own files would let that one sign too.
+    pub(super) fn would_share_old_keys(self, name: &String) -> bool {
+        let node = &self.observed.nodes[name];
+        let wanted = &self.wanted.rendered.nodes[name];
+        // A keystore that the operator writes may have any attester.
+        let may_get_any = !wanted.has_generated_keystore() && !self.wanted.has_moved(node) && !self.uses_cluster(node);
+        let is_new =
+            |attester: &_| may_get_any || (wanted.attesters.contains(attester) && !node.host.record.accounts.contains(attester));
+        let mut others = self.observed.nodes.iter().filter(|(other, _)| *other != name);
+        others.any(|(_, other)| other.fallback.attesters().iter().any(is_new))
+            && !self.consent.accept.contains(&AcceptWord::OldKeys)
+    }
+
     pub(super) fn has_word_for_old_nodes(self) -> bool {
         self.consent.accept.contains(&AcceptWord::OldNodesStopped)
     }
 
     pub(super) fn bypass_findings(self, findings: &mut ApplyFindings) {
+        for (name, node) in self.nodes().filter(|(_, node)| matches!(node.fallback, Fallback::Signs(_)) && node.bypass.is_none())
+        {
+            findings.warnings.push(fallback_finding(name, node, &self.wanted.rendered.nodes[name]).to_string());
+        }
         for (name, node) in &self.observed.nodes {
             let Some(bypass) = node.bypass.as_ref().or(self.stays_away(node).then_some(&Bypass::HasLeft)) else { continue };
             if self.has_word_for_old_nodes() {

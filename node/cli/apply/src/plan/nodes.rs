@@ -37,6 +37,10 @@ impl<'a> Planner<'a> {
             node.login_at(&self.wanted.cluster_id).is_some_and(|old| old != wanted.login && logins.contains_key(&old));
         if (!is_closed && !is_moved) || self.is_held_back(node) {
             Some("no node can sign without Ollin. If that is so, apply with `--accept old-nodes-stopped`")
+        } else if self.would_share_old_keys(name) {
+            Some(
+                "no other node's own files have those keys. Move them offline as the warning says, or apply with `--accept old-keys`",
+            )
         } else if !is_moved && node.settings_file.obstacle.as_ref().is_some_and(|obstacle| !obstacle.is_warning()) {
             Some("Compose would read them")
         } else if leaves_valid_login && !self.all_replicas_have(|path| path == "cluster/secrets") {
@@ -129,15 +133,28 @@ impl<'a> Planner<'a> {
                 ));
             }
             findings.remaining.extend(self.operator_task(name, node));
-            if self.observed.cluster.is_some() && node.variables.is_some() && !self.uses_cluster(node) {
-                findings.warnings.push(format!("{name} still runs without Ollin's database URL"));
-            }
-            if self.observed.cluster.is_some() && !node.raw_keys.is_disjoint(&self.wanted.rendered.secret_hashes) {
+            findings.warnings.extend(self.missing_settings_warning(name, node));
+            let has_raw_keys = !node.raw_keys.is_disjoint(&self.wanted.rendered.secret_hashes);
+            // A node that could sign with them has a warning that says more, and one with its own keystore needs them.
+            let are_spare = node.fallback.attesters().is_empty() && self.wanted.rendered.nodes[name].has_generated_keystore();
+            if self.observed.cluster.is_some() && has_raw_keys && are_spare {
                 findings.warnings.push(format!(
                     "{name} still has keys that the cluster holds too: move them to offline storage once it signs through Ollin"
                 ));
             }
         }
+    }
+
+    fn missing_settings_warning(self, name: &String, node: &ObservedNode) -> Option<String> {
+        let cluster = self.observed.cluster.as_ref().filter(|_| node.runs_without(&self.wanted.cluster_id))?;
+        let login = &self.wanted.rendered.nodes[name].login;
+        Some(if cluster.heard_logins.contains(login) || cluster.silent_logins.contains(login) {
+            format!(
+                "{name} has signed through Ollin before, and now runs without Ollin's settings: find out what has started it so"
+            )
+        } else {
+            format!("{name} still runs without Ollin's database URL")
+        })
     }
 
     /// Returns the valid logins that are in use, and that belong to no node of the folder.

@@ -1,5 +1,7 @@
 //! A node under Compose.
 
+use std::collections::BTreeMap;
+
 use ollin_init::source::{
     COMPANION_SERVICE, CompanionNetwork, NodeNetwork, NodeOverride, NodeVariables, environment_of, parse_yaml,
 };
@@ -47,6 +49,17 @@ impl<'a> ComposeProject<'a> {
             Some(networks) if networks.contains_key("aztec") && has_guides_name => NodeNetwork::Aztec,
             Some(_) => NodeNetwork::Other,
         })
+    }
+
+    /// Returns the source of each mount by its target. Compose 1.29 prints a mount as `SOURCE:TARGET:MODE`.
+    pub(super) fn mounts(&self) -> BTreeMap<String, String> {
+        let mount = |volume: &Value| {
+            let mut parts = volume.as_str().unwrap_or_default().split(':');
+            let (source, target) = volume["source"].as_str().zip(volume["target"].as_str()).or(parts.next().zip(parts.next()))?;
+            let place = if source.starts_with('/') { source.to_owned() } else { format!("the volume {source}") };
+            Some((target.to_owned(), place))
+        };
+        self.service()["volumes"].as_array().into_iter().flatten().filter_map(mount).collect()
     }
 
     /// Checks whether the node's container lacks one of Ollin's signing variables. A boot would start it as it is.

@@ -1,7 +1,10 @@
 //! Checks that no node is brought onto Ollin beside one that may sign without it.
 
+use alloy_primitives::Address;
+
 use super::model::{HostsModel, NODES};
 use crate::bypass::Bypass;
+use crate::fallback::Fallback;
 use crate::observed::{HostName, ObservedNode};
 use crate::plan::{AcceptWord, ApplyStep};
 
@@ -36,7 +39,9 @@ fn brings_a_node_back(model: &HostsModel) -> bool {
 fn a_node_that_may_sign_outside_returns_only_at_the_operators_word() {
     let left = format!("{ON_POSTGRES}{NOTICE}");
     let unknown = Bypass::UnknownTable("no answer".to_owned());
-    for (file, bypass) in [(&*left, Bypass::HasLeft), (ON_POSTGRES, Bypass::OpenTable), (ON_POSTGRES, unknown)] {
+    for (file, bypass) in
+        [(&*left, Bypass::HasLeft), (ON_POSTGRES, Bypass::OpenTable), (ON_POSTGRES, unknown), ("", Bypass::OwnKeys)]
+    {
         let mut model = with_settings(file, Some(&bypass));
         assert!(!brings_a_node_back(&model), "a node that {bypass}, without the advice to overwrite");
         model.consent.overwrite = true;
@@ -71,4 +76,45 @@ fn a_node_that_has_left_gets_no_file_even_without_a_quorum_and_holds_up_no_repli
     model.folder.secrets += "c 3\n";
     let hosts = Vec::from_iter(model.plan().unwrap().steps.iter().filter_map(ApplyStep::host));
     assert!(!hosts.is_empty() && hosts.iter().all(|host| matches!(host, HostName::Replica(_))), "{hosts:?}");
+}
+
+#[test]
+fn lost_settings_of_a_harmless_node_are_restored_without_any_flag() {
+    let mut model = with_settings("", None);
+    NODES.into_iter().for_each(|name| drop(node(&mut model, name).host.files.remove("node.env")));
+    assert_eq!(model.run().unwrap().len(), 2);
+    let findings = model.plan().unwrap().findings;
+    assert!(findings.warnings[0].contains("now runs without Ollin's settings") && findings.remaining[0].starts_with("restart a"));
+}
+
+#[test]
+fn a_unit_that_no_longer_reads_the_settings_gets_them_again() {
+    let mut model = HostsModel::signing();
+    node(&mut model, "a").settings_file.is_unread = true;
+    assert!(brings_a_node_back(&model));
+    assert_eq!(model.run().unwrap().len(), 1);
+}
+
+#[test]
+fn a_further_node_gets_a_key_that_another_nodes_own_files_have_only_at_the_operators_word() {
+    let with_old_key = |byte| {
+        let mut model = HostsModel::signing();
+        node(&mut model, "a").fallback =
+            Fallback::Signs([("/keys/a.json".to_owned(), [Address::repeat_byte(byte)].into())].into());
+        let findings = model.plan().unwrap().findings;
+        assert!(findings.remaining.is_empty() && findings.warnings.len() == 1, "an existing pair only gets a warning");
+        *node(&mut model, "b") = ObservedNode::default();
+        model
+    };
+    let gets_keys = |model: &mut HostsModel| {
+        model.run().unwrap();
+        node(model, "b").host.files.contains_key("ollin-keys/k.json")
+    };
+    assert!(gets_keys(&mut with_old_key(9)), "another key");
+    let mut model = with_old_key(1);
+    assert!(!gets_keys(&mut model));
+    model.consent.accept.extend([AcceptWord::OldNodesStopped, AcceptWord::Unheard]);
+    assert!(!gets_keys(&mut model), "another word");
+    model.consent.accept.push(AcceptWord::OldKeys);
+    assert!(gets_keys(&mut model));
 }
