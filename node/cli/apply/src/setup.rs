@@ -128,13 +128,23 @@ impl<'a> NodeSetup<'a> {
                     is_unread: !list.is_read(),
                     is_ignored: list.is_ignored(),
                     change: list.change(),
-                    obstacle: list.operator_obstacle(),
+                    obstacle: list.operator_obstacle().or_else(|| self.flag_before_move(&project.command())),
                     is_renamed: list.is_renamed(),
                     has_way_back_beside: list.is_renamed() && has_notice,
                 }
             }
-            NodeRunner::Systemd(unit) => SettingsFileUse { is_unread: unit.skips_settings(), ..SettingsFileUse::default() },
+            NodeRunner::Systemd(unit) => SettingsFileUse {
+                is_unread: unit.skips_settings(),
+                obstacle: self.flag_before_move(self.facts.text("command")),
+                ..SettingsFileUse::default()
+            },
         }
+    }
+
+    /// Returns a flag that keeps a node from getting its first settings. A further node has passed no check of the move.
+    fn flag_before_move(&self, command: &str) -> Option<Obstacle> {
+        let has_settings = self.facts.text("settings").contains("VALIDATOR_HA_");
+        self.flags(command).pop_first().filter(|_| !has_settings).map(Obstacle::Flag)
     }
 
     /// Returns the reasons why the node would not take Ollin's files, or why its variables do not tell how it signs.
@@ -150,7 +160,10 @@ impl<'a> NodeSetup<'a> {
 
     /// Returns the flags of the running node and of its configured `command` that defeat the move, or that the move would defeat.
     pub(crate) fn flags(&self, command: &str) -> BTreeSet<NodeFlag> {
-        let variables = self.facts.variables("variables");
+        let variables = self.facts.variables("variables").or_else(|| match &self.runner {
+            NodeRunner::Compose(project) => project.configured_variables(),
+            NodeRunner::Systemd(_) => self.facts.variables("unit-variables").filter(|_| !self.facts.has("settings")),
+        });
         let lacks_keystore = variables.is_some_and(|variables| NodeVariables(&variables).keystore_path().is_none());
         let mut flags = NodeFlag::all_in(&format!("{} {command}", self.facts.text("arguments")));
         flags.retain(|flag| flag.effect == FlagEffect::SelectsSigning || lacks_keystore);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ollin_init::source::env_file::EnvVariables;
 use ollin_init::source::{
     COMPANION_SERVICE, CompanionNetwork, NodeNetwork, NodeOverride, NodeVariables, environment_of, parse_yaml,
 };
@@ -60,6 +61,12 @@ impl<'a> ComposeProject<'a> {
             Some((target.to_owned(), place))
         };
         self.service()["volumes"].as_array().into_iter().flatten().filter_map(mount).collect()
+    }
+
+    /// Returns the variables of the node's next start, or `None` if Compose cannot read its files.
+    pub(super) fn configured_variables(&self) -> Option<EnvVariables> {
+        let service = Some(self.service()).filter(|service| service.is_object())?;
+        Some(environment_of(service).into_iter().chain(self.delivered.variables.clone()).collect())
     }
 
     /// Checks whether the node's container lacks one of Ollin's signing variables. A boot would start it as it is.

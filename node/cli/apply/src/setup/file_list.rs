@@ -45,7 +45,8 @@ impl<'a> FileList<'a> {
         let listed = list.as_str().split(separator).filter(|entry| !entry.is_empty()).collect();
         let mut calls = compose_calls(facts);
         let folder = Path::new(facts.text("project-folder"));
-        calls.retain(|call| call.concerns(folder, &facts.lines("own-files")));
+        let (own_files, inner_projects) = (facts.lines("own-files"), facts.lines("inner-projects"));
+        calls.retain(|call| call.concerns(folder, &own_files) || call.starts_below(folder, &inner_projects));
         Self { facts, separator, listed, calls }
     }
 
@@ -128,7 +129,8 @@ impl<'a> FileList<'a> {
             // Compose could not be asked, or has its list from elsewhere.
             _ if self.facts.text("list").is_empty() => None,
             "" => self.listed.is_empty().then_some(ListLine::NEW),
-            line => ListLine::parse(line),
+            // Compose reads its default files while the variables of such a line are empty.
+            line => ListLine::parse(line).filter(|line| !self.listed.is_empty() || line.entries(self.separator).is_empty()),
         }
     }
 
@@ -151,7 +153,7 @@ impl<'a> FileList<'a> {
             && !self.listed.iter().any(|entry| self.is_former(entry))
     }
 
-    /// Returns a starter that gives Compose the project's folder only as a flag. Compose then finds no file of a list.
+    /// Returns a starter that runs Compose outside the project's folder, and would therefore miss the files of a new list.
     fn starter_from_elsewhere(&self) -> Option<&ComposeCall> {
         let folder = Path::new(self.facts.text("project-folder"));
         self.calls
@@ -240,6 +242,12 @@ impl<'a> FileList<'a> {
                 let starter = call.source.clone();
                 obstacles.push(Obstacle::StarterSkipsFile { starter, path: path.to_owned(), is_automatic: call.is_automatic });
             }
+        }
+        let folder = Path::new(self.facts.text("project-folder"));
+        for call in
+            self.calls.iter().filter(|call| call.is_automatic && !self.listed.is_empty() && call.starts_below(folder, &[]))
+        {
+            obstacles.push(Obstacle::StarterFromElsewhere { starter: call.source.clone() });
         }
         obstacles.extend(self.was_skipped_at_last_start().then(|| Obstacle::LastStartSkippedFile(path.to_owned())));
         obstacles

@@ -84,7 +84,8 @@ impl Obstacle {
             ),
             Self::StartedWithOtherFiles { list, file } => format!(
                 "the node was started with --file, and without {HOST_OVERRIDE_FILE} as the last one: write \
-                 COMPOSE_FILE={list} into {file}, apply, and start the node without --file"
+                 COMPOSE_FILE={list} into {file}, apply, and start the node without --file. If you have only changed that list \
+                 since the node's start, create its container anew"
             ),
             Self::NotListedLast { file } => format!(
                 "Compose would not read Ollin's settings last: run `ollin cluster apply`, or let COMPOSE_FILE in {file} end with \
@@ -109,8 +110,8 @@ impl Obstacle {
                 format!("another tool could replace Ollin's {OVERRIDE_FILE}: run `ollin cluster apply`, which renames it")
             }
             Self::StarterFromElsewhere { starter } => format!(
-                "{starter} runs Compose outside the node's folder, where it would not find the files of COMPOSE_FILE: let it change \
-                 into that folder first, and apply"
+                "{starter} runs Compose in another folder than the node's, where it would miss the files of COMPOSE_FILE: let it \
+                 change into the node's folder first, and apply"
             ),
             Self::StarterSkipsFile { starter, path, .. } => {
                 format!(

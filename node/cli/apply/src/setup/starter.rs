@@ -8,6 +8,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
+use ollin_init::source::OVERRIDE_FILE;
+
 use super::RawFacts;
 use super::shell_words::commands;
 
@@ -29,6 +31,8 @@ const FLAGS_WITH_VALUE: [&str; 11] = [
     "--host",
     "--context",
 ];
+/// The commands whose `-f` names no file of Compose.
+const FILE_COMMANDS: [&str; 8] = ["rm", "mv", "cp", "ln", "tail", "test", "[", "[["];
 
 /// One command that runs Compose.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,14 +56,28 @@ impl ComposeCall {
             let is_in_folder = file.parent() == Some(folder);
             own_files.iter().map(Path::new).any(|own| own == file || (is_in_folder && own.file_name() == file.file_name()))
         };
-        self.files.iter().any(is_own) || (self.files.is_empty() && self.project_directory.as_deref() == Some(folder))
+        self.files.iter().any(is_own)
+            || (self.files.is_empty() && self.project_directory.as_deref() == Some(folder))
+            || (!self.creates_containers && self.files.contains(&folder.join(OVERRIDE_FILE)))
+    }
+
+    /// Checks whether the call starts the project from a subfolder. Compose then finds the default files, and ignores their list.
+    pub(super) fn starts_below(&self, folder: &Path, inner_projects: &[&str]) -> bool {
+        let is_below = |directory: &PathBuf| {
+            directory != folder
+                && directory.starts_with(folder)
+                && !inner_projects.iter().any(|project| directory.starts_with(project))
+        };
+        let is_plain = self.files.is_empty() && self.project_directory.is_none();
+        self.creates_containers && is_plain && self.directory.as_ref().is_some_and(is_below)
     }
 }
 
 /// Returns the calls in all files that the host has sent.
 pub(super) fn compose_calls(facts: &RawFacts) -> Vec<ComposeCall> {
     let homes = facts.lines("homes").into_iter().filter_map(|line| line.split_once(':')).collect();
-    let mut search = Search { scripts: facts.texts("called"), homes, visited: BTreeSet::new(), calls: Vec::new() };
+    let folder = facts.text("project-folder");
+    let mut search = Search { folder, scripts: facts.texts("called"), homes, visited: BTreeSet::new(), calls: Vec::new() };
     let mut units = BTreeMap::<&str, String>::new();
     for (path, text) in facts.texts("starter") {
         if path.contains("/systemd/") {
@@ -72,7 +90,6 @@ pub(super) fn compose_calls(facts: &RawFacts) -> Vec<ComposeCall> {
         }
     }
     units.iter().for_each(|(path, text)| search.read_unit(path, text));
-    let folder = facts.text("project-folder");
     let operator = Some(facts.text("operator")).filter(|name| !name.is_empty()).unwrap_or("root");
     for (path, text) in facts.texts("called").into_iter().filter(|(path, _)| Path::new(path).parent() == Some(Path::new(folder)))
     {
@@ -84,6 +101,8 @@ pub(super) fn compose_calls(facts: &RawFacts) -> Vec<ComposeCall> {
 }
 
 struct Search<'a> {
+    /// The folder of the node's project.
+    folder: &'a str,
     scripts: BTreeMap<&'a str, &'a str>,
     /// Each user's home directory.
     homes: BTreeMap<&'a str, &'a str>,
@@ -154,6 +173,7 @@ impl Search<'_> {
             if ["echo", "printf"].contains(&command[0].as_str()) {
                 continue;
             }
+            self.note_named_override(&command, shell);
             let words = shell.words_of(&command);
             if let Some(position) = words.iter().position(|word| word == "cd" || word == "pushd") {
                 let target = words[position + 1..].iter().find(|word| !word.starts_with('-'));
@@ -166,10 +186,25 @@ impl Search<'_> {
         }
     }
 
+    /// Notes a command that lists the default override in any form, such as an array or the arguments of a function. An override in an
+    /// unknown folder counts as the node's, because a rename of that file would break the command.
+    fn note_named_override(&mut self, command: &[String], shell: &Shell) {
+        // A quoted command is read later, in the folder into which it changes.
+        let words = Vec::from_iter(command.iter().take_while(|word| !is_command_flag(word)).map(|word| shell.expand(word)));
+        let parts = words.iter().flat_map(|word| word.split([' ', '=', ':']));
+        let listed = parts
+            .take_while(|part| !FILE_COMMANDS.contains(part))
+            .skip_while(|part| !["-f", "--file", "COMPOSE_FILE"].contains(part));
+        for name in listed.filter(|part| part.ends_with(OVERRIDE_FILE)) {
+            let file = shell.resolve(name).unwrap_or_else(|| Path::new(self.folder).join(OVERRIDE_FILE));
+            self.calls.push(ComposeCall { files: vec![file], ..shell.compose_call(&[]) });
+        }
+    }
+
     /// Runs the scripts that a command names, and the commands that it gives to another shell.
     fn follow(&mut self, words: &[String], shell: &Shell) {
         let inner = || Shell { depth: shell.depth + 1, ..shell.clone() };
-        for pair in words.windows(2).filter(|pair| pair[0].starts_with('-') && pair[0].ends_with('c')) {
+        for pair in words.windows(2).filter(|pair| is_command_flag(&pair[0])) {
             self.run(&pair[1], &mut inner());
         }
         for path in words.iter().filter_map(|word| shell.resolve(word)) {
@@ -197,7 +232,9 @@ impl Shell {
             let expanded = self.expand(word);
             if let Some((name, value)) = assignment(word).filter(|_| !words.iter().any(|word: &String| word.starts_with('-'))) {
                 self.variables.insert(name.to_owned(), self.expand(value));
-            } else if word.starts_with('$') && (expanded.contains(" -") || expanded.starts_with(['-', 'd'])) {
+            } else if word.starts_with('$')
+                && (expanded.starts_with('-') || expanded.contains(" -") || expanded.contains("compose"))
+            {
                 // The variable holds flags, or the command `docker compose`.
                 words.extend(expanded.split_whitespace().map(str::to_owned));
             } else {
@@ -266,6 +303,11 @@ impl Shell {
         }
         call
     }
+}
+
+/// Checks whether a word is a shell's flag that a command follows, such as `-c` or `-ec`.
+fn is_command_flag(word: &str) -> bool {
+    word.starts_with('-') && word.ends_with('c')
 }
 
 fn is_name_letter(letter: char) -> bool {

@@ -127,6 +127,54 @@ fn the_former_name_stays_while_anything_starts_the_node_by_it() {
 }
 
 #[test]
+fn the_former_name_stays_while_a_command_lists_it_in_a_form_that_is_not_understood() {
+    let change_with = |script| change("former-name", &[("called /srv/recorded-node/start.sh", script)]);
+    for script in [
+        "FILES=(-f docker-compose.yml -f docker-compose.override.yml)\ndocker compose \"${FILES[@]}\" up -d",
+        "dc() { docker compose \"$@\"; }\ndc -f docker-compose.yml -f docker-compose.override.yml up -d",
+        "cd \"$NODE_HOME\"\ndocker compose -f docker-compose.yml --file=docker-compose.override.yml up -d",
+        "DC=\"sudo docker compose\"\n$DC -f docker-compose.yml -f docker-compose.override.yml up -d",
+    ] {
+        assert_eq!(change_with(script), Some(ListChange::Link), "{script}");
+    }
+    for script in [
+        "rm -f docker-compose.override.yml; docker compose up -d",
+        "if [ -f docker-compose.override.yml ]; then docker compose up -d; fi",
+        "sh -c 'cd /srv/other; docker compose -f a.yml -f docker-compose.override.yml up -d'",
+    ] {
+        assert!(matches!(change_with(script), Some(ListChange::Write { .. })), "{script}");
+    }
+}
+
+#[test]
+fn a_start_from_a_subfolder_would_skip_the_list_unless_that_folder_is_another_project() {
+    let [below] = cron("@reboot cd /srv/recorded-node/scripts; docker compose up -d");
+    assert_eq!(change("former-name", &[below]), Some(ListChange::Link));
+    for layout in ["guide", "moved"] {
+        assert!(matches!(obstacles(layout, &[below])[..], [Obstacle::StarterFromElsewhere { .. }]), "{layout}");
+    }
+    assert_eq!(obstacles("moved", &[below, ("inner-projects", "/srv/recorded-node/scripts")]), []);
+}
+
+#[test]
+fn a_list_whose_variables_are_empty_is_left_to_the_operator() {
+    assert_eq!(change("guide", &[("list-line", "COMPOSE_FILE=${FILES}")]), None);
+    assert_eq!(new_list("guide", &[("list-line", "COMPOSE_FILE=")]), "docker-compose.yml:ollin.override.yml");
+}
+
+#[test]
+fn a_coinbase_flag_is_an_obstacle_for_a_stopped_node_and_a_further_one_until_it_has_moved() {
+    let stopped = [("variables", ""), ("arguments", "")];
+    assert!(matches!(obstacles("coinbase-flag", &stopped)[0], Obstacle::Flag(_)));
+    let obstacle = |changes: &[_]| verdict("coinbase-flag", changes, |setup| setup.settings_file_use().obstacle);
+    assert!(matches!(obstacle(&[]), Some(Obstacle::Flag(_))));
+    let [moved, _] = recorded_with("moved", &[]);
+    let moved = [stopped[0], stopped[1], ("settings", moved.text("settings"))];
+    assert_eq!(obstacle(&moved), None);
+    assert!(!obstacles("coinbase-flag", &moved).iter().any(|obstacle| matches!(obstacle, Obstacle::Flag(_))));
+}
+
+#[test]
 fn a_second_version_of_ollins_file_is_left_to_the_operator() {
     let beside = [("former-settings", "# This node has left Ollin")];
     assert_eq!(change("moved", &beside), None);
