@@ -70,7 +70,8 @@ impl Planner<'_> {
         // On a new port, the companion would be out of reach for a node that cannot get its files.
         let would_cut_node_off = self.changes_companion_ports(name) && self.unmet_condition(name).is_some();
         let is_in_use = node.has_working_companion() && self.uses_cluster(node);
-        if self.blocking_node(name).is_some() || (is_in_use && (would_cut_node_off || self.awaits_tried_image(name))) {
+        let has_to_wait = self.blocking_node(name).is_some() || self.awaits_lost_override(name);
+        if has_to_wait || (is_in_use && (would_cut_node_off || self.awaits_tried_image(name))) {
             None
         } else if self.lacks_release(&host) && (node.host.installed_release.is_none() || self.replicas_run_release()) {
             Some(ApplyStep::SendRelease { host })

@@ -42,7 +42,7 @@ impl<'a> Planner<'a> {
                 "no other node's own files have those keys. Move them offline as the warning says, or apply with `--accept old-keys`",
             )
         } else if !is_moved && node.settings_file.obstacle.as_ref().is_some_and(|obstacle| !obstacle.is_warning()) {
-            Some("Compose would read them")
+            Some("they would take effect")
         } else if leaves_valid_login && !self.all_replicas_have(|path| path == "cluster/secrets") {
             Some("all replicas have its new secret")
         } else if wanted.lacks_publisher {
@@ -59,7 +59,19 @@ impl<'a> Planner<'a> {
 
     /// Returns the paths at which a node's host differs from the folder.
     pub(super) fn node_differences(self, name: &String, scope: FileScope) -> BTreeSet<String> {
-        self.wanted.node_differences(name, scope, &self.observed.nodes[name])
+        let mut paths = self.wanted.node_differences(name, scope, &self.observed.nodes[name]);
+        paths.retain(|path| path != OVERRIDE_FILE || scope == FileScope::All || !self.awaits_lost_override(name));
+        paths
+    }
+
+    /// Checks whether a moved node has lost Ollin's Compose file, and may not get its settings yet. It gets no file with only the
+    /// companion meanwhile, because Compose would then start the node with its old keys.
+    pub(super) fn awaits_lost_override(self, name: &String) -> bool {
+        let node = &self.observed.nodes[name];
+        let has_had_settings = self.uses_cluster(node) || !node.host.record.accounts.is_empty();
+        let is_lost = self.wanted.rendered.nodes[name].companion_files.contains_key(OVERRIDE_FILE)
+            && !node.host.files.contains_key(OVERRIDE_FILE);
+        is_lost && has_had_settings && node.has_companion_of(&self.wanted.cluster_id) && self.unmet_condition(name).is_some()
     }
 
     pub(super) fn scope_of(self, name: &String) -> FileScope {
@@ -139,7 +151,8 @@ impl<'a> Planner<'a> {
             let are_spare = node.fallback.attesters().is_empty() && self.wanted.rendered.nodes[name].has_generated_keystore();
             if self.observed.cluster.is_some() && has_raw_keys && are_spare {
                 findings.warnings.push(format!(
-                    "{name} still has keys that the cluster holds too: move them to offline storage once it signs through Ollin"
+                    "{name} still has keys that the cluster holds too: move them to offline storage once it signs through Ollin. They \
+                     are in its `keys`, in its `.env`, or in a copy of that file in `.ollin-node/replaced`"
                 ));
             }
         }

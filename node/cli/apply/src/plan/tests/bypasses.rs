@@ -1,12 +1,13 @@
 //! Checks that no node is brought onto Ollin beside one that may sign without it.
 
 use alloy_primitives::Address;
+use ollin_init::source::{COMPANION_SETTINGS, OVERRIDE_FILE};
 
 use super::model::{HostsModel, NODES};
 use crate::bypass::Bypass;
 use crate::fallback::Fallback;
 use crate::observed::{HostName, ObservedNode};
-use crate::plan::{AcceptWord, ApplyStep};
+use crate::plan::{AcceptWord, ApplyStep, Planner};
 
 const ON_POSTGRES: &str = "VALIDATOR_HA_SIGNING_ENABLED=true\nVALIDATOR_HA_DATABASE_URL=postgresql://aztec@old/aztec\n";
 const NOTICE: &str =
@@ -117,4 +118,43 @@ fn a_further_node_gets_a_key_that_another_nodes_own_files_have_only_at_the_opera
     assert!(!gets_keys(&mut model), "another word");
     model.consent.accept.push(AcceptWord::OldKeys);
     assert!(gets_keys(&mut model));
+}
+
+#[test]
+fn a_moved_node_that_has_lost_its_compose_file_gets_none_with_only_the_companion() {
+    let mut model = HostsModel::signing();
+    let database = format!("ollin-{:.8}", model.folder.wanted().cluster_id);
+    let stopped = node(&mut model, "a");
+    (stopped.variables, stopped.host.is_running) = (None, false);
+    stopped.host.files.remove("node.env");
+    stopped.host.files.insert(COMPANION_SETTINGS.to_owned(), database.into());
+    node(&mut model, "b").bypass = Some(Bypass::OpenTable);
+    let mut wanted = model.folder.wanted();
+    let rendered = wanted.rendered.nodes.get_mut("a").unwrap();
+    rendered.companion_files.insert(OVERRIDE_FILE.to_owned(), "the companion".into());
+    rendered.signing_files.insert(OVERRIDE_FILE.to_owned(), "the companion and the settings".into());
+    model.consent.overwrite = true;
+    let gets_file = |model: &HostsModel| {
+        let plan = Planner { wanted: &wanted, observed: &model.observe(), consent: &model.consent }.plan().unwrap();
+        let delivers = |step: &ApplyStep| matches!(step, ApplyStep::Deliver { files, .. } if files.contains(OVERRIDE_FILE));
+        plan.steps.iter().any(|step| delivers(step) || matches!(step, ApplyStep::StartCompanion { .. }))
+    };
+    assert!(!gets_file(&model));
+    model.consent.accept.push(AcceptWord::OldNodesStopped);
+    assert!(gets_file(&model));
+}
+
+#[test]
+fn a_start_beside_a_node_that_cannot_be_seen_comes_with_a_warning() {
+    let warns = |model: &HostsModel| {
+        let mut observed = model.observe();
+        observed.nodes.remove("b");
+        observed.unreachable.insert(HostName::Node("b".to_owned()), "no route".to_owned());
+        let plan = Planner { wanted: &model.folder.wanted(), observed: &observed, consent: &model.consent }.plan().unwrap();
+        plan.findings.warnings.iter().any(|warning| warning.starts_with("before you start a, make sure that b"))
+    };
+    let mut model = HostsModel::signing();
+    assert!(!warns(&model));
+    node(&mut model, "a").variables = None;
+    assert!(warns(&model) && brings_a_node_back(&model));
 }
