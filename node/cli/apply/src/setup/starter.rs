@@ -34,7 +34,7 @@ const FLAGS_WITH_VALUE: [&str; 11] = [
 /// The commands whose `-f` names no file of Compose.
 const FILE_COMMANDS: [&str; 8] = ["rm", "mv", "cp", "ln", "tail", "test", "[", "[["];
 
-/// One command that runs Compose.
+/// A command that runs Compose.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ComposeCall {
     /// The path of the unit, the cron job or the script that has the command.
