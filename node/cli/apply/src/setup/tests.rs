@@ -227,6 +227,17 @@ fn an_entry_point_that_sets_a_signing_variable_and_a_neighbours_companion_are_ob
 }
 
 #[test]
+fn a_project_is_foreign_only_if_the_host_has_none_of_its_files() {
+    let foreign = |layout, changes: &[_]| verdict(layout, changes, |setup| setup.foreign_project().map(str::to_owned));
+    let in_container = [("project-folder", "/usr/src/app/aztec"), ("own-files", "\n")];
+    assert_eq!(foreign("guide", &in_container).as_deref(), Some("/usr/src/app/aztec"));
+    for layout in ["guide", "started-with-file", "list-with-variables", "moved"] {
+        assert_eq!(foreign(layout, &[]), None, "{layout}");
+    }
+    assert_eq!(NodeSetup::of(&RawFacts::default()).foreign_project(), None, "a unit has no project");
+}
+
+#[test]
 fn the_host_has_hidden_the_nodes_secret() {
     assert!(RECORDINGS.iter().all(|text| text.contains("P2P_PRIVATE_KEY") && !text.contains("the-secret")));
 }
