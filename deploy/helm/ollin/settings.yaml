@@ -1,4 +1,4 @@
-# Generated from node/cli/config/src/setting/replica.rs by `OLLIN_UPDATE_MANUAL=1 cargo test --workspace the_helm_chart_has`.
+# Generated from node/replica/config/src/setting/replica.rs by `OLLIN_UPDATE_MANUAL=1 cargo test --workspace the_helm_chart_has`.
 NETWORK: {key: network, nature: Chain, form: Text, takesNumber: false, default: "local"}
 NETWORK_CONFIG_LOCATION: {key: network_file, nature: InputFile, form: Text, takesNumber: false, default: ""}
 DATA_DIRECTORY: {key: data_directory, nature: OutputPath, form: Text, takesNumber: false, default: ""}

@@ -61,7 +61,7 @@ fn the_helm_chart_has_the_current_declaration_of_every_setting() {
     };
     let update = "OLLIN_UPDATE_MANUAL=1 cargo test --workspace the_helm_chart_has";
     let lines: String = released_settings().map(line).collect();
-    let generated = format!("# Generated from node/cli/config/src/setting/replica.rs by `{update}`.\n{lines}");
+    let generated = format!("# Generated from node/replica/config/src/setting/replica.rs by `{update}`.\n{lines}");
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/helm/ollin/settings.yaml");
     if std::env::var_os("OLLIN_UPDATE_MANUAL").is_some_and(|value| value == "1") {
         std::fs::write(path, &generated).unwrap();
