@@ -8,7 +8,7 @@ use anyhow::Context;
 use ollin_consensus::certificates::{self, NewReplica};
 use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
 use ollin_console::{errln, outln};
-use ollin_init::port_names::{host_names, shared_names};
+use ollin_folder::port_names::{host_names, shared_names};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::RefusalCode;
 use serde::Serialize;

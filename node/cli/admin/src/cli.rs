@@ -83,7 +83,7 @@ pub enum ClusterCommand {
     /// Show the end of a replica's or a companion's log, in the cluster's folder
     Logs(ollin_apply::LogsArgs),
     /// Add a host or an official node to the folder of `cluster init`, or change a host's address, and print the remaining steps
-    Extend(ollin_init::ExtendArgs),
+    Extend(ollin_folder::ExtendArgs),
     /// Transfer leadership to another replica. The hand-over waits for a point in the slot at which no step is half done
     Transfer(TransferArgs),
     /// Keep leadership away from a replica, until you run this command with --undo or the replica restarts
@@ -92,7 +92,7 @@ pub enum ClusterCommand {
     /// does, and every member must run one that supports that version
     Upgrade(UpgradeArgs),
     /// Describe a new cluster in a folder, with the files for each host and each official node
-    Init(ollin_init::InitArgs),
+    Init(ollin_folder::InitArgs),
     /// Move official nodes to Ollin: check them, lock and import their table if they have one, and create the cluster
     Migrate(duties::MigrateArgs),
     /// Return the official nodes to PostgreSQL, or one node to its own keys, and retire the cluster

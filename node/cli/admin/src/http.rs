@@ -13,7 +13,7 @@ use anyhow::Context;
 use ollin_client::AdminClient;
 use ollin_console::address::AddressList;
 use ollin_console::{errln, out, outln, output, secret};
-use ollin_init::source::SourceFolder;
+use ollin_folder::source::SourceFolder;
 use ollin_schema::view::ClusterStatus;
 use ollin_schema::{ClusterCreated, CompanionSetup, CreateRequest, RefusalCode};
 

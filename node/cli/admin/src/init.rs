@@ -6,20 +6,20 @@ use std::process::ExitCode;
 
 use ollin_apply::{ApplyArgs, FolderDiagnosis, LogsArgs};
 use ollin_console::outln;
-use ollin_init::source::SourceFolder;
-use ollin_init::{ExtendArgs, InitArgs};
+use ollin_folder::source::SourceFolder;
+use ollin_folder::{ExtendArgs, InitArgs};
 use ollin_schema::RefusalCode;
 use serde::Serialize;
 
 use crate::refusal::{CliError, exit};
 
 pub(crate) async fn run(arguments: &InitArgs) -> ExitCode {
-    let written = async { ollin_init::run(arguments, ollin_apply::read_nodes(arguments).await?).await };
+    let written = async { ollin_folder::run(arguments, ollin_apply::read_nodes(arguments).await?).await };
     print(written.await, arguments.json)
 }
 
 pub(crate) async fn extend(arguments: &ExtendArgs) -> ExitCode {
-    print(ollin_init::extend(arguments).await, arguments.json)
+    print(ollin_folder::extend(arguments).await, arguments.json)
 }
 
 pub(crate) async fn apply(arguments: &ApplyArgs) -> ExitCode {

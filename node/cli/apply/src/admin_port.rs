@@ -6,9 +6,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use ollin_client::{AdminClient, AdminKey};
-use ollin_init::Runtime;
-use ollin_init::source::env_file::EnvVariables;
-use ollin_init::source::{SourceFolder, Standing};
+use ollin_folder::Runtime;
+use ollin_folder::source::env_file::EnvVariables;
+use ollin_folder::source::{SourceFolder, Standing};
 
 use crate::health::ReplicaHealth;
 use crate::ssh::{SshConnection, SshTunnel};

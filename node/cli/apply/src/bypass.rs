@@ -5,7 +5,7 @@ use std::fmt;
 
 use anyhow::Result;
 use futures::future::join_all;
-use ollin_init::source::{Files, RenderedCluster, text_of};
+use ollin_folder::source::{Files, RenderedCluster, text_of};
 
 use crate::companion_files::COMPANION_SECRET;
 use crate::fallback::Fallback;

@@ -11,8 +11,8 @@ use alloy_primitives::{Address, B256};
 use anyhow::Result;
 use futures::future::join_all;
 use ollin_console::secret::hide_keys;
-use ollin_init::source::logins::secrets;
-use ollin_init::source::{Files, RenderedCluster, env_file, node_variables, text_of};
+use ollin_folder::source::logins::secrets;
+use ollin_folder::source::{Files, RenderedCluster, env_file, node_variables, text_of};
 use ollin_keystore::document::{KeystoreFolder, KeystoreTable};
 use serde::Serialize;
 

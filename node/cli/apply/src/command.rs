@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use ollin_console::errln;
-use ollin_init::source::{DESCRIPTION_FILE, RenderedCluster, SourceFolder, Standing};
+use ollin_folder::source::{DESCRIPTION_FILE, RenderedCluster, SourceFolder, Standing};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;

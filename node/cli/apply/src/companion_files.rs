@@ -1,7 +1,7 @@
 //! The files of a node's companion.
 
-pub(crate) use ollin_init::source::COMPANION_SETTINGS;
-use ollin_init::source::{Files, NodeOverride, OVERRIDE_FILE, env_file, text_of};
+pub(crate) use ollin_folder::source::COMPANION_SETTINGS;
+use ollin_folder::source::{Files, NodeOverride, OVERRIDE_FILE, env_file, text_of};
 
 pub(crate) const COMPANION_AUTHORITY: &str = "companion/ca.pem";
 /// The list of replicas. A running companion reads it again, as it does its secret.

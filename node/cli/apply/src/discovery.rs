@@ -11,8 +11,8 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use ollin_console::errln;
-use ollin_init::source::Files;
-use ollin_init::{FoundNodes, InitArgs, Runtime};
+use ollin_folder::source::Files;
+use ollin_folder::{FoundNodes, InitArgs, Runtime};
 use running_node::RunningNode;
 
 use crate::remote::AS_ROOT;

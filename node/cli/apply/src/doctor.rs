@@ -5,7 +5,7 @@ use std::fmt;
 
 use anyhow::{Context, Result};
 use futures::future::{join, join_all};
-use ollin_init::source::SourceFolder;
+use ollin_folder::source::SourceFolder;
 use ollin_text::counted;
 use serde::{Deserialize, Serialize};
 

@@ -10,8 +10,8 @@ pub(crate) use access::AccessLost;
 use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow, ensure};
 use ollin_console::errln;
-use ollin_init::source::{FileChanges, Files, RenderedCluster};
-use ollin_init::{ClusterUse, OLLIN_SCRIPT};
+use ollin_folder::source::{FileChanges, Files, RenderedCluster};
+use ollin_folder::{ClusterUse, OLLIN_SCRIPT};
 use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, NodeDrainAction};
 
 use crate::companion_files::COMPANION_HOSTS;

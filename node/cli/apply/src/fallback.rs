@@ -5,7 +5,7 @@ use std::path::Path;
 
 use alloy_primitives::Address;
 use anyhow::Result;
-use ollin_init::source::{NodeVariables, RenderedCluster, RenderedNode, node_variables};
+use ollin_folder::source::{NodeVariables, RenderedCluster, RenderedNode, node_variables};
 
 use crate::finding::{CheckTopic, Finding};
 use crate::observed::ObservedNode;
@@ -90,7 +90,7 @@ fn remedy(node: &ObservedNode, wanted: &RenderedNode, sources: BTreeSet<&str>) -
 
 #[cfg(test)]
 mod tests {
-    use ollin_init::source::env_file;
+    use ollin_folder::source::env_file;
 
     use super::*;
 

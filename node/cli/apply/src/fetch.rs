@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use edits::EditedFiles;
-use ollin_init::source::{AppliedFolder, DESCRIPTION_FILE, Files, SourceFolder, sha256};
+use ollin_folder::source::{AppliedFolder, DESCRIPTION_FILE, Files, SourceFolder, sha256};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::fleet::Fleet;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use clap::Args;
-use ollin_init::source::SourceFolder;
+use ollin_folder::source::SourceFolder;
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 

@@ -5,7 +5,7 @@ mod keys;
 mod signers;
 
 use futures::future::join_all;
-use ollin_init::source::RenderedCluster;
+use ollin_folder::source::RenderedCluster;
 
 use crate::finding::{CheckTopic, Finding};
 use crate::observed::{HostName, ObservedNode};

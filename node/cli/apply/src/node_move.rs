@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use alloy_primitives::Address;
 use anyhow::{Result, bail, ensure};
 use ollin_console::errln;
-use ollin_init::source::{BeforeMove, RenderedCluster};
+use ollin_folder::source::{BeforeMove, RenderedCluster};
 use ollin_protocol::official::Family;
 use ollin_schema::{CommandRefused, RefusalCode};
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ollin_console::errln;
-use ollin_init::Runtime;
-use ollin_init::source::{Description, SourceFolder};
+use ollin_folder::Runtime;
+use ollin_folder::source::{Description, SourceFolder};
 use ollin_protocol::official::Family;
 use ollin_rehearsal::{NodeRelease, RehearsalReport, ReleaseHost, StepResult, rehearse};
 use ollin_schema::{CommandRefused, RefusalCode};

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use ollin_client::NeededKey;
-use ollin_init::source::env_file::{self, EnvVariables};
-use ollin_init::source::{
+use ollin_folder::source::env_file::{self, EnvVariables};
+use ollin_folder::source::{
     ApplyHistory, Description, FetchedEdits, Files, HOST_OVERRIDE_FILE, NodeLayout, NodeVariables, OVERRIDE_FILE,
     has_way_back_notice, node_variables, text_of,
 };

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow};
-use ollin_init::source::{Files, RenderedNode};
+use ollin_folder::source::{Files, RenderedNode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use ollin_init::Runtime;
-use ollin_init::source::{AppliedFolder, Files, NODE_KEYS, WayBackRecord, env_file, sha256, text_of};
+use ollin_folder::Runtime;
+use ollin_folder::source::{AppliedFolder, Files, NODE_KEYS, WayBackRecord, env_file, sha256, text_of};
 use serde::{Deserialize, Serialize};
 
 /// The hosts of the replicas that each node's companion reaches.

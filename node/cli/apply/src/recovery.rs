@@ -1,7 +1,7 @@
 //! Lets the folder follow `ollin cluster recover`, which gives the cluster a new id on one host (safety rule R12).
 
 use anyhow::{Result, bail, ensure};
-use ollin_init::source::SourceFolder;
+use ollin_folder::source::SourceFolder;
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::observed::Observed;

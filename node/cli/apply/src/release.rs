@@ -5,8 +5,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ollin_init::Runtime;
-use ollin_init::source::{SourceFolder, sha256};
+use ollin_folder::Runtime;
+use ollin_folder::source::{SourceFolder, sha256};
 use tokio::process::Command;
 
 use crate::remote::RemoteHost;

@@ -11,8 +11,8 @@ pub(crate) use action::HostAction;
 use anyhow::Result;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use ollin_init::Runtime;
-use ollin_init::source::{Description, FileChanges, Files};
+use ollin_folder::Runtime;
+use ollin_folder::source::{Description, FileChanges, Files};
 pub(crate) use report::{HostFact, HostFlag, HostReport};
 use tokio::io::AsyncRead;
 

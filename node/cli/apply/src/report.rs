@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use ollin_init::source::RenderedCluster;
-use ollin_init::source::logins::secrets;
+use ollin_folder::source::RenderedCluster;
+use ollin_folder::source::logins::secrets;
 use ollin_text::counted;
 use serde::Serialize;
 

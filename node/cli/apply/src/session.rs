@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use ollin_console::errln;
-use ollin_init::source::{OVERRIDE_FILE, RenderedCluster, SourceFolder, WayBackRecord};
+use ollin_folder::source::{OVERRIDE_FILE, RenderedCluster, SourceFolder, WayBackRecord};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::bypass::BypassCache;

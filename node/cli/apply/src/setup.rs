@@ -19,8 +19,8 @@ use compose::ComposeProject;
 pub(crate) use facts::RawFacts;
 pub(crate) use file_list::ListChange;
 pub(crate) use obstacle::Obstacle;
-use ollin_init::source::env_file::{self, EnvVariables};
-use ollin_init::source::{FlagEffect, NodeFlag, NodeLayout, NodeVariables, has_way_back_notice};
+use ollin_folder::source::env_file::{self, EnvVariables};
+use ollin_folder::source::{FlagEffect, NodeFlag, NodeLayout, NodeVariables, has_way_back_notice};
 use unit::NodeUnit;
 
 use crate::observed::NodePresence;

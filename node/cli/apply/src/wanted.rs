@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use ollin_init::source::{
+use ollin_folder::source::{
     AppliedFolder, ApplyHistory, Description, Files, OVERRIDE_FILE, RenderedCluster, SourceFolder, Standing,
 };
 

@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 pub use arguments::WayBackArgs;
 pub use files_only::write_way_back_files;
-use ollin_init::source::{Destination, Files, RenderedCluster, WayBackRecord, WayBackStage};
+use ollin_folder::source::{Destination, Files, RenderedCluster, WayBackRecord, WayBackStage};
 use ollin_schema::{CommandRefused, RefusalCode};
 pub use report::WayBackReport;
 

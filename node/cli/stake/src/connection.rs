@@ -7,7 +7,7 @@ use std::time::Duration;
 use alloy::primitives::{Address, address};
 use ollin_console::address::AddressArgument;
 use ollin_console::path::PathArgument;
-use ollin_init::source::{DESCRIPTION_FILE, SourceFolder};
+use ollin_folder::source::{DESCRIPTION_FILE, SourceFolder};
 use ollin_keys::KeysError;
 use ollin_keystore::AttesterEntry;
 use ollin_l1::diagnostics::ExecutionEndpoint;

@@ -69,7 +69,7 @@ async fn a_fetch_keeps_the_publishers_that_only_the_folder_has() {
     let validator = json!({ "attester": key(1), "publisher": [key(2), key(3)], "feeRecipient": RECIPIENT });
     shell.write("keystore.json", json!({ "schemaVersion": 1, "validators": [validator] }));
     shell.run(&format!("{CLUSTER} {HOSTS} --use signing --keystore keystore.json --without-publishers")).await.assert_exit(0);
-    let mut folder = ollin_init::source::SourceFolder::open(&shell.path(".")).unwrap();
+    let mut folder = ollin_folder::source::SourceFolder::open(&shell.path(".")).unwrap();
     let mut fetch = |text: String| folder.absorb(&[(1, [("keys/keystore.json".to_owned(), Some(text.into()))].into())].into());
     let delivered = shell.read("host-1/keys/keystore.json");
     assert!(fetch(delivered.replace(&key(1), &key(4))).unwrap_err().to_string().contains("publishers' keys"));

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use ollin_apply::{FolderSession, WayBack, WayBackArgs, WayBackReport, write_way_back_files};
 use ollin_console::errln;
-use ollin_init::source::{Destination, SourceFolder, WayBackStage};
+use ollin_folder::source::{Destination, SourceFolder, WayBackStage};
 use ollin_schema::RefusalCode;
 
 use super::connection::DatabaseSession;

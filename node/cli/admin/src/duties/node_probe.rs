@@ -11,8 +11,8 @@ use alloy_primitives::{Address, B256};
 use anyhow::{Context, Result, anyhow, bail};
 use ollin_apply::{OwnKeys, ProbeReply, ProbeRequest, TableView};
 use ollin_console::{outln, secret};
-use ollin_init::source::env_file::EnvVariables;
-use ollin_init::source::{AccountList, NodeKeys, NodeVariables};
+use ollin_folder::source::env_file::EnvVariables;
+use ollin_folder::source::{AccountList, NodeKeys, NodeVariables};
 use ollin_keystore::KeystoreError;
 use ollin_keystore::document::{KeystoreFolder, TableAccount};
 use serde::Deserialize;
@@ -174,7 +174,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let sources = |further: &str| {
             let environment =
-                ollin_init::source::env_file::parse(&format!("KEY_STORE_DIRECTORY={}\n{further}", directory.path().display()));
+                ollin_folder::source::env_file::parse(&format!("KEY_STORE_DIRECTORY={}\n{further}", directory.path().display()));
             let keys = read_own_keys(Some("http://companion:9000/token"), NodeVariables(&environment)).unwrap();
             Vec::from_iter(keys.sources.into_keys().map(|source| source.rsplit('/').next().unwrap().to_owned()))
         };

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use anyhow::{Result, anyhow, ensure};
 use ollin_apply::AdminTunnel;
 use ollin_client::{AdminClient, AdminKey};
-use ollin_init::source::SourceFolder;
+use ollin_folder::source::SourceFolder;
 use reqwest::Url;
 
 use crate::cli::{AdminAccess, ClusterStatusArgs, parse_http_url};

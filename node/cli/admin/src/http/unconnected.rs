@@ -1,6 +1,6 @@
 //! Adds the nodes that have never connected to the status. Only the cluster's folder knows of them.
 
-use ollin_init::source::{Description, NodeDescription};
+use ollin_folder::source::{Description, NodeDescription};
 use ollin_schema::view::{ClusterStatus, StatusWarning, WarningCode};
 
 pub(super) fn add_warnings(status: &mut ClusterStatus, description: &Description) {

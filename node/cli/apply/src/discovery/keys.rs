@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::B256;
 use anyhow::{Context, Result, ensure};
-use ollin_init::source::{Files, NodeVariables, sha256};
+use ollin_folder::source::{Files, NodeVariables, sha256};
 use ollin_keystore::document::{KeystoreFolder, REFERENCED_FOLDER};
 use serde_json::{Value, json};
 

@@ -1,9 +1,9 @@
 //! A node that the script `read-nodes` has listed, and the choice of its name.
 
 use anyhow::{Result, bail, ensure};
-use ollin_init::FoundNode;
-use ollin_init::source::env_file::EnvVariables;
-use ollin_init::source::{Files, NodeVariables, text_of};
+use ollin_folder::FoundNode;
+use ollin_folder::source::env_file::EnvVariables;
+use ollin_folder::source::{Files, NodeVariables, text_of};
 use ollin_keystore::document::KeystoreFolder;
 use ollin_text::{comma_separated, counted};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::join_all;
-use ollin_init::source::logins::secrets;
-use ollin_init::source::text_of;
+use ollin_folder::source::logins::secrets;
+use ollin_folder::source::text_of;
 use serde::de::IgnoredAny;
 
 use super::StepExecutor;

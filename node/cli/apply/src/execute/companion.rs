@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use ollin_init::source::Files;
+use ollin_folder::source::Files;
 
 use super::{StepExecutor, record_files};
 use crate::companion_files::reverted_files;

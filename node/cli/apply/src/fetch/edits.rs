@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use ollin_init::source::logins::secrets;
-use ollin_init::source::{FileChanges, Files, Standing, must_be_equal, sha256};
+use ollin_folder::source::logins::secrets;
+use ollin_folder::source::{FileChanges, Files, Standing, must_be_equal, sha256};
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 

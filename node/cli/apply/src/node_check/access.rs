@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_init::source::{NodeKeys, RenderedNode};
+use ollin_folder::source::{NodeKeys, RenderedNode};
 use ollin_text::counted;
 
 use super::{NodeChecks, REPAIR_HOST};

@@ -6,7 +6,7 @@ use std::path::Path;
 use alloy_primitives::Address;
 use anyhow::Result;
 use futures::future::join_all;
-use ollin_init::source::{BeforeMove, Files, NODE_KEYS, NodeKeys, RenderedNode};
+use ollin_folder::source::{BeforeMove, Files, NODE_KEYS, NodeKeys, RenderedNode};
 use ollin_keystore::document::KeystoreFolder;
 use ollin_text::counted;
 

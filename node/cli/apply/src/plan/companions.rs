@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ollin_init::source::logins::login_keys;
-use ollin_init::source::{OVERRIDE_FILE, RenderedNode, node_variables};
+use ollin_folder::source::logins::login_keys;
+use ollin_folder::source::{OVERRIDE_FILE, RenderedNode, node_variables};
 
 use super::{ApplyStep, Planner};
 use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS, companion_image, companion_setting};

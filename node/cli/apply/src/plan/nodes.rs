@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use ollin_init::Runtime;
-use ollin_init::source::logins::{login_keys, secrets};
-use ollin_init::source::{HOST_OVERRIDE_FILE, OVERRIDE_FILE, is_generated_override};
+use ollin_folder::Runtime;
+use ollin_folder::source::logins::{login_keys, secrets};
+use ollin_folder::source::{HOST_OVERRIDE_FILE, OVERRIDE_FILE, is_generated_override};
 use ollin_text::counted;
 
 use super::{ApplyFindings, ApplyStep, Planner, first_few};

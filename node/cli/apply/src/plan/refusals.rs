@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_init::source::logins::{login_keys, secrets};
-use ollin_init::source::{AppliedFolder, ApplyHistory, OVERRIDE_FILE};
+use ollin_folder::source::logins::{login_keys, secrets};
+use ollin_folder::source::{AppliedFolder, ApplyHistory, OVERRIDE_FILE};
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
@@ -160,7 +160,7 @@ impl Planner<'_> {
             return Ok(());
         }
         let [mut old, new] = [&replica.host.files, &self.wanted.rendered.replicas[&id]].map(settings_in);
-        old.retain(|name, value| !ollin_init::source::env_file::is_default(self.wanted.description.runtime, name, value));
+        old.retain(|name, value| !ollin_folder::source::env_file::is_default(self.wanted.description.runtime, name, value));
         let changed = FIXED_SETTINGS.into_iter().filter(|name| old.contains_key(*name)).chain(IDENTITY_SETTINGS);
         require_none(RefusalCode::ByHand, changed.filter(|name| old.get(*name) != new.get(*name)), |names| {
             format!("a change of {names} could cut replica {id} off: undo it, or make it on the host and then use --fetch")

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use ollin_client::{NeededKey, StopRule, VoterState};
-use ollin_init::ClusterUse;
-use ollin_init::source::logins::login_files;
+use ollin_folder::ClusterUse;
+use ollin_folder::source::logins::login_files;
 use ollin_schema::view::KeyRole;
 use ollin_text::counted;
 

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ollin_init::ClusterUse;
+use ollin_folder::ClusterUse;
 use serde_json::json;
 
 use crate::health::ReplicaHealth;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use ollin_init::source::Files;
+use ollin_folder::source::Files;
 use serde::Deserialize;
 
 use crate::setup::RawFacts;

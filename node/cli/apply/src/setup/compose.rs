@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use ollin_init::source::env_file::EnvVariables;
-use ollin_init::source::{
+use ollin_folder::source::env_file::EnvVariables;
+use ollin_folder::source::{
     COMPANION_SERVICE, CompanionNetwork, NodeNetwork, NodeOverride, NodeVariables, environment_of, parse_yaml,
 };
 use serde_json::Value;

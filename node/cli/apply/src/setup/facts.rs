@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ollin_init::source::env_file::EnvVariables;
+use ollin_folder::source::env_file::EnvVariables;
 
 use crate::observed::NodePresence;
 

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::path::Path;
 
-use ollin_init::source::{HOST_OVERRIDE_FILE, OVERRIDE_FILE};
+use ollin_folder::source::{HOST_OVERRIDE_FILE, OVERRIDE_FILE};
 use serde::Serialize;
 
 use super::list_line::ListLine;

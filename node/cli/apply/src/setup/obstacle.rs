@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ollin_init::source::{HOST_OVERRIDE_FILE, NodeFlag, OVERRIDE_FILE};
+use ollin_folder::source::{HOST_OVERRIDE_FILE, NodeFlag, OVERRIDE_FILE};
 
 /// A fault of a node's set-up. `Display` writes the fault and its remedy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

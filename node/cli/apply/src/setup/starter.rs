@@ -8,7 +8,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
-use ollin_init::source::OVERRIDE_FILE;
+use ollin_folder::source::OVERRIDE_FILE;
 
 use super::RawFacts;
 use super::shell_words::commands;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use ollin_folder::source::NodeNetwork;
 use ollin_fuzz::Fuzz;
-use ollin_init::source::NodeNetwork;
 
 use super::*;
 

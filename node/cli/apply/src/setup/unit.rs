@@ -1,6 +1,6 @@
 //! A node under systemd.
 
-use ollin_init::source::NodeVariables;
+use ollin_folder::source::NodeVariables;
 
 use super::shell_words::quoted;
 use super::{NodeCommands, Obstacle, RawFacts, differing_variables};

@@ -3,7 +3,7 @@
 use anyhow::{Result, bail, ensure};
 use clap::{Args, ValueEnum};
 use ollin_console::address::AddressList;
-use ollin_init::source::{BeforeMove, Destination, SourceFolder};
+use ollin_folder::source::{BeforeMove, Destination, SourceFolder};
 
 use super::refusal;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use anyhow::{Result, bail, ensure};
 use ollin_console::address::AddressList;
-use ollin_init::source::{Destination, Files, NodeKeys, OVERRIDE_FILE, WayBackRecord, WayBackStage};
+use ollin_folder::source::{Destination, Files, NodeKeys, OVERRIDE_FILE, WayBackRecord, WayBackStage};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use super::decision::{binding_record, first_record, forget_retired_hosts, require_current_copy};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use futures::future::join_all;
-use ollin_init::source::{Files, WayBackStage};
+use ollin_folder::source::{Files, WayBackStage};
 
 use super::{WayBack, refusal};
 use crate::finding::FindingVerdict;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use anyhow::{Context, Result, ensure};
-use ollin_init::source::{Destination, WayBackRecord, WayBackStage};
+use ollin_folder::source::{Destination, WayBackRecord, WayBackStage};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use super::refusal;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use ollin_console::address::AddressList;
-use ollin_init::source::{Destination, HOST_OVERRIDE_FILE, OVERRIDE_FILE, SourceFolder, WAY_BACK_FOLDER, WayBackRecord};
+use ollin_folder::source::{Destination, HOST_OVERRIDE_FILE, OVERRIDE_FILE, SourceFolder, WAY_BACK_FOLDER, WayBackRecord};
 
 use super::report::{WayBackReport, WayBackState};
 use super::{WayBackArgs, is_recipient, refusal};

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::future::join_all;
 use ollin_client::AdminClient;
 use ollin_console::errln;
-use ollin_init::source::{ReleaseLimits, WayBackStage};
+use ollin_folder::source::{ReleaseLimits, WayBackStage};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{AttesterSummary, RollupSummary};
 use ollin_schema::{DutiesRequest, DutiesResponse};

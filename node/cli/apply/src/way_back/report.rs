@@ -6,7 +6,7 @@ use std::fmt;
 use alloy_primitives::Address;
 use anyhow::{Result, ensure};
 use ollin_console::errln;
-use ollin_init::source::{WAY_BACK_FOLDER, node_variables};
+use ollin_folder::source::{WAY_BACK_FOLDER, node_variables};
 use ollin_protocol::units::Slot;
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::counted;

@@ -3,7 +3,9 @@
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use ollin_console::errln;
-use ollin_init::source::{Destination, FileChanges, Files, OVERRIDE_FILE, Standing, WayBackRecord, WayBackStage, node_variables};
+use ollin_folder::source::{
+    Destination, FileChanges, Files, OVERRIDE_FILE, Standing, WayBackRecord, WayBackStage, node_variables,
+};
 
 use super::WayBack;
 use super::decision::RUN;

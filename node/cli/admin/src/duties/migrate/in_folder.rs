@@ -9,7 +9,7 @@ use anyhow::Context;
 use ollin_apply::{ApplyArgs, ApplyReport, FolderSession, MoveConsent, NodeMove};
 use ollin_console::address::AddressList;
 use ollin_console::{errln, outln};
-use ollin_init::source::SourceFolder;
+use ollin_folder::source::SourceFolder;
 use ollin_schema::{ClusterCreated, RefusalCode};
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! Checks that no node is brought onto Ollin beside one that may sign without it.
 
 use alloy_primitives::Address;
-use ollin_init::source::{COMPANION_SETTINGS, OVERRIDE_FILE};
+use ollin_folder::source::{COMPANION_SETTINGS, OVERRIDE_FILE};
 
 use super::model::{HostsModel, NODES};
 use crate::bypass::Bypass;

@@ -1,6 +1,6 @@
 //! Checks that a change which may be faulty reaches one companion at a time.
 
-use ollin_init::source::{CompanionNetwork, CompanionService, NodeOverride, OVERRIDE_FILE};
+use ollin_folder::source::{CompanionNetwork, CompanionService, NodeOverride, OVERRIDE_FILE};
 
 use super::model::HostsModel;
 use crate::observed::HostName;

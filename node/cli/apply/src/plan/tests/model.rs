@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use ollin_init::source::logins::secrets;
-use ollin_init::source::{AppliedFolder, ApplyHistory, Files, RenderedCluster, RenderedNode, env_file, text_of};
+use ollin_folder::source::logins::secrets;
+use ollin_folder::source::{AppliedFolder, ApplyHistory, Files, RenderedCluster, RenderedNode, env_file, text_of};
 use ollin_schema::CommandRefused;
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! Checks the steps after `cluster recover` has made replica 3 the only member.
 
-use ollin_init::source::{Standing, env_file};
+use ollin_folder::source::{Standing, env_file};
 use ollin_schema::CommandRefused;
 
 use super::model::HostsModel;
