@@ -46,7 +46,7 @@ use crate::cli::AdminAccess;
 use crate::cli::duties::{
     AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListDutiesArgs, SourceArgs, UnfreezeArgs, VerifyArgs,
 };
-use crate::http::{connect, fetch_status, with_search_progress};
+use crate::http::{connect, fetch_status};
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 use crate::status_text::render_next_duties;
 use official::{OfficialDutyTable, OfficialTableError};
@@ -328,7 +328,7 @@ fn print_response(admin: &AdminAccess, answer: &DutiesResponse) -> Result<ExitCo
 }
 
 async fn send_request(admin: &AdminAccess, request: &DutiesRequest) -> Result<DutiesResponse, CliError> {
-    Ok(with_search_progress(admin, connect(admin).await?.duties(request)).await?)
+    connect(admin).await?.duties_with_progress(request).await
 }
 
 /// Returns the body of a response as JSON, without the tag that names the enum variant.

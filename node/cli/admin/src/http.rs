@@ -1,7 +1,6 @@
 //! Connects a command to its replica, and implements `ollin status` and `ollin cluster create`.
 
 mod restart_wait;
-mod search_progress;
 mod target;
 mod unconnected;
 
@@ -12,16 +11,15 @@ use std::time::Duration;
 use anyhow::Context;
 use ollin_client::AdminClient;
 use ollin_console::address::AddressList;
-use ollin_console::{errln, out, outln, output, secret};
+use ollin_console::{out, outln, output, secret};
 use ollin_folder::source::SourceFolder;
 use ollin_schema::view::ClusterStatus;
-use ollin_schema::{ClusterCreated, CompanionSetup, CreateRequest, RefusalCode};
+use ollin_schema::{CompanionSetup, CreateRequest, RefusalCode};
 
 use crate::cli::{AdminAccess, ClusterStatusArgs, CreateArgs};
 use crate::health::{ClusterHealth, not_created_message};
 use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode, Verbosity};
-pub(crate) use search_progress::with_search_progress;
 use target::TargetPort;
 pub(crate) use target::{close_tunnel, uses_folder};
 
@@ -109,7 +107,7 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
         drop_in: AddressList::join(&arguments.drop_in)?,
         family: arguments.family,
     };
-    let created = match request_creation(&arguments.admin, &order).await {
+    let created = match connect(&arguments.admin).await?.create_with_progress(&order).await {
         // The replica's own advice, to add --drop-in, would skip the checks of the nodes and the import.
         Err(error) if error.is(&RefusalCode::Native) && uses_folder(arguments.admin.admin_url.as_ref()) => {
             return Err(CliError::new(RefusalCode::Native, not_created_message(true)));
@@ -137,16 +135,6 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
         }
     }
     Ok(())
-}
-
-/// Creates the cluster, and prints the progress and the warnings.
-pub(crate) async fn request_creation(admin: &AdminAccess, request: &CreateRequest) -> Result<ClusterCreated, CliError> {
-    let created = with_search_progress(admin, connect(admin).await?.create(request)).await;
-    let created = created.map_err(|error| CliError::of_request(error, "no cluster was created"))?;
-    for warning in &created.warnings {
-        errln!("warning: {warning}");
-    }
-    Ok(created)
 }
 
 fn print_companion(companion: &CompanionSetup) {

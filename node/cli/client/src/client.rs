@@ -2,6 +2,7 @@
 
 mod drain;
 mod exchange;
+mod search_progress;
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -19,7 +19,7 @@ use serde_json::json;
 use super::{checked_table, import, import_options, keystore_attesters, send_request, take_over_table};
 use crate::cli::AdminAccess;
 use crate::cli::duties::{ImportArgs, MigrateArgs};
-use crate::http::{connect, request_creation, uses_folder};
+use crate::http::{connect, uses_folder};
 use crate::refusal::CliError;
 
 const LOCKED: &str = "The table is locked, and no node signs: correct that, and run this command again";
@@ -126,7 +126,7 @@ async fn create(arguments: &MigrateArgs, attesters: &BTreeSet<Address>) -> Resul
     errln!("Step: creating the cluster.");
     let drop_in = attesters.iter().copied().collect();
     let request = CreateRequest { listen_slots: None, accept: words_for_replica(arguments), drop_in, family: arguments.family };
-    let created = request_creation(&arguments.admin, &request).await?;
+    let created = connect(&arguments.admin).await?.create_with_progress(&request).await?;
     errln!(
         "The cluster is created with {}, and signs after slot {}.",
         counted(created.attesters.len(), "attester"),
