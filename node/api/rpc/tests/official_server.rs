@@ -532,7 +532,8 @@ async fn the_create_cluster_endpoint_maps_each_outcome_to_its_http_status() {
     assert_eq!((second.status, serde_json::from_str(&second.body).unwrap()), (409, refused));
     let third = server.send("POST /cluster/create", "", b"").await;
     assert_eq!((third.status, &third.json()["code"]), (504, &json!("unknown")));
-    let listens = CreateRequest { listen_slots: Some(9), accept: vec!["at_work".into()], ..CreateRequest::default() };
+    let listens =
+        CreateRequest { listen_slots: Some(9), accept: vec![ollin_schema::AcceptedRisk::AtWork], ..CreateRequest::default() };
     assert_eq!(node.await.unwrap(), [CreateRequest::default(), listens, CreateRequest::default()]);
     let fourth = server.send("POST /cluster/create", "", b"").await;
     assert_eq!((fourth.status, &fourth.json()["code"]), (503, &json!("stopping")));

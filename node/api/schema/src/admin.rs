@@ -10,6 +10,7 @@ use crate::duties::{DutiesRequest, DutiesResponse};
 use crate::leadership_request::{LeadershipRequest, LeadershipRequestOutcome};
 use crate::node_drain::{NodeDrainRequest, NodeDrainState};
 use crate::refusal::CommandRefused;
+use crate::risk::AcceptedRisk;
 use crate::votes::{OffenceRounds, SlashOffence, VotePolicyChange};
 
 /// The channel on which the outcome of an admin command is sent back.
@@ -118,7 +119,7 @@ pub struct CreateRequest {
     pub listen_slots: Option<u64>,
     /// The codes of the safety refusals that the operator overrides at their own risk, such as `at_work` (a key is in use
     /// elsewhere).
-    pub accept: Vec<String>,
+    pub accept: Vec<AcceptedRisk>,
     /// The attesters to bind as drop-in, which means that official nodes perform their duties.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop_in: Vec<Address>,

@@ -7,6 +7,7 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
+use crate::risk::AcceptedRisk;
 use crate::view::{AttesterChanged, AttestersChanged, DutiesImported, DutyList, MissedDuties, RollupAdded};
 
 /// A request to query or transfer duties, or to change the attesters that the cluster signs for.
@@ -38,7 +39,7 @@ pub enum DutiesRequest {
         /// The contents of the interchange file.
         file: String,
         /// The codes of the import's safety checks that the operator overrides, such as `unreleased` and `frozen`.
-        accept: Vec<String>,
+        accept: Vec<AcceptedRisk>,
         /// The details of the official nodes that will perform the imported attesters' duties. If it is set, the cluster binds
         /// exactly the file's attesters, in drop-in mode.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -64,7 +65,7 @@ pub enum DutiesRequest {
         /// The codes of the safety refusals that the operator overrides when adding a drop-in attester. They are `unheard` (the
         /// key's signing history is unknown) and `at_work` (the key is in use elsewhere).
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        accept: Vec<String>,
+        accept: Vec<AcceptedRisk>,
     },
     /// The request releases an attester, so that the cluster stops signing for it.
     ReleaseAttester {
@@ -94,7 +95,7 @@ pub enum DutiesRequest {
         /// The codes of the safety refusals that the operator overrides. The request needs `unheard`, because the attesters'
         /// signing history on that rollup is unknown.
         #[serde(default)]
-        accept: Vec<String>,
+        accept: Vec<AcceptedRisk>,
     },
 }
 
@@ -111,7 +112,7 @@ pub struct AddAttestersRequest {
     /// The details of the official nodes, if the attesters are to be bound as drop-in.
     pub drop_in: Option<DropInRequest>,
     /// The codes of the safety refusals that the operator overrides.
-    pub accept: Vec<String>,
+    pub accept: Vec<AcceptedRisk>,
 }
 
 /// The details of the official nodes for which attesters are to be bound as drop-in.

@@ -15,6 +15,7 @@ mod duties;
 mod leadership_request;
 mod node_drain;
 mod refusal;
+mod risk;
 pub mod view;
 mod votes;
 
@@ -25,4 +26,5 @@ pub use duties::{AddAttestersRequest, DropInRequest, DutiesRequest, DutiesRespon
 pub use leadership_request::{LeadershipRequest, LeadershipRequestOutcome};
 pub use node_drain::{NodeDrainAction, NodeDrainRequest, NodeDrainState};
 pub use refusal::{CommandRefused, RefusalCode, RefusalExit, RetryRule};
+pub use risk::AcceptedRisk;
 pub use votes::{OffenceRounds, SlashOffence, VotePolicyChange};

@@ -6,11 +6,13 @@ mod members;
 pub(crate) mod node;
 mod recover;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use ollin_console::address::AddressList;
 use ollin_console::path::PathArgument;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::ReplicaId;
+use ollin_schema::AcceptedRisk;
 use reqwest::Url;
 use rustls::pki_types::{InvalidDnsNameError, ServerName};
 
@@ -165,7 +167,7 @@ pub struct CreateArgs {
     /// Override a refusal by its code: `at_work` (a key has recently signed elsewhere) or `unheard` (an attester's signing
     /// history is unknown). Repeatable
     #[arg(long, value_name = "WORD")]
-    pub(crate) accept: Vec<String>,
+    pub(crate) accept: Vec<AcceptedRisk>,
     /// Register these attesters as drop-in, so that official nodes perform their duties. Their keys need not be on the replicas.
     /// With --sequencer, the other attesters in the keystore become native
     #[arg(long, value_name = "ADDRESS,...", num_args = 1..)]
@@ -192,6 +194,11 @@ enum ReplicaArgumentError {
 pub(crate) fn parse_http_url(text: &str) -> Result<Url, &'static str> {
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     url.ok_or("expected a URL that starts with http:// or https://")
+}
+
+/// Returns the parser of an `--accept` that takes only these words.
+pub(crate) fn risk_among(risks: &'static [AcceptedRisk]) -> impl TypedValueParser<Value = AcceptedRisk> {
+    PossibleValuesParser::new(risks.iter().map(AcceptedRisk::as_str)).try_map(|word| word.parse())
 }
 
 fn parse_server_name(text: &str) -> Result<String, InvalidDnsNameError> {

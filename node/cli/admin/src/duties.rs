@@ -38,7 +38,7 @@ use ollin_console::path::sought_in;
 use ollin_console::{errln, out, outln};
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
-use ollin_schema::{DropInRequest, DutiesRequest, DutiesResponse, RefusalCode};
+use ollin_schema::{AcceptedRisk, DropInRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use ollin_text::{counted, counted_as};
 use serde::Serialize;
 
@@ -187,7 +187,7 @@ fn read_interchange(file: &Path) -> Result<String, CliError> {
     Err(CliError::new(RefusalCode::File, format!("{} {fault}", file.display())).with_advice(advice::NO_FILE))
 }
 
-fn import_options(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<String>, Option<DropInRequest>) {
+fn import_options(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<AcceptedRisk>, Option<DropInRequest>) {
     let drop_in = DropInRequest { family: arguments.family, schema_version, after_of: None };
     (arguments.accept.clone(), arguments.drop_in.then_some(drop_in))
 }
@@ -214,7 +214,7 @@ async fn checked_table<'a>(arguments: &'a ImportArgs, keystore: &'a BTreeSet<Add
     let (Some(url), Some(chain_id)) = (&arguments.from_postgres, arguments.l1_chain_id) else {
         return Err(anyhow!("expected an interchange file, or --from-postgres with --l1-chain-id").into());
     };
-    let may_lack_rows = !keystore.is_empty() && arguments.accept.iter().any(|word| word == "unheard");
+    let may_lack_rows = !keystore.is_empty() && arguments.accept.contains(&AcceptedRisk::Unheard);
     let choose = if may_lack_rows { RollupChoice::EvenWithoutRows } else { RollupChoice::WithRows };
     let rollup = arguments.rollup.map(AddressArgument::get).map_or(RollupChoice::Only, choose);
     let (mut table, schema_version) = postgres::preview(url, rollup).await?;

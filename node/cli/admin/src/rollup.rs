@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use ollin_console::address::AddressArgument;
-use ollin_schema::{DutiesRequest, RefusalCode};
+use ollin_schema::{AcceptedRisk, DutiesRequest, RefusalCode};
 
-use crate::cli::AdminAccess;
+use crate::cli::{AdminAccess, risk_among};
 use crate::duties::request_and_print;
 use crate::refusal::{CliError, exit};
 
@@ -24,8 +24,8 @@ pub struct AddRollupArgs {
     #[arg(value_name = "ADDRESS")]
     rollup: AddressArgument,
     /// Confirm with `unheard` that no other cluster or database signs on that rollup with these keys
-    #[arg(long, value_name = "WORD", value_parser = ["unheard"])]
-    accept: Vec<String>,
+    #[arg(long, value_name = "WORD", value_parser = risk_among(&[AcceptedRisk::Unheard]))]
+    accept: Vec<AcceptedRisk>,
     #[command(flatten)]
     admin: AdminAccess,
 }

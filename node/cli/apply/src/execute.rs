@@ -12,7 +12,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use ollin_console::errln;
 use ollin_folder::source::{FileChanges, Files, RenderedCluster};
 use ollin_folder::{ClusterUse, OLLIN_SCRIPT};
-use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, NodeDrainAction};
+use ollin_schema::{AcceptedRisk, AddAttestersRequest, DropInRequest, DutiesRequest, NodeDrainAction};
 
 use crate::companion_files::COMPANION_HOSTS;
 use crate::fleet::{Fleet, POLL_INTERVAL};
@@ -173,7 +173,7 @@ impl StepExecutor<'_> {
         let mut request = AddAttestersRequest { attesters: attesters.clone(), ..AddAttestersRequest::default() };
         if self.wanted.description.usage == ClusterUse::Signing {
             request.drop_in = Some(DropInRequest::default());
-            request.accept = vec!["unheard".to_owned()];
+            request.accept = vec![AcceptedRisk::Unheard];
         }
         self.fleet.cluster_port(self.observed).await?.duties(&DutiesRequest::AddAttesters(request)).await?;
         for (id, replica) in self.observed.replicas.iter().filter(|(_, replica)| replica.health >= Some(ReplicaHealth::Serving)) {

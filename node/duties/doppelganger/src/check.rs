@@ -14,7 +14,7 @@ use ollin_l1::{ServedRollup, ServedRollups};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{SigningRoot, Slot};
-use ollin_schema::{CommandRefused, RefusalCode};
+use ollin_schema::{AcceptedRisk, CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
 use crate::recent_use::{ObservedAttestation, RecentUse};
@@ -24,10 +24,6 @@ use crate::search::SignerSearch;
 /// The chain id of every development L1. Its keys are public and its clusters are short-lived, so the doppelganger check is off
 /// there by default.
 pub const DEVELOPMENT_CHAIN: u64 = 31_337;
-/// The refusal code for a key that is in use elsewhere. Passing it to `--accept` overrides the refusal.
-const AT_WORK: &str = "at_work";
-/// The refusal code for a key whose signing history is unknown. Passing it to `--accept` overrides the refusal.
-pub const UNHEARD: &str = "unheard";
 
 /// The known signing history of keys from before they are bound to this cluster.
 #[derive(Clone, Debug)]
@@ -46,8 +42,7 @@ pub struct DoppelgangerCheck<'a> {
     /// The attesters to bind, with their chain and whether each is native or drop-in.
     pub binding: &'a Binding,
     pub history: SigningHistory,
-    /// The refusal codes that the operator overrides with `--accept`.
-    pub accept: &'a [String],
+    pub accept: &'a [AcceptedRisk],
     /// The number of past slots to search for attestations, or `None` if the operator did not pass `--listen`.
     pub slots: Option<u64>,
     /// The slot and signing root of the latest attestation received by gossip from each key.
@@ -106,7 +101,7 @@ impl DoppelgangerCheck<'_> {
     pub async fn run(&self, rollups: &ServedRollups, search: &SignerSearch, begun: Slot) -> Result<(), CommandRefused> {
         self.require_known_history()?;
         let slots = slots_to_check(self.binding.chain_id, self.slots);
-        if slots == 0 || self.accepts(AT_WORK) {
+        if slots == 0 || self.accept.contains(&AcceptedRisk::AtWork) {
             let accepted = comma_separated(self.accept.iter());
             tracing::warn!(slots, accepted, "attesters are bound without listening for their keys on L1");
             return Ok(());
@@ -140,7 +135,7 @@ impl DoppelgangerCheck<'_> {
         let message = format!(
             "the key of attester {attester} is at work elsewhere: its attestation in slot {slot} was heard by gossip. Two signers of one key \
              cost its stake. Stop the other signer permanently, and take over its duties (`ollin duties import`). If you know that it is \
-             stopped, give the command again with `--accept {AT_WORK}`"
+             stopped, give the command again with `--accept at_work`"
         );
         Err(CommandRefused::new(RefusalCode::AtWork, message))
     }
@@ -149,13 +144,13 @@ impl DoppelgangerCheck<'_> {
     /// was given. Such keys are usually still in use on official nodes, and finding no attestation on L1 does not prove
     /// otherwise.
     fn require_known_history(&self) -> Result<(), CommandRefused> {
-        if let Some(unknown) = self.accept.iter().find(|word| ![AT_WORK, UNHEARD].contains(&word.as_str())) {
+        if let Some(unknown) = self.accept.iter().find(|risk| !risk.concerns_other_signers()) {
             return Err(CommandRefused::new(
                 RefusalCode::Accept,
-                format!("unknown `--accept` value {unknown}: use {AT_WORK} or {UNHEARD}"),
+                format!("unknown `--accept` value {unknown}: use at_work or unheard"),
             ));
         }
-        let is_waived = self.accepts(UNHEARD) || self.binding.chain_id == DEVELOPMENT_CHAIN;
+        let is_waived = self.accept.contains(&AcceptedRisk::Unheard) || self.binding.chain_id == DEVELOPMENT_CHAIN;
         let mut unknown = self.binding.attesters.iter().filter(|(attester, _)| !self.history.covers(attester));
         let Some((attester, _)) = unknown.find(|(_, usage)| **usage == Usage::DropIn && !is_waived) else {
             return Ok(());
@@ -163,13 +158,9 @@ impl DoppelgangerCheck<'_> {
         let message = format!(
             "it is not known who has signed for attester {attester} so far, and two signers of one key cost its stake. Take the official \
              nodes' table over with `ollin duties import --from-postgres URL --drop-in`: before `cluster create`, or with `--out FILE` for \
-             `attester add --after FILE`. If nobody signs with the key on this rollup, give the command again with `--accept {UNHEARD}`"
+             `attester add --after FILE`. If nobody signs with the key on this rollup, give the command again with `--accept unheard`"
         );
         Err(CommandRefused::new(RefusalCode::Unheard, message))
-    }
-
-    fn accepts(&self, refusal: &str) -> bool {
-        self.accept.iter().any(|word| word == refusal)
     }
 }
 
@@ -219,7 +210,7 @@ fn key_in_use_message(one: &ObservedAttestation, slots: u64) -> String {
         "the key of attester {attester} is at work elsewhere: it attested in slot {slot} (L1 block {l1_block}, transaction \
          {transaction}). Two signers of one key cost its stake. Stop the other signer permanently, then take over its duties \
          (`ollin duties import`) or wait until {slots} slots have passed without it. If you know that it is stopped, give the \
-         command again with `--accept {AT_WORK}`"
+         command again with `--accept at_work`"
     )
 }
 
@@ -304,26 +295,26 @@ mod tests {
             .err()
             .map(|refused| refused.code.to_string())
         };
-        assert_eq!([20, 21].map(refusal), [None, Some(AT_WORK.to_owned())]);
+        assert_eq!([20, 21].map(refusal), [None, Some("at_work".to_owned())]);
     }
 
     #[test]
     fn a_drop_in_attester_on_mainnet_needs_a_signing_history_or_an_operator_override() {
         for (chain_id, usage, before, word, refusal) in [
-            (1, Usage::DropIn, SigningHistory::Unknown, AT_WORK, Some(UNHEARD)),
+            (1, Usage::DropIn, SigningHistory::Unknown, "at_work", Some("unheard")),
             (1, Usage::DropIn, SigningHistory::Unknown, "all", Some("accept")),
-            (1, Usage::DropIn, SigningHistory::Unknown, UNHEARD, None),
-            (1, Usage::DropIn, SigningHistory::Imported(BTreeMap::new()), AT_WORK, None),
-            (1, Usage::DropIn, stop_line(Address::ZERO, 3), AT_WORK, None),
-            (1, Usage::DropIn, stop_line(Address::repeat_byte(1), 3), AT_WORK, Some(UNHEARD)),
-            (1337, Usage::Native, SigningHistory::Unknown, AT_WORK, None),
-            (DEVELOPMENT_CHAIN, Usage::DropIn, SigningHistory::Unknown, AT_WORK, None),
+            (1, Usage::DropIn, SigningHistory::Unknown, "unheard", None),
+            (1, Usage::DropIn, SigningHistory::Imported(BTreeMap::new()), "at_work", None),
+            (1, Usage::DropIn, stop_line(Address::ZERO, 3), "at_work", None),
+            (1, Usage::DropIn, stop_line(Address::repeat_byte(1), 3), "at_work", Some("unheard")),
+            (1337, Usage::Native, SigningHistory::Unknown, "at_work", None),
+            (DEVELOPMENT_CHAIN, Usage::DropIn, SigningHistory::Unknown, "at_work", None),
         ] {
             let binding = &Binding { chain_id, rollup: Address::ZERO, attesters: [(Address::ZERO, usage)].into() };
             let check = DoppelgangerCheck {
                 binding,
                 history: before,
-                accept: &[word.to_owned()],
+                accept: &[word.parse().unwrap()],
                 slots: None,
                 gossiped: BTreeMap::new(),
                 closed: None,

@@ -6,13 +6,12 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use ollin_config::is_public_chain;
 use ollin_consensus::{Binding, SetupPhase, SigningLog, Usage};
-use ollin_doppelganger::check::UNHEARD;
 use ollin_drop_in::{PortActivity, PortsConfig};
 use ollin_duty_monitor::missed::MissedFeed;
 use ollin_gossip::Gossip;
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::units::{SigningRoot, Slot};
-use ollin_schema::{CommandRefused, RefusalCode};
+use ollin_schema::{AcceptedRisk, CommandRefused, RefusalCode};
 use ollin_votes::Votes;
 
 use crate::refusal::{from_command_error, refused};
@@ -110,7 +109,7 @@ impl AdminContext {
 
     /// Checks, on a public chain, that an imported signing history ends less than a day ago, unless the operator has accepted an
     /// older history. If it is older, the official nodes may since have moved to another database and still be signing.
-    pub(crate) fn require_recent(&self, stop_line: Slot, begun: Slot, accept: &[String]) -> Result<(), CommandRefused> {
+    pub(crate) fn require_recent(&self, stop_line: Slot, begun: Slot, accept: &[AcceptedRisk]) -> Result<(), CommandRefused> {
         let yesterday = begun.saturating_sub(self.slots_per_day());
         if is_public_chain(self.chain()?.rollup.rollup().chain_id) { require_since(yesterday, stop_line, accept) } else { Ok(()) }
     }
@@ -135,13 +134,13 @@ impl AdminContext {
     }
 }
 
-fn require_since(yesterday: Slot, stop_line: Slot, accept: &[String]) -> Result<(), CommandRefused> {
-    if stop_line >= yesterday || accept.iter().any(|word| word == UNHEARD) {
+fn require_since(yesterday: Slot, stop_line: Slot, accept: &[AcceptedRisk]) -> Result<(), CommandRefused> {
+    if stop_line >= yesterday || accept.contains(&AcceptedRisk::Unheard) {
         return Ok(());
     }
     let message = format!(
         "what was imported ends at slot {stop_line}, more than a day ago: the nodes may be signing through another database now. If none is, add \
-         --accept {UNHEARD}"
+         --accept unheard"
     );
     Err(refused(RefusalCode::Unheard, message))
 }
@@ -152,7 +151,7 @@ mod tests {
 
     #[test]
     fn an_outdated_signing_history_needs_explicit_operator_acceptance() {
-        let passes = |stop_line, word: &str| require_since(Slot::new(50), Slot::new(stop_line), &[word.to_owned()]).is_ok();
-        assert_eq!([passes(50, ""), passes(49, "at_work"), passes(49, UNHEARD)], [true, false, true]);
+        let passes = |stop_line, word: &str| require_since(Slot::new(50), Slot::new(stop_line), &[word.parse().unwrap()]).is_ok();
+        assert_eq!([passes(50, ""), passes(49, "at_work"), passes(49, "unheard")], [true, false, true]);
     }
 }

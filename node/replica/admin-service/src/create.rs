@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_consensus::{Binding, ClusterView, CreateError, RulesVersion, SetupPhase, Usage, format_error_chain};
-use ollin_doppelganger::check::{DoppelgangerCheck, SigningHistory, UNHEARD};
+use ollin_doppelganger::check::{DoppelgangerCheck, SigningHistory};
 use ollin_drop_in::database_name;
 use ollin_guard::interchange::{ImportRisk, Interchange};
 use ollin_protocol::official::Family;
 use ollin_schema::view::DutiesImported;
-use ollin_schema::{ClusterCreated, CommandRefused, CreateRequest, DropInRequest, RefusalCode};
+use ollin_schema::{AcceptedRisk, ClusterCreated, CommandRefused, CreateRequest, DropInRequest, RefusalCode};
 
 use crate::context::AdminContext;
 use crate::refusal::{from_create_error, refused};
@@ -22,15 +22,12 @@ use crate::{node_settings, rules};
 const REACHABLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between attempts to reach the other replicas during cluster creation.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The values of an import's `--accept` option that waive the doppelganger check at cluster creation, rather than a check of the
-/// imported file.
-const CREATION_ACCEPT_VALUES: [&str; 2] = [UNHEARD, "at_work"];
 
 /// An import of duties that has passed validation but has not been written to the log yet.
 pub(crate) struct ValidatedImport {
     file: Interchange,
     accepted: BTreeSet<ImportRisk>,
-    accepted_for_creation: Vec<String>,
+    accepted_for_creation: Vec<AcceptedRisk>,
     binding: Binding,
     family: Option<Family>,
 }
@@ -155,13 +152,12 @@ impl AdminContext {
     pub(crate) async fn validate_import(
         &self,
         file: &str,
-        accept: &[String],
+        accept: &[AcceptedRisk],
         drop_in: Option<DropInRequest>,
     ) -> Result<ValidatedImport, CommandRefused> {
         let file = Interchange::parse(file.as_bytes()).map_err(|error| refused(RefusalCode::File, format_error_chain(&error)))?;
-        let (accepted_of_creation, doubts): (Vec<_>, _) =
-            accept.iter().cloned().partition(|word| CREATION_ACCEPT_VALUES.contains(&word.as_str()));
-        let accepted = doubts.iter().map(|word| ImportRisk::from_str(word)).collect::<Result<BTreeSet<_>, _>>();
+        let (accepted_of_creation, doubts): (Vec<_>, _) = accept.iter().cloned().partition(AcceptedRisk::concerns_other_signers);
+        let accepted = doubts.iter().map(|risk| ImportRisk::from_str(risk.as_str())).collect::<Result<BTreeSet<_>, _>>();
         let accepted = accepted.map_err(|error| refused(RefusalCode::Accept, error.to_string()))?;
         let binding = match drop_in {
             Some(_) => self.binding(file.attesters().keys().map(|attester| (*attester, Usage::DropIn)))?,

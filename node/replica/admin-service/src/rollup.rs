@@ -2,18 +2,17 @@
 
 use alloy_primitives::Address;
 use ollin_consensus::{CommandError, LogError, RollupView};
-use ollin_doppelganger::check::UNHEARD;
 use ollin_protocol::schedule::Schedule;
 use ollin_rollup_connector::{RollupAdmission, RollupAdmissionError};
 use ollin_schema::view::RollupAdded;
-use ollin_schema::{CommandRefused, RefusalCode};
+use ollin_schema::{AcceptedRisk, CommandRefused, RefusalCode};
 
 use crate::context::AdminContext;
 use crate::refusal::{code, from_command_error, from_log_error, refused};
 
 impl AdminContext {
     /// Adds a rollup on the operator's word that nothing else signs on it with the cluster's keys. Repeating the command is safe.
-    pub(crate) async fn add_rollup(&self, rollup: Address, accept: &[String]) -> Result<RollupAdded, CommandRefused> {
+    pub(crate) async fn add_rollup(&self, rollup: Address, accept: &[AcceptedRisk]) -> Result<RollupAdded, CommandRefused> {
         let admission = RollupAdmission { log: &self.log, chain: self.chain()? };
         if let Some(served) = self.served(rollup) {
             return Ok(served);
@@ -24,10 +23,10 @@ impl AdminContext {
             Ok(checked) => checked,
             Err(error) => return unless_served(error),
         };
-        if !accept.iter().any(|word| word == UNHEARD) {
+        if !accept.contains(&AcceptedRisk::Unheard) {
             let message = format!(
                 "another cluster or database may sign on rollup {rollup} with these keys, and both together would sign twice. If \
-                 none does, add --accept {UNHEARD}. A rollup cannot be removed again"
+                 none does, add --accept unheard. A rollup cannot be removed again"
             );
             return Err(refused(RefusalCode::Unheard, message));
         }

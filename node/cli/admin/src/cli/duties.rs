@@ -4,8 +4,9 @@ use clap::{Args, Subcommand};
 use ollin_console::address::{AddressArgument, AddressList};
 use ollin_console::path::PathArgument;
 use ollin_protocol::official::Family;
+use ollin_schema::AcceptedRisk::{self, AtWork, Frozen, Unheard, Unreleased};
 
-use super::AdminAccess;
+use super::{AdminAccess, risk_among};
 
 /// The subcommands of `ollin duties`.
 #[derive(Debug, Subcommand)]
@@ -137,8 +138,8 @@ pub struct ImportArgs {
     /// Override a refusal by its code: `unreleased` (the old cluster did not release the key, so it must be gone permanently),
     /// `frozen` (the key signed outside the old cluster), `unheard` (the recent signing history is unknown) or `at_work` (the key
     /// has recently signed elsewhere). Repeatable
-    #[arg(long, value_name = "DOUBT", value_parser = ["unreleased", "frozen", "unheard", "at_work"])]
-    pub(crate) accept: Vec<String>,
+    #[arg(long, value_name = "DOUBT", value_parser = risk_among(&[Unreleased, Frozen, Unheard, AtWork]))]
+    pub(crate) accept: Vec<AcceptedRisk>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
@@ -242,7 +243,7 @@ pub struct AddAttesterArgs {
     /// Override a refusal by its code: `unheard` (the attester's signing history is unknown) or `at_work` (its key has recently
     /// signed elsewhere). Repeatable
     #[arg(long, value_name = "WORD", requires = "drop_in")]
-    pub(crate) accept: Vec<String>,
+    pub(crate) accept: Vec<AcceptedRisk>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }

@@ -12,7 +12,7 @@ use alloy_primitives::Address;
 use anyhow::{Context, anyhow};
 use clap::error::ErrorKind;
 use ollin_console::{errln, outln};
-use ollin_schema::{ClusterCreated, CreateRequest, DutiesRequest, DutiesResponse, RefusalCode};
+use ollin_schema::{AcceptedRisk, ClusterCreated, CreateRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use ollin_text::counted;
 use serde_json::json;
 
@@ -102,8 +102,8 @@ fn import_arguments(arguments: &MigrateArgs, url: &str) -> ImportArgs {
     }
 }
 
-fn words_for_replica(arguments: &MigrateArgs) -> Vec<String> {
-    arguments.accept.iter().filter(|word| !NODE_WORDS.contains(&word.as_str())).cloned().collect()
+fn words_for_replica(arguments: &MigrateArgs) -> Vec<AcceptedRisk> {
+    arguments.accept.iter().filter(|word| !NODE_WORDS.contains(&word.as_str())).flat_map(|word| word.parse()).collect()
 }
 
 async fn raise_rules(arguments: &ImportArgs) -> Result<(), CliError> {

@@ -11,7 +11,7 @@ use ollin_guard::interchange::ImportRefusal;
 use ollin_guard::limit::{MAX_ATTESTERS, MAX_KNOWN_ATTESTERS};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{AttesterChanged, AttestersChanged};
-use ollin_schema::{AddAttestersRequest, CommandRefused, DropInRequest, RefusalCode};
+use ollin_schema::{AcceptedRisk, AddAttestersRequest, CommandRefused, DropInRequest, RefusalCode};
 use ollin_text::counted_as;
 
 use super::batch_deadline;
@@ -149,7 +149,7 @@ impl AdminContext {
         new: &BTreeSet<Address>,
         stop_lines: &StopLines,
         order: &DropInRequest,
-        accept: &[String],
+        accept: &[AcceptedRisk],
     ) -> Result<Slot, CommandRefused> {
         let binding = &self.binding(new.iter().map(|attester| (*attester, Usage::DropIn)))?;
         let begun = self.begun_slot_as_leader(Usage::DropIn).await?;
