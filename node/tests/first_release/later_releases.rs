@@ -217,7 +217,7 @@ fn signing_logs_of_past_releases_keep_their_rules_attesters_and_duties() {
         for replica in REPLICAS {
             let directory = kept.data(replica);
             let list: DutyList = serde_json::from_str(&duties("list", &directory, &["--json"])).unwrap();
-            assert_eq!((list.replica, list.phase.as_str()), (replica, "open"));
+            assert_eq!((list.replica, list.phase.to_string().as_str()), (replica, "open"));
             assert_eq!((list.floor, list.watermark, list.closed), (Some(stored.floor), Some(stored.watermark), None));
             assert_eq!((list.total, list.audit.records, list.audit.hash.as_str()), stored.totals(replica != REPLICAS[0]));
             let attesters: Vec<_> = list.attesters.iter().map(|attester| (attester.address, attester.drop_in)).collect();

@@ -64,7 +64,7 @@ fn duties_list_export_and_missed_read_data_directories_of_the_first_release() {
     for replica in REPLICAS {
         let directory = kept.data(replica);
         let list: DutyList = serde_json::from_str(&duties("list", &directory, &["--json"])).unwrap();
-        assert_eq!((list.replica, list.total, list.phase.as_str()), (replica, 44, "open"));
+        assert_eq!((list.replica, list.total, list.phase.to_string().as_str()), (replica, 44, "open"));
         assert_eq!((list.floor, list.watermark, list.closed), (Some(Slot::new(1222)), Some(Slot::new(1162)), None));
         assert_eq!((list.audit.records, list.audit.hash.as_str()), (47, AUDIT_HEAD));
         assert_eq!(duties("export", &directory, &[]), exported, "every root, and the stop line");

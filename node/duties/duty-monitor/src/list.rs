@@ -4,9 +4,9 @@
 use alloy_primitives::Address;
 use ollin_consensus::RollupView;
 use ollin_consensus::state::audit::AuditHead;
-use ollin_guard::{AttesterState, Duty, DutyKind, Usage};
+use ollin_guard::{AttesterState, Duty, DutyKind, SetupPhase, Usage};
 use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
-use ollin_schema::view::{AttesterSummary, AuditPosition, DutyList, DutyName, ListedDuty};
+use ollin_schema::view::{AttesterSummary, AuditPosition, DutyList, DutyName, ListedDuty, LogPhase};
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
@@ -15,8 +15,7 @@ pub struct SigningStateView {
     pub cluster_id: String,
     /// The replica that this state was read from.
     pub replica: ReplicaId,
-    /// The stage of the cluster's setup, as the name that is shown to operators.
-    pub phase: String,
+    pub phase: SetupPhase,
     /// The rollup to which the attesters and duties belong.
     pub rollups: RollupSelection,
     /// The record count and last hash of the audit trail.
@@ -79,7 +78,12 @@ impl SigningStateView {
         DutyList {
             cluster_id: self.cluster_id,
             replica: self.replica,
-            phase: self.phase,
+            phase: match self.phase {
+                SetupPhase::Unbound => LogPhase::Unbound,
+                SetupPhase::Bound => LogPhase::Bound,
+                SetupPhase::Imported => LogPhase::Imported,
+                SetupPhase::Open => LogPhase::Open,
+            },
             chain_id: selected.map(|rollup| rollup.chain_id),
             rollup: selected.map(|rollup| rollup.address),
             other_rollups: others,

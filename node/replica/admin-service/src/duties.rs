@@ -74,7 +74,7 @@ impl AdminContext {
         let held = SigningStateView {
             cluster_id: view.cluster_id,
             replica: view.replica,
-            phase: view.phase.to_string(),
+            phase: view.phase,
             rollups,
             audit: self.log.audit_head(),
             attesters: log.attesters(),

@@ -5,6 +5,7 @@ use ollin_protocol::units::{BlockIndex, ReplicaId, Slot};
 use serde::{Deserialize, Serialize};
 
 use super::DutyName;
+use super::phase::LogPhase;
 
 /// The attesters and bound duties in the signing log, as far as one replica has applied it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,9 +13,7 @@ pub struct DutyList {
     pub cluster_id: String,
     /// The replica that produced this list.
     pub replica: ReplicaId,
-    /// The set-up phase of the signing log, which is `unbound` (no rollup or attesters yet), `bound`, `imported` (a signing
-    /// history was imported) or `open` (claims are granted).
-    pub phase: String,
+    pub phase: LogPhase,
     /// The L1 chain id, or `null` before the cluster is bound to a rollup.
     pub chain_id: Option<u64>,
     /// The address of the rollup contract, or `null` before the cluster is bound to a rollup.

@@ -14,6 +14,7 @@ mod next_duties;
 mod node_description;
 mod official_nodes;
 mod p2p;
+mod phase;
 mod quorum;
 mod rollup;
 mod slashing;
@@ -42,6 +43,7 @@ pub use next_duties::{ComingDuty, EpochDuties, NextDuties, RollupDuties, SlotDut
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{AttestersWithoutNode, KnownNode, OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
 pub use p2p::{AttestationTally, P2pSection};
+pub use phase::LogPhase;
 pub use quorum::{MEMBER_TIMEOUT_MS, QuorumLoss};
 pub use rollup::{RollupAdded, RollupSummary, SearchProgress};
 pub use slashing::{SlashingSection, SlashingStage, SlashingState, SlashingTarget};

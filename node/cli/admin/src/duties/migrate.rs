@@ -74,7 +74,7 @@ async fn phase(admin: &AdminAccess) -> Result<MovePhase, CliError> {
     let DutiesResponse::List(state) = send_request(admin, &list).await? else {
         return Err(anyhow!("the replica gave no list").into());
     };
-    Ok(match state.phase.as_str() {
+    Ok(match state.phase.to_string().as_str() {
         "open" => MovePhase::Created,
         "imported" => MovePhase::Imported,
         _ => MovePhase::Empty,

@@ -38,7 +38,7 @@ impl<'a> StoppedReplica<'a> {
         let held = SigningStateView {
             cluster_id: self.log.cluster_id(),
             replica: self.log.replica(),
-            phase: guard.phase().to_string(),
+            phase: guard.phase(),
             rollups,
             audit: state.audit().head(),
             attesters: guard.attesters().map(|(address, state)| (*address, *state)).collect(),

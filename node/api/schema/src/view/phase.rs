@@ -1,0 +1,49 @@
+//! The phases of a cluster's set-up, by their names in JSON.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The set-up phase of the signing log, as the list of duties gives it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LogPhase {
+    /// The log has no rollup and no attesters yet.
+    Unbound,
+    Bound,
+    /// A signing history has been imported.
+    Imported,
+    /// The cluster is created, and claims are granted.
+    Open,
+    /// A phase that only another release knows.
+    #[serde(untagged)]
+    Other(String),
+}
+
+impl fmt::Display for LogPhase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unbound => "unbound",
+            Self::Bound => "bound",
+            Self::Imported => "imported",
+            Self::Open => "open",
+            Self::Other(name) => name,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_phase_of_the_log_keeps_its_name_in_json() {
+        for name in ["unbound", "bound", "imported", "open", "later"] {
+            let phase: LogPhase = serde_json::from_value(json!(name)).unwrap();
+            assert_eq!(matches!(phase, LogPhase::Other(_)), name == "later");
+            assert_eq!((json!(phase), phase.to_string()), (json!(name), name.to_owned()));
+        }
+    }
+}
