@@ -155,7 +155,7 @@ impl SigningLog {
     }
 
     /// Checks that every other replica responds and that none of them has a log. This prevents creating a cluster twice.
-    async fn require_fresh_members(&self) -> Result<(), CreateError> {
+    pub(super) async fn require_fresh_members(&self) -> Result<(), CreateError> {
         let own = self.inner.shared.me.raft_id;
         let others = self.inner.shared.members().into_iter().filter(|(id, _)| *id != own);
         let greetings = others.map(|(id, member)| async move { (member, self.inner.client.hello(id, REQUEST_TIMEOUT).await) });

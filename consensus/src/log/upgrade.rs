@@ -45,6 +45,18 @@ impl SigningLog {
         .await
     }
 
+    /// Makes the checks of [`Self::upgrade`] with this replica's knowledge, and changes nothing. While the log is empty, it only
+    /// checks that all replicas of `cluster.json` answer, and that none has a log.
+    ///
+    /// # Errors
+    /// The refusal that the upgrade would get.
+    pub async fn check_upgrade(&self) -> Result<(), UpgradeRefusal> {
+        if self.inner.shared.chain.read().last_position().is_some() {
+            return plan(&self.upgrade_context()).map(drop);
+        }
+        self.require_fresh_members().await.map_err(|error| UpgradeRefusal::NoMembers { reason: error.to_string() })
+    }
+
     /// Initializes the members of a cluster that is not created yet, and waits briefly for them to report their supported rules
     /// versions. Replicas that have just started have not exchanged these reports yet. Does nothing unless the log is empty.
     ///

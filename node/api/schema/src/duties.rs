@@ -7,6 +7,7 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
+use crate::admin::CreateRequest;
 use crate::risk::AcceptedRisk;
 use crate::view::{AttesterChanged, AttestersChanged, DutiesImported, DutyList, MissedDuties, RollupAdded};
 
@@ -48,6 +49,17 @@ pub enum DutiesRequest {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         dry_run: bool,
     },
+    /// The request makes all checks of a creation for official nodes, and changes nothing. Unlike the dry run of an import, it works
+    /// before the rules are raised, and checks that they can be.
+    TryCreation {
+        order: CreateRequest,
+        /// The interchange file that would be imported first, or `None` if the nodes have no database.
+        file: Option<String>,
+        /// The schema version of the nodes' database.
+        schema_version: Option<i32>,
+    },
+    /// The request returns the response that [`Self::ReleaseAttesters`] would give now, and releases nothing.
+    TryRelease { attesters: BTreeSet<Address> },
     /// The request lists the missed duties.
     Missed {
         /// The rollup, or `None` for the cluster's first.
@@ -138,6 +150,8 @@ pub enum DutiesResponse {
     /// The response holds the contents of the exported interchange file.
     Exported(String),
     Imported(DutiesImported),
+    /// The cluster could be created now.
+    CreationTried {},
     Missed(MissedDuties),
     RollupAdded(RollupAdded),
     Added(AttesterChanged),

@@ -342,6 +342,7 @@ fn response_json(answer: &DutiesResponse) -> anyhow::Result<String> {
         DutiesResponse::RollupAdded(added) => pretty(added),
         DutiesResponse::Imported(imported) => pretty(imported),
         DutiesResponse::AttestersAdded(moved) | DutiesResponse::AttestersReleased(moved) => pretty(moved),
+        DutiesResponse::CreationTried {} => Ok("{}".to_owned()),
         DutiesResponse::Missed(missed) => pretty(missed),
         DutiesResponse::Added(moved) | DutiesResponse::Released(moved) | DutiesResponse::Unfrozen(moved) => pretty(moved),
     }

@@ -3,6 +3,7 @@
 mod drain;
 mod exchange;
 mod search_progress;
+mod trial;
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -23,6 +24,7 @@ use serde_json::Value;
 use crate::admin_key::AdminKey;
 use crate::retry::{RETRY_INTERVAL, Repetition, Retries};
 use exchange::ResponseLimits;
+pub use trial::Trial;
 
 const STATUS_ROUTE: &str = "/cluster/status";
 /// The time in which all replicas of a new cluster must have answered.
@@ -120,7 +122,11 @@ impl AdminClient {
 
     pub async fn duties(&self, request: &DutiesRequest) -> Result<DutiesResponse, AdminError> {
         let repetition = match request {
-            DutiesRequest::List { .. } | DutiesRequest::Export { .. } | DutiesRequest::Missed { .. } => Repetition::Harmless,
+            DutiesRequest::List { .. }
+            | DutiesRequest::Export { .. }
+            | DutiesRequest::Missed { .. }
+            | DutiesRequest::TryCreation { .. }
+            | DutiesRequest::TryRelease { .. } => Repetition::Harmless,
             DutiesRequest::Import { .. }
             | DutiesRequest::AddAttester { .. }
             | DutiesRequest::AddAttesters(_)

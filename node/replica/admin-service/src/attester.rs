@@ -45,6 +45,21 @@ impl AdminContext {
         Ok(AttestersChanged { changed, unchanged, released: Vec::new() })
     }
 
+    /// Makes the checks of [`Self::release_several`], and returns the response that it would give now.
+    pub(crate) async fn try_release(&self, attesters: &BTreeSet<Address>) -> Result<AttestersChanged, CommandRefused> {
+        self.check_batch(attesters)?;
+        let last_slot = self.last_slot(None).await?;
+        let mut response = AttestersChanged::default();
+        for attester in attesters {
+            let unknown = || refused(RefusalCode::Rejected, format!("the cluster does not know attester {attester}"));
+            match self.log.attester(attester).ok_or_else(unknown)?.released {
+                Some(_) => response.unchanged.push(self.release_response(*attester, last_slot)),
+                None => response.changed.push(self.attester_response(*attester, last_slot)),
+            }
+        }
+        Ok(response)
+    }
+
     /// Returns the last slot of a release, which is the `requested` slot or else the latest slot that may have begun.
     async fn last_slot(&self, requested: Option<Slot>) -> Result<Slot, CommandRefused> {
         match (requested, self.begun_slot_as_leader(Usage::Native).await) {

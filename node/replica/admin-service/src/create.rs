@@ -15,6 +15,7 @@ use ollin_schema::view::DutiesImported;
 use ollin_schema::{AcceptedRisk, ClusterCreated, CommandRefused, CreateRequest, DropInRequest, RefusalCode};
 
 use crate::context::AdminContext;
+use crate::family::require_schema;
 use crate::refusal::{from_create_error, refused};
 use crate::{node_settings, rules};
 
@@ -50,6 +51,36 @@ impl AdminContext {
 
     /// Creates the cluster: raises its rules, binds it to the chain, the rollup and the attesters, and writes its first floor.
     async fn create(&self, order: &CreateRequest) -> Result<ClusterCreated, CommandRefused> {
+        let (binding, family) = self.check_creation(order).await?;
+        let usage = family.map_or(Usage::Native, |_| Usage::DropIn);
+        let attesters: Vec<_> = binding.attesters.keys().copied().collect();
+        // An upgrade would do this too, but would report a replica that is still starting with a code that is not retried.
+        self.log.initialize_for_upgrade().await.map_err(|error| from_create_error(&error))?;
+        if let Err(refusal) = rules::raise_to_newest(&self.log).await
+            && family.is_some()
+            && self.log.rules() < RulesVersion::DROP_IN
+        {
+            return Err(refusal);
+        }
+        self.declare(family).await?;
+        // Read the time again, because slots may have begun during the search.
+        let floor = self.begun_slot(usage).await?;
+        self.log.create_cluster(binding, floor).await.map_err(|error| from_create_error(&error))?;
+        // Try again, because a member that was missing above may have started since.
+        let warnings = Vec::from_iter(self.raise_rules_or_warn().await);
+        let view = self.log.view();
+        // Report the floor that the log holds, because an import's stop line may have raised it above the requested floor.
+        let floor = view.floor.unwrap_or(floor);
+        tracing::info!(%floor, attesters = attesters.len(), "cluster created");
+        let database = family.map(|_| database_name(&view.cluster_id));
+        let ports = family.and(self.ports.as_ref());
+        let database_url = ports.and_then(|ports| node_settings::database_url(ports, &view));
+        let companion = ports.and_then(|ports| node_settings::companion(ports, &view));
+        Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url, companion, warnings })
+    }
+
+    /// Makes the checks of a creation, and returns the binding and the family that the cluster would get.
+    async fn check_creation(&self, order: &CreateRequest) -> Result<(Binding, Option<Family>), CommandRefused> {
         let (chain, view) = (self.chain()?, self.require_sealed()?);
         let binding = self.binding_to_create(view.binding, order)?;
         let family = match (binding.attesters.values().any(|usage| *usage == Usage::DropIn), order.family) {
@@ -82,30 +113,23 @@ impl AdminContext {
         }
         .run(&chain.rollups, &chain.signers, begun)
         .await?;
-        let attesters: Vec<_> = binding.attesters.keys().copied().collect();
-        // An upgrade would do this too, but would report a replica that is still starting with a code that is not retried.
-        self.log.initialize_for_upgrade().await.map_err(|error| from_create_error(&error))?;
-        if let Err(refusal) = rules::raise_to_newest(&self.log).await
-            && family.is_some()
-            && self.log.rules() < RulesVersion::DROP_IN
-        {
-            return Err(refusal);
-        }
-        self.declare(family).await?;
-        // Read the time again, because slots may have begun during the search.
-        let floor = self.begun_slot(usage).await?;
-        self.log.create_cluster(binding, floor).await.map_err(|error| from_create_error(&error))?;
-        // Try again, because a member that was missing above may have started since.
-        let warnings = Vec::from_iter(self.raise_rules_or_warn().await);
-        let view = self.log.view();
-        // Report the floor that the log holds, because an import's stop line may have raised it above the requested floor.
-        let floor = view.floor.unwrap_or(floor);
-        tracing::info!(%floor, attesters = attesters.len(), "cluster created");
-        let database = family.map(|_| database_name(&view.cluster_id));
-        let ports = family.and(self.ports.as_ref());
-        let database_url = ports.and_then(|ports| node_settings::database_url(ports, &view));
-        let companion = ports.and_then(|ports| node_settings::companion(ports, &view));
-        Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url, companion, warnings })
+        Ok((binding, family))
+    }
+
+    /// Makes the checks that raising the rules, importing `file` and creating the cluster would make, and changes nothing.
+    pub(crate) async fn try_creation(
+        &self,
+        order: &CreateRequest,
+        file: Option<&str>,
+        schema_version: Option<i32>,
+    ) -> Result<(), CommandRefused> {
+        self.require_sealed()?;
+        self.require_database_port()?;
+        rules::try_raising(&self.log).await?;
+        let Some(file) = file else { return self.check_creation(order).await.map(drop) };
+        let import = self.parse_import(file, &order.accept, Usage::DropIn)?;
+        let family = require_schema(self.family_to_create(order.family)?, schema_version)?;
+        self.validate_creation(&ValidatedImport { family: Some(family), ..import }).await
     }
 
     /// Raises the rules of a cluster that was just created, and returns a warning if that fails. A member that is down does not
@@ -155,13 +179,23 @@ impl AdminContext {
         accept: &[AcceptedRisk],
         drop_in: Option<DropInRequest>,
     ) -> Result<ValidatedImport, CommandRefused> {
+        let import = self.parse_import(file, accept, drop_in.map_or(Usage::Native, |_| Usage::DropIn))?;
+        let family = drop_in.map(|order| self.family(&order)).transpose()?;
+        if family.is_some() {
+            self.require_creatable().await?;
+        }
+        Ok(ValidatedImport { family, ..import })
+    }
+
+    /// Makes the checks of an import that do not depend on the rules. The result has no family yet.
+    fn parse_import(&self, file: &str, accept: &[AcceptedRisk], usage: Usage) -> Result<ValidatedImport, CommandRefused> {
         let file = Interchange::parse(file.as_bytes()).map_err(|error| refused(RefusalCode::File, format_error_chain(&error)))?;
         let (accepted_of_creation, doubts): (Vec<_>, _) = accept.iter().cloned().partition(AcceptedRisk::concerns_other_signers);
         let accepted = doubts.iter().map(|risk| ImportRisk::from_str(risk.as_str())).collect::<Result<BTreeSet<_>, _>>();
         let accepted = accepted.map_err(|error| refused(RefusalCode::Accept, error.to_string()))?;
-        let binding = match drop_in {
-            Some(_) => self.binding(file.attesters().keys().map(|attester| (*attester, Usage::DropIn)))?,
-            None => self.native_binding()?,
+        let binding = match usage {
+            Usage::DropIn => self.binding(file.attesters().keys().map(|attester| (*attester, Usage::DropIn)))?,
+            Usage::Native => self.native_binding()?,
         };
         file.command(&binding, &accepted).map_err(|error| from_create_error(&error.into()))?;
         let view = self.require_sealed()?;
@@ -172,11 +206,7 @@ impl AdminContext {
                 format!("the import is out of order, because the cluster is {} already: {remedy}", view.phase),
             ));
         }
-        let family = drop_in.map(|order| self.family(&order)).transpose()?;
-        if family.is_some() {
-            self.require_creatable().await?;
-        }
-        Ok(ValidatedImport { file, accepted, accepted_for_creation: accepted_of_creation, binding, family })
+        Ok(ValidatedImport { file, accepted, accepted_for_creation: accepted_of_creation, binding, family: None })
     }
 
     /// Runs the checks that cluster creation would make after this import. They are run only in a dry run. A real import has
@@ -197,12 +227,7 @@ impl AdminContext {
     /// Checks that the cluster can be created right after an import, because official nodes cannot sign in between. Creation
     /// needs L1, a correct clock and a quorum, and the nodes then need the database port.
     async fn require_creatable(&self) -> Result<(), CommandRefused> {
-        if self.ports.as_ref().is_none_or(|ports| ports.database_port.is_none()) {
-            return Err(refused(
-                RefusalCode::Rejected,
-                "this replica has no port for official nodes: set OLLIN_DATABASE_PORT first".to_owned(),
-            ));
-        }
+        self.require_database_port()?;
         self.begun_slot(Usage::DropIn).await?;
         let deadline = Instant::now() + REACHABLE_TIMEOUT;
         while self.log.drop_in().time_since_leader_contact().is_none() {
@@ -213,6 +238,16 @@ impl AdminContext {
                 ));
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    fn require_database_port(&self) -> Result<(), CommandRefused> {
+        if self.ports.as_ref().is_none_or(|ports| ports.database_port.is_none()) {
+            return Err(refused(
+                RefusalCode::Rejected,
+                "this replica has no port for official nodes: set OLLIN_DATABASE_PORT first".to_owned(),
+            ));
         }
         Ok(())
     }

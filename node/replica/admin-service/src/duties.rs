@@ -35,6 +35,10 @@ pub(crate) async fn handle(sources: &AdminContext, request: DutiesRequest) -> Re
             }
             Ok(DutiesResponse::Imported(import.summary(sources.log.view().cluster_id)))
         }
+        DutiesRequest::TryCreation { order, file, schema_version } => {
+            sources.try_creation(&order, file.as_deref(), schema_version).await.map(|()| DutiesResponse::CreationTried {})
+        }
+        DutiesRequest::TryRelease { attesters } => sources.try_release(&attesters).await.map(DutiesResponse::AttestersReleased),
         DutiesRequest::Missed { rollup } => sources.missed(rollup).map(DutiesResponse::Missed),
         DutiesRequest::AddAttester { attester, after, drop_in, accept } => {
             let after = after.map(|stop_line| (attester, stop_line)).into_iter().collect();

@@ -32,16 +32,21 @@ impl AdminContext {
             (Err(DropInRefusal::NoFamily), named) => choose(l1.rollup().chain_id, l1.family(), named),
             (Err(refusal), _) => of_log(refusal),
         }?;
-        let expected = family.schema_version();
-        match order.schema_version.filter(|version| *version != expected) {
-            None => Ok(family),
-            Some(version) => {
-                let fault = format!("the table has schema {version}, and nodes of {family} have schema {expected}");
-                Err(refused(
-                    RefusalCode::Family,
-                    format!("{fault}: its nodes would not start on this cluster. Check --family and the database"),
-                ))
-            }
+        require_schema(family, order.schema_version)
+    }
+}
+
+/// Returns `family`, unless the nodes' table has the schema of another.
+pub(crate) fn require_schema(family: Family, schema_version: Option<i32>) -> Result<Family, CommandRefused> {
+    let expected = family.schema_version();
+    match schema_version.filter(|version| *version != expected) {
+        None => Ok(family),
+        Some(version) => {
+            let fault = format!("the table has schema {version}, and nodes of {family} have schema {expected}");
+            Err(refused(
+                RefusalCode::Family,
+                format!("{fault}: its nodes would not start on this cluster. Check --family and the database"),
+            ))
         }
     }
 }

@@ -87,11 +87,13 @@ const fn needs_leader(request: &DutiesRequest) -> bool {
         | DutiesRequest::AddAttesters(_)
         | DutiesRequest::ReleaseAttester { .. }
         | DutiesRequest::ReleaseAttesters { .. }
+        | DutiesRequest::TryRelease { .. }
         | DutiesRequest::Unfreeze { .. }
         | DutiesRequest::AddRollup { .. } => true,
         DutiesRequest::List { .. }
         | DutiesRequest::Export { .. }
         | DutiesRequest::Import { .. }
+        | DutiesRequest::TryCreation { .. }
         | DutiesRequest::Missed { .. } => false,
     }
 }

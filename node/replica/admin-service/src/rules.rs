@@ -20,6 +20,11 @@ pub(crate) async fn raise_by_one(log: &SigningLog) -> Result<RulesUpgraded, Comm
     Ok(RulesUpgraded { version: version.get(), already })
 }
 
+/// Checks that the rules could be raised now, or are the newest.
+pub(crate) async fn try_raising(log: &SigningLog) -> Result<(), CommandRefused> {
+    log.check_upgrade().await.map_err(|refusal| to_refusal(&refusal.into()))
+}
+
 /// Applies each version in turn, up to the newest that all members support. If that is older than this replica's newest, the error
 /// names the member that lacks the next version.
 pub(crate) async fn raise_to_newest(log: &SigningLog) -> Result<(), CommandRefused> {

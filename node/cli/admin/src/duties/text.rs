@@ -36,6 +36,7 @@ pub(super) fn text(answer: &DutiesResponse) -> String {
         DutiesResponse::Added(moved) => {
             format!("attester {} added: its first slot is after {}\n", moved.attester, moved.slot)
         }
+        DutiesResponse::CreationTried {} => "the cluster can be created\n".to_owned(),
         DutiesResponse::AttestersAdded(added) => attester::added_text(added),
         DutiesResponse::AttestersReleased(released) => attester::released_text(released),
         DutiesResponse::Unfrozen(moved) => {

@@ -28,7 +28,7 @@ impl AdminClient {
     }
 
     /// Waits for `request`, and meanwhile prints to standard error how many checkpoints the replica has read.
-    async fn with_search_progress<T>(&self, request: impl Future<Output = T>) -> T {
+    pub(super) async fn with_search_progress<T>(&self, request: impl Future<Output = T>) -> T {
         let report = async {
             loop {
                 tokio::time::sleep(REPORT_INTERVAL).await;
