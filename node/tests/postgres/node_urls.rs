@@ -5,7 +5,7 @@ use std::process::Command;
 use crate::server::PostgresTestServer;
 use crate::{database, said};
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cli/admin/fixtures/postgres");
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cli/node-table/fixtures/postgres");
 
 fn fixture(name: &str) -> String {
     std::fs::read_to_string(format!("{FIXTURES}/{name}.pem")).unwrap()

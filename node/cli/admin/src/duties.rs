@@ -8,19 +8,14 @@
 //! - 2: the command line is invalid.
 //! - 3: the command was refused and changed nothing, or a file is invalid.
 
-mod advice;
 mod attester;
 mod attester_list;
-mod connection;
-mod dry_run;
 mod given_up;
 pub(crate) mod migrate;
 pub(crate) mod migrate_back;
 mod missed;
 pub(crate) mod node_probe;
-mod official;
 mod offline;
-mod postgres;
 mod source;
 mod text;
 pub(crate) mod verify;
@@ -37,8 +32,9 @@ use ollin_console::address::{AddressArgument, AddressList};
 use ollin_console::path::sought_in;
 use ollin_console::{errln, out, outln};
 use ollin_guard::interchange::Interchange;
+use ollin_node_table::{ReplayRequest, TableImport, replay};
 use ollin_protocol::units::Slot;
-use ollin_schema::{AcceptedRisk, DropInRequest, DutiesRequest, DutiesResponse, RefusalCode};
+use ollin_schema::{DropInRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use ollin_text::{counted, counted_as};
 use serde::Serialize;
 
@@ -49,11 +45,13 @@ use crate::cli::duties::{
 use crate::http::{connect, fetch_status};
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 use crate::status_text::render_next_duties;
-use official::{OfficialDutyTable, OfficialTableError};
-use postgres::{ProvenTable, RollupChoice, TableTakeover};
 use source::DutySource;
 use text::text;
 use verify::verify;
+
+/// The advice that is shown when the file given for an import is not an interchange file.
+const NO_FILE: &str = "Write an interchange file with `ollin duties export --out FILE`, or take the official nodes' table over with \
+    `ollin duties import --from-postgres URL`. That command also says what to do if the table is empty";
 
 pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
     match command {
@@ -151,22 +149,53 @@ async fn import(arguments: &ImportArgs) -> Result<ExitCode, CliError> {
     let ImportArgs { file, admin, .. } = arguments;
     let keystore = keystore_attesters(arguments)?;
     if arguments.dry_run {
-        return dry_run::run(
+        return replay_table(
             arguments,
             arguments.from_postgres.as_deref().context("--dry-run needs --from-postgres")?,
             &keystore,
         )
         .await;
     }
-    let text = match file {
-        Some(file) => read_interchange(file)?,
-        None => take_over_table(checked_table(arguments, &keystore).await?, None).await?.file,
-    };
-    if let Some(out) = &arguments.out {
-        return write_interchange(out, &text, admin);
+    if let Some(file) = file {
+        let drop_in = arguments.drop_in.then_some(DropInRequest { family: arguments.family, ..DropInRequest::default() });
+        let request =
+            DutiesRequest::Import { file: read_interchange(file)?, accept: arguments.accept.clone(), drop_in, dry_run: false };
+        return request_and_print(admin, request).await;
     }
-    let (accept, drop_in) = import_options(arguments, None);
-    request_and_print(admin, DutiesRequest::Import { file: text, accept, drop_in, dry_run: false }).await
+    let import = table_import(arguments, keystore)?;
+    let preview = import.preview().await?;
+    if let Some(out) = &arguments.out {
+        return write_interchange(out, &preview.try_writing(out)?.take_over(None).await?.file, admin);
+    }
+    let client = connect(admin).await?;
+    let locked = preview.try_import(&client).await?.take_over(None).await?;
+    print_response(admin, &client.duties_with_progress(&import.request(locked)).await?)
+}
+
+async fn replay_table(arguments: &ImportArgs, url: &str, keystore: &BTreeSet<Address>) -> Result<ExitCode, CliError> {
+    let (rollup, l1_rpc_urls) = (arguments.rollup.map(AddressArgument::get), arguments.l1_rpc_urls.as_deref());
+    let report = replay(&ReplayRequest { url, rollup, family: arguments.family, keystore, l1_rpc_urls }).await?;
+    if arguments.admin.json {
+        outln!("{}", serde_json::to_string_pretty(&report).map_err(anyhow::Error::new)?);
+    } else {
+        outln!("{report}");
+    }
+    Ok(if report.has_refusals() { ExitCode::from(EXIT_REFUSED) } else { ExitCode::SUCCESS })
+}
+
+fn table_import(arguments: &ImportArgs, keystore: BTreeSet<Address>) -> Result<TableImport, CliError> {
+    let (Some(url), Some(chain_id)) = (&arguments.from_postgres, arguments.l1_chain_id) else {
+        return Err(anyhow!("expected an interchange file, or --from-postgres with --l1-chain-id").into());
+    };
+    Ok(TableImport {
+        url: url.clone(),
+        chain_id,
+        rollup: arguments.rollup.map(AddressArgument::get),
+        keystore,
+        is_drop_in: arguments.drop_in,
+        family: arguments.family,
+        accept: arguments.accept.clone(),
+    })
 }
 
 fn keystore_attesters(arguments: &ImportArgs) -> Result<BTreeSet<Address>, CliError> {
@@ -184,123 +213,7 @@ fn read_interchange(file: &Path) -> Result<String, CliError> {
     } else {
         return Ok(text);
     };
-    Err(CliError::new(RefusalCode::File, format!("{} {fault}", file.display())).with_advice(advice::NO_FILE))
-}
-
-fn import_options(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<AcceptedRisk>, Option<DropInRequest>) {
-    let drop_in = DropInRequest { family: arguments.family, schema_version, after_of: None };
-    (arguments.accept.clone(), arguments.drop_in.then_some(drop_in))
-}
-
-/// The result of locking the official nodes' table.
-struct LockedTable {
-    /// The text of an interchange file with the table's duties.
-    file: String,
-    /// True if nobody could write to the table even before, as may be the case in a copy of the nodes' database.
-    was_locked: bool,
-}
-
-/// A table whose import has been tried, and that may therefore be locked.
-struct CheckedTable<'a> {
-    url: &'a str,
-    chain_id: u64,
-    rollup: RollupChoice,
-    keystore: &'a BTreeSet<Address>,
-    is_drop_in: bool,
-}
-
-/// Tries the import of the table with the attesters in `keystore`, and changes nothing.
-async fn checked_table<'a>(arguments: &'a ImportArgs, keystore: &'a BTreeSet<Address>) -> Result<CheckedTable<'a>, CliError> {
-    let (Some(url), Some(chain_id)) = (&arguments.from_postgres, arguments.l1_chain_id) else {
-        return Err(anyhow!("expected an interchange file, or --from-postgres with --l1-chain-id").into());
-    };
-    let may_lack_rows = !keystore.is_empty() && arguments.accept.contains(&AcceptedRisk::Unheard);
-    let choose = if may_lack_rows { RollupChoice::EvenWithoutRows } else { RollupChoice::WithRows };
-    let rollup = arguments.rollup.map(AddressArgument::get).map_or(RollupChoice::Only, choose);
-    let (mut table, schema_version) = postgres::preview(url, rollup).await?;
-    table.add_attesters(keystore);
-    let rehearsed = validate_import(arguments, &table, chain_id, schema_version).await;
-    rehearsed.map_err(|refusal| refusal.with_advice("Nothing was changed in the database"))?;
-    Ok(CheckedTable { url, chain_id, rollup: choose(table.rollup), keystore, is_drop_in: arguments.drop_in })
-}
-
-/// Revokes all write privileges on the official nodes' PostgreSQL table `validator_duties`, so that those nodes can no longer
-/// sign. Returns the table's contents, with the keystore's attesters, as the text of an interchange file.
-///
-/// The privileges stay revoked even if a later step fails. In that case the operator can run the command again.
-async fn take_over_table(checked: CheckedTable<'_>, proven: Option<ProvenTable<'_>>) -> Result<LockedTable, CliError> {
-    let CheckedTable { url, chain_id, rollup, keystore, is_drop_in } = checked;
-    let TableTakeover { mut table, writers, doubts } = postgres::take_over(url, rollup, proven).await?;
-    let (with_rows, without_rows) = (table.stop_lines.len(), table.add_attesters(keystore));
-    let was_locked = writers.is_empty();
-    if was_locked && proven.is_none() {
-        errln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not continue");
-    }
-    let writers = if writers.is_empty() { "nobody had any".to_owned() } else { writers.join(", ") };
-    errln!(
-        "ollin: write privileges on validator_duties are revoked ({writers}): the nodes that use this table can no longer sign"
-    );
-    for doubt in &doubts {
-        errln!("ollin: warning: {doubt}");
-    }
-    if proven.is_none() {
-        errln!(
-            "ollin: the import cannot tell the nodes' database from a restored backup or a promoted standby of it. Check that every \
-         node's VALIDATOR_HA_DATABASE_URL leads to this database"
-        );
-    }
-    let (file, unproven) = table
-        .to_interchange(chain_id)
-        .map_err(|fault| invalid_table_refusal(fault).with_advice("Their write privileges stay revoked"))?;
-    if !keystore.is_empty() {
-        errln!("ollin: the table names {}, and the keystore {without_rows} more", counted(with_rows, "attester"));
-    } else if is_drop_in {
-        let listed: Vec<_> = file.attesters().keys().map(ToString::to_string).collect();
-        errln!(
-            "ollin: the table names {}. Version 6 keeps rows for a day only: any other attester of the nodes signs nothing until \
-             `ollin attester add ADDRESS --drop-in --accept unheard`, which also takes --keystore",
-            listed.join(", ")
-        );
-    }
-    if unproven > 0 {
-        errln!(
-            "ollin: no signature confirms the signing root of {}: nothing new is signed up to the stop line {}",
-            counted(unproven, "row"),
-            file.stop_line()
-        );
-    }
-    Ok(LockedTable { file: file.to_json(), was_locked })
-}
-
-/// Checks that `table` can be imported. A refusal must be found now, because the real import locks the official
-/// nodes out of their PostgreSQL table.
-async fn validate_import(
-    arguments: &ImportArgs,
-    table: &OfficialDutyTable,
-    chain_id: u64,
-    schema_version: i32,
-) -> Result<(), CliError> {
-    let (file, _) = table.to_interchange(chain_id).map_err(invalid_table_refusal)?;
-    if let Some(out) = &arguments.out {
-        let tried = fs::File::create_new(out).and_then(|_| fs::remove_file(out));
-        return Ok(tried.with_context(|| format!("{} cannot be written", out.display()))?);
-    }
-    let (accept, drop_in) = import_options(arguments, Some(schema_version));
-    match send_request(&arguments.admin, &DutiesRequest::Import { file: file.to_json(), accept, drop_in, dry_run: true }).await {
-        // The table may hold only rows of an earlier rollup, because the rows of the cluster's rollup have expired. Suggest
-        // `--rollup` for that case.
-        Err(refusal) if refusal.is(&RefusalCode::Import) && arguments.rollup.is_none() => {
-            Err(refusal.with_advice(&advice::only_rollup(table.rollup)))
-        }
-        answer => answer.map(drop),
-    }
-}
-
-fn invalid_table_refusal(fault: OfficialTableError) -> CliError {
-    CliError::new(
-        RefusalCode::Postgres,
-        format!("the table is not one that official signers wrote: {:#}", anyhow::Error::new(fault)),
-    )
+    Err(CliError::new(RefusalCode::File, format!("{} {fault}", file.display())).with_advice(NO_FILE))
 }
 
 fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {

@@ -55,7 +55,7 @@ pub use discovery::read_nodes;
 pub use doctor::FolderDiagnosis;
 pub use logs::{LogsArgs, read_log};
 pub use node_move::{MoveConsent, NodeMove};
-pub use probe::{OwnKeys, ProbeReply, ProbeRequest, TableMark, TableView};
+pub use probe::{OwnKeys, ProbeReply, ProbeRequest, TableView};
 pub use report::ApplyReport;
 pub use session::FolderSession;
 pub use way_back::{WayBack, WayBackArgs, WayBackReport, write_way_back_files};

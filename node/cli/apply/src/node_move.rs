@@ -6,6 +6,7 @@ use alloy_primitives::Address;
 use anyhow::{Result, bail, ensure};
 use ollin_console::errln;
 use ollin_folder::source::{BeforeMove, RenderedCluster};
+use ollin_node_table::TableMark;
 use ollin_protocol::official::Family;
 use ollin_schema::{CommandRefused, RefusalCode};
 
@@ -16,7 +17,6 @@ use crate::node_check::NodeChecks;
 use crate::node_release::rehearse_nodes;
 use crate::observed::HostName;
 use crate::plan::ApplyStep;
-use crate::probe::TableMark;
 use crate::record::new_run_id;
 use crate::report::{ApplyReport, SecretFilter};
 use crate::session::FolderSession;

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow};
 use ollin_folder::source::{Files, RenderedNode};
+use ollin_node_table::TableMark;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -34,14 +35,6 @@ pub enum ProbeRequest {
 pub enum ProbeReply<T> {
     Seen(T),
     Fault(String),
-}
-
-/// A random advisory lock that a command holds, and the table that this command finds. A copy of the database has the same names,
-/// rows and identity, but not the lock.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct TableMark {
-    pub lock: [i32; 2],
-    pub table_oid: u32,
 }
 
 #[derive(Serialize, Deserialize)]

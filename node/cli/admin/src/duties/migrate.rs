@@ -16,7 +16,7 @@ use ollin_schema::{AcceptedRisk, ClusterCreated, CreateRequest, DutiesRequest, D
 use ollin_text::counted;
 use serde_json::json;
 
-use super::{checked_table, import, import_options, keystore_attesters, send_request, take_over_table};
+use super::{import, keystore_attesters, send_request, table_import};
 use crate::cli::AdminAccess;
 use crate::cli::duties::{ImportArgs, MigrateArgs};
 use crate::http::{connect, uses_folder};
@@ -56,8 +56,9 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
         MovePhase::Empty => {
             let keystore = keystore_attesters(&import_arguments)?;
             raise_rules(&import_arguments).await?;
-            let table = checked_table(&import_arguments, &keystore).await?;
-            send_import(&import_arguments, take_over_table(table, None).await?.file).await?;
+            let import = table_import(&import_arguments, keystore)?;
+            let table = import.preview().await?.try_import(&connect(admin).await?).await?;
+            send_import(admin, &import.request(table.take_over(None).await?)).await?;
         }
     }
     let created = create(arguments, &BTreeSet::new()).await.map_err(|error| error.after_change(LOCKED))?;
@@ -114,11 +115,9 @@ async fn raise_rules(arguments: &ImportArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-async fn send_import(arguments: &ImportArgs, file: String) -> Result<(), CliError> {
+async fn send_import(admin: &AdminAccess, request: &DutiesRequest) -> Result<(), CliError> {
     errln!("Step: importing the table.");
-    let (accept, drop_in) = import_options(arguments, None);
-    let imported = send_request(&arguments.admin, &DutiesRequest::Import { file, accept, drop_in, dry_run: false }).await;
-    imported.map(drop).map_err(|error| error.after_change(LOCKED))
+    send_request(admin, request).await.map(drop).map_err(|error| error.after_change(LOCKED))
 }
 
 /// Creates the cluster. `attesters` is empty if an import has named them.

@@ -9,10 +9,9 @@ use anyhow::Context;
 use ollin_apply::{FolderSession, WayBack, WayBackArgs, WayBackReport, write_way_back_files};
 use ollin_console::errln;
 use ollin_folder::source::{Destination, SourceFolder, WayBackStage};
+use ollin_node_table::{DatabaseSession, MarkedTable, Reopening};
 use ollin_schema::RefusalCode;
 
-use super::connection::DatabaseSession;
-use super::postgres::{MarkedTable, Reopening};
 use crate::init::print_report;
 use crate::refusal::CliError;
 

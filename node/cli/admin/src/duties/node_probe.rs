@@ -15,12 +15,10 @@ use ollin_folder::source::env_file::EnvVariables;
 use ollin_folder::source::{AccountList, NodeKeys, NodeVariables};
 use ollin_keystore::KeystoreError;
 use ollin_keystore::document::{KeystoreFolder, TableAccount};
+use ollin_node_table::{DatabaseSession, is_locked, sees_mark};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use url::Url;
-
-use super::connection::DatabaseSession;
-use super::postgres::{is_locked, sees_mark};
 
 const MAX_REQUEST_BYTES: u64 = 1 << 16;
 const TIMEOUT: Duration = Duration::from_secs(40);

@@ -1,9 +1,11 @@
 //! Establishes that no node can bypass one table.
 
+use ollin_node_table::TableMark;
+
 use super::NodeChecks;
 use crate::finding::{CheckTopic, Finding};
 use crate::observed::{NodePresence, ObservedNode};
-use crate::probe::{NodeState, ProbeReply, ProbeRequest, TableMark, TableView};
+use crate::probe::{NodeState, ProbeReply, ProbeRequest, TableView};
 
 impl NodeChecks<'_> {
     /// Checks that each node is stopped, has this cluster's settings, or signs through the marked table.

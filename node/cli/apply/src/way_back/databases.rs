@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 use futures::future::join_all;
 use ollin_folder::source::{Files, WayBackStage};
+use ollin_node_table::TableMark;
 
 use super::{WayBack, refusal};
 use crate::finding::FindingVerdict;
 use crate::observed::ObservedNode;
-use crate::probe::{NodeState, ProbeRequest, TableMark, TableView};
+use crate::probe::{NodeState, ProbeRequest, TableView};
 use crate::report::SecretFilter;
 
 impl WayBack<'_> {

@@ -10,7 +10,8 @@ use ollin_apply::{ApplyArgs, ApplyReport, FolderSession, MoveConsent, NodeMove};
 use ollin_console::address::AddressList;
 use ollin_console::{errln, outln};
 use ollin_folder::source::SourceFolder;
-use ollin_schema::{ClusterCreated, RefusalCode};
+use ollin_node_table::{DatabaseSession, MarkedTable, ProvenTable, TableLock};
+use ollin_schema::{ClusterCreated, DutiesRequest, RefusalCode};
 use serde_json::json;
 
 use super::{
@@ -18,10 +19,8 @@ use super::{
     raise_rules, send_import,
 };
 use crate::cli::duties::{ImportArgs, MigrateArgs};
-use crate::duties::connection::DatabaseSession;
-use crate::duties::postgres::{MarkedTable, ProvenTable, TableLock};
-use crate::duties::{checked_table, dry_run, keystore_attesters, take_over_table};
-use crate::http::fetch_status;
+use crate::duties::{keystore_attesters, replay_table, table_import};
+use crate::http::{connect, fetch_status};
 use crate::refusal::CliError;
 
 struct FolderMove<'a> {
@@ -90,7 +89,7 @@ impl FolderMove<'_> {
             return self.replay(import, url, &attesters).await;
         }
         let file = self.lock(&import, &table, &attesters).await;
-        send_import(&import, file.map_err(|error| if table.lock == TableLock::Open { error } else { with_state(error) })?)
+        send_import(&import.admin, &file.map_err(|error| if table.lock == TableLock::Open { error } else { with_state(error) })?)
             .await?;
         let created = create(self.arguments, &BTreeSet::new()).await.map_err(|error| error.after_change(LOCKED))?;
         self.finish(Some(created)).await
@@ -119,12 +118,13 @@ impl FolderMove<'_> {
         import: &ImportArgs,
         table: &MarkedTable<'_>,
         attesters: &BTreeSet<Address>,
-    ) -> Result<String, CliError> {
+    ) -> Result<DutiesRequest, CliError> {
         let has_locked = self.has_locked(table);
         if !has_locked {
             raise_rules(import).await.map_err(|error| error.with_advice("Run this command again when all replicas answer"))?;
         }
-        let checked = checked_table(import, attesters).await?;
+        let order = table_import(import, attesters.clone())?;
+        let checked = order.preview().await?.try_import(&connect(&import.admin).await?).await?;
         if !has_locked {
             // The checks can take minutes, in which somebody may have restarted a node.
             self.nodes.session.observe_again().await;
@@ -136,11 +136,11 @@ impl FolderMove<'_> {
         folder.edit_before_move(|record| record.operator_url.clone_from(&import.from_postgres))?;
         folder.save()?;
         let cluster_id = (table.lock != TableLock::Unnamed).then_some(folder.cluster().cluster_id.as_str());
-        let locked = take_over_table(checked, Some(ProvenTable { mark: table.mark, cluster_id })).await?;
+        let locked = checked.take_over(Some(ProvenTable { mark: table.mark, cluster_id })).await?;
         // If somebody else has locked the table, its keys may sign elsewhere. The nodes then move only at the operator's word.
         folder.history.is_old_database_closed = is_resumed || !locked.was_locked;
         folder.save().map_err(|error| CliError::from(error).after_change(LOCKED))?;
-        Ok(locked.file)
+        Ok(order.request(locked))
     }
 
     async fn create_after_import(&mut self, table: Option<&MarkedTable<'_>>) -> Result<ExitCode, CliError> {
@@ -232,12 +232,12 @@ impl FolderMove<'_> {
     async fn replay(&self, mut import: ImportArgs, url: &str, attesters: &BTreeSet<Address>) -> Result<ExitCode, CliError> {
         if import.l1_rpc_urls.is_none() {
             import.l1_rpc_urls = self.setting("ETHEREUM_HOSTS")?;
-            if let Ok(code) = dry_run::run(&import, url, attesters).await {
+            if let Ok(code) = replay_table(&import, url, attesters).await {
                 return Ok(code);
             }
             import.l1_rpc_urls = None;
         }
-        dry_run::run(&import, url, attesters).await
+        replay_table(&import, url, attesters).await
     }
 
     /// Returns the arguments of the import, with the folder's values in place of missing flags.

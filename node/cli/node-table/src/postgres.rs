@@ -15,7 +15,7 @@ mod reopen;
 mod schema;
 
 use alloy_primitives::Address;
-use ollin_apply::TableMark;
+use ollin_client::CliError;
 use ollin_guard::limit::MAX_IMPORTED_DUTIES;
 use ollin_protocol::official::Family;
 use ollin_schema::RefusalCode;
@@ -24,11 +24,10 @@ use tokio_postgres::{Client, IsolationLevel, Row, Transaction};
 use super::advice;
 use super::connection::with_client;
 use super::official::{OfficialDutyRow, OfficialDutyTable};
-use crate::refusal::CliError;
-pub(super) use live::{LiveTable, RecordedClaim};
-pub(super) use mark::{MarkedTable, TableLock, is_locked, sees_mark};
-pub(super) use reopen::Reopening;
-pub(super) use schema::TableSchema;
+pub(crate) use live::{LiveTable, RecordedClaim};
+pub use mark::{MarkedTable, TableLock, TableMark, is_locked, sees_mark};
+pub use reopen::Reopening;
+pub use schema::TableSchema;
 
 const ROLLUPS_QUERY: &str = "SELECT DISTINCT lower(rollup_address) FROM validator_duties ORDER BY 1";
 
@@ -65,25 +64,25 @@ INSERT INTO validator_duties (rollup_address, validator_address, slot, block_num
 VALUES ('0x', '0x', 0, 0, -1, 'ATTESTATION', 'signing', '0x', 'ollin', 'ollin')";
 
 /// The result of locking the official nodes out of their PostgreSQL table and reading their duties from it.
-pub(super) struct TableTakeover {
-    pub(super) table: OfficialDutyTable,
+pub(crate) struct TableTakeover {
+    pub(crate) table: OfficialDutyTable,
     /// The names of the roles whose write privileges were revoked, for display to the operator.
-    pub(super) writers: Vec<String>,
+    pub(crate) writers: Vec<String>,
     /// The warnings for the operator, such as the signs that official nodes may write to another table.
-    pub(super) doubts: Vec<String>,
+    pub(crate) doubts: Vec<String>,
 }
 
 /// The table through which all nodes of a folder were seen to sign.
 #[derive(Clone, Copy)]
-pub(super) struct ProvenTable<'a> {
-    pub(super) mark: TableMark,
+pub struct ProvenTable<'a> {
+    pub mark: TableMark,
     /// The id that is written on the lock, or `None` if the table already has a lock without a name.
-    pub(super) cluster_id: Option<&'a str>,
+    pub cluster_id: Option<&'a str>,
 }
 
 /// The rollup whose duties are imported.
 #[derive(Clone, Copy)]
-pub(super) enum RollupChoice {
+pub(crate) enum RollupChoice {
     /// The table must have rows of exactly one rollup.
     Only,
     /// The table must have rows of this rollup.
@@ -94,7 +93,7 @@ pub(super) enum RollupChoice {
 
 /// Reads the table `validator_duties` and the first schema version of its nodes' family, without changing anything. Fails if the
 /// connecting role could not later revoke the write privileges on it.
-pub(super) async fn preview(url: &str, rollup: RollupChoice) -> Result<(OfficialDutyTable, i32), CliError> {
+pub(crate) async fn preview(url: &str, rollup: RollupChoice) -> Result<(OfficialDutyTable, i32), CliError> {
     with_client(url, async |client| {
         // Read from a single snapshot. Otherwise a row inserted between two queries could have a slot above the stop lines.
         let transaction =
@@ -111,7 +110,7 @@ pub(super) async fn preview(url: &str, rollup: RollupChoice) -> Result<(Official
 ///
 /// # Errors
 /// A [`CliError`] with the code `postgres`. In that case nothing was changed.
-pub(super) async fn take_over(
+pub(crate) async fn take_over(
     url: &str,
     rollup: RollupChoice,
     proven: Option<ProvenTable<'_>>,

@@ -1,20 +1,20 @@
 //! Reads the schema version of the official nodes' database, and checks that Ollin knows what its rows mean.
 
+use ollin_client::CliError;
 use ollin_drop_in::is_known_column;
 use ollin_protocol::official::Family;
 use tokio_postgres::Transaction;
 
 use super::{failed, refused};
-use crate::refusal::CliError;
 
 const COLUMNS_QUERY: &str =
     "SELECT attname::text FROM pg_attribute WHERE attrelid = 'validator_duties'::regclass AND attnum > 0 AND NOT attisdropped";
 
 /// The schema version of a database, and the family of the nodes that use it.
 #[derive(Clone, Copy)]
-pub(in crate::duties) struct TableSchema {
-    pub(in crate::duties) version: i32,
-    pub(in crate::duties) family: Family,
+pub struct TableSchema {
+    pub version: i32,
+    pub family: Family,
 }
 
 impl TableSchema {
@@ -44,7 +44,7 @@ impl TableSchema {
     }
 
     /// Returns what the operator must do so that nodes of this schema start on a cluster, if anything.
-    pub(in crate::duties) fn advice(self) -> Option<String> {
+    pub(crate) fn advice(self) -> Option<String> {
         let version = self.version;
         (version > self.family.schema_version()).then(|| {
             format!(

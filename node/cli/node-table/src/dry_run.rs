@@ -5,60 +5,65 @@ mod replay;
 mod report;
 
 use std::collections::BTreeSet;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use alloy_primitives::Address;
 use anyhow::{Context, anyhow};
-use ollin_console::outln;
+use ollin_client::CliError;
 use ollin_l1::diagnostics::ExecutionEndpoint;
+use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
 use ollin_schema::RefusalCode;
 use url::Url;
 
 use super::connection::with_client;
 use super::postgres::LiveTable;
-use crate::cli::duties::ImportArgs;
-use crate::refusal::{CliError, EXIT_REFUSED};
 use replay::RollupReplay;
-use report::{DryRunReport, RollupReport};
+pub use report::DryRunReport;
+use report::RollupReport;
 
 /// The number of seconds between the blocks of every public L1.
 const L1_SLOT_S: u64 = 12;
 const L1_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Replays the table at `url` and prints the findings. `keystore` holds the attesters of `--keystore`, if that is given.
-pub(super) async fn run(arguments: &ImportArgs, url: &str, keystore: &BTreeSet<Address>) -> Result<ExitCode, CliError> {
-    let endpoints = endpoints(arguments.l1_rpc_urls.as_deref().unwrap_or_default())?;
-    let report = with_client(url, async |client| {
+/// The operator's order to replay a table.
+pub struct ReplayRequest<'a> {
+    pub url: &'a str,
+    /// The rollup to replay, or `None` for all that have rows.
+    pub rollup: Option<Address>,
+    pub family: Option<Family>,
+    /// The attesters that count even if they have no rows.
+    pub keystore: &'a BTreeSet<Address>,
+    /// The L1 endpoints, separated by commas. Without any, the times of the duties are not checked.
+    pub l1_rpc_urls: Option<&'a str>,
+}
+
+/// Replays the table, and returns the findings.
+pub async fn replay(request: &ReplayRequest<'_>) -> Result<DryRunReport, CliError> {
+    let endpoints = endpoints(request.l1_rpc_urls.unwrap_or_default())?;
+    with_client(request.url, async |client| {
         let table = LiveTable::open(client).await?;
         let mut rollups = Vec::new();
-        for rollup in rollups_to_replay(&table, arguments).await? {
+        for rollup in rollups_to_replay(&table, request).await? {
             let schedule = read_schedule(&endpoints, rollup).await?;
-            rollups.push(replay_rollup(&table, rollup, schedule, keystore).await?);
+            rollups.push(replay_rollup(&table, rollup, schedule, request.keystore).await?);
         }
         Ok(DryRunReport::new(table.schema, rollups))
     })
-    .await?;
-    if arguments.admin.json {
-        outln!("{}", serde_json::to_string_pretty(&report).map_err(anyhow::Error::new)?);
-    } else {
-        outln!("{report}");
-    }
-    Ok(if report.has_refusals() { ExitCode::from(EXIT_REFUSED) } else { ExitCode::SUCCESS })
+    .await
 }
 
 /// Returns the rollup of `--rollup`, or else all rollups that have rows. A run without rows is refused, because it shows nothing.
-async fn rollups_to_replay(table: &LiveTable<'_>, arguments: &ImportArgs) -> Result<Vec<Address>, CliError> {
+async fn rollups_to_replay(table: &LiveTable<'_>, request: &ReplayRequest<'_>) -> Result<Vec<Address>, CliError> {
     let (version, family) = (table.schema.version, table.schema.family);
-    if let Some(named) = arguments.family.filter(|named| *named != family) {
+    if let Some(named) = request.family.filter(|named| *named != family) {
         let fault = format!("--family is {named}, but schema {version} belongs to nodes of {family}: check the database");
         return Err(CliError::new(RefusalCode::Family, fault));
     }
     let mut rollups = table.rollups().await?;
-    rollups.retain(|found| arguments.rollup.is_none_or(|named| format!("{:#x}", named.get()) == *found));
+    rollups.retain(|found| request.rollup.is_none_or(|named| format!("{named:#x}") == *found));
     if rollups.is_empty() {
-        let of_rollup = arguments.rollup.map(|named| format!(" of rollup {}", named.get())).unwrap_or_default();
+        let of_rollup = request.rollup.map(|named| format!(" of rollup {named}")).unwrap_or_default();
         let remedy = "check that this is the nodes' database, and try again after their next duty";
         return Err(CliError::new(
             RefusalCode::Postgres,

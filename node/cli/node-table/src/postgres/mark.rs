@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_apply::TableMark;
+use ollin_client::CliError;
+use serde::{Deserialize, Serialize};
 use tokio_postgres::{Client, IsolationLevel, Transaction};
 
 use super::{TRANSACTION_SETTINGS, TableSchema, access, failed};
-use crate::refusal::CliError;
 
 /// A query for whether this database has the advisory lock (`$1`, `$2`), and this session finds the table `$3`.
 const MARK_QUERY: &str = "
@@ -26,18 +26,26 @@ const LOCK_BY_HAND_QUERY: &str = "
 SELECT EXISTS (
     SELECT FROM pg_constraint WHERE conrelid = to_regclass('validator_duties') AND pg_get_constraintdef(oid) LIKE 'CHECK (false)%')";
 
+/// A random advisory lock that a command holds, and the table that this command finds. A copy of the database has the same names,
+/// rows and identity, but not the lock.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct TableMark {
+    pub lock: [i32; 2],
+    pub table_oid: u32,
+}
+
 /// An open transaction that holds the mark. It blocks none of the nodes' statements.
-pub(in crate::duties) struct MarkedTable<'a> {
+pub struct MarkedTable<'a> {
     pub(super) transaction: Transaction<'a>,
-    pub(in crate::duties) mark: TableMark,
-    pub(in crate::duties) schema: TableSchema,
-    pub(in crate::duties) lock: TableLock,
+    pub mark: TableMark,
+    pub schema: TableSchema,
+    pub lock: TableLock,
     /// The attesters that have rows, on any rollup.
-    pub(in crate::duties) attesters: BTreeSet<Address>,
+    pub attesters: BTreeSet<Address>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::duties) enum TableLock {
+pub enum TableLock {
     Open,
     /// The lock was made outside a folder, or by release 0.6.0 or an earlier one.
     Unnamed,
@@ -46,7 +54,7 @@ pub(in crate::duties) enum TableLock {
 }
 
 impl<'a> MarkedTable<'a> {
-    pub(in crate::duties) async fn open(client: &'a mut Client) -> Result<Self, CliError> {
+    pub async fn open(client: &'a mut Client) -> Result<Self, CliError> {
         let builder = client.build_transaction().isolation_level(IsolationLevel::ReadCommitted);
         let mut transaction = builder.start().await.map_err(failed)?;
         let settings = format!("{TRANSACTION_SETTINGS}; SET LOCAL idle_in_transaction_session_timeout = 0");
@@ -79,12 +87,12 @@ impl TableLock {
     }
 }
 
-pub(in crate::duties) async fn sees_mark(transaction: &Transaction<'_>, mark: TableMark) -> Result<bool, tokio_postgres::Error> {
+pub async fn sees_mark(transaction: &Transaction<'_>, mark: TableMark) -> Result<bool, tokio_postgres::Error> {
     transaction.query_one(MARK_QUERY, &[&mark.lock[0], &mark.lock[1], &mark.table_oid]).await?.try_get(0)
 }
 
 /// Checks whether the table refuses every new duty. It reads only the catalogue, which needs no rights on the table.
-pub(in crate::duties) async fn is_locked(transaction: &Transaction<'_>) -> Result<bool, tokio_postgres::Error> {
+pub async fn is_locked(transaction: &Transaction<'_>) -> Result<bool, tokio_postgres::Error> {
     let has_trigger = transaction.query_opt(LOCK_QUERY, &[]).await?.is_some();
     Ok(has_trigger || transaction.query_one(LOCK_BY_HAND_QUERY, &[]).await?.try_get(0)?)
 }

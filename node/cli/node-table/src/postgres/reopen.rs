@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
+use ollin_client::CliError;
 use ollin_protocol::units::Slot;
 use tokio_postgres::Transaction;
 use tokio_postgres::error::SqlState;
 
 use super::mark::{MarkedTable, TableLock};
 use super::{OWNER_QUERY, check_table_ownership, quote_identifier};
-use crate::refusal::CliError;
 
 /// A query for the names of the table's constraints, and for whether each is a lock that was made by hand. The expressions that
 /// the import advises for that are compared without their casts, parentheses and quotes.
@@ -29,22 +29,22 @@ SELECT bool_and(has_table_privilege($1::name, 'validator_duties', privilege))
 FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) privilege";
 
 /// The change of the table.
-pub(in crate::duties) struct Reopening {
-    pub(in crate::duties) cluster_id: String,
+pub struct Reopening {
+    pub cluster_id: String,
     /// The ids that the cluster had before each recovery.
-    pub(in crate::duties) earlier_ids: BTreeSet<String>,
+    pub earlier_ids: BTreeSet<String>,
     /// The nodes' roles.
-    pub(in crate::duties) roles: BTreeSet<String>,
-    pub(in crate::duties) last_slots: BTreeMap<Address, Slot>,
+    pub roles: BTreeSet<String>,
+    pub last_slots: BTreeMap<Address, Slot>,
     /// True if a lock without a name can be this cluster's. A cluster that has locked nothing must not undo another's lock.
-    pub(in crate::duties) owns_unnamed_lock: bool,
+    pub owns_unnamed_lock: bool,
     /// True if a node may already sign through the table that an earlier run has changed.
-    pub(in crate::duties) is_repeated: bool,
+    pub is_repeated: bool,
 }
 
 impl MarkedTable<'_> {
     /// Makes and proves the change, and rolls it back.
-    pub(in crate::duties) async fn try_reopening(&mut self, reopening: &Reopening) -> Result<(), CliError> {
+    pub async fn try_reopening(&mut self, reopening: &Reopening) -> Result<(), CliError> {
         let mut trial = self.transaction.savepoint("trial").await.map_err(failed)?;
         check_table_ownership(&trial).await?;
         reopening.perform(&mut trial, self.schema.version).await?;
@@ -52,7 +52,7 @@ impl MarkedTable<'_> {
     }
 
     /// Makes, proves and commits the change, in the transaction whose mark the nodes have seen.
-    pub(in crate::duties) async fn reopen(mut self, reopening: &Reopening) -> Result<(), CliError> {
+    pub async fn reopen(mut self, reopening: &Reopening) -> Result<(), CliError> {
         reopening.perform(&mut self.transaction, self.schema.version).await?;
         self.transaction.commit().await.map_err(failed)
     }

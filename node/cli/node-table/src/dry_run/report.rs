@@ -8,13 +8,13 @@ use ollin_text::{counted, counted_as};
 use serde::Serialize;
 
 use super::replay::RowRefusal;
-use crate::duties::postgres::{RecordedClaim, TableSchema};
+use crate::postgres::{RecordedClaim, TableSchema};
 
 /// The maximum number of refused duties that are listed for one rollup. Further ones are only counted.
 const MAX_LISTED_REFUSALS: usize = 100_000;
 
 #[derive(Serialize)]
-pub(super) struct DryRunReport {
+pub struct DryRunReport {
     schema_version: i32,
     family: Family,
     rollups: Vec<RollupReport>,
@@ -59,7 +59,7 @@ impl DryRunReport {
         Self { schema_version: schema.version, family: schema.family, rollups, notes }
     }
 
-    pub(super) fn has_refusals(&self) -> bool {
+    pub fn has_refusals(&self) -> bool {
         self.rollups.iter().any(|rollup| rollup.refused_count > 0)
     }
 }

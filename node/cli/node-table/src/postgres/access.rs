@@ -2,11 +2,11 @@
 //!
 //! A table outside the search path is named but never chosen, because only the operator knows whether the nodes write to it.
 
+use ollin_client::CliError;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio_postgres::{Row, Transaction};
 
 use super::{failed, refused};
-use crate::refusal::CliError;
 
 const ESCAPED_IN_URL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 

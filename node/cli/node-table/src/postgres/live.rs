@@ -1,11 +1,11 @@
 //! Reads the official nodes' table while they keep signing. This needs only the privilege `SELECT`, and blocks none of their
 //! statements.
 
+use ollin_client::CliError;
 use tokio_postgres::{Client, IsolationLevel, Row, Transaction};
 
 use super::{ROLLUPS_QUERY, TRANSACTION_SETTINGS, TableSchema, access, duty_row, failed};
-use crate::duties::official::OfficialDutyRow;
-use crate::refusal::CliError;
+use crate::official::OfficialDutyRow;
 
 /// The number of rows that are held in memory at once.
 const BATCH_ROWS: i32 = 2_000;
@@ -19,21 +19,21 @@ FROM validator_duties WHERE lower(rollup_address) = $1
 ORDER BY slot, started_at, duty_type, block_index_within_checkpoint";
 
 /// A snapshot of the table `validator_duties`, in a transaction that cannot write.
-pub(in crate::duties) struct LiveTable<'a> {
+pub(crate) struct LiveTable<'a> {
     transaction: Transaction<'a>,
-    pub(in crate::duties) schema: TableSchema,
+    pub(crate) schema: TableSchema,
 }
 
 /// A row of `validator_duties`, with the node that inserted it and the time at which it did.
-pub(in crate::duties) struct RecordedClaim {
-    pub(in crate::duties) row: OfficialDutyRow,
-    pub(in crate::duties) node: String,
-    pub(in crate::duties) token: String,
-    pub(in crate::duties) started_ms: u64,
+pub(crate) struct RecordedClaim {
+    pub(crate) row: OfficialDutyRow,
+    pub(crate) node: String,
+    pub(crate) token: String,
+    pub(crate) started_ms: u64,
 }
 
 impl<'a> LiveTable<'a> {
-    pub(in crate::duties) async fn open(client: &'a mut Client) -> Result<Self, CliError> {
+    pub(crate) async fn open(client: &'a mut Client) -> Result<Self, CliError> {
         let builder = client.build_transaction().isolation_level(IsolationLevel::RepeatableRead).read_only(true);
         let transaction = builder.start().await.map_err(failed)?;
         transaction.batch_execute(TRANSACTION_SETTINGS).await.map_err(failed)?;
@@ -44,21 +44,17 @@ impl<'a> LiveTable<'a> {
     }
 
     /// Returns the addresses of the rollups that have rows, in lower case.
-    pub(in crate::duties) async fn rollups(&self) -> Result<Vec<String>, CliError> {
+    pub(crate) async fn rollups(&self) -> Result<Vec<String>, CliError> {
         texts(&self.transaction.query(ROLLUPS_QUERY, &[]).await.map_err(failed)?)
     }
 
-    pub(in crate::duties) async fn attesters(&self, rollup: &str) -> Result<Vec<String>, CliError> {
+    pub(crate) async fn attesters(&self, rollup: &str) -> Result<Vec<String>, CliError> {
         let query = "SELECT DISTINCT validator_address FROM validator_duties WHERE lower(rollup_address) = $1";
         texts(&self.transaction.query(query, &[&rollup]).await.map_err(failed)?)
     }
 
     /// Calls `visit` with each row of the rollup, slot by slot, and within a slot in the order of their times.
-    pub(in crate::duties) async fn for_each_claim(
-        &self,
-        rollup: &str,
-        mut visit: impl FnMut(RecordedClaim),
-    ) -> Result<(), CliError> {
+    pub(crate) async fn for_each_claim(&self, rollup: &str, mut visit: impl FnMut(RecordedClaim)) -> Result<(), CliError> {
         let portal = self.transaction.bind(ROWS_QUERY, &[&rollup]).await.map_err(failed)?;
         loop {
             let rows = self.transaction.query_portal(&portal, BATCH_ROWS).await.map_err(failed)?;

@@ -12,13 +12,13 @@ use std::io;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use ollin_client::CliError;
 use ollin_console::errln;
 use tokio::task::JoinHandle;
 use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config};
 
-use crate::refusal::CliError;
 use settings::ConnectionSettings;
 
 /// The total time allowed for connecting to PostgreSQL, including the TLS handshake and the login.
@@ -27,18 +27,18 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// An open connection. It ends when this is dropped. Error messages never include the URL, because it may contain a password.
-pub(super) struct DatabaseSession {
-    pub(super) client: Client,
+pub struct DatabaseSession {
+    pub client: Client,
     driver: JoinHandle<Result<(), tokio_postgres::Error>>,
 }
 
 impl DatabaseSession {
-    pub(super) async fn open(url: &str) -> Result<Self> {
+    pub async fn open(url: &str) -> Result<Self> {
         let (client, driver) = tokio::time::timeout(CONNECT_TIMEOUT, connect(url)).await??;
         Ok(Self { client, driver })
     }
 
-    pub(super) async fn close(self) {
+    pub async fn close(self) {
         drop(self.client);
         // A connection error has already been reported by the statement that it interrupted.
         let _ended = self.driver.await;
@@ -46,7 +46,7 @@ impl DatabaseSession {
 }
 
 /// Connects to the database, runs `work`, and closes the connection.
-pub(super) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client) -> Result<T, CliError>) -> Result<T, CliError> {
+pub(crate) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client) -> Result<T, CliError>) -> Result<T, CliError> {
     let mut session = DatabaseSession::open(url).await.context("the database of --from-postgres")?;
     let done = work(&mut session.client).await;
     session.close().await;

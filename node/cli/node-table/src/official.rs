@@ -23,30 +23,30 @@ use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
 
 /// One row of the official signers' PostgreSQL table `validator_duties`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct OfficialDutyRow {
-    pub(super) validator_address: String,
-    pub(super) slot: i64,
-    pub(super) block_index: i32,
-    pub(super) duty_type: String,
-    pub(super) message_hash: String,
-    pub(super) signature: Option<String>,
+pub(crate) struct OfficialDutyRow {
+    pub(crate) validator_address: String,
+    pub(crate) slot: i64,
+    pub(crate) block_index: i32,
+    pub(crate) duty_type: String,
+    pub(crate) message_hash: String,
+    pub(crate) signature: Option<String>,
 }
 
 /// The duties and stop lines of one rollup, read from the official nodes' PostgreSQL table `validator_duties`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct OfficialDutyTable {
-    pub(super) rollup: Address,
+pub(crate) struct OfficialDutyTable {
+    pub(crate) rollup: Address,
     /// The address of each attester and its highest slot in the table. That slot becomes the attester's stop line.
-    pub(super) stop_lines: Vec<(String, i64)>,
+    pub(crate) stop_lines: Vec<(String, i64)>,
     /// The rows of `validator_duties` to import. If there are more than `MAX_IMPORTED_DUTIES`, those with the highest slots are
     /// kept.
-    pub(super) rows: Vec<OfficialDutyRow>,
+    pub(crate) rows: Vec<OfficialDutyRow>,
 }
 
 /// An error for a value in `validator_duties` that an official node never writes. It suggests that the table belongs to some
 /// other program.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum OfficialTableError {
+pub(crate) enum OfficialTableError {
     #[error("{column} is {found:?}, expected {expected}")]
     Field { column: &'static str, found: String, expected: &'static str },
     #[error(transparent)]
@@ -56,7 +56,7 @@ pub(super) enum OfficialTableError {
 impl OfficialDutyTable {
     /// Adds those of `attesters` that have no rows, and returns their number. Nodes delete their oldest rows first, so such an
     /// attester has signed nothing after the table's highest slot, which becomes its stop line.
-    pub(super) fn add_attesters(&mut self, attesters: &BTreeSet<Address>) -> usize {
+    pub(crate) fn add_attesters(&mut self, attesters: &BTreeSet<Address>) -> usize {
         let with_rows = self.stop_lines.iter().filter_map(|(attester, _)| address(attester).ok()).collect();
         let highest = self.stop_lines.iter().map(|(_, slot)| *slot).max().unwrap_or_default();
         let without_rows = attesters - &with_rows;
@@ -66,7 +66,7 @@ impl OfficialDutyTable {
 
     /// Converts the table into an interchange file. Also returns the number of rows whose signing root could not be established
     /// from a signature. The file binds no duty for those rows, but its stop lines still prevent signing in their slots.
-    pub(super) fn to_interchange(&self, chain_id: u64) -> Result<(Interchange, usize), OfficialTableError> {
+    pub(crate) fn to_interchange(&self, chain_id: u64) -> Result<(Interchange, usize), OfficialTableError> {
         let mut lines = BTreeMap::new();
         for (attester, slot) in &self.stop_lines {
             lines.insert(address(attester)?, self::slot(*slot)?);
@@ -82,7 +82,7 @@ impl OfficialDutyTable {
 }
 
 impl OfficialDutyRow {
-    pub(super) fn duty(&self) -> Result<Duty, OfficialTableError> {
+    pub(crate) fn duty(&self) -> Result<Duty, OfficialTableError> {
         let kind = match (DutyKind::from_official_name(&self.duty_type), self.block_index) {
             (Some(kind), index) if kind.is_block() => {
                 let expected = "a whole number, at least 0";
@@ -101,13 +101,13 @@ impl OfficialDutyRow {
         [SigningRoot::new(hash), eip191(hash)].into_iter().find(|root| self.signer(root) == Some(attester))
     }
 
-    pub(super) fn signer(&self, root: &SigningRoot) -> Option<Address> {
+    pub(crate) fn signer(&self, root: &SigningRoot) -> Option<Address> {
         let bytes = hex::decode(self.signature.as_ref()?.trim_start_matches("0x")).ok()?;
         recover(root, &Signature::from_rsv65(&bytes).ok()?).ok()
     }
 }
 
-pub(super) fn field(column: &'static str, found: impl ToString, expected: &'static str) -> OfficialTableError {
+pub(crate) fn field(column: &'static str, found: impl ToString, expected: &'static str) -> OfficialTableError {
     OfficialTableError::Field { column, found: found.to_string(), expected }
 }
 
@@ -128,7 +128,7 @@ mod tests {
 
     const ROLLUP: Address = Address::repeat_byte(0xcc);
 
-    pub(super) fn signed(duty_type: &str, slot: i64, hash: B256, root: SigningRoot) -> OfficialDutyRow {
+    pub(crate) fn signed(duty_type: &str, slot: i64, hash: B256, root: SigningRoot) -> OfficialDutyRow {
         let key = SigningKey::from_slice(&[7; 32]).unwrap();
         let (signature, recovery) = key.sign_prehash_recoverable(root.get().as_slice()).unwrap();
         let mut bytes = signature.to_bytes().to_vec();

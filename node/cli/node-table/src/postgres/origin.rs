@@ -3,10 +3,10 @@
 //! Locking a copy stops no node, and reading only some rows sets the floor too low. Both would let the nodes and the cluster sign
 //! the same duty. What the database proves to be a copy or a part is refused, and what it only suggests is told to the operator.
 
+use ollin_client::CliError;
 use tokio_postgres::Transaction;
 
 use super::{failed, refused};
-use crate::refusal::CliError;
 
 /// A check of the database. Its query returns a row if the check finds something, and the row's text replaces `{}` in the
 /// message.

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::{Address, B256};
+use ollin_client::CliError;
 use ollin_consensus::{BuilderRefusal, ClaimReplay, HoldRequest, Holder, ReplayRefusal};
 use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 use ollin_schema::RefusalCode;
 
-use crate::duties::official::{OfficialTableError, field};
-use crate::duties::postgres::RecordedClaim;
-use crate::refusal::CliError;
+use crate::official::{OfficialTableError, field};
+use crate::postgres::RecordedClaim;
 
 /// The number of seconds for which the database port lets an early claim wait for its slot.
 const EARLY_CLAIM_WAIT_S: u64 = 2;

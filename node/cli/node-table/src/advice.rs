@@ -1,4 +1,4 @@
-//! The advice that an operator gets when the official signers' table, or a file, holds nothing to import.
+//! The advice that an operator gets when the official signers' table holds nothing to import.
 //!
 //! The rows or a keystore name the attesters of an import. Without either, the operator locks the table with a check
 //! constraint and names the attesters by hand. PostgreSQL validates a new constraint while it blocks all writers, so the
@@ -8,13 +8,9 @@
 use alloy_primitives::Address;
 use ollin_protocol::official::Family;
 
-/// The advice that is shown when the file given for an import is not an interchange file.
-pub(super) const NO_FILE: &str = "Write an interchange file with `ollin duties export --out FILE`, or take the official nodes' table \
-    over with `ollin duties import --from-postgres URL`. That command also says what to do if the table is empty";
-
 /// Returns instructions for moving attesters to this cluster when the official nodes' PostgreSQL table is empty, so that nothing
 /// can be imported.
-pub(super) fn empty_table(family: Family) -> String {
+pub(crate) fn empty_table(family: Family) -> String {
     format!(
         "the table validator_duties is empty, so there is nothing to import. Nodes of version 6 keep rows for only 24 hours.\n\
          Check that this is the database in the nodes' VALIDATOR_HA_DATABASE_URL. If it is:\n{}",
@@ -27,7 +23,7 @@ pub(super) fn empty_table(family: Family) -> String {
 ///
 /// The instructions block all inserts into the table, not just those for `rollup`. Otherwise a mistyped `--rollup` would leave
 /// the nodes of the intended rollup signing.
-pub(super) fn absent_rollup(rollup: Address, others: &[String], family: Family) -> String {
+pub(crate) fn absent_rollup(rollup: Address, others: &[String], family: Family) -> String {
     format!(
         "the table validator_duties holds no duty of rollup {rollup}, only of {}. Nodes of version 6 keep rows for only 24 hours.\n\
          Check that --rollup names the cluster's rollup, and that this is the database in the nodes' VALIDATOR_HA_DATABASE_URL. If so:\n{}",
@@ -38,7 +34,7 @@ pub(super) fn absent_rollup(rollup: Address, others: &[String], family: Family) 
 
 /// Returns the advice to pass `--rollup` when the official nodes' PostgreSQL table holds duties of several rollups. `found` lists
 /// their addresses.
-pub(super) fn choose_rollup(found: &[String]) -> String {
+pub(crate) fn choose_rollup(found: &[String]) -> String {
     format!(
         "the table holds duties of {}. Give the command again with `--rollup ADDRESS` for the cluster's rollup, even if it is not listed here",
         found.join(", ")
@@ -47,7 +43,7 @@ pub(super) fn choose_rollup(found: &[String]) -> String {
 
 /// Returns the advice that follows a refused import when the official nodes' PostgreSQL table holds duties of only one rollup,
 /// `found`. The cluster may be meant for another rollup.
-pub(super) fn only_rollup(found: Address) -> String {
+pub(crate) fn only_rollup(found: Address) -> String {
     format!(
         "The table holds duties only of rollup {found}. If the cluster is for another one, give the command again with `--rollup ADDRESS` \
          for that one"
@@ -55,7 +51,7 @@ pub(super) fn only_rollup(found: Address) -> String {
 }
 
 /// Returns the warning about a rollup whose rows are not imported, although the import locks the table for its nodes too.
-pub(super) fn other_rollup(rollup: Address, family: Family) -> String {
+pub(crate) fn other_rollup(rollup: Address, family: Family) -> String {
     let remedy = if family.allows_several_rollups() {
         format!("run `ollin rollup add {rollup:#x} --accept unheard` once the cluster is created")
     } else {
