@@ -1,0 +1,3 @@
+//! The move to a cluster.
+
+pub(crate) mod nodes;
