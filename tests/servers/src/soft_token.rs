@@ -9,7 +9,7 @@ use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc::{F_WRLCK, flock};
 use tempfile::TempDir;
 
-const MANUAL: &str = include_str!("../../../docs/keys.md");
+const MANUAL: &str = include_str!("../../../docs/hardware.md");
 const LIBRARY: &str = "/usr/lib/softhsm/libsofthsm2.so";
 pub const PIN: &str = "right-pin";
 

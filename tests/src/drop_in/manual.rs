@@ -12,7 +12,7 @@ use super::setup::SigningSetup;
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs");
 
 /// The pages that have sections on official nodes, in the order in which they are searched.
-const PAGES: [&str; 4] = ["by-hand.md", "why.md", "trouble.md", "reference.md"];
+const PAGES: [&str; 5] = ["by-hand.md", "why.md", "trouble.md", "reliability.md", "status.md"];
 
 /// The text under one heading of the manual. Its methods fail if the text lacks the requested content.
 #[derive(Debug)]

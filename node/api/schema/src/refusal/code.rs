@@ -1,7 +1,7 @@
 //! The table of the refusals of all commands. Each row has a code, a [`RefusalExit`] and a [`RetryRule`].
 //!
 //! The comment of each code is also its row in the manual, so the comment addresses the operator, and its links are relative to
-//! `docs/reference.md`.
+//! `docs/refusals.md`.
 
 use std::fmt;
 
@@ -136,7 +136,7 @@ refusal_codes! {
         CalledOff = "called_off": Refused, Never;
         /// The replica that should lead lacks log entries.
         Behind = "behind": Refused, Never;
-        /// The replica that should lead is not [fit](#fitness).
+        /// The replica that should lead is not [fit](failover.md#fitness).
         Unfit = "unfit": Refused, Never;
         /// There is no other voter to lead.
         NoVoter = "no_voter": Refused, Never;
@@ -180,7 +180,7 @@ refusal_codes! {
         Unsupported = "unsupported": Refused, Never;
     }
     "Attesters, duties, rollups and nodes" {
-        /// The [search](#the-search-for-other-signers) has found another signer of a key.
+        /// The [search](keys.md#the-search-for-other-signers) has found another signer of a key.
         AtWork = "at_work": Refused, Never;
         /// `--accept` has an unknown word.
         Accept = "accept": Refused, Never;
@@ -198,7 +198,7 @@ refusal_codes! {
         Import = "import": Refused, Never;
         /// The duties cannot be exported.
         Export = "export": Refused, Never;
-        /// The nodes' table cannot be [imported](#import-from-postgresql).
+        /// The nodes' table cannot be [imported](move.md#import-from-postgresql).
         Postgres = "postgres": Refused, Never;
         /// The cluster does not know that attester.
         UnknownAttester = "unknown_attester": Refused, Never;

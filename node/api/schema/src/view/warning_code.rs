@@ -71,7 +71,7 @@ warning_codes! {
     /// Duties were missed in three or more slots in a row. The message gives the latest [reason](#missed-duties).
     MissedDuties = "missed_duties":
         Ready, CanSign, DoctorFails, AllowsRestart, Public, BothModes, ["OllinDutiesMissedInARow"];
-    /// For 5 s, every follower that responds has been [`unable`](reference.md#fitness) to lead, so duties would stop if the
+    /// For 5 s, every follower that responds has been [`unable`](failover.md#fitness) to lead, so duties would stop if the
     /// leader failed. Run `ollin doctor` on the followers' hosts.
     NoSuccessor = "no_successor":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
@@ -117,7 +117,7 @@ warning_codes! {
     /// keeps signing. [Find the other signer](#a-key-signs-elsewhere) and stop it now.
     OtherSigner = "other_signer":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinOtherSigner"];
-    /// For three slots, the [search for other signers](reference.md#the-search-for-other-signers) has not been able to follow a
+    /// For three slots, the [search for other signers](keys.md#the-search-for-other-signers) has not been able to follow a
     /// rollup. Another signer of your keys would go unnoticed, and no key is admitted. The message says what L1 lacks.
     SignerSearch = "signer_search":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
@@ -126,11 +126,11 @@ warning_codes! {
     SlashingVotes = "slashing_votes":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinSlashingVotes"];
     /// For three minutes, this replica has not been able to read a rollup's slashing contract, so votes against your attesters would
-    /// go unnoticed. The [full status](reference.md#status) gives the reason. Check the L1 endpoints.
+    /// go unnoticed. The [full status](status.md#fields) gives the reason. Check the L1 endpoints.
     SlashingUnreadable = "slashing_unreadable":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// This host's clock and the latest L1 block differ by more than a slot, or both were set back. Check NTP and the L1 endpoint.
-    /// The skew can cost duties, and a clock that runs ahead [weakens the protection](reliability.md#not-promised) after a loss
+    /// The skew can cost duties, and a clock that runs ahead [weakens the protection](clocks.md#wrong-clocks) after a loss
     /// of data.
     ClockSkew = "clock_skew":
         UnreadyIfL1IsNeeded, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
@@ -141,19 +141,19 @@ warning_codes! {
     Timers = "timers":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// The L1 node is still syncing, or has not responded since this replica started. A drop-in replica
-    /// [goes on with another replica's time](reliability.md#time-without-l1) if it can, as the message says. Otherwise it only
+    /// [goes on with another replica's time](clocks.md#time-without-l1) if it can, as the message says. Otherwise it only
     /// votes in Raft until L1 is ready.
     L1Missing = "l1_missing":
         UnreadyIfL1IsNeeded, CanSign, DoctorFails, HoldsRestart, Public, BothModes, ["OllinWarning"];
     /// No new L1 block has confirmed this host's clock, so the replica
-    /// [signs with another replica's time](reliability.md#time-without-l1). Check that the L1 endpoints deliver new blocks.
+    /// [signs with another replica's time](clocks.md#time-without-l1). Check that the L1 endpoints deliver new blocks.
     TimeBorrowed = "time_borrowed":
         Ready, CanSign, DoctorWarns, HoldsRestart, Public, BothModes, ["OllinWarning"];
-    /// An L1 endpoint is failing. The [full status](reference.md#status) shows its error.
+    /// An L1 endpoint is failing. The [full status](status.md#fields) shows its error.
     L1Endpoint = "l1_endpoint":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// The newest block of an L1 endpoint is more than a slot ahead of this host's clock. The message gives its position in
-    /// `ETHEREUM_HOSTS`, and says [whether signing goes on](reliability.md#time-without-l1). Check the clock first. If it is
+    /// `ETHEREUM_HOSTS`, and says [whether signing goes on](clocks.md#time-without-l1). Check the clock first. If it is
     /// right, remove the endpoint.
     L1EndpointAhead = "l1_endpoint_ahead":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
@@ -171,7 +171,7 @@ warning_codes! {
     SecretsRevoked = "secrets_revoked":
         Ready, CanSign, DoctorFails, HoldsRestart, Public, BothModes, ["OllinWarning", "OllinMostReplicasCannotSign"];
     /// Within ten minutes, two node ids were stated with one login, or one id with two logins in turns. The
-    /// [full status](reference.md#status) names them. Give each node a secret and an id of its own.
+    /// [full status](status.md#fields) names them. Give each node a secret and an id of its own.
     SharedLogin = "shared_login":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinWarning"];
     /// This replica cannot read the chain from L1. Check the L1 endpoints, and the sources of blobs and of transaction traces. If
@@ -184,7 +184,7 @@ warning_codes! {
     CatchingUp = "catching_up":
         Unready, CanSign, DoctorWarns, HoldsRestart, Public, NativeOnly, ["OllinWarning"];
     /// This replica needs [a copy of an archive](native/archive.md#a-copy-from-another-replica), and cannot get it now. The
-    /// [full status](reference.md#status) gives the reason. Start or upgrade another full replica, free disk space, or
+    /// [full status](status.md#fields) gives the reason. Start or upgrade another full replica, free disk space, or
     /// [restore a backup](native/archive.md#restore-a-backup).
     ArchiveCopy = "archive_copy":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, NativeOnly, ["OllinWarning"];
@@ -205,7 +205,7 @@ warning_codes! {
     NodeCannotWork = "node_cannot_work":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinWarning"];
     /// In the last ten minutes, this replica refused an official node's request for a reason that needs your action, such as an
-    /// attester that was never added to the cluster. The [full status](reference.md#status) has the text of the refusal.
+    /// attester that was never added to the cluster. The [full status](status.md#fields) has the text of the refusal.
     OfficialRefused = "official_refused":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinWarning"];
     /// The leader's clock is behind the clocks of the official nodes, by the number of seconds in the message. Only the leader
@@ -273,7 +273,7 @@ warning_codes! {
     /// A publisher in native mode has 30 minutes.
     KeysDiffer = "keys_differ":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
-    /// The [hardware module](keys.md#keys-in-a-hardware-module) does not answer, has refused the PIN, or lacks a key. The message
+    /// The [hardware module](hardware.md) does not answer, has refused the PIN, or lacks a key. The message
     /// says which. Keys outside the module still sign.
     HardwareModule = "hardware_module":
         Ready, CanSign, DoctorWarns, HoldsRestart, Public, BothModes, ["OllinWarning"];
@@ -285,7 +285,7 @@ warning_codes! {
     LoginKeysDiffer = "login_keys_differ":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// A login is in only one of the secrets file and the [login keys file](customers.md), or no login may use an attester. The
-    /// [full status](reference.md#status) names it. Correct the file. A listed address that the cluster does not know is only
+    /// [full status](status.md#fields) names it. Correct the file. A listed address that the cluster does not know is only
     /// advice.
     LoginKeysMismatch = "login_keys_mismatch":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinLoginsDisagree"];

@@ -57,7 +57,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "pkcs11.module",
         "OLLIN_PKCS11_MODULE",
         InstalledPath,
-        "The PKCS#11 library of a [hardware module](keys.md#keys-in-a-hardware-module). It signs for the accounts that the keystore \
+        "The PKCS#11 library of a [hardware module](hardware.md). It signs for the accounts that the keystore \
          gives only as addresses. The next two settings must be set with it.",
     ),
     text("pkcs11.token", "OLLIN_PKCS11_TOKEN", Portable, "The label of the module's token."),
@@ -372,7 +372,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "SEQ_BLOCK_DURATION_MS",
         Portable,
         "The length of a sub-slot, the part of a slot in which one block is built. In drop-in mode, it describes \
-         [the nodes' timetable](reference.md#which-node-builds).",
+         [the nodes' timetable](failover.md#which-node-builds).",
     )
     .number()
     .flag("sequencer.blockDurationMs")

@@ -61,7 +61,7 @@ fn argument_keys(code: &str) -> Vec<String> {
 
 #[test]
 fn the_manual_lists_the_metrics_of_a_replica() {
-    ollin_manual::assert_current("docs/reference.md", "metrics", &markdown_table(REPLICA));
+    ollin_manual::assert_current("docs/metrics.md", "metrics", &markdown_table(REPLICA));
 }
 
 #[test]

@@ -21,7 +21,7 @@ fn the_manual_lists_every_refusal() {
     let sections = RefusalCode::DOCUMENTED.iter().map(|(heading, rows)| {
         format!("### {heading}\n\n| Code | Exit | Meaning |\n|---|---|---|\n{}\n", String::from_iter(rows.iter().map(manual_row)))
     });
-    ollin_manual::assert_current("docs/reference.md", "refusals", &String::from_iter(sections));
+    ollin_manual::assert_current("docs/refusals.md", "refusals", &String::from_iter(sections));
 }
 
 #[test]
