@@ -133,7 +133,7 @@ tests:
         eval_time: 4m
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: No replica serves the official nodes., runbook: docs/trouble.md#warnings}
+            exp_annotations: {summary: No replica serves the official nodes., runbook: docs/trouble.md#all-ports-for-nodes-are-closed}
       - alertname: OllinCompanionUnanswered
         eval_time: 4m
         exp_alerts:
@@ -230,7 +230,7 @@ tests:
           - exp_labels: {severity: critical, cluster: gone}
             exp_annotations: &vanished
               summary: Prometheus knows no replica of this cluster, so no other alert can fire.
-              runbook: docs/trouble.md#no-quorum
+              runbook: docs/trouble.md#prometheus-sees-no-replica
 
   - name: a Prometheus that has never seen a replica pages
     interval: 1m
@@ -381,7 +381,7 @@ tests:
             exp_annotations:
               summary: No working node may sign for 1 attesters of the current or the next committee.
               description: &both_problems A node does not follow L1. A node has no peers. `ollin status` has the details.
-              runbook: docs/trouble.md#an-official-node-is-silent
+              runbook: docs/trouble.md#an-attester-has-no-working-node
       - alertname: OllinAttesterWithoutNode
         eval_time: 15m
         exp_alerts:
@@ -389,12 +389,12 @@ tests:
             exp_annotations:
               summary: No working node may sign for 2 attesters.
               description: *both_problems
-              runbook: docs/trouble.md#an-official-node-is-silent
+              runbook: docs/trouble.md#an-attester-has-no-working-node
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: No working node may sign for 3 attesters.
               description: No node runs on a rollup where these attesters have stake or duties. `ollin status` has the details.
-              runbook: docs/trouble.md#an-official-node-is-silent
+              runbook: docs/trouble.md#an-attester-has-no-working-node
 
   - name: companions are reported, but not for a restart of a replica or for the upgrade of a drained node
     interval: 1m

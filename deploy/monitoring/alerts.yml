@@ -24,7 +24,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Prometheus knows no replica of this cluster, so no other alert can fire.
-          runbook: docs/trouble.md#no-quorum
+          runbook: docs/trouble.md#prometheus-sees-no-replica
 
       - alert: OllinDutiesMissedInARow
         expr: max by (cluster, reason) (ollin_duties_missed_in_a_row) >= 3
@@ -156,7 +156,7 @@ groups:
             {{ else if eq .Labels.problem "other_rollup" }}No node runs on a rollup where these attesters have stake or duties.
             {{ else if eq .Labels.problem "silent" }}A node is silent.
             {{ end }}{{ end }}`ollin status` has the details.
-          runbook: docs/trouble.md#an-official-node-is-silent
+          runbook: docs/trouble.md#an-attester-has-no-working-node
 
       - alert: OllinDutyWithoutNode
         expr: max by (cluster) (ollin_committee_attesters_without_node) > 0 and min by (cluster) (ollin_attesters_without_node) > 0
@@ -165,14 +165,14 @@ groups:
         annotations:
           summary: No working node may sign for {{ $value }} attesters of the current or the next committee.
           description: *node_problems
-          runbook: docs/trouble.md#an-official-node-is-silent
+          runbook: docs/trouble.md#an-attester-has-no-working-node
 
       - alert: OllinWrongCoinbase
         expr: max by (cluster) (ollin_attesters_with_wrong_coinbase) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} attesters have paid a reward to an unexpected address. `ollin attester list --attention` names them."
-          runbook: docs/rewards.md#the-clusters-check
+          runbook: docs/trouble.md#a-reward-went-to-a-wrong-address
 
       - alert: OllinLoginsDisagree
         expr: max by (cluster, code) (ollin_warning{code=~"login_keys_mismatch|secrets_differ"})
@@ -180,7 +180,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The files of logins disagree ({{ $labels.code }}), so a node may be refused its next duty.
-          runbook: docs/trouble.md#warnings
+          runbook: docs/trouble.md#the-logins-disagree
 
       - alert: OllinPortsClosed
         expr: max by (cluster) (ollin_ports_open) == 0
@@ -188,7 +188,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No replica serves the official nodes.
-          runbook: docs/trouble.md#warnings
+          runbook: docs/trouble.md#all-ports-for-nodes-are-closed
 
       # These causes keep a replica from signing although its ports are open, and replicas usually share them.
       - alert: OllinMostReplicasCannotSign
@@ -197,7 +197,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} replicas show the warning {{ $labels.code }}."
-          runbook: docs/trouble.md#warnings
+          runbook: docs/trouble.md#most-replicas-cannot-sign
 
       # An attester's duties may be hours apart, so a single refusal counts.
       - alert: OllinUnknownAttester
@@ -279,7 +279,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The clock of {{ $labels.instance }} minus the time of L1 is about {{ $value }} s.
-          runbook: docs/trouble.md#causes-that-all-replicas-share
+          runbook: docs/trouble.md#a-clock-drifts
 
       # The replicas store the same log, so equal disks fill up together.
       - alert: OllinDiskFills
@@ -288,7 +288,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of {{ $labels.instance }} has less than 1 GiB free, or will be full within two days.
-          runbook: docs/trouble.md#causes-that-all-replicas-share
+          runbook: docs/trouble.md#a-disk-fills
 
       - alert: OllinDiskNearlyFull
         expr: ollin_disk_free_bytes < 256 * 2^20
@@ -296,7 +296,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk of {{ $labels.instance }} has less than 256 MiB free. A replica stops when it cannot write.
-          runbook: docs/trouble.md#causes-that-all-replicas-share
+          runbook: docs/trouble.md#a-disk-fills
 
       # The log refuses new duties at 1,048,576, and deletes old ones only as their slots become final on L1.
       - alert: OllinLogFills
@@ -304,14 +304,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The signing log holds {{ $value }} duties. Check that L1 answers and finalizes blocks.
-          runbook: docs/trouble.md#causes-that-all-replicas-share
+          runbook: docs/trouble.md#the-signing-log-fills
 
       - alert: OllinLogLinesDropped
         expr: increase(ollin_log_lines_dropped_total[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} drops log lines, because their reader does not take them."
-          runbook: docs/trouble.md#causes-that-all-replicas-share
+          runbook: docs/trouble.md#log-lines-are-dropped
 
       - alert: OllinSlotsUnprotected
         expr: sum by (cluster) (increase(ollin_slots_unprotected_total[6h])) > 2.5

@@ -194,6 +194,7 @@ warning_codes! {
         Unready, CannotSign("a key or its signer fails at this replica"), DoctorFails,
         HoldsRestart, AdminOnly, BothModes, ["OllinWarning", "OllinMostReplicasCannotSign"];
     /// This replica has closed its ports for official nodes, so the nodes must use another replica. The message gives the reason.
+    /// If all replicas show this warning, [nothing is signed](#all-ports-for-nodes-are-closed).
     PortsClosed = "ports_closed":
         Unready, CannotSignUnlessDrained("this replica's ports for official nodes are closed, so ask another"), DoctorFails,
         HoldsRestart, Public, BothModes, ["OllinWarning", "OllinPortsClosed"];
