@@ -71,7 +71,7 @@ pub(crate) enum OllinCommand {
     Doctor(ollin_doctor::DoctorArgs),
     /// Create, list and check keystores
     Keys(ollin_keys::KeysArgs),
-    /// Show an attester's stake on L1, register it, or exit
+    /// Show an attester's stake on L1, register it, check its rewards, or exit
     Sequencer(ollin_stake::SequencerArgs),
     /// Run a replica
     Start(StartArgs),
@@ -98,7 +98,7 @@ pub(crate) struct StartArgs {
     /// Accepted for compatibility with the official command line; --node already includes an archiver
     #[arg(long)]
     archiver: bool,
-    /// Build and publish checkpoints. Without this flag the replica runs in drop-in mode, for official nodes of any release
+    /// Build and publish checkpoints. Without this flag the replica runs in drop-in mode, for official nodes of 4.1.2, 5 or 6
     #[arg(long)]
     sequencer: bool,
     /// TOML file with settings [env: OLLIN_CONFIG]

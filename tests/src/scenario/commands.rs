@@ -40,7 +40,7 @@ const HELP: [(&str, &str); 23] = [
     ("duties missed", "reason"),
     ("duties verify", "offline"),
     ("archive save", "running or stopped"),
-    ("attester add", "from the next slot on"),
+    ("attester add", "may have begun"),
     ("attester unfreeze", "audit"),
     ("attester release", "irrevocably"),
 ];

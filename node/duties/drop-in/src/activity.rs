@@ -198,7 +198,7 @@ impl PortActivity {
             tracing::warn!(
                 login,
                 "a node has its secret in its signer's URL, which it logs: replace the secret, and write its signer token into \
-                 the URL (docs/official-nodes.md)"
+                 the URL (docs/by-hand.md#secrets-and-tokens)"
             );
         }
     }

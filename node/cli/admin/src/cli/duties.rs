@@ -30,11 +30,11 @@ pub enum DutiesCommand {
 pub enum AttesterCommand {
     /// Show each attester's state, its stake, the replicas that hold its key, and its past and next duties
     List(ListAttestersArgs),
-    /// Add attesters, for which the cluster signs from the next slot on
+    /// Add attesters, for which the cluster signs once the slots that may have begun are over
     Add(AddAttesterArgs),
     /// Stop signing for attesters, irrevocably, so that another cluster can take over their keys
     Release(ReleaseArgs),
-    /// Resume signing for a frozen attester from the next slot on. Use this only after the other signer that held its key is gone
+    /// Resume signing for a frozen attester after the printed slot. Use this only once the other signer that held its key is gone
     Unfreeze(UnfreezeArgs),
 }
 
