@@ -108,7 +108,7 @@ impl ManualRunner<'_> {
         self.set("KEYSTORE", "host-2/keys".to_owned());
         let ([commands], begun_s) = (section.blocks("sh")?, now_ms() / 1000);
         let said = self.run_shell(&commands).await?;
-        let (bound_s, created_s) = (self.pause_end_s(&section)?, now_ms() / 1000);
+        let (bound_s, created_s) = (self.pause_end_s()?, now_ms() / 1000);
         let status = self.cluster.wait_for_status(2, "the open log", |status| status["phase"] == "open").await?;
         let first = status["floor"].as_u64().context("an open log without a floor")? + 1;
         let late = SignerClient::new(old.clone(), Family::V4, site.rollup)?.sign(&self.block(first)).await;
@@ -164,7 +164,7 @@ impl ManualRunner<'_> {
             .and_then(|(_, rest)| rest.split_inclusive('Z').next())
             .with_context(|| format!("no time in: {said}"))?;
         let over_s: u64 = self.run_shell(&format!("date -u -d '{time}' +%s")).await?.trim().parse()?;
-        self.outcome.check(format!("the release names {time}, within the page's bound"), over_s <= self.pause_end_s(&section)?);
+        self.outcome.check(format!("the release names {time}, within the page's bound"), over_s <= self.pause_end_s()?);
         self.run_shell(&prepare).await?;
         until("the time that the release names", STEP_TIMEOUT, || async { (now_ms() / 1000 >= over_s).then_some(()) }).await?;
 
@@ -222,9 +222,10 @@ impl ManualRunner<'_> {
     }
 
     /// Returns the Unix time, in seconds, by which signing must have resumed if a migration begins now. The longest allowed pause
-    /// is read from the manual's `section`.
-    fn pause_end_s(&self, section: &ManualSection) -> Result<u64> {
-        Ok(now_ms() / 1000 + section.pause_slots()? * self.site.clock.slot_duration + self.site.clock.ethereum_slot_duration)
+    /// is read from the manual.
+    fn pause_end_s(&self) -> Result<u64> {
+        let slots = ManualSection::read_from("clocks.md", "The pause after a limit")?.pause_slots()?;
+        Ok(now_ms() / 1000 + slots * self.site.clock.slot_duration + self.site.clock.ethereum_slot_duration)
     }
 
     /// Returns a block proposal duty in `slot` with block index 9. The running official nodes never reach that index, so the test
