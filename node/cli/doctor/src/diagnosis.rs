@@ -149,7 +149,7 @@ diagnoses! {
         Fail Hindered: "do what the line says; docs/trouble.md explains each warning",
         Warn ReplicaWarns: "see `ollin status`; docs/trouble.md explains each warning",
         Note AdminKeyUnusable: "give this replica's admin key with --api-key-file, to see the details of all warnings",
-        Note SaferSetup: "do what the line says; docs/trouble.md#warnings explains each advice",
+        Note SaferSetup: "do what the line says; docs/trouble.md#warnings explains this advice",
         Warn MemberSilent: "run `ollin doctor` on that replica's host",
         Fail NotSynced: "wait if its checkpoint number rises; if not, fix the L1 and blob problems above",
     }
