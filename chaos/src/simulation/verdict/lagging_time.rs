@@ -1,4 +1,4 @@
-//! Finds the signatures that a lagging time excuses. `docs/reliability.md` lists both cases as limits of the promises.
+//! Finds the signatures that a lagging time excuses. `docs/clocks.md` lists both cases as limits of the promises.
 //!
 //! - A leader whose clock and L1 endpoints agree on a time in the past cannot know that it has forgotten later slots.
 //! - A closing by such a time is repeated only if a replica with the right time has heard of it (safety rule R36).

@@ -108,7 +108,7 @@ fn needless_hand_over(story: &SimulationTrace) -> Option<SimulationViolation> {
 }
 
 /// Returns the closed slot of a run whose host was paused and has a faulty network too. That host may reach no quorum that could
-/// correct the age of a limit, and must then demand a closing. `docs/reliability.md` lists this case under "Not promised".
+/// correct the age of a limit, and must then demand a closing. `docs/clocks.md` lists this case under "Wrong clocks".
 fn excused_closing(story: &SimulationTrace) -> Option<Slot> {
     story.faults().find(|(_, fault)| matches!(fault, SimulatedFault::MachinePause { .. }))?;
     story.faults().find(|(_, fault)| matches!(fault, SimulatedFault::Cut { .. } | SimulatedFault::Slow { .. }))?;
