@@ -13,11 +13,10 @@ use ollin_client::AdminClient;
 use ollin_console::address::AddressList;
 use ollin_console::{out, outln, output, secret};
 use ollin_folder::source::SourceFolder;
-use ollin_schema::view::ClusterStatus;
+use ollin_schema::view::{ClusterHealth, ClusterStatus, not_created_message};
 use ollin_schema::{CompanionSetup, CreateRequest, RefusalCode};
 
 use crate::cli::{AdminAccess, ClusterStatusArgs, CreateArgs};
-use crate::health::{ClusterHealth, not_created_message};
 use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode, Verbosity};
 use target::TargetPort;

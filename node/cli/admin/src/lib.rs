@@ -18,7 +18,6 @@ mod certificates;
 mod cli;
 mod discard;
 mod duties;
-mod health;
 mod http;
 mod init;
 mod leadership;
@@ -36,7 +35,6 @@ use std::process::ExitCode;
 use cli::ClusterCommand;
 pub use cli::OperatorCommand;
 use cli::node::NodeCommand;
-pub use health::{ClusterHealth, not_created_message};
 pub use init::examine_folder;
 
 impl OperatorCommand {

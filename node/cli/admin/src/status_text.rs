@@ -8,10 +8,9 @@ mod members;
 #[cfg(test)]
 mod tests;
 
-use ollin_schema::view::{ClusterStatus, DutyName, LeaderChange, OfficialNodesSection, WarningCode};
+use ollin_schema::view::{ClusterHealth, ClusterStatus, DutyName, LeaderChange, OfficialNodesSection, WarningCode};
 use ollin_text::counted;
 
-use crate::health::ClusterHealth;
 pub(crate) use attesters::render_attesters;
 use builder::StatusTextBuilder;
 pub(crate) use duties::render_next_duties;
@@ -33,7 +32,7 @@ pub(crate) enum Verbosity {
 pub(crate) fn render(status: &ClusterStatus, verbosity: Verbosity, ink: ColourMode) -> String {
     let mut text = StatusTextBuilder::default();
     let health = ClusterHealth::from_status(status);
-    let (word, colour) = health.label_and_colour();
+    let (word, colour) = label_and_colour(&health);
     text.heading("health", word, (ink == ColourMode::Colour).then_some(colour));
     for reason in health.reasons() {
         text.line("", reason);
@@ -70,6 +69,15 @@ pub(crate) fn render(status: &ClusterStatus, verbosity: Verbosity, ink: ColourMo
         Verbosity::Verbose => details::append(&mut text, status),
     }
     text.0
+}
+
+/// Returns the label to display and its ANSI colour code.
+fn label_and_colour(health: &ClusterHealth) -> (&'static str, u8) {
+    match health {
+        ClusterHealth::Healthy => ("healthy", 32),
+        ClusterHealth::Degraded(_) => ("degraded", 33),
+        ClusterHealth::NoQuorum(_) => ("no quorum", 31),
+    }
 }
 
 fn nodes(section: &OfficialNodesSection) -> String {

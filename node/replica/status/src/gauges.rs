@@ -8,10 +8,9 @@ use std::time::Instant;
 
 use metrics::gauge;
 use metrics_exporter_prometheus::PrometheusBuilder;
-use ollin_admin::ClusterHealth;
 use ollin_duty_monitor::streak::{MissStreak, StreakFeed};
 use ollin_keystore::{CertificateValidity, Keystore};
-use ollin_schema::view::{ClusterStatus, OfficialNodesSection, SlashingStage};
+use ollin_schema::view::{ClusterHealth, ClusterStatus, OfficialNodesSection, SlashingStage};
 use ollin_telemetry::metric;
 use tokio::sync::watch;
 

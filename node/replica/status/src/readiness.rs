@@ -1,7 +1,6 @@
 //! Decides whether a replica is ready for requests, as a load balancer or Kubernetes asks at `/ready`.
 
-use ollin_admin::ClusterHealth;
-use ollin_schema::view::{ClusterStatus, ReadinessEffect, WarningCode};
+use ollin_schema::view::{ClusterHealth, ClusterStatus, ReadinessEffect, WarningCode};
 
 /// Returns the codes of the reasons why the replica is not ready. It is ready if it is part of a quorum and has no fault of its
 /// own. The loss of another replica does not count.

@@ -4,7 +4,7 @@ use ollin_archiver::ArchiverView;
 use ollin_consensus::{ClusterView, ForeignSignature, RecoveryStatus, SetupPhase};
 use ollin_guard::Duty;
 use ollin_leader_policy::signers::SigningFaults;
-use ollin_schema::view::{L1Section, StatusWarning, WarningCode};
+use ollin_schema::view::{L1Section, StatusWarning, WarningCode, not_created_message};
 use ollin_text::counted_as;
 use ollin_verifier::VerifierStatus;
 
@@ -22,7 +22,7 @@ impl StatusFeed {
             // A halted replica no longer follows the cluster, so its view of the phase and the leader is outdated and causes
             // no warning.
         } else if view.phase != SetupPhase::Open {
-            warn(WarningCode::NotCreated, ollin_admin::not_created_message(self.sources.signs_only).to_owned());
+            warn(WarningCode::NotCreated, not_created_message(self.sources.signs_only).to_owned());
         } else if view.leader.is_none() {
             warn(
                 WarningCode::NoLeader,

@@ -7,6 +7,7 @@ mod catch_up;
 mod cluster_status;
 pub(crate) mod decimal;
 mod duties;
+mod health;
 mod keys;
 mod l2_tips;
 mod leadership;
@@ -17,6 +18,8 @@ mod p2p;
 mod phase;
 mod quorum;
 mod rollup;
+#[cfg(any(test, feature = "sample"))]
+pub mod sample;
 mod slashing;
 mod stake;
 mod transactions;
@@ -36,6 +39,7 @@ pub use duties::{
     AttesterChanged, AttesterSummary, AttestersChanged, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason,
     MissedDuties, MissedDuty,
 };
+pub use health::{ClusterHealth, is_consequence, not_created_message};
 pub use keys::{KeyDifference, KeyRole, KeysSection};
 pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
 pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};

@@ -97,6 +97,7 @@ fn own_obstacle(status: &ClusterStatus) -> Option<String> {
 mod tests {
     use alloy_primitives::Address;
     use ollin_protocol::units::ReplicaId;
+    use ollin_schema::view::sample::{well, with_full_disk};
     use ollin_schema::view::{
         KeyDifference, KeyRole, KeysSection, OfficialNodesSection, ReplicaFitness, StatusWarning, WarningCode,
     };
@@ -104,7 +105,7 @@ mod tests {
     use super::*;
 
     fn obstacle_after(change: impl FnOnce(&mut ClusterStatus)) -> Option<String> {
-        let mut status = crate::health::tests::well();
+        let mut status = well();
         status.replica.raft_id = 1;
         for (id, class) in (1..=3).map(|id| (ReplicaId::new(id), Some(FitnessName::Fit))) {
             status.leadership.replicas.push(ReplicaFitness {
@@ -140,11 +141,11 @@ mod tests {
 
     #[test]
     fn the_wait_for_a_restart_ends_by_naming_the_hosts_that_may_stop() {
-        let mut status = crate::health::tests::well();
+        let mut status = well();
         assert_eq!(verdict(&status), "you may stop any one host now");
-        status.leadership.replicas.push(crate::health::tests::with_full_disk(3));
+        status.leadership.replicas.push(with_full_disk(3));
         assert!(verdict(&status).starts_with("replica 3 cannot work, so you may stop only its host"));
-        status.leadership.replicas.push(crate::health::tests::with_full_disk(2));
+        status.leadership.replicas.push(with_full_disk(2));
         assert!(verdict(&status).starts_with("replicas 2, 3 cannot work"));
         status.leadership.replicas.iter_mut().for_each(|fitness| fitness.class = Some(FitnessName::Degraded));
         assert_eq!(verdict(&status), "you may stop any one host but that of replica 1, because no other replica works as well");

@@ -3,13 +3,13 @@
 use ollin_schema::view::{
     AttestationTally, ClusterStatus, DutyState, L2Tips, LeadershipSection, OfficialNodesSection, P2pSection, ProtectionName,
     ReleasedSlot, RoleName, RollupSummary, SlashingSection, SlashingStage, SlashingState, SlashingTarget, TransactionsSection,
+    is_consequence,
 };
 use ollin_stake::display::date;
 use ollin_text::counted;
 
 use super::builder::StatusTextBuilder;
 use super::{duty_label, members};
-use crate::health::is_consequence;
 
 const WEI_PER_ETHER: u128 = 1_000_000_000_000_000_000;
 /// The number of wei in a millionth of an ether, which is the smallest amount shown.

@@ -1,12 +1,12 @@
 use alloy_primitives::Address;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
+use ollin_schema::view::sample::{well, with_full_disk};
 use ollin_schema::view::{
     AttestationTally, MemberStatus, OfficialNode, P2pSection, ProtectionName, PublisherBalance, ReleasedSlot, ReplicaFitness,
     StatusWarning, WarningCode,
 };
 
 use super::*;
-use crate::health::tests::{well, with_full_disk};
 
 fn status() -> ClusterStatus {
     let mut status =

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ollin_schema::view::{ClusterStatus, MemberStatus, ReadinessEffect, WarningCode};
 use ollin_text::comma_separated;
+
+use super::{ClusterStatus, MemberStatus, ReadinessEffect, WarningCode};
 
 /// The health of a cluster, with the reasons if it is not healthy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,17 +45,8 @@ impl ClusterHealth {
         }
     }
 
-    /// Returns the label to display and its ANSI colour code.
-    pub(crate) fn label_and_colour(&self) -> (&'static str, u8) {
-        match self {
-            Self::Healthy => ("healthy", 32),
-            Self::Degraded(_) => ("degraded", 33),
-            Self::NoQuorum(_) => ("no quorum", 31),
-        }
-    }
-
     /// Returns the reasons why the cluster is not healthy. The list is empty for a healthy cluster.
-    pub(crate) fn reasons(&self) -> &[String] {
+    pub fn reasons(&self) -> &[String] {
         match self {
             Self::Healthy => &[],
             Self::Degraded(reasons) | Self::NoQuorum(reasons) => reasons,
@@ -72,7 +64,7 @@ pub const fn not_created_message(signs_only: bool) -> &'static str {
 }
 
 /// Checks whether a warning only follows from a cause that has its own line among the reasons.
-pub(crate) fn is_consequence(code: &WarningCode, status: &ClusterStatus) -> bool {
+pub fn is_consequence(code: &WarningCode, status: &ClusterStatus) -> bool {
     use WarningCode::{ClockSkew, Drained, L1Endpoint, NoLeader, NotCreated, PortsClosed, SignerSearch, SlashingUnreadable};
     let warns = |cause: WarningCode| status.warnings.iter().any(|warning| warning.code == cause);
     let is_out_of_service = status.phase == "sealed" || status.halted.is_some() || status.quorum_loss().is_some();
@@ -128,34 +120,12 @@ fn silent_members(status: &ClusterStatus) -> Vec<String> {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use ollin_protocol::units::ReplicaId;
-    use ollin_schema::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, ReplicaFitness, RoleName, StatusWarning};
 
     use super::*;
-
-    pub(crate) fn well() -> ClusterStatus {
-        let member = |id| MemberStatus {
-            id: ReplicaId::new(id),
-            raft_id: id,
-            address: None,
-            voter: true,
-            witness: false,
-            reachable: Some(true),
-            rules: None,
-            version: None,
-            lag: Some(0),
-        };
-        let mut status = ClusterStatus {
-            phase: "open".to_owned(),
-            leader: Some(ReplicaId::new(1)),
-            members: (1..=3).map(member).collect(),
-            ..ClusterStatus::default()
-        };
-        status.replica.role = RoleName::Leader;
-        status.replica.duty_state = DutyState::Active;
-        status
-    }
+    use crate::view::sample::{well, with_full_disk};
+    use crate::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, ReplicaFitness, RoleName, StatusWarning};
 
     #[test]
     fn a_cluster_with_an_active_leader_and_all_members_reachable_is_healthy() {
@@ -197,12 +167,6 @@ pub(crate) mod tests {
         status.leadership.replicas =
             vec![report(1, Some(MEMBER_TIMEOUT_MS)), report(2, Some(0)), report(3, Some(MEMBER_TIMEOUT_MS))];
         assert_eq!(ClusterHealth::from_status(&status).exit_code(), 2, "the leader that it names is gone");
-    }
-
-    /// Returns the fitness of a replica whose disk is full.
-    pub(crate) fn with_full_disk(id: u64) -> ReplicaFitness {
-        let reasons = vec!["its disk has 0 MiB left".to_owned()];
-        ReplicaFitness { id: ReplicaId::new(id), class: Some(FitnessName::Unable), reasons, age_ms: Some(0), round_trip_us: None }
     }
 
     #[test]
