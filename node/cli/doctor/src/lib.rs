@@ -51,7 +51,6 @@ pub use diagnosis::{Diagnosis, Severity};
 pub use report::{CheckResult, DoctorReport};
 pub use sandbox::WrittenPath;
 pub use settings::{DiskRequirements, DoctorSettings, ListedPeer, P2pCheckSettings, RollupSettings};
-pub use validity::certificate_files;
 
 /// The arguments that select the report's output format.
 #[derive(Debug, clap::Args)]

@@ -17,6 +17,7 @@
 //! All errors are reported at once, unless the TOML file cannot be read. Nothing that an operator sets is silently ignored.
 
 mod bracketed_list;
+mod certificate_files;
 mod cluster_listen;
 mod companion;
 mod fault;
@@ -44,6 +45,7 @@ mod votes;
 use std::path::PathBuf;
 
 pub use bracketed_list::{LIST_REMEDY, is_bracketed_list};
+pub use certificate_files::certificate_files;
 pub use companion::{CompanionRequest, CompanionSettings};
 use fault::ExpectedValue;
 pub use fault::{ConfigError, ConfigFault};

@@ -1,6 +1,6 @@
 //! Warns while one of this replica's certificates is not valid.
 
-use ollin_config::NodeConfig;
+use ollin_config::{NodeConfig, certificate_files};
 use ollin_keystore::{CertificateValidity, Keystore};
 use ollin_schema::view::{StatusWarning, WarningCode};
 
@@ -8,7 +8,7 @@ use ollin_schema::view::{StatusWarning, WarningCode};
 /// certificates that it has loaded then, even if their files are replaced.
 pub fn read_certificate_dates(config: &NodeConfig) -> Vec<CertificateValidity> {
     let mut read = Vec::new();
-    for (name, path) in ollin_doctor::certificate_files(&config.cluster.directory, config.ports.as_ref()) {
+    for (name, path) in certificate_files(&config.cluster.directory, config.ports.as_ref()) {
         let Some(validity) = CertificateValidity::read(name, &path) else {
             tracing::warn!(path = %path.display(), "this certificate's dates cannot be read, so no metric or warning covers them");
             continue;
