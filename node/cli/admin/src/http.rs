@@ -13,7 +13,7 @@ use ollin_client::AdminClient;
 use ollin_console::address::AddressList;
 use ollin_console::{out, outln, output, secret};
 use ollin_folder::source::SourceFolder;
-use ollin_schema::view::{ClusterHealth, ClusterStatus, not_created_message};
+use ollin_schema::view::{ClusterStatus, not_created_message};
 use ollin_schema::{CompanionSetup, CreateRequest, RefusalCode};
 
 use crate::cli::{AdminAccess, ClusterStatusArgs, CreateArgs};
@@ -46,7 +46,7 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
     if !arguments.watch {
         let status = fetch(&port).await?;
         out!("{}", format_status(&status, arguments)?);
-        return Ok(ExitCode::from(ClusterHealth::from_status(&status).exit_code()));
+        return Ok(ExitCode::from(status.health().verdict.exit_code()));
     }
     let mut tick = tokio::time::interval(WATCH_INTERVAL);
     let clear = if stdout().is_terminal() { "\u{1b}[2J\u{1b}[H" } else { "" };
@@ -79,6 +79,8 @@ pub(crate) async fn fetch_status(admin: &AdminAccess) -> anyhow::Result<ClusterS
 
 async fn fetch(port: &TargetPort) -> anyhow::Result<ClusterStatus> {
     let mut status = port.client().await?.status().await?;
+    // With this, `--json` has the health of an earlier release's replica too.
+    status.health = Some(status.health());
     if port.is_through_folder() {
         unconnected::add_warnings(&mut status, SourceFolder::open(".".as_ref())?.description());
     }

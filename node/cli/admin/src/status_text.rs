@@ -8,7 +8,7 @@ mod members;
 #[cfg(test)]
 mod tests;
 
-use ollin_schema::view::{ClusterHealth, ClusterStatus, DutyName, LeaderChange, OfficialNodesSection, WarningCode};
+use ollin_schema::view::{ClusterStatus, DutyName, HealthVerdict, LeaderChange, OfficialNodesSection, WarningCode};
 use ollin_text::counted;
 
 pub(crate) use attesters::render_attesters;
@@ -31,10 +31,10 @@ pub(crate) enum Verbosity {
 /// Renders the status as text. Released `start` scripts look for the label `health` and for the words `not created`.
 pub(crate) fn render(status: &ClusterStatus, verbosity: Verbosity, ink: ColourMode) -> String {
     let mut text = StatusTextBuilder::default();
-    let health = ClusterHealth::from_status(status);
-    let (word, colour) = label_and_colour(&health);
+    let health = status.health();
+    let (word, colour) = label_and_colour(health.verdict);
     text.heading("health", word, (ink == ColourMode::Colour).then_some(colour));
-    for reason in health.reasons() {
+    for reason in &health.reasons {
         text.line("", reason);
     }
     if let Some(signing) = &status.signing {
@@ -72,11 +72,11 @@ pub(crate) fn render(status: &ClusterStatus, verbosity: Verbosity, ink: ColourMo
 }
 
 /// Returns the label to display and its ANSI colour code.
-fn label_and_colour(health: &ClusterHealth) -> (&'static str, u8) {
-    match health {
-        ClusterHealth::Healthy => ("healthy", 32),
-        ClusterHealth::Degraded(_) => ("degraded", 33),
-        ClusterHealth::NoQuorum(_) => ("no quorum", 31),
+fn label_and_colour(verdict: HealthVerdict) -> (&'static str, u8) {
+    match verdict {
+        HealthVerdict::Healthy => ("healthy", 32),
+        HealthVerdict::Degraded => ("degraded", 33),
+        HealthVerdict::NoQuorum => ("no quorum", 31),
     }
 }
 

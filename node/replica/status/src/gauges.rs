@@ -10,7 +10,7 @@ use metrics::gauge;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use ollin_duty_monitor::streak::{MissStreak, StreakFeed};
 use ollin_keystore::{CertificateValidity, Keystore};
-use ollin_schema::view::{ClusterHealth, ClusterStatus, OfficialNodesSection, SlashingStage};
+use ollin_schema::view::{ClusterStatus, OfficialNodesSection, SlashingStage};
 use ollin_telemetry::metric;
 use tokio::sync::watch;
 
@@ -61,7 +61,7 @@ impl StatusGauges {
 }
 
 fn set_health(status: &ClusterStatus, streak: Option<MissStreak>) {
-    gauge!("ollin_health").set(ClusterHealth::from_status(status).exit_code());
+    gauge!("ollin_health").set(status.health().verdict.exit_code());
     gauge!("ollin_quorum").set(u8::from(crate::readiness::has_quorum(status)));
     gauge!("ollin_can_sign").set(u8::from(status.signing.as_ref().is_some_and(|signing| signing.can_sign)));
     for warning in &status.warnings {

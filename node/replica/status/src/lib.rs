@@ -52,8 +52,9 @@ use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_rollup_connector::CanonicalRollup;
 use ollin_schema::view::{
-    ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition,
-    MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, StatusWarning,
+    ClusterHealth, ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection,
+    LogPosition, MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection,
+    StatusWarning,
 };
 use ollin_sequencer::{DraftSender, Protection};
 use ollin_tcp::NameCache;
@@ -306,6 +307,7 @@ impl StatusFeed {
             status.advice.clone_from(&section.advice);
         }
         status.signing = Some(signing::ability(&status));
+        status.health = Some(ClusterHealth::from_status(&status));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
@@ -351,6 +353,7 @@ impl StatusFeed {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: Some(view.cluster_id.clone()),
             phase: if view.phase == SetupPhase::Open { "open" } else { "sealed" }.to_owned(),
+            health: None,
             signing: None,
             rules: RulesSection { version: view.rules.get(), supported: versions(view.supported) },
             replica: ReplicaSection {

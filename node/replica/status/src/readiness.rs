@@ -1,6 +1,6 @@
 //! Decides whether a replica is ready for requests, as a load balancer or Kubernetes asks at `/ready`.
 
-use ollin_schema::view::{ClusterHealth, ClusterStatus, ReadinessEffect, WarningCode};
+use ollin_schema::view::{ClusterStatus, HealthVerdict, ReadinessEffect, WarningCode};
 
 /// Returns the codes of the reasons why the replica is not ready. It is ready if it is part of a quorum and has no fault of its
 /// own. The loss of another replica does not count.
@@ -16,7 +16,7 @@ pub fn unready_because(status: &ClusterStatus) -> Vec<String> {
 }
 
 pub(crate) fn has_quorum(status: &ClusterStatus) -> bool {
-    !matches!(ClusterHealth::from_status(status), ClusterHealth::NoQuorum(_))
+    status.health().verdict != HealthVerdict::NoQuorum
         && status.leader.is_some()
         && status.halted.is_none()
         && !status.official_nodes.as_ref().is_some_and(|section| section.lacks_leader)

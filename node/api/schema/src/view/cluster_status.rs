@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::P2pSection;
 use super::catch_up::CatchUpSection;
 use super::decimal;
+use super::health::ClusterHealth;
 use super::keys::KeysSection;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
@@ -37,6 +38,10 @@ pub struct ClusterStatus {
     /// The phase of the signing log: `sealed` before the cluster is created, and `open` afterwards. Any other value is free-form,
     /// human-readable text.
     pub phase: String,
+    /// The verdict on the cluster, with its reasons. Absent in the status of releases up to 0.7.0, so read it with
+    /// [`ClusterStatus::health()`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<ClusterHealth>,
     /// The answer to whether a duty that is due now would be signed. Absent in the status of releases up to 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signing: Option<SigningAbility>,
@@ -161,6 +166,8 @@ impl ClusterStatus {
                 "the details need the admin key: give it with --api-key-file, or on the page".clone_into(&mut warning.message);
             }
         }
+        // The reasons quote the warnings, so they are derived again from what this reader may see.
+        summary.health = self.health.is_some().then(|| ClusterHealth::from_status(&summary));
         summary
     }
 

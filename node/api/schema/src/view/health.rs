@@ -3,55 +3,80 @@
 use std::collections::BTreeMap;
 
 use ollin_text::comma_separated;
+use serde::{Deserialize, Serialize};
 
-use super::{ClusterStatus, MemberStatus, ReadinessEffect, WarningCode};
+use super::{ClusterStatus, MemberStatus, ReadinessEffect, StatusWarning, WarningCode};
 
-/// The health of a cluster, with the reasons if it is not healthy.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ClusterHealth {
+/// The health of a cluster, as one replica sees it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterHealth {
+    pub verdict: HealthVerdict,
+    /// One sentence for each cause of the verdict, for people to read. The list is empty for a healthy cluster.
+    pub reasons: Vec<String>,
+}
+
+/// The verdict on a cluster's health, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum HealthVerdict {
     /// The cluster has an active leader, and nothing needs attention.
     Healthy,
     /// Something needs the operator's attention, although the quorum is not known to be lost.
-    Degraded(Vec<String>),
+    Degraded,
     /// The cluster cannot sign anything, as far as this replica knows.
-    NoQuorum(Vec<String>),
+    NoQuorum,
 }
 
 impl ClusterHealth {
-    /// Derives the cluster's health from one replica's status.
+    /// Derives the cluster's health from the other fields of a status. The verdict rests only on fields that are public, so it is
+    /// the same for every reader.
     pub fn from_status(status: &ClusterStatus) -> Self {
-        let warnings = status.warnings.iter().filter(|warning| !is_consequence(&warning.code, status));
-        let warnings = warnings.map(|warning| format!("{}: {}", warning.code, warning.message));
-        let and_warnings = |first: String| [first].into_iter().chain(warnings.clone()).collect();
+        let warnings = status.warnings.iter().filter(|warning| !is_consequence(&warning.code, status)).map(reason_of);
+        let and_warnings = |verdict, first| Self { verdict, reasons: [first].into_iter().chain(warnings.clone()).collect() };
         // A halted replica may have no log. It then reports the phase `sealed` even if the cluster exists, so the phase is
         // ignored.
         if status.phase == "sealed" && status.halted.is_none() {
-            return Self::Degraded(and_warnings(not_created_message(status.replica.signs_only).to_owned()));
+            return and_warnings(HealthVerdict::Degraded, not_created_message(status.replica.signs_only).to_owned());
         }
         if let Some(loss) = status.quorum_loss() {
-            return Self::NoQuorum(and_warnings(format!("{loss}. Start the replicas that are down, or run `ollin doctor`")));
+            let reason = format!("{loss}. Start the replicas that are down, or run `ollin doctor`");
+            return and_warnings(HealthVerdict::NoQuorum, reason);
         }
         let halted = status.halted.iter().map(|reason| format!("this replica is halted: {reason}"));
         let reasons: Vec<_> = halted.chain(unable_members(status)).chain(silent_members(status)).chain(warnings).collect();
-        if reasons.is_empty() { Self::Healthy } else { Self::Degraded(reasons) }
+        Self { verdict: if reasons.is_empty() { HealthVerdict::Healthy } else { HealthVerdict::Degraded }, reasons }
     }
+}
 
-    /// Returns the exit code of `ollin status`: 0 for healthy, 1 for degraded, 2 for no quorum.
-    pub fn exit_code(&self) -> u8 {
+impl HealthVerdict {
+    /// Returns the exit code of `ollin status`, which is also the value of the metric `ollin_health`.
+    pub const fn exit_code(self) -> u8 {
         match self {
             Self::Healthy => 0,
-            Self::Degraded(_) => 1,
-            Self::NoQuorum(_) => 2,
+            Self::Degraded => 1,
+            Self::NoQuorum => 2,
         }
+    }
+}
+
+impl ClusterStatus {
+    /// Returns the health that the replica has served, or derives it if the replica's release serves none.
+    pub fn health(&self) -> ClusterHealth {
+        self.health.clone().unwrap_or_else(|| ClusterHealth::from_status(self))
     }
 
-    /// Returns the reasons why the cluster is not healthy. The list is empty for a healthy cluster.
-    pub fn reasons(&self) -> &[String] {
-        match self {
-            Self::Healthy => &[],
-            Self::Degraded(reasons) | Self::NoQuorum(reasons) => reasons,
-        }
+    /// Adds a warning that only the reader of the status knows of, and lowers the health accordingly.
+    pub fn add_readers_warning(&mut self, warning: StatusWarning) {
+        let mut health = self.health();
+        health.verdict = health.verdict.max(HealthVerdict::Degraded);
+        health.reasons.push(reason_of(&warning));
+        self.health = Some(health);
+        self.warnings.push(warning);
     }
+}
+
+fn reason_of(warning: &StatusWarning) -> String {
+    format!("{}: {}", warning.code, warning.message)
 }
 
 /// Names the command that creates the cluster, for a replica that only signs for official nodes or for one that builds blocks.
@@ -125,12 +150,12 @@ mod tests {
 
     use super::*;
     use crate::view::sample::{well, with_full_disk};
-    use crate::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, ReplicaFitness, RoleName, StatusWarning};
+    use crate::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, ReplicaFitness, RoleName};
 
     #[test]
     fn a_cluster_with_an_active_leader_and_all_members_reachable_is_healthy() {
-        assert_eq!(ClusterHealth::from_status(&well()), ClusterHealth::Healthy);
-        assert_eq!(ClusterHealth::from_status(&well()).exit_code(), 0);
+        assert_eq!(ClusterHealth::from_status(&well()).reasons, [""; 0]);
+        assert_eq!(ClusterHealth::from_status(&well()).verdict.exit_code(), 0);
     }
 
     #[test]
@@ -139,8 +164,8 @@ mod tests {
         status.members[2].reachable = Some(false);
         status.warnings.push(StatusWarning { code: WarningCode::ClockSkew, message: "20 s apart".to_owned() });
         let health = ClusterHealth::from_status(&status);
-        assert_eq!(health.reasons(), ["replica 3 does not answer: start it, or check its network", "clock_skew: 20 s apart"]);
-        assert_eq!(health.exit_code(), 1);
+        assert_eq!(health.reasons, ["replica 3 does not answer: start it, or check its network", "clock_skew: 20 s apart"]);
+        assert_eq!(health.verdict.exit_code(), 1);
     }
 
     #[test]
@@ -156,17 +181,17 @@ mod tests {
         };
         status.members.iter_mut().for_each(|member| member.reachable = None);
         status.leadership.replicas = vec![report(1, Some(400)), report(2, Some(0)), report(3, Some(MEMBER_TIMEOUT_MS))];
-        assert_eq!(ClusterHealth::from_status(&status).reasons(), ["replica 3 does not answer: start it, or check its network"]);
+        assert_eq!(ClusterHealth::from_status(&status).reasons, ["replica 3 does not answer: start it, or check its network"]);
         status.leadership.replicas[2] = report(3, Some(0));
         (status.leadership.replicas[0].class, status.leadership.replicas[0].reasons) =
             (Some(FitnessName::Unable), vec!["the archiver is behind".to_owned()]);
         assert_eq!(
-            ClusterHealth::from_status(&status).reasons(),
+            ClusterHealth::from_status(&status).reasons,
             ["the leader cannot work a slot: the archiver is behind. Run `ollin doctor` on its host"]
         );
         status.leadership.replicas =
             vec![report(1, Some(MEMBER_TIMEOUT_MS)), report(2, Some(0)), report(3, Some(MEMBER_TIMEOUT_MS))];
-        assert_eq!(ClusterHealth::from_status(&status).exit_code(), 2, "the leader that it names is gone");
+        assert_eq!(ClusterHealth::from_status(&status).verdict.exit_code(), 2, "the leader that it names is gone");
     }
 
     #[test]
@@ -174,9 +199,9 @@ mod tests {
         let mut status = well();
         status.leadership.replicas.push(with_full_disk(3));
         let line = "replica 3 cannot work a slot: its disk has 0 MiB left. Run `ollin doctor` on its host";
-        assert_eq!(ClusterHealth::from_status(&status), ClusterHealth::Degraded(vec![line.to_owned()]));
+        assert_eq!(ClusterHealth::from_status(&status).reasons, [line]);
         status.members[2].witness = true;
-        assert_eq!(ClusterHealth::from_status(&status), ClusterHealth::Healthy);
+        assert_eq!(ClusterHealth::from_status(&status).verdict, HealthVerdict::Healthy);
     }
 
     #[test]
@@ -187,7 +212,7 @@ mod tests {
             let mut status = ClusterStatus { warnings: warnings.collect(), ..well() };
             change(&mut status);
             let health = ClusterHealth::from_status(&status);
-            assert!(matches!(health.reasons(), [reason] if reason.starts_with(start)), "{health:?}");
+            assert!(matches!(&health.reasons[..], [reason] if reason.starts_with(start)), "{health:?}");
         };
         assert_only_reason("ports_closed", &[PortsClosed], |_| ());
         assert_only_reason("signer", &[WarningCode::Signer, WarningCode::KeysDiffer], |status| {
@@ -213,15 +238,15 @@ mod tests {
         status.members[2].reachable = Some(false);
         status.warnings.push(StatusWarning { code: WarningCode::Unreachable, message: String::new() });
         status.unreachable_members.push(ReplicaId::new(2));
-        assert_eq!(ClusterHealth::from_status(&status).reasons().len(), 2);
+        assert_eq!(ClusterHealth::from_status(&status).reasons.len(), 2);
     }
 
     #[test]
     fn health_exits_with_code_2_if_the_leader_is_unknown_or_on_standby() {
-        assert_eq!(ClusterHealth::from_status(&ClusterStatus { leader: None, ..well() }).exit_code(), 2);
+        assert_eq!(ClusterHealth::from_status(&ClusterStatus { leader: None, ..well() }).verdict.exit_code(), 2);
         let mut alone = well();
         alone.replica.duty_state = DutyState::Standby;
-        assert_eq!(ClusterHealth::from_status(&alone).exit_code(), 2);
+        assert_eq!(ClusterHealth::from_status(&alone).verdict.exit_code(), 2);
     }
 
     #[test]
@@ -233,7 +258,7 @@ mod tests {
             ..well()
         };
         assert_eq!(
-            ClusterHealth::from_status(&status).reasons(),
+            ClusterHealth::from_status(&status).reasons,
             ["no leader is known. Start the replicas that are down, or run `ollin doctor`", "recovering: see there"]
         );
     }
@@ -242,14 +267,46 @@ mod tests {
     fn a_halted_replica_reports_the_halt_as_its_only_health_reason() {
         let halted = Some("its store is empty".to_owned());
         let status = ClusterStatus { phase: "sealed".to_owned(), leader: None, halted, members: Vec::new(), ..well() };
-        assert_eq!(ClusterHealth::from_status(&status).reasons(), ["this replica is halted: its store is empty"]);
+        assert_eq!(ClusterHealth::from_status(&status).reasons, ["this replica is halted: its store is empty"]);
     }
 
     #[test]
     fn a_cluster_that_was_not_created_is_degraded() {
         assert_eq!(
-            ClusterHealth::from_status(&ClusterStatus { phase: "sealed".to_owned(), leader: None, ..well() }).exit_code(),
+            ClusterHealth::from_status(&ClusterStatus { phase: "sealed".to_owned(), leader: None, ..well() }).verdict.exit_code(),
             1
         );
+    }
+
+    #[test]
+    fn readers_without_the_admin_key_get_the_same_verdict_but_no_hidden_message() {
+        let warning = StatusWarning { code: WarningCode::Signer, message: "signer.example refuses".to_owned() };
+        let mut full = ClusterStatus { warnings: vec![warning], ..well() };
+        full.health = Some(ClusterHealth::from_status(&full));
+        assert_eq!(full.health().reasons, ["signer: signer.example refuses"]);
+        for shown in [full.summary(), full.for_monitoring()] {
+            let json = serde_json::to_value(&shown).unwrap();
+            assert_eq!(json["health"]["verdict"], "degraded");
+            assert!(!json.to_string().contains("signer.example"), "{json}");
+        }
+    }
+
+    #[test]
+    fn a_served_verdict_is_kept_and_a_missing_one_is_derived() {
+        let mut json = serde_json::to_value(well()).unwrap();
+        assert_eq!(ClusterStatus::deserialize(&json).unwrap().health().verdict, HealthVerdict::Healthy);
+        json["health"] = serde_json::json!({ "verdict": "no_quorum", "reasons": ["a later release knows why"] });
+        assert_eq!(ClusterStatus::deserialize(&json).unwrap().health().verdict, HealthVerdict::NoQuorum);
+    }
+
+    #[test]
+    fn a_readers_warning_degrades_a_served_verdict_and_never_improves_it() {
+        for (leader, verdict) in [(well().leader, HealthVerdict::Degraded), (None, HealthVerdict::NoQuorum)] {
+            let mut status = ClusterStatus { leader, ..well() };
+            status.health = Some(ClusterHealth::from_status(&status));
+            status.add_readers_warning(StatusWarning { code: WarningCode::NodeSilent, message: "node-2".to_owned() });
+            assert_eq!(status.health().verdict, verdict);
+            assert_eq!(status.health().reasons.last().unwrap(), "node_silent: node-2");
+        }
     }
 }

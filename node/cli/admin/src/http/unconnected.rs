@@ -11,10 +11,11 @@ pub(super) fn add_warnings(status: &mut ClusterStatus, description: &Description
         logins.any(|login| nodes.liveness.iter().any(|known| known.login.as_ref() == Some(login)))
     };
     let missing = description.nodes.iter().filter(|(name, node)| !is_known(name, node) && !nodes.drained.contains(*name));
-    status.warnings.extend(missing.map(|(name, _)| StatusWarning {
+    let warnings = Vec::from_iter(missing.map(|(name, _)| StatusWarning {
         code: WarningCode::NodeSilent,
         message: format!(
             "{name} has never connected: restart it and let it sync, run `ollin doctor`, or remove it from cluster.toml"
         ),
     }));
+    warnings.into_iter().for_each(|warning| status.add_readers_warning(warning));
 }

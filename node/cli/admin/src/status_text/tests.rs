@@ -2,8 +2,8 @@ use alloy_primitives::Address;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
 use ollin_schema::view::sample::{well, with_full_disk};
 use ollin_schema::view::{
-    AttestationTally, MemberStatus, OfficialNode, P2pSection, ProtectionName, PublisherBalance, ReleasedSlot, ReplicaFitness,
-    StatusWarning, WarningCode,
+    AttestationTally, ClusterHealth, MemberStatus, OfficialNode, P2pSection, ProtectionName, PublisherBalance, ReleasedSlot,
+    ReplicaFitness, StatusWarning, WarningCode,
 };
 
 use super::*;
@@ -74,6 +74,13 @@ fn status_text_starts_with_cluster_health_and_its_reasons() {
     let text = render(&status(), Verbosity::Short, ColourMode::Plain);
     assert!(text.starts_with("health          degraded\n                replica 13 does not answer"), "{text}");
     assert!(render(&status(), Verbosity::Short, ColourMode::Colour).contains("\u{1b}[33mdegraded\u{1b}[0m"));
+}
+
+#[test]
+fn status_text_shows_the_served_health_in_place_of_its_own() {
+    let health = ClusterHealth { verdict: HealthVerdict::NoQuorum, reasons: vec!["the replica knows why".to_owned()] };
+    let text = render(&ClusterStatus { health: Some(health), ..well() }, Verbosity::Short, ColourMode::Plain);
+    assert!(text.starts_with("health          no quorum\n                the replica knows why\n"), "{text}");
 }
 
 #[test]
