@@ -1,0 +1,160 @@
+use ollin_protocol::units::ReplicaId;
+
+use super::*;
+use crate::view::sample::{well, with_full_disk};
+use crate::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, ReplicaFitness, RoleName};
+
+#[test]
+fn a_cluster_with_an_active_leader_and_all_members_reachable_is_healthy() {
+    assert_eq!(ClusterHealth::from_status(&well()).reasons, [""; 0]);
+    assert_eq!(ClusterHealth::from_status(&well()).verdict.exit_code(), 0);
+}
+
+#[test]
+fn an_unreachable_member_and_a_warning_are_listed_as_reasons_for_degraded_health() {
+    let mut status = well();
+    status.members[2].reachable = Some(false);
+    status.warnings.push(StatusWarning { code: WarningCode::ClockSkew, message: "20 s apart".to_owned() });
+    let health = ClusterHealth::from_status(&status);
+    assert_eq!(health.reasons, ["replica 3 does not answer: start it, or check its network", "clock_skew: 20 s apart"]);
+    assert_eq!(health.verdict.exit_code(), 1);
+}
+
+#[test]
+fn a_follower_derives_cluster_health_from_the_age_and_class_of_fitness_reports() {
+    let mut status = well();
+    status.replica.role = RoleName::Follower;
+    let report = |id: u64, age_ms| ReplicaFitness {
+        id: ReplicaId::new(id),
+        class: None,
+        reasons: Vec::new(),
+        age_ms,
+        round_trip_us: None,
+    };
+    status.members.iter_mut().for_each(|member| member.reachable = None);
+    status.leadership.replicas = vec![report(1, Some(400)), report(2, Some(0)), report(3, Some(MEMBER_TIMEOUT_MS))];
+    assert_eq!(ClusterHealth::from_status(&status).reasons, ["replica 3 does not answer: start it, or check its network"]);
+    status.leadership.replicas[2] = report(3, Some(0));
+    (status.leadership.replicas[0].class, status.leadership.replicas[0].reasons) =
+        (Some(FitnessName::Unable), vec!["the archiver is behind".to_owned()]);
+    assert_eq!(
+        ClusterHealth::from_status(&status).reasons,
+        ["the leader cannot work a slot: the archiver is behind. Run `ollin doctor` on its host"]
+    );
+    status.leadership.replicas = vec![report(1, Some(MEMBER_TIMEOUT_MS)), report(2, Some(0)), report(3, Some(MEMBER_TIMEOUT_MS))];
+    assert_eq!(ClusterHealth::from_status(&status).verdict.exit_code(), 2, "the leader that it names is gone");
+}
+
+#[test]
+fn a_follower_that_cannot_work_degrades_the_cluster_unless_it_is_a_witness() {
+    let mut status = well();
+    status.leadership.replicas.push(with_full_disk(3));
+    let line = "replica 3 cannot work a slot: its disk has 0 MiB left. Run `ollin doctor` on its host";
+    assert_eq!(ClusterHealth::from_status(&status).reasons, [line]);
+    status.members[2].witness = true;
+    assert_eq!(ClusterHealth::from_status(&status).verdict, HealthVerdict::Healthy);
+}
+
+#[test]
+fn one_cause_gives_one_reason() {
+    use WarningCode::{ClockSkew, Drained, L1Endpoint, NoLeader, NoSuccessor, PortsClosed, SignerSearch, Unreachable};
+    let assert_only_reason = |start: &str, codes: &[WarningCode], change: fn(&mut ClusterStatus)| {
+        let warnings = codes.iter().map(|code| StatusWarning { code: code.clone(), message: String::new() });
+        let mut status = ClusterStatus { warnings: warnings.collect(), ..well() };
+        change(&mut status);
+        let health = ClusterHealth::from_status(&status);
+        assert!(matches!(&health.reasons[..], [reason] if reason.starts_with(start)), "{health:?}");
+    };
+    assert_only_reason("ports_closed", &[PortsClosed], |_| ());
+    assert_only_reason("signer", &[WarningCode::Signer, WarningCode::KeysDiffer], |status| {
+        status.replica.id = ReplicaId::new(1);
+        status.leadership.replicas.push(with_full_disk(1));
+    });
+    assert_only_reason("drained", &[Drained, PortsClosed], |_| ());
+    assert_only_reason("no leader", &[NoLeader, PortsClosed], |status| status.leader = None);
+    assert_only_reason("l1_endpoint", &[ClockSkew, L1Endpoint, SignerSearch], |_| ());
+    assert_only_reason("unreachable", &[Unreachable], |status| {
+        status.members[2].reachable = Some(false);
+        status.unreachable_members.push(ReplicaId::new(3));
+    });
+    assert_only_reason("no_successor", &[NoSuccessor], |status| status.leadership.replicas = [2, 3].map(with_full_disk).into());
+    assert_only_reason("replicas 1, 2, 3", &[], |status| status.leadership.replicas = [1, 2, 3].map(with_full_disk).into());
+}
+
+#[test]
+fn a_warning_about_one_member_does_not_hide_that_another_is_down() {
+    let mut status = well();
+    status.members[2].reachable = Some(false);
+    status.warnings.push(StatusWarning { code: WarningCode::Unreachable, message: String::new() });
+    status.unreachable_members.push(ReplicaId::new(2));
+    assert_eq!(ClusterHealth::from_status(&status).reasons.len(), 2);
+}
+
+#[test]
+fn health_exits_with_code_2_if_the_leader_is_unknown_or_on_standby() {
+    assert_eq!(ClusterHealth::from_status(&ClusterStatus { leader: None, ..well() }).verdict.exit_code(), 2);
+    let mut alone = well();
+    alone.replica.duty_state = DutyState::Standby;
+    assert_eq!(ClusterHealth::from_status(&alone).verdict.exit_code(), 2);
+}
+
+#[test]
+fn health_without_a_leader_also_lists_the_recovery_warning() {
+    let warning = |code: WarningCode| StatusWarning { code, message: "see there".to_owned() };
+    let status = ClusterStatus {
+        leader: None,
+        warnings: vec![warning(WarningCode::NoLeader), warning(WarningCode::Recovering)],
+        ..well()
+    };
+    assert_eq!(
+        ClusterHealth::from_status(&status).reasons,
+        ["no leader is known. Start the replicas that are down, or run `ollin doctor`", "recovering: see there"]
+    );
+}
+
+#[test]
+fn a_halted_replica_reports_the_halt_as_its_only_health_reason() {
+    let halted = Some("its store is empty".to_owned());
+    let status = ClusterStatus { phase: "sealed".to_owned(), leader: None, halted, members: Vec::new(), ..well() };
+    assert_eq!(ClusterHealth::from_status(&status).reasons, ["this replica is halted: its store is empty"]);
+}
+
+#[test]
+fn a_cluster_that_was_not_created_is_degraded() {
+    assert_eq!(
+        ClusterHealth::from_status(&ClusterStatus { phase: "sealed".to_owned(), leader: None, ..well() }).verdict.exit_code(),
+        1
+    );
+}
+
+#[test]
+fn readers_without_the_admin_key_get_the_same_verdict_but_no_hidden_message() {
+    let warning = StatusWarning { code: WarningCode::Signer, message: "signer.example refuses".to_owned() };
+    let mut full = ClusterStatus { warnings: vec![warning], ..well() };
+    full.health = Some(ClusterHealth::from_status(&full));
+    assert_eq!(full.health().reasons, ["signer: signer.example refuses"]);
+    for shown in [full.summary(), full.for_monitoring()] {
+        let json = serde_json::to_value(&shown).unwrap();
+        assert_eq!(json["health"]["verdict"], "degraded");
+        assert!(!json.to_string().contains("signer.example"), "{json}");
+    }
+}
+
+#[test]
+fn a_served_verdict_is_kept_and_a_missing_one_is_derived() {
+    let mut json = serde_json::to_value(well()).unwrap();
+    assert_eq!(ClusterStatus::deserialize(&json).unwrap().health().verdict, HealthVerdict::Healthy);
+    json["health"] = serde_json::json!({ "verdict": "no_quorum", "reasons": ["a later release knows why"] });
+    assert_eq!(ClusterStatus::deserialize(&json).unwrap().health().verdict, HealthVerdict::NoQuorum);
+}
+
+#[test]
+fn a_readers_warning_degrades_a_served_verdict_and_never_improves_it() {
+    for (leader, verdict) in [(well().leader, HealthVerdict::Degraded), (None, HealthVerdict::NoQuorum)] {
+        let mut status = ClusterStatus { leader, ..well() };
+        status.health = Some(ClusterHealth::from_status(&status));
+        status.add_readers_warning(StatusWarning { code: WarningCode::NodeSilent, message: "node-2".to_owned() });
+        assert_eq!(status.health().verdict, verdict);
+        assert_eq!(status.health().reasons.last().unwrap(), "node_silent: node-2");
+    }
+}
