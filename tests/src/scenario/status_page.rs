@@ -55,8 +55,9 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     // Switch to the new leader's page, because the leader knows which replicas are unreachable and how far each lags.
     let leader_url = world.replica(successor).public().url().to_owned();
     browser.open(&format!("{leader_url}/cluster")).await?;
-    let silent = format!("degraded: replica {leader} does not answer");
-    let told = || async { page(&browser).await.filter(|page| page["health"] == silent) };
+    let silent = format!("replica {leader} does not answer: start it");
+    let has_reason = |page: &Value| page["warnings"].as_str().is_some_and(|reasons| reasons.contains(&silent));
+    let told = || async { page(&browser).await.filter(|page| page["health"] == "degraded" && has_reason(page)) };
     outcome
         .check(format!("the new leader's page says: {silent}"), until(silent.clone(), PAGE_UPDATE_TIMEOUT, told).await.is_ok());
     world.restart(leader).await?;

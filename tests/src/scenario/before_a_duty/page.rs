@@ -74,6 +74,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     cluster.kill(2)?;
     cluster.kill(3)?;
     page.check_shows("overview", &["can sign nowno"]).await?;
+    page.check_shows("health", &["no quorum"]).await?;
     page.browser.stop().await?;
     Ok(page.outcome)
 }
