@@ -76,6 +76,15 @@ impl Rpc {
         serde_json::from_str(&text).with_context(|| format!("GET {path} at {}", self.url))
     }
 
+    /// Sends a GET request for `path`, and returns the HTTP status code with the JSON body.
+    ///
+    /// # Errors
+    /// When the request fails, or the body does not deserialise as `T`.
+    pub async fn get_with_code<T: DeserializeOwned>(&self, path: &str) -> Result<(u16, T)> {
+        let answer = self.prepare_request(self.client.get(format!("{}{path}", self.url))).send().await?;
+        Ok((answer.status().as_u16(), answer.json().await?))
+    }
+
     /// Sends a GET request for `path` and returns the body as text.
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use serde_json::Value;
 
 use super::leader_kill::FAILOVER_TIMEOUT;
 use crate::report::ScenarioOutcome;
@@ -17,6 +18,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("status", &[]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     expect(world, leader, "all replicas run", 0, "healthy", &mut outcome).await?;
+    expect_served(world, leader, 200, "healthy", &mut outcome).await;
 
     let short = world.replica(leader).ollin_status().await?.text;
     outcome
@@ -31,8 +33,11 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     world.kill(first)?;
     expect(world, leader, "one is dead", 1, &format!("replica {first} does not answer"), &mut outcome).await?;
     expect(world, second, "a follower is asked", 1, &format!("{first}   follower  DOWN"), &mut outcome).await?;
+    expect_served(world, second, 503, "degraded", &mut outcome).await;
+    outcome.check("the follower stays ready", world.replica(second).public().text("/ready").await.is_ok());
     world.kill(second)?;
     expect(world, leader, "two are dead", 2, "no quorum", &mut outcome).await?;
+    expect_served(world, leader, 503, "no_quorum", &mut outcome).await;
     world.replica_mut(first).start()?;
     world.replica_mut(second).start()?;
     let (acting, _) = world.wait_for_leader(None, FAILOVER_TIMEOUT).await?;
@@ -54,4 +59,16 @@ async fn expect(world: &World, id: u64, state: &str, code: i32, words: &str, out
     }
     outcome.check(format!("{state}: ollin status returns {code} and says {words:?}"), told);
     Ok(())
+}
+
+/// Polls replica `id` until `/cluster/health` answers with `code` and `verdict`, and `/cluster/status` has the same object.
+async fn expect_served(world: &World, id: u64, code: u16, verdict: &str, outcome: &mut ScenarioOutcome) {
+    let port = world.replica(id).public();
+    let ask = || async {
+        let (answered, health) = port.get_with_code::<Value>("/cluster/health").await.ok()?;
+        let status: Value = port.get("/cluster/status").await.ok()?;
+        (answered == code && health["verdict"] == verdict && status["health"] == health).then_some(health)
+    };
+    let health = until(verdict, STATUS_TIMEOUT, ask).await.unwrap_or_default();
+    outcome.check(format!("replica {id} serves {verdict} with {code}: {health}"), health.is_object());
 }

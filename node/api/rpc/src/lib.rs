@@ -1,8 +1,8 @@
 //! A replica's two HTTP servers: the public port and the admin port.
 //!
-//! The public port serves the official node's JSON-RPC API, `/status`, `/metrics` and `/cluster/status`. The admin port requires
-//! an API key, shows the full status and accepts operators' commands. This crate makes no decision about duties and has no access
-//! to signing keys.
+//! The public port serves the official node's JSON-RPC API, `/status`, `/metrics`, `/cluster/status` and `/cluster/health`. The
+//! admin port requires an API key, shows the full status and accepts operators' commands. This crate makes no decision about
+//! duties and has no access to signing keys.
 //!
 //! A wallet's JSON-RPC request passes through these steps:
 //!

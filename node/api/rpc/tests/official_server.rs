@@ -11,9 +11,10 @@ use ollin_protocol::units::{BlockNumber, CheckpointNumber, ReplicaId, Slot};
 use ollin_rpc::{
     AdminKey, AdminKeySource, AdminViews, KeyHash, Limits, NodeDescription, ReaderKeys, Views, serve_admin, serve_public,
 };
+use ollin_schema::view::sample::well;
 use ollin_schema::view::{
     AdminConfig, AttesterChanged, BlockRef, CheckpointRef, CheckpointTip, ClusterStatus, L1ContractAddresses, L1Endpoint, L2Tips,
-    MemberStatus, NodeInfo, VersionHeaders,
+    MemberStatus, NodeInfo, StatusWarning, VersionHeaders, WarningCode,
 };
 use ollin_schema::{AdminCommand, ClusterCreated, CommandRefused, CreateRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use serde_json::{Value, json};
@@ -47,7 +48,7 @@ struct RpcTestServer {
     address: SocketAddr,
     shutdown: CancellationToken,
     task: JoinHandle<()>,
-    _senders: (watch::Sender<L2Tips>, watch::Sender<ClusterStatus>, watch::Sender<bool>),
+    senders: (watch::Sender<L2Tips>, watch::Sender<ClusterStatus>, watch::Sender<bool>),
 }
 
 impl RpcTestServer {
@@ -63,7 +64,7 @@ impl RpcTestServer {
         let (listener, address) = bind().await;
         let shutdown = CancellationToken::new();
         let task = tokio::spawn(serve_public(listener, views, ReaderKeys::default(), shutdown.clone()));
-        Self { address, shutdown, task, _senders: senders }
+        Self { address, shutdown, task, senders }
     }
 
     async fn admin(source: AdminKeySource) -> (Self, mpsc::Receiver<AdminCommand>) {
@@ -75,7 +76,7 @@ impl RpcTestServer {
         let shutdown = CancellationToken::new();
         let views = AdminViews { views, config, key, commands };
         let task = tokio::spawn(serve_admin(listener, views, shutdown.clone()));
-        (Self { address, shutdown, task, _senders: senders }, received)
+        (Self { address, shutdown, task, senders }, received)
     }
 
     async fn send(&self, head: &str, headers: &str, body: &[u8]) -> RawHttpResponse {
@@ -429,6 +430,29 @@ async fn cluster_status_shows_host_addresses_only_on_the_admin_port() {
     assert_eq!(admin.send("GET /cluster/status", "", b"").await.status, 401);
     let whole = admin.send("GET /cluster/status", "x-api-key: k\r\n", b"").await;
     assert!(whole.body.contains("replica-one:7000") && whole.body.contains("endpoint.example"));
+    admin.stop().await;
+}
+
+#[tokio::test]
+async fn cluster_health_fails_unless_the_cluster_is_healthy_and_hides_details_without_the_admin_key() {
+    let public = RpcTestServer::public().await;
+    let (admin, _commands) = RpcTestServer::admin(AdminKeySource::Given(KeyHash::of("k"))).await;
+    let warnings = vec![StatusWarning { code: WarningCode::Signer, message: "signer.example refuses".to_owned() }];
+    for (status, code, verdict) in [
+        (well(), 200, "healthy"),
+        (ClusterStatus { warnings: warnings.clone(), ..well() }, 503, "degraded"),
+        (ClusterStatus { warnings, leader: None, ..well() }, 503, "no_quorum"),
+    ] {
+        for (server, has_details) in [(&public, false), (&admin, code != 200)] {
+            server.senders.1.send_replace(ClusterStatus { health: Some(status.health()), ..status.clone() });
+            let answer = server.send("GET /cluster/health", "x-api-key: k\r\n", b"").await;
+            assert_eq!((answer.status, &answer.json()["verdict"]), (code, &json!(verdict)));
+            assert_eq!(answer.body.contains("signer.example"), has_details, "{}", answer.body);
+            assert_eq!(answer.json(), server.send("GET /cluster/status", "x-api-key: k\r\n", b"").await.json()["health"]);
+        }
+    }
+    assert_eq!(admin.send("GET /cluster/health", "", b"").await.status, 401);
+    public.stop().await;
     admin.stop().await;
 }
 

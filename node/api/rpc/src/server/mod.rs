@@ -27,6 +27,7 @@ use crate::listener;
 use crate::node_api::NodeApi;
 use crate::port::{AdminViews, ReaderKeys, Views};
 use ollin_schema::AdminCommand;
+use ollin_schema::view::{ClusterStatus, HealthVerdict};
 use request::{BodyError, HttpRoute, NOT_JSON, read_body_within_budget};
 
 /// The HTML page that shows the live cluster status. It is self-contained, and polls `/cluster/status` on the port that served
@@ -95,6 +96,8 @@ async fn public(State(served): State<Arc<PortState<PublicViews>>>, request: Requ
             response::uncached(response::json(StatusCode::OK, &views.cluster.borrow().for_monitoring()))
         }
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &views.cluster.borrow().summary()),
+        Ok(HttpRoute::ClusterHealth) if has_admin_key => health(&views.cluster.borrow()),
+        Ok(HttpRoute::ClusterHealth) => health(&views.cluster.borrow().summary()),
         Ok(HttpRoute::ClusterAttesters) if has_metrics_key || has_admin_key => attester_list(views),
         Ok(HttpRoute::ClusterAttesters) => {
             response::text(StatusCode::UNAUTHORIZED, "Unauthorized: send the metrics key as x-api-key")
@@ -133,6 +136,7 @@ async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Reques
         Ok(HttpRoute::Metrics) => response::metrics((views.metrics)()),
         Ok(HttpRoute::AttesterMetrics) => response::metrics((views.attester_metrics)()),
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &*views.cluster.borrow()),
+        Ok(HttpRoute::ClusterHealth) => health(&views.cluster.borrow()),
         Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
         Ok(HttpRoute::ClusterAttesters) => attester_list(views),
         Ok(HttpRoute::ClusterCreate) => create_cluster(commands, &views.limits, request).await,
@@ -149,6 +153,16 @@ async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Reques
 
 fn attester_list(views: &Views) -> Response {
     response::uncached(response::json(StatusCode::OK, &(views.attester_list)()))
+}
+
+/// Answers an uptime monitor with the health in `status`. The code is 503 unless the cluster is healthy.
+fn health(status: &ClusterStatus) -> Response {
+    let health = status.health();
+    let code = match health.verdict {
+        HealthVerdict::Healthy => StatusCode::OK,
+        HealthVerdict::Degraded | HealthVerdict::NoQuorum => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    response::uncached(response::json(code, &health))
 }
 
 /// Answers a readiness probe. A replica that is not ready responds with status 503 and the reasons' codes.

@@ -40,6 +40,7 @@ pub(crate) enum HttpRoute {
     Metrics,
     AttesterMetrics,
     ClusterStatus,
+    ClusterHealth,
     ClusterAttesters,
     ClusterPage,
     ClusterCreate,
@@ -58,6 +59,7 @@ impl HttpRoute {
         Self::Metrics,
         Self::AttesterMetrics,
         Self::ClusterStatus,
+        Self::ClusterHealth,
         Self::ClusterAttesters,
         Self::ClusterPage,
     ];
@@ -68,6 +70,7 @@ impl HttpRoute {
         Self::Metrics,
         Self::AttesterMetrics,
         Self::ClusterStatus,
+        Self::ClusterHealth,
         Self::ClusterAttesters,
         Self::ClusterPage,
         Self::ClusterCreate,
@@ -107,6 +110,7 @@ impl HttpRoute {
             "/metrics" | "/metrics/" => Self::Metrics,
             "/metrics/attesters" | "/metrics/attesters/" => Self::AttesterMetrics,
             "/cluster/status" | "/cluster/status/" => Self::ClusterStatus,
+            "/cluster/health" | "/cluster/health/" => Self::ClusterHealth,
             "/cluster/attesters" | "/cluster/attesters/" => Self::ClusterAttesters,
             "/cluster" | "/cluster/" => Self::ClusterPage,
             "/cluster/create" | "/cluster/create/" => Self::ClusterCreate,
@@ -133,6 +137,7 @@ impl HttpRoute {
             | Self::Metrics
             | Self::AttesterMetrics
             | Self::ClusterStatus
+            | Self::ClusterHealth
             | Self::ClusterAttesters
             | Self::ClusterPage => &[Method::HEAD, Method::GET],
         }
@@ -152,6 +157,7 @@ impl HttpRoute {
             | Self::Metrics
             | Self::AttesterMetrics
             | Self::ClusterStatus
+            | Self::ClusterHealth
             | Self::ClusterAttesters
             | Self::ClusterPage => "HEAD, GET",
         }

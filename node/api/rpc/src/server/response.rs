@@ -97,7 +97,7 @@ pub(super) fn without_cors(mut response: Response) -> Response {
     response
 }
 
-/// Keeps a reverse proxy from giving a response that needed a key to other readers.
+/// Keeps a reverse proxy from storing a response that needed a key, or that a monitor must get afresh.
 pub(super) fn uncached(mut response: Response) -> Response {
     set(&mut response, CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
