@@ -457,6 +457,25 @@ async fn cluster_health_fails_unless_the_cluster_is_healthy_and_hides_details_wi
 }
 
 #[tokio::test]
+async fn a_check_by_options_gets_the_code_of_get_and_a_preflight_still_passes() {
+    for (status, unready, code) in [(well(), None, 200), (ClusterStatus { leader: None, ..well() }, Some("no_quorum"), 503)] {
+        let (views, senders) = views(Limits::default());
+        senders.1.send_replace(status);
+        let unready_because = Arc::new(move || Vec::from_iter(unready.map(str::to_owned)));
+        let server = RpcTestServer::showing((Views { unready_because, ..views }, senders)).await;
+        for path in ["/ready", "/cluster/health"] {
+            for method in ["GET", "HEAD", "OPTIONS"] {
+                assert_eq!(server.send(&format!("{method} {path}"), "", b"").await.status, code, "{method} {path}");
+            }
+            let asked = "origin: http://x\r\naccess-control-request-method: GET\r\n";
+            let preflight = server.send(&format!("OPTIONS {path}"), asked, b"").await;
+            assert_eq!((preflight.status, preflight.header("access-control-allow-origin")), (204, Some("*")), "{path}");
+        }
+        server.stop().await;
+    }
+}
+
+#[tokio::test]
 async fn the_admin_port_refuses_a_body_of_another_content_type_with_the_remedy() {
     let (server, _) = RpcTestServer::admin(AdminKeySource::Given(KeyHash::of("k"))).await;
     for path in ["/", "/cluster/create", "/cluster/leadership", "/cluster/members", "/nodes/drain", "/duties"] {

@@ -133,13 +133,13 @@ impl HttpRoute {
             | Self::ClusterMembers
             | Self::ClusterUpgrade => &[Method::POST],
             Self::Status
-            | Self::Ready
             | Self::Metrics
             | Self::AttesterMetrics
             | Self::ClusterStatus
-            | Self::ClusterHealth
             | Self::ClusterAttesters
             | Self::ClusterPage => &[Method::HEAD, Method::GET],
+            // HAProxy checks with `OPTIONS` unless it is told otherwise, and judges the status code.
+            Self::Ready | Self::ClusterHealth => &[Method::HEAD, Method::GET, Method::OPTIONS],
         }
     }
 
@@ -153,13 +153,12 @@ impl HttpRoute {
             | Self::ClusterMembers
             | Self::ClusterUpgrade => "POST",
             Self::Status
-            | Self::Ready
             | Self::Metrics
             | Self::AttesterMetrics
             | Self::ClusterStatus
-            | Self::ClusterHealth
             | Self::ClusterAttesters
             | Self::ClusterPage => "HEAD, GET",
+            Self::Ready | Self::ClusterHealth => "HEAD, GET, OPTIONS",
         }
     }
 }
