@@ -44,9 +44,30 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     expect(world, acting, "they are back", 0, "healthy", &mut outcome).await?;
 
+    check_without_attesters(world, acting, &mut outcome).await?;
+
     world.kill(acting)?;
     expect(world, acting, "the one that is asked is dead", 1, "no replica answers", &mut outcome).await?;
     Ok(outcome)
+}
+
+/// Releases all attesters, and checks that this lowers the health only after their last slot, and holds no restart up.
+async fn check_without_attesters(world: &World, id: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let attesters = Vec::from_iter(world.l1_info().validators.iter().map(|validator| validator.address.to_string()));
+    let release = Vec::from_iter(["attester", "release"].into_iter().chain(attesters.iter().map(String::as_str)));
+    world.ollin(id, &release).await?.ensure_success()?;
+    let replica = world.replica(id);
+    let released = || async { replica.status().await.filter(|status| status.attesters.is_empty()) };
+    let status = until("the release", STATUS_TIMEOUT, released).await?;
+    outcome.check("released attesters count until their last slot", !status.lacks_attesters());
+    let ended = || async { replica.status().await.filter(|status| status.lacks_attesters()) };
+    until("the end of the last slot", world.clock().slots(4) + STATUS_TIMEOUT, ended).await?;
+    expect(world, id, "all attesters are released", 1, "can sign        no: the cluster has no attester", outcome).await?;
+    expect_served(world, id, 503, "degraded", outcome).await;
+    outcome.check("the replica stays ready", replica.public().text("/ready").await.is_ok());
+    let waited = world.ollin(id, &["status", "--wait"]).await?;
+    outcome.check("status --wait does not wait for an attester", waited.code == Some(0));
+    Ok(())
 }
 
 /// Polls `ollin status` against replica `id` until it exits with `code` and prints `words`. Records a failed check on timeout.

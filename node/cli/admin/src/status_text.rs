@@ -8,7 +8,7 @@ mod members;
 #[cfg(test)]
 mod tests;
 
-use ollin_schema::view::{ClusterStatus, DutyName, HealthVerdict, LeaderChange, OfficialNodesSection, WarningCode};
+use ollin_schema::view::{ClusterStatus, DutyName, HealthVerdict, LeaderChange, NO_ATTESTER, OfficialNodesSection, WarningCode};
 use ollin_text::counted;
 
 pub(crate) use attesters::render_attesters;
@@ -38,7 +38,9 @@ pub(crate) fn render(status: &ClusterStatus, verbosity: Verbosity, ink: ColourMo
         text.line("", reason);
     }
     if let Some(signing) = &status.signing {
-        text.line("can sign", &signing.reason.as_ref().map_or("yes".to_owned(), |reason| format!("no: {reason}")));
+        // Releases up to 0.7.0 say that a cluster without attesters can sign.
+        let obstacle = signing.reason.as_deref().or(status.lacks_attesters().then_some(NO_ATTESTER));
+        text.line("can sign", &obstacle.map_or("yes".to_owned(), |reason| format!("no: {reason}")));
     }
     for advice in status.official_nodes.as_ref().map_or(&status.advice, |section| &section.advice) {
         text.line("advice", &advice.message);

@@ -81,6 +81,7 @@ pub(crate) mod tests {
     /// Returns the status of replica 1, which leads a healthy cluster of three.
     pub(crate) fn healthy() -> ClusterStatus {
         let mut status = ClusterStatus { phase: "open".to_owned(), leader: Some(ReplicaId::new(1)), ..ClusterStatus::default() };
+        status.attesters.push(alloy_primitives::Address::ZERO);
         (status.replica.id, status.replica.role, status.replica.duty_state) =
             (ReplicaId::new(1), RoleName::Leader, DutyState::Active);
         for raft_id in 1..=3 {

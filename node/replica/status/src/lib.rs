@@ -382,6 +382,7 @@ impl StatusFeed {
             members: members(view, leads),
             unreachable_members: Vec::new(),
             attesters: unreleased_attesters(log),
+            pending_releases: self.pending_releases(),
             keys: None,
             warnings: self.warnings(view, archiver, &l1),
             advice: Vec::new(),
@@ -405,6 +406,17 @@ impl StatusFeed {
             last_failover: self.leadership.last_change(),
             leadership: self.sources.leadership.borrow().clone(),
         }
+    }
+
+    /// Counts the released attesters whose last slot has not ended. A replica that does not know the rollup's schedule counts all.
+    fn pending_releases(&self) -> usize {
+        let StatusSources { chain, log, .. } = &self.sources;
+        // A witness reads no L1. The length of L1's slots has no effect on the end of a slot of the rollup.
+        let recorded = || Some(log.rollup_parameters()?.schedule(0));
+        let schedule = chain.as_ref().map(|chain| chain.rollup.schedule()).or_else(recorded);
+        let now = ollin_clock::now().as_secs();
+        let last_slots = log.attesters().into_iter().filter_map(|(_, state)| state.released);
+        last_slots.filter(|last| schedule.is_none_or(|schedule| now < schedule.slot_end(*last))).count()
     }
 
     /// Records which kinds of duties were claimed in the most recently finished slots. Claims of the `current` slot are never

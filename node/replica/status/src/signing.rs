@@ -1,6 +1,6 @@
 //! Decides from the rest of the status whether a duty that is due now would be signed.
 
-use ollin_schema::view::{ClusterStatus, KeyRole, KeysSection, OfficialNodesSection, SigningAbility, SigningEffect};
+use ollin_schema::view::{ClusterStatus, KeyRole, KeysSection, NO_ATTESTER, OfficialNodesSection, SigningAbility, SigningEffect};
 use ollin_text::counted_as;
 
 pub(crate) fn ability(status: &ClusterStatus) -> SigningAbility {
@@ -20,6 +20,8 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
         Some("the cluster is not created".to_owned())
     } else if !crate::readiness::has_quorum(status) {
         Some("this replica knows no leader with a quorum".to_owned())
+    } else if status.lacks_attesters() {
+        Some(NO_ATTESTER.to_owned())
     } else if let Some(reason) = obstacle_among_warnings(status) {
         Some(reason.to_owned())
     } else if let Some(leader) = leader.filter(|_| !serves_nodes) {
@@ -79,6 +81,13 @@ mod tests {
         status.members[2].reachable = Some(false);
         assert_eq!(obstacle(&status), None);
         assert!(obstacle(&ClusterStatus { leader: None, ..status }).unwrap().contains("no leader"));
+    }
+
+    #[test]
+    fn a_cluster_without_attesters_cannot_sign_but_its_replicas_stay_ready() {
+        let status = ClusterStatus { attesters: Vec::new(), ..healthy() };
+        assert_eq!(obstacle(&status).unwrap(), NO_ATTESTER);
+        assert_eq!(crate::unready_because(&status), [""; 0]);
     }
 
     #[test]

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterStatus, MemberStatus, ReadinessEffect, StatusWarning, WarningCode};
 
+/// The reason why a cluster does not sign once all of its attesters are released.
+pub const NO_ATTESTER: &str = "the cluster has no attester that may sign";
+
 /// The health of a cluster, as one replica sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterHealth {
@@ -43,7 +46,10 @@ impl ClusterHealth {
             return and_warnings(HealthVerdict::NoQuorum, reason);
         }
         let halted = status.halted.iter().map(|reason| format!("this replica is halted: {reason}"));
-        let reasons: Vec<_> = halted.chain(unable_members(status)).chain(silent_members(status)).chain(warnings).collect();
+        let members = unable_members(status).into_iter().chain(silent_members(status));
+        let no_attester =
+            status.lacks_attesters().then(|| format!("{NO_ATTESTER}: add one with `ollin attester add`, or retire the cluster"));
+        let reasons: Vec<_> = halted.chain(members).chain(no_attester).chain(warnings).collect();
         Self { verdict: if reasons.is_empty() { HealthVerdict::Healthy } else { HealthVerdict::Degraded }, reasons }
     }
 }
@@ -63,6 +69,11 @@ impl ClusterStatus {
     /// Returns the health that the replica has served, or derives it if the replica's release serves none.
     pub fn health(&self) -> ClusterHealth {
         self.health.clone().unwrap_or_else(|| ClusterHealth::from_status(self))
+    }
+
+    /// Checks whether the cluster exists, but every attester is released and past its last slot. A halted replica cannot tell.
+    pub fn lacks_attesters(&self) -> bool {
+        self.phase == "open" && self.halted.is_none() && self.attesters.is_empty() && self.pending_releases == 0
     }
 
     /// Adds a warning that only the reader of the status knows of, and lowers the health accordingly.

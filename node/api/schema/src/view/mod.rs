@@ -39,7 +39,7 @@ pub use duties::{
     AttesterChanged, AttesterSummary, AttestersChanged, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason,
     MissedDuties, MissedDuty,
 };
-pub use health::{ClusterHealth, HealthVerdict, is_consequence, not_created_message};
+pub use health::{ClusterHealth, HealthVerdict, NO_ATTESTER, is_consequence, not_created_message};
 pub use keys::{KeyDifference, KeyRole, KeysSection};
 pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
 pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};

@@ -1,5 +1,6 @@
 //! Made-up statuses for tests.
 
+use alloy_primitives::Address;
 use ollin_protocol::units::ReplicaId;
 
 use super::{ClusterStatus, DutyState, FitnessName, MemberStatus, ReplicaFitness, RoleName};
@@ -21,6 +22,7 @@ pub fn well() -> ClusterStatus {
         phase: "open".to_owned(),
         leader: Some(ReplicaId::new(1)),
         members: (1..=3).map(member).collect(),
+        attesters: vec![Address::ZERO],
         ..ClusterStatus::default()
     };
     status.replica.role = RoleName::Leader;

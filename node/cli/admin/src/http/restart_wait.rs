@@ -164,6 +164,11 @@ mod tests {
     }
 
     #[test]
+    fn a_restart_does_not_wait_for_an_attester() {
+        assert_eq!(obstacle_after(|status| status.attesters.clear()), None);
+    }
+
+    #[test]
     fn a_restart_waits_for_all_voters_and_for_the_fitness_of_a_replica_that_may_lead() {
         assert!(obstacle_after(|status| status.members[2].reachable = Some(false)).unwrap().contains("replica 3"));
         assert!(obstacle_after(|status| status.leader = None).is_some());

@@ -3,7 +3,7 @@ use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
 use ollin_schema::view::sample::{well, with_full_disk};
 use ollin_schema::view::{
     AttestationTally, ClusterHealth, MemberStatus, OfficialNode, P2pSection, ProtectionName, PublisherBalance, ReleasedSlot,
-    ReplicaFitness, StatusWarning, WarningCode,
+    ReplicaFitness, SigningAbility, StatusWarning, WarningCode,
 };
 
 use super::*;
@@ -81,6 +81,13 @@ fn status_text_shows_the_served_health_in_place_of_its_own() {
     let health = ClusterHealth { verdict: HealthVerdict::NoQuorum, reasons: vec!["the replica knows why".to_owned()] };
     let text = render(&ClusterStatus { health: Some(health), ..well() }, Verbosity::Short, ColourMode::Plain);
     assert!(text.starts_with("health          no quorum\n                the replica knows why\n"), "{text}");
+}
+
+#[test]
+fn status_text_corrects_an_earlier_release_that_would_sign_without_attesters() {
+    let signing = Some(SigningAbility { can_sign: true, reason: None });
+    let text = render(&ClusterStatus { signing, attesters: Vec::new(), ..well() }, Verbosity::Short, ColourMode::Plain);
+    assert!(text.starts_with("health          degraded") && text.contains("can sign        no: "), "{text}");
 }
 
 #[test]

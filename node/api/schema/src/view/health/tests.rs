@@ -158,3 +158,15 @@ fn a_readers_warning_degrades_a_served_verdict_and_never_improves_it() {
         assert_eq!(status.health().reasons.last().unwrap(), "node_silent: node-2");
     }
 }
+
+#[test]
+fn a_cluster_is_degraded_once_its_last_attester_may_no_longer_sign() {
+    let leaving = ClusterStatus { attesters: Vec::new(), pending_releases: 1, ..well() };
+    assert_eq!(leaving.health().verdict, HealthVerdict::Healthy);
+    let health = ClusterStatus { pending_releases: 0, ..leaving }.health();
+    assert_eq!(health.verdict, HealthVerdict::Degraded);
+    assert_eq!(
+        health.reasons,
+        ["the cluster has no attester that may sign: add one with `ollin attester add`, or retire the cluster"]
+    );
+}
