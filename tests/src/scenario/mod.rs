@@ -60,6 +60,7 @@ mod rates;
 mod real;
 mod remote_publisher;
 mod reorg;
+mod restarted_replica;
 mod restored_stores;
 mod rolling;
 mod second_signer;

@@ -66,6 +66,8 @@ pub const SCENARIOS: &[Scenario] = &[
         body: InWorld(Signing, |world, _| Box::pin(parent_lost::run_scenario(world))) },
     Scenario { name: "pool", rollup: Failover,
         body: InWorld(Signing, |world, _| Box::pin(pool::run_scenario(world))) },
+    Scenario { name: "restarted-replica", rollup: Failover,
+        body: InWorld(Signing, |world, _| Box::pin(restarted_replica::run_scenario(world))) },
     Scenario { name: "wallet", rollup: Failover,
         body: InWorld(Signing, |world, options| Box::pin(wallet::run_scenario(world, options.seed, options.form.pick(1, Failpoint::SLOT_POINTS.len())))) },
     Scenario { name: "swap", rollup: Failover,

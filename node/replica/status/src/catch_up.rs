@@ -6,6 +6,9 @@ use ollin_schema::view::{CatchUpSection, CatchUpStep, ClusterStatus, StatusWarni
 
 /// Adds the section `catch_up` and its warnings to `status`.
 pub(crate) fn add_to(status: &mut ClusterStatus, archiver: Option<&ArchiverView>, copy: &CopyStatus) {
+    // The archiver reports no progress at the start of its first pass, nor during a short one. Its fault has its own warning.
+    let is_unread = archiver.is_some_and(|archiver| archiver.synced_at.is_none())
+        && !status.warnings.iter().any(|warning| warning.code == WarningCode::Archiver);
     let mut warn = |code: WarningCode, message: String| status.warnings.push(StatusWarning { code, message });
     if let Some(failure) = &copy.failure {
         warn(WarningCode::ArchiveCopy, format!("{failure}. See docs/native/archive.md#a-copy-from-another-replica"));
@@ -21,6 +24,7 @@ pub(crate) fn add_to(status: &mut ClusterStatus, archiver: Option<&ArchiverView>
         (None, Some(progress)) => {
             (CatchUpStep::Syncing, None, progress, format!("reading the chain from L1: {}", progress.in_checkpoints()))
         }
+        (None, None) if is_unread => return warn(WarningCode::CatchingUp, "reading the chain from L1 after a start".to_owned()),
         (None, None) => return,
     };
     warn(WarningCode::CatchingUp, message);

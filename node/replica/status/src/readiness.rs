@@ -12,7 +12,15 @@ pub fn unready_because(status: &ClusterStatus) -> Vec<String> {
         ReadinessEffect::UnreadyIfL1IsNeeded => needs_l1,
     };
     let faults = status.warnings.iter().map(|warning| &warning.code).filter(is_fault).map(WarningCode::as_str);
-    (!has_quorum(status)).then_some("no_quorum").into_iter().chain(faults).map(str::to_owned).collect()
+    let lack = if !has_quorum(status) {
+        Some("no_quorum")
+    } else if status.phase != "open" && !status.replica.signs_only {
+        // A replica knows the leader before it has applied the cluster's creation, and `node_isReady` is false until then.
+        Some("not_created")
+    } else {
+        None
+    };
+    lack.into_iter().chain(faults).map(str::to_owned).collect()
 }
 
 pub(crate) fn has_quorum(status: &ClusterStatus) -> bool {
@@ -41,6 +49,11 @@ mod tests {
             unready_because(&ClusterStatus { leader: None, ..warning_of(&[WarningCode::Signer]) }),
             ["no_quorum", "signer"]
         );
+    }
+
+    #[test]
+    fn a_native_replica_is_not_ready_before_it_has_applied_the_clusters_creation() {
+        assert_eq!(unready_because(&ClusterStatus { phase: "sealed".to_owned(), ..healthy() }), ["not_created"]);
     }
 
     #[test]
