@@ -3,11 +3,15 @@
 use std::cell::Cell;
 
 use anyhow::Result;
-use serde_json::json;
+use ollin_protocol::tx::TxHash;
+use serde_json::{Value, json};
 
+use super::leader_kill::{hold_leader_at, wait_between_slots};
+use crate::failpoint::Failpoint;
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::test_chain::STEP_TIMEOUT;
+use crate::traffic;
 use crate::wait::until;
 use crate::world::World;
 
@@ -17,8 +21,22 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let [absent, _] = super::leadership::others(world, leader)?;
     let port = world.replica(absent).public().clone();
     world.kill(absent)?;
-    let (_, is_early) = tokio::try_join!(world.restart(absent), is_ready_too_early(&port))?;
+    wait_between_slots(world).await?;
+    let in_block = traffic::send_round_robin(world, 1).await?[0];
+    hold_leader_at(world, leader, Failpoint::BundleClaimed).await?;
+    let pending = traffic::send_round_robin(world, 1).await?[0];
+    let (_, is_early, of_in_block, of_pending) = tokio::try_join!(
+        world.restart(absent),
+        is_ready_too_early(&port),
+        first_status(&port, in_block),
+        first_status(&port, pending)
+    )?;
     outcome.check("/ready fails while node_isReady is false", !is_early);
+    outcome.check(format!("the first receipt of a transaction in a claimed block is {of_in_block}"), of_in_block != "dropped");
+    outcome.check(format!("the first receipt of a waiting transaction is {of_pending}"), of_pending != "dropped");
+    let of_unknown = first_status(&port, TxHash::default()).await?;
+    outcome.check(format!("a transaction that nobody has is {of_unknown}"), of_unknown == "dropped");
+    world.replica(leader).failpoints().release(Failpoint::BundleClaimed)?;
     Ok(outcome)
 }
 
@@ -33,4 +51,10 @@ async fn is_ready_too_early(port: &Rpc) -> Result<bool> {
     };
     until("the replica's readiness", STEP_TIMEOUT, look).await?;
     Ok(is_early.get())
+}
+
+/// Polls for a transaction's receipt, and returns the status in the first one that the replica gives.
+async fn first_status(port: &Rpc, hash: TxHash) -> Result<Value> {
+    let look = || async { port.call::<Value>("node_getTxReceipt", json!([hash])).await.ok() };
+    Ok(until("a receipt", STEP_TIMEOUT, look).await?["status"].take())
 }

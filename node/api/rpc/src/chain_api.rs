@@ -56,6 +56,7 @@ pub(crate) enum ChainMethod {
     /// long jobs.
     Scan(fn(&ChainApi, &Params) -> MethodResult),
     SendTx,
+    TxReceipt,
     IsValidTx,
     CurrentMinFees,
     SimulatePublicCalls,
@@ -99,7 +100,7 @@ impl ChainMethod {
             "getAllowedPublicSetup" => Self::Read(ChainApi::get_allowed_public_setup),
             "registerContractFunctionSignatures" => Self::Read(ChainApi::register_contract_function_signatures),
             "getTxEffect" => Self::Read(ChainApi::get_tx_effect),
-            "getTxReceipt" => Self::Read(ChainApi::get_tx_receipt),
+            "getTxReceipt" => Self::TxReceipt,
             "getTxByHash" => Self::Read(ChainApi::get_tx_by_hash),
             "getTxsByHash" => Self::Read(ChainApi::get_txs_by_hash),
             "getMaxPriorityFees" => Self::Read(ChainApi::get_max_priority_fees),
@@ -134,6 +135,7 @@ impl ChainApi {
                 self.workers.run_long(move || scan(&this, &params)).await?
             }
             ChainMethod::SendTx => self.send_tx(params).await,
+            ChainMethod::TxReceipt => self.get_tx_receipt(params).await,
             ChainMethod::IsValidTx => self.is_valid_tx(params).await,
             ChainMethod::CurrentMinFees => result(json::gas_fees(&self.mempool.min_fees().await?)),
             ChainMethod::SimulatePublicCalls => self.simulate_public_calls(params).await,

@@ -24,6 +24,7 @@
 //! With a [`Verifier`], the pool stores only transactions whose proof this replica, or another replica that verifies proofs, has
 //! accepted. The `proof` module enforces this.
 
+mod catch_up;
 mod entry;
 mod error;
 mod follow;
@@ -38,6 +39,7 @@ mod proof;
 mod stateless;
 mod store;
 
+pub use catch_up::TxElsewhere;
 pub use error::{PoolError, PoolRefusal};
 pub use index::{MAX_PENDING, PoolConfig, PoolStatus, PoolSummary, TxCandidate};
 pub use mempool::Mempool;

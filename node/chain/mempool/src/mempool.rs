@@ -20,6 +20,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Mutex, Semaphore, broadcast, mpsc, watch};
 use tokio::time::timeout;
 
+use crate::catch_up::PoolCatchUp;
 use crate::error::{PoolError, PoolRefusal};
 use crate::message::{BodiesResponse, MAX_BODIES_PER_RESPONSE, POOL, PoolRequest, VERIFYING_POOL};
 use crate::pool::{AddOutcome, Pool};
@@ -52,6 +53,7 @@ pub struct Mempool {
     wallets: Arc<Semaphore>,
     announcements: broadcast::Sender<TxHash>,
     pub(crate) verification_locks: Arc<VerificationLocks>,
+    pub(crate) catch_up: Arc<PoolCatchUp>,
 }
 
 impl Mempool {
@@ -71,6 +73,7 @@ impl Mempool {
             wallets,
             announcements,
             verification_locks: Arc::default(),
+            catch_up: Arc::new(PoolCatchUp::new()),
         }
     }
 
@@ -113,7 +116,11 @@ impl Mempool {
         }
         // The leader succeeds even without replication, because it may be the only full replica left and can include the
         // transaction itself.
-        if is_handed_over || self.role.borrow().active_term().is_some() { Ok(Ok(())) } else { Err(PoolError::NotHandedOver) }
+        if is_handed_over || self.is_active_leader() { Ok(Ok(())) } else { Err(PoolError::NotHandedOver) }
+    }
+
+    pub(crate) fn is_active_leader(&self) -> bool {
+        self.role.borrow().active_term().is_some()
     }
 
     /// Checks whether this replica currently has no contact with any other full replica.

@@ -170,7 +170,7 @@ impl Pool {
 
     /// Checks whether this replica's archiver is healthy and at most two slots behind the wall clock. If not, a transaction
     /// unknown to this replica may already be mined.
-    pub fn is_current(&self) -> bool {
+    pub(crate) fn is_current(&self) -> bool {
         let (view, slot_s) = (self.archiver.view().borrow().clone(), self.l1.schedule().slot_duration);
         view.fault.is_none() && view.synced_at.is_some_and(|head| head.timestamp.saturating_add(2 * slot_s) >= now_ms() / 1000)
     }

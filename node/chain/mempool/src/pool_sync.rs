@@ -13,8 +13,10 @@ use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::ReplicaId;
 use ollin_verifier::ProofSource;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::catch_up::CATCH_UP_SLOTS;
 use crate::error::PoolError;
 use crate::index::{MAX_PENDING, TxSource};
 use crate::mempool::{Mempool, read_body};
@@ -116,6 +118,8 @@ async fn add_from_replica(mempool: &Mempool, tx: VerifiedTx) -> Result<bool, Poo
 /// would never get them, and another crash could lose them.
 async fn compare(mempool: &Mempool) {
     drop(mempool.pool().archiver.view().wait_for(|view| view.synced_at.is_some()).await);
+    let synced_at = Instant::now();
+    let catch_up_time = Duration::from_secs(mempool.pool().l1.schedule().slot_duration.saturating_mul(CATCH_UP_SLOTS));
     let tip = || mempool.pool().archiver.view().borrow().tips.proposed;
     loop {
         let (mut tried, at) = (BTreeSet::new(), tip());
@@ -127,6 +131,9 @@ async fn compare(mempool: &Mempool) {
                 if let Err(error) = compare_with(mempool, replica, &mut tried).await {
                     tracing::debug!(%replica, %error, "cannot compare pools with another replica");
                 }
+            }
+            if synced_at.elapsed() >= catch_up_time {
+                mempool.catch_up.end();
             }
             tokio::time::sleep(COMPARE_INTERVAL).await;
         }

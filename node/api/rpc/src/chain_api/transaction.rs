@@ -2,7 +2,7 @@
 
 use ollin_archiver::{ArchiverTips, MinedTx};
 use ollin_execution::InvalidReasons;
-use ollin_mempool::PoolStatus;
+use ollin_mempool::{PoolStatus, TxElsewhere};
 use ollin_protocol::tx::TxHash;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -46,14 +46,28 @@ impl ChainApi {
         result(json!({ "result": if reasons.is_skipped() { "skipped" } else { "invalid" }, "reason": words }))
     }
 
-    pub(super) fn get_tx_receipt(&self, params: &Params) -> MethodResult {
+    pub(super) async fn get_tx_receipt(&self, params: Params) -> MethodResult {
+        let hash: TxHash = params.get(0)?;
+        if let Some(receipt) = self.blocking(params, Self::local_receipt).await? {
+            return result(receipt);
+        }
+        match self.mempool.look_elsewhere(hash).await {
+            TxElsewhere::Held => result(json!({ "txHash": hash, "status": "pending" })),
+            TxElsewhere::Absent => result(json!({ "txHash": hash, "status": "dropped", "error": DROPPED })),
+            // Do not guess `dropped`, because a wallet treats that status as final.
+            TxElsewhere::Undecided => Err(MethodError::Unavailable),
+        }
+    }
+
+    /// Returns the receipt of a transaction that this replica's pool or archive knows.
+    fn local_receipt(&self, params: &Params) -> Result<Option<Value>, MethodError> {
         let hash: TxHash = params.get(0)?;
         let view = self.archiver.view().borrow().clone();
         // Ignore the tips until L1 has been read once. Before that they point to genesis, whatever the store contains.
         let is_among_tips = |mined: &MinedTx| view.synced_at.is_none() || mined.block.number() <= view.tips.proposed.block;
         // Query the pool before the archiver. A transaction that is mined between the two lookups is then still found in the
         // archiver.
-        result(match (self.mempool.pool().status(hash), self.archiver.transaction(hash)?) {
+        Ok(Some(match (self.mempool.pool().status(hash), self.archiver.transaction(hash)?) {
             (_, Some(mined)) if is_among_tips(&mined) => self.receipt(&mined, &view.tips),
             // A stored transaction stays pending until the tips include its block, which can take a moment. The wallet uses the
             // tips to choose the notes for its next transaction.
@@ -61,10 +75,8 @@ impl ChainApi {
             (PoolStatus::Dropped(reason), None) => {
                 json!({ "txHash": hash, "status": "dropped", "error": format!("{DROPPED}: {reason}") })
             }
-            // Do not report `dropped` while the pool is out of date, because a wallet treats that status as final.
-            (PoolStatus::Unknown, None) if !self.mempool.pool().is_current() => return Err(MethodError::Unavailable),
-            (PoolStatus::Unknown, None) => json!({ "txHash": hash, "status": "dropped", "error": DROPPED }),
-        })
+            (PoolStatus::Unknown, None) => return Ok(None),
+        }))
     }
 
     pub(super) fn get_tx_effect(&self, params: &Params) -> MethodResult {
