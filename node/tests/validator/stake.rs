@@ -44,6 +44,37 @@ async fn a_stake_can_be_registered_slashed_and_withdrawn_after_the_exit_delay() 
     host.refused(&format!("sequencer register --withdrawer {withdrawer} {SEND}"), "used").await;
 }
 
+#[tokio::test]
+#[ignore = "needs the development L1"]
+async fn every_subcommand_takes_its_defaults_from_the_clusters_folder() {
+    let (l1, _, _) = on_l1().await;
+    let (shell, facts) = (OperatorShell::new(), l1.info());
+    let (attester, publisher) = (&facts.validators[0], &facts.publisher_keys[0]);
+    let validator = json!({ "attester": attester.private_key, "publisher": publisher.private_key, "feeRecipient": RECIPIENT });
+    shell.write("keystore.json", json!({ "schemaVersion": 1, "validators": [validator] }));
+    shell.write("publisher.key", publisher.private_key);
+    let network = format!("--l1-rpc-urls {} --registry-contract-address {}", facts.rpc_url, facts.registry);
+    shell.run(&format!("cluster init --use signing --hosts a,b,c --keystore keystore.json {network}")).await.assert_exit(0);
+
+    assert_eq!(address(&shell.run_json("sequencer status").await["attesters"][0]["address"]), attester.address);
+    shell.run_json(&format!("sequencer exit {} --print", attester.address)).await;
+    shell.refused(&format!("sequencer finalize {} --print", attester.address), "not_exiting").await;
+    shell.refused("sequencer flush --key-file publisher.key --yes", "publisher").await;
+    shell.refused("sequencer status --l1-chain-id 7", "setting").await.assert_contains("serves chain 31337");
+
+    let description = shell.read("cluster.toml");
+    let rewrite = |text: String| std::fs::write(shell.path("cluster.toml"), text).unwrap();
+    let without_endpoints = description.replace("\nETHEREUM_HOSTS", "\n# ETHEREUM_HOSTS");
+    rewrite(format!("{without_endpoints}\n[hosts.2.settings]\nETHEREUM_HOSTS = \"{}\"\n", facts.rpc_url));
+    shell.run_json("sequencer status").await;
+    rewrite(description.replace("\n[settings]", "\n[settings]\nROLLUP_VERSION = \"newest\""));
+    shell.refused("sequencer status", "setting").await.assert_contains("ROLLUP_VERSION");
+    rewrite(description.replace("release =", "relaese ="));
+    shell.refused("sequencer status", "folder").await;
+    let given = shell.run(&format!("sequencer status --l1-rpc-urls {}", facts.rpc_url)).await;
+    given.assert_exit(0).assert_contains("going on without this folder");
+}
+
 async fn an_endpoint_is_all_that_status_needs(l1: &DevL1, host: &OperatorShell) {
     let (facts, line) = (l1.info(), format!("sequencer status {} --epochs 2", l1.info().validators[0].address));
     let all = host.run_json(&line).await;

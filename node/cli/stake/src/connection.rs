@@ -7,7 +7,8 @@ use std::time::Duration;
 use alloy::primitives::{Address, address};
 use ollin_console::address::AddressArgument;
 use ollin_console::path::PathArgument;
-use ollin_folder::source::{DESCRIPTION_FILE, SourceFolder};
+use ollin_console::{errln, secret};
+use ollin_folder::source::{DESCRIPTION_FILE, Description, SourceFolder, Standing};
 use ollin_keys::KeysError;
 use ollin_keystore::AttesterEntry;
 use ollin_l1::diagnostics::ExecutionEndpoint;
@@ -72,7 +73,22 @@ impl StakeContext {
 }
 
 impl ConnectionArgs {
+    /// Connects with the defaults of the current folder. A fault in the folder does not stop a command that names its endpoints.
     pub(crate) async fn connect(&self, need: KeystoreNeed) -> Result<StakeContext, StakeError> {
+        match self.with_defaults_of_folder(Path::new(".")) {
+            Ok(completed) => completed.connect_as_given(need).await,
+            Err(error) if non_empty(&self.l1_rpc_urls).is_some() => {
+                errln!(
+                    "warning: going on without this folder's settings and keys: {}",
+                    secret::hide_arguments(&error.to_string())
+                );
+                self.connect_as_given(need).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn connect_as_given(&self, need: KeystoreNeed) -> Result<StakeContext, StakeError> {
         let rpc_urls = self.urls()?;
         self.named_registry()?;
         let rollup_version = non_empty(&self.rollup_version).filter(|text| *text != "canonical").map(str::parse).transpose();
@@ -104,13 +120,13 @@ impl ConnectionArgs {
             return Ok(self.clone());
         }
         let folder = SourceFolder::open(root).map_err(|error| StakeError::refused(RefusalCode::Folder, format!("{error:#}")))?;
-        let setting = |given: &Option<String>, name| given.clone().or_else(|| folder.description().settings.get(name).cloned());
+        let setting = |given: &Option<String>, name| given.clone().or_else(|| setting_of(folder.description(), name));
         let keys = folder.description().keys.as_ref().and_then(|keys| root.join(keys).try_into().ok());
         Ok(Self {
             l1_rpc_urls: setting(&self.l1_rpc_urls, "ETHEREUM_HOSTS"),
             l1_chain_id: setting(&self.l1_chain_id, "L1_CHAIN_ID"),
             registry_address: setting(&self.registry_address, "REGISTRY_CONTRACT_ADDRESS"),
-            rollup_version: self.rollup_version.clone(),
+            rollup_version: setting(&self.rollup_version, "ROLLUP_VERSION"),
             key_store_directory: self.key_store_directory.clone().or(keys),
         })
     }
@@ -169,6 +185,12 @@ impl ConnectionArgs {
         }
         Err(failure)
     }
+}
+
+/// Returns the setting of all hosts, or else that of the first host that has one of its own.
+fn setting_of(description: &Description, name: &str) -> Option<String> {
+    let mut hosts = description.hosts.values().filter(|host| host.standing != Standing::Removed);
+    description.settings.get(name).or_else(|| hosts.find_map(|host| host.settings.get(name))).cloned()
 }
 
 fn non_empty(setting: &Option<String>) -> Option<&str> {
