@@ -58,22 +58,25 @@ pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResu
 
 /// Logs in to the token, and checks that the keys of `accounts` sign.
 async fn hardware_module(settings: ModuleSettings, data_directory: &Path, accounts: &BTreeSet<Address>) -> CheckResult {
+    let faulty = |message: String| Diagnosis::ModuleFaulty.with_message(message).concerning(accounts.clone());
     let data_directory = data_directory.to_owned();
     let list = move || {
         HardwareModule::start(settings, Some(&data_directory)).map(|module| (module.client().wait_for_addresses(), module))
     };
     let (addresses, module) = match tokio::task::spawn_blocking(list).await.unwrap_or_else(|error| Err(error.into())) {
         Ok((Ok(addresses), module)) => (addresses, module),
-        Ok((Err(fault), _)) => return Diagnosis::ModuleFaulty.with_message(format_error_chain(&*fault)),
-        Err(error) => return Diagnosis::ModuleFaulty.with_message(error),
+        Ok((Err(fault), _)) => return faulty(format_error_chain(&*fault)),
+        Err(error) => return faulty(error.to_string()),
     };
     if !accounts.is_subset(&addresses) {
         let lacking = ollin_text::comma_separated(accounts.difference(&addresses));
-        return Diagnosis::ModuleLacksKey.with_message(format!("the token has no pair of keys for {lacking}"));
+        return Diagnosis::ModuleLacksKey
+            .with_message(format!("the token has no pair of keys for {lacking}"))
+            .concerning(accounts - &addresses);
     }
     for account in accounts {
         if let Err(fault) = module.client().check_key(*account).await {
-            return Diagnosis::ModuleFaulty.with_message(format!("the key of {account} does not sign: {fault}"));
+            return faulty(format!("the key of {account} does not sign: {fault}"));
         }
     }
     CheckResult::ok("keystore", format!("the hardware module signs with {}", counted(accounts.len(), "key")))
@@ -83,7 +86,9 @@ async fn signers(keystore: &Keystore, attesters: &[AttesterEntry]) -> Vec<CheckR
     // Poll twice, because a remote signer counts as faulty only after two consecutive failed polls.
     keystore.poll_signers().await;
     keystore.poll_signers().await;
-    let silent =
-        |address| Some(Diagnosis::SignerSilent.with_message(format!("attester {address}: {}", keystore.signer_fault(address)?)));
+    let silent = |address: &Address| {
+        let message = format!("attester {address}: {}", keystore.signer_fault(address)?);
+        Some(Diagnosis::SignerSilent.with_message(message).concerning([*address]))
+    };
     attesters.iter().filter_map(|attester| silent(&attester.address)).collect()
 }

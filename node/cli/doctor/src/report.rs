@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Display};
 
+use alloy_primitives::Address;
 use ollin_text::counted;
 use serde::Serialize;
 
@@ -26,6 +27,9 @@ pub struct CheckResult {
     pub message: String,
     /// The suggested fix, or `None` if the check passed.
     pub cure: Option<&'static str>,
+    /// The keys that cannot sign, if the problem concerns only some.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub accounts: Vec<Address>,
 }
 
 impl DoctorReport {
@@ -40,11 +44,28 @@ impl CheckResult {
         // Messages can contain text from remote servers. Replace control characters so that a server cannot send escape sequences
         // to the terminal.
         let message = message.to_string().replace(char::is_control, " ");
-        Self { verdict: Severity::Ok, subject, code: None, message, cure: None }
+        Self { verdict: Severity::Ok, subject, code: None, message, cure: None, accounts: Vec::new() }
+    }
+
+    pub(crate) fn concerning(self, accounts: impl IntoIterator<Item = Address>) -> Self {
+        Self { accounts: accounts.into_iter().collect(), ..self }
     }
 }
 
 impl Diagnosis {
+    /// Checks whether a running replica with this problem can grant no claim. With a slow or nearly full disk, it still can.
+    pub const fn stops_replica(self) -> bool {
+        matches!(self, Self::DiskUnwritable)
+    }
+
+    /// Checks whether this problem keeps the keys in [`CheckResult::accounts`] from signing, or all keys if that list is empty.
+    pub const fn stops_keys(self) -> bool {
+        matches!(
+            self,
+            Self::KeystoreUnreadable | Self::KeystoreInvalid | Self::SignerSilent | Self::ModuleFaulty | Self::ModuleLacksKey
+        )
+    }
+
     pub(crate) fn with_message(self, message: impl Display) -> CheckResult {
         let (verdict, subject, cure) = self.row();
         CheckResult { verdict, code: Some(self), cure: Some(cure), ..CheckResult::ok(subject, message) }
