@@ -65,10 +65,12 @@ pub async fn run(arguments: &InitArgs, found: FoundNodes) -> Result<InitReport> 
     folder.save()?;
     folder.write_generated(&rendered)?;
     warnings.extend(move_entries(staging.path(), out)?);
+    let remote_signers = rendered.remote_signer_notices();
     let signs_for_nodes = arguments.usage == ClusterUse::Signing;
     let senders = if signs_for_nodes { Vec::from_iter(rendered.senders) } else { Vec::new() };
     let mut report = InitReport::new(arguments, folder.cluster().cluster_id.clone(), senders, without_repetitions(warnings));
     report.found_nodes = found.nodes;
+    report.remote_signers = remote_signers;
     Ok(report)
 }
 

@@ -17,6 +17,9 @@ pub struct InitReport {
     nodes: Vec<PathBuf>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) found_nodes: Vec<FoundNode>,
+    /// A sentence for each remote signer that keeps keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) remote_signers: Vec<String>,
     /// The publishers and funding accounts whose L1 transactions the cluster will sign for official nodes.
     publishers: Vec<Address>,
     ca_key: PathBuf,
@@ -51,6 +54,7 @@ impl InitReport {
             hosts: hosts.collect(),
             nodes: arguments.node_names().iter().map(|name| out.join(name)).collect(),
             found_nodes: Vec::new(),
+            remote_signers: Vec::new(),
             publishers,
             ca_key: out.join("certificates/ca-key.pem"),
             start_script: out.join("start-hosts"),
@@ -74,6 +78,9 @@ impl fmt::Display for InitReport {
                 "The keys stay on the nodes. To give them to the replicas, run this in an empty folder with --node-hosts and \
                  --read-nodes."
             )?;
+        }
+        for notice in &self.remote_signers {
+            writeln!(f, "{notice}")?;
         }
         for warning in &self.warnings {
             writeln!(f, "warning: {warning}")?;

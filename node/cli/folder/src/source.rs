@@ -26,6 +26,7 @@ mod node_override;
 mod node_variables;
 pub(crate) mod old_keys;
 mod publishers;
+mod remote_keys;
 mod render;
 mod validation;
 mod way_back;

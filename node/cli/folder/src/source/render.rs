@@ -8,6 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use super::description::DEFAULT_IMAGE;
 use super::env_file::{self, EnvVariables};
 use super::node_files::{OVERRIDE_FILE, RenderedNode};
+use super::remote_keys::{RemoteKeys, remote_keys};
 use super::{ALL_HOSTS, CLUSTER_FILE, Files, SourceFolder, Standing, sha256};
 use crate::arguments::{ClusterUse, DEFAULT_CLUSTER_PORT, Host};
 use crate::runtime::Runtime;
@@ -32,6 +33,8 @@ pub struct RenderedCluster {
     pub senders: BTreeSet<Address>,
     /// The hashes of the private keys and mnemonics that the replicas get, in lower case.
     pub secret_hashes: BTreeSet<String>,
+    /// The keys that stay at a remote signer, by that signer's origin.
+    pub remote_keys: BTreeMap<String, RemoteKeys>,
     pub warnings: Vec<String>,
 }
 
@@ -51,6 +54,7 @@ impl SourceFolder {
         Ok(RenderedCluster {
             folder_files: self.folder_files(&rendered)?,
             warnings: crate::without_repetitions(rendered.warnings),
+            remote_keys: remote_keys(&keys.table),
             secret_hashes: keys.secret_hashes,
             attesters: keys.attesters,
             senders: keys.senders,
