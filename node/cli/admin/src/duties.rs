@@ -174,7 +174,8 @@ async fn import(arguments: &ImportArgs) -> Result<ExitCode, CliError> {
 
 async fn replay_table(arguments: &ImportArgs, url: &str, keystore: &BTreeSet<Address>) -> Result<ExitCode, CliError> {
     let (rollup, l1_rpc_urls) = (arguments.rollup.map(AddressArgument::get), arguments.l1_rpc_urls.as_deref());
-    let report = replay(&ReplayRequest { url, rollup, family: arguments.family, keystore, l1_rpc_urls }).await?;
+    let report =
+        replay(&ReplayRequest { url, rollup, family: arguments.family, keystore, l1_rpc_urls, may_be_empty: false }).await?;
     if arguments.admin.json {
         outln!("{}", serde_json::to_string_pretty(&report).map_err(anyhow::Error::new)?);
     } else {

@@ -11,7 +11,7 @@ use std::error::Error;
 use std::io;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use ollin_client::CliError;
 use ollin_console::errln;
 use tokio::task::JoinHandle;
@@ -25,6 +25,15 @@ use settings::ConnectionSettings;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time that each of the server's addresses gets to answer before the next is tried, unless the URL sets `connect_timeout`.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time in which a server must close the connection at the end.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time allowed for statements that read no rows. It exceeds their wait for a lock, and is shorter than a slot of mainnet.
+pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(45);
+/// The time allowed for statements that read the whole table.
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(300);
+/// The time after which a server that acknowledges no packet counts as lost, however long the statement may take.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// An open connection. It ends when this is dropped. Error messages never include the URL, because it may contain a password.
 pub struct DatabaseSession {
@@ -34,14 +43,16 @@ pub struct DatabaseSession {
 
 impl DatabaseSession {
     pub async fn open(url: &str) -> Result<Self> {
-        let (client, driver) = tokio::time::timeout(CONNECT_TIMEOUT, connect(url)).await??;
+        let (client, driver) = tokio::time::timeout(CONNECT_TIMEOUT, connect(url))
+            .await
+            .map_err(|_| silence("the connection", CONNECT_TIMEOUT))??;
         Ok(Self { client, driver })
     }
 
     pub async fn close(self) {
         drop(self.client);
         // A connection error has already been reported by the statement that it interrupted.
-        let _ended = self.driver.await;
+        let _ended = tokio::time::timeout(CLOSE_TIMEOUT, self.driver).await;
     }
 }
 
@@ -53,6 +64,24 @@ pub(crate) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client
     done
 }
 
+/// Waits for `statements` for at most `limit`. `what` names them in the error.
+pub(crate) async fn within<T>(
+    limit: Duration,
+    what: &str,
+    statements: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
+    tokio::time::timeout(limit, statements).await.map_err(|_| silence(what, limit))?
+}
+
+/// Waits for statements that read the table, for a limited time.
+pub(crate) async fn reading<T>(statements: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
+    within(READ_TIMEOUT, "the reading of the table", statements).await
+}
+
+fn silence(what: &str, limit: Duration) -> anyhow::Error {
+    anyhow!("the database has not answered {what} within {} s: check that its server runs, and can be reached", limit.as_secs())
+}
+
 /// Returns a client, and the task that drives its connection.
 async fn connect(url: &str) -> Result<(Client, JoinHandle<Result<(), tokio_postgres::Error>>)> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
@@ -61,6 +90,11 @@ async fn connect(url: &str) -> Result<(Client, JoinHandle<Result<(), tokio_postg
     if config.get_connect_timeout().is_none() {
         config.connect_timeout(ADDRESS_TIMEOUT);
     }
+    config
+        .keepalives(true)
+        .keepalives_idle(KEEPALIVE_INTERVAL)
+        .keepalives_interval(KEEPALIVE_INTERVAL)
+        .tcp_user_timeout(SILENCE_TIMEOUT);
     let connected = match config.connect(tls.clone()).await {
         // Where TLS is optional the nodes use none, so a server whose TLS is unusable works for them.
         Err(first) if config.get_ssl_mode() == SslMode::Prefer && first.code() != Some(&SqlState::INVALID_PASSWORD) => {

@@ -16,7 +16,7 @@ use ollin_protocol::schedule::Schedule;
 use ollin_schema::RefusalCode;
 use url::Url;
 
-use super::connection::with_client;
+use super::connection::{reading, with_client};
 use super::postgres::LiveTable;
 use replay::RollupReplay;
 pub use report::DryRunReport;
@@ -36,13 +36,15 @@ pub struct ReplayRequest<'a> {
     pub keystore: &'a BTreeSet<Address>,
     /// The L1 endpoints, separated by commas. Without any, the times of the duties are not checked.
     pub l1_rpc_urls: Option<&'a str>,
+    /// False if a table without such rows is refused, because its replay shows nothing.
+    pub may_be_empty: bool,
 }
 
 /// Replays the table, and returns the findings.
 pub async fn replay(request: &ReplayRequest<'_>) -> Result<DryRunReport, CliError> {
     let endpoints = endpoints(request.l1_rpc_urls.unwrap_or_default())?;
     with_client(request.url, async |client| {
-        let table = LiveTable::open(client).await?;
+        let table = reading(LiveTable::open(client)).await?;
         let mut rollups = Vec::new();
         for rollup in rollups_to_replay(&table, request).await? {
             let schedule = read_schedule(&endpoints, rollup).await?;
@@ -53,16 +55,16 @@ pub async fn replay(request: &ReplayRequest<'_>) -> Result<DryRunReport, CliErro
     .await
 }
 
-/// Returns the rollup of `--rollup`, or else all rollups that have rows. A run without rows is refused, because it shows nothing.
+/// Returns the rollup of `--rollup`, or else all rollups that have rows.
 async fn rollups_to_replay(table: &LiveTable<'_>, request: &ReplayRequest<'_>) -> Result<Vec<Address>, CliError> {
     let (version, family) = (table.schema.version, table.schema.family);
     if let Some(named) = request.family.filter(|named| *named != family) {
         let fault = format!("--family is {named}, but schema {version} belongs to nodes of {family}: check the database");
         return Err(CliError::new(RefusalCode::Family, fault));
     }
-    let mut rollups = table.rollups().await?;
+    let mut rollups = reading(table.rollups()).await?;
     rollups.retain(|found| request.rollup.is_none_or(|named| format!("{named:#x}") == *found));
-    if rollups.is_empty() {
+    if rollups.is_empty() && !request.may_be_empty {
         let of_rollup = request.rollup.map(|named| format!(" of rollup {named}")).unwrap_or_default();
         let remedy = "check that this is the nodes' database, and try again after their next duty";
         return Err(CliError::new(
@@ -87,7 +89,8 @@ async fn replay_rollup(
 ) -> Result<RollupReport, CliError> {
     let name = format!("{rollup:#x}");
     // A row with a malformed address is reported when it is replayed.
-    let with_rows: BTreeSet<Address> = table.attesters(&name).await?.iter().filter_map(|text| text.parse().ok()).collect();
+    let with_rows: BTreeSet<Address> =
+        reading(table.attesters(&name)).await?.iter().filter_map(|text| text.parse().ok()).collect();
     let mut replay = RollupReplay::new(table.schema.family, rollup, &(&with_rows | keystore), schedule)?;
     let mut report = RollupReport {
         rollup,

@@ -33,8 +33,8 @@ pub struct TableImport {
 }
 
 /// The contents of a table that the connecting role may lock, read while the nodes still sign.
-pub struct TablePreview<'a> {
-    import: &'a TableImport,
+pub struct TablePreview {
+    import: TableImport,
     rollup: Address,
     /// The text of an interchange file.
     file: String,
@@ -42,7 +42,7 @@ pub struct TablePreview<'a> {
 }
 
 /// A table whose import has been tried, and that may therefore be locked.
-pub struct CheckedTable<'a>(TablePreview<'a>);
+pub struct CheckedTable(TablePreview);
 
 /// The result of locking the table.
 pub struct LockedTable {
@@ -54,12 +54,12 @@ pub struct LockedTable {
 
 impl TableImport {
     /// Reads the table, and checks by queries that it could be locked. This blocks none of the nodes' statements.
-    pub async fn preview(&self) -> Result<TablePreview<'_>, CliError> {
+    pub async fn preview(&self) -> Result<TablePreview, CliError> {
         let rollup = self.rollup.map_or(RollupChoice::Only, |rollup| self.choose(rollup));
         let (mut table, schema_version) = postgres::preview(&self.url, rollup).await?;
         table.add_attesters(&self.keystore);
         let (file, _) = table.to_interchange(self.chain_id).map_err(|fault| invalid_table(fault).with_advice(UNCHANGED))?;
-        Ok(TablePreview { import: self, rollup: table.rollup, file: file.to_json(), schema_version })
+        Ok(TablePreview { import: self.clone(), rollup: table.rollup, file: file.to_json(), schema_version })
     }
 
     /// Returns the request that imports the duties of the locked table.
@@ -77,9 +77,9 @@ impl TableImport {
     }
 }
 
-impl<'a> TablePreview<'a> {
+impl TablePreview {
     /// Tries the import and the creation at a replica whose rules are raised.
-    pub async fn try_import(self, client: &AdminClient) -> Result<CheckedTable<'a>, CliError> {
+    pub async fn try_import(self, client: &AdminClient) -> Result<CheckedTable, CliError> {
         let (accept, drop_in) = (self.import.accept.clone(), self.import.drop_in(Some(self.schema_version)));
         let request = DutiesRequest::Import { file: self.file.clone(), accept, drop_in, dry_run: true };
         client.duties_with_progress(&request).await.map_err(|refusal| self.explain(refusal))?;
@@ -94,7 +94,7 @@ impl<'a> TablePreview<'a> {
     }
 
     /// Checks that the duties can be written to the new file `out`.
-    pub fn try_writing(self, out: &Path) -> Result<CheckedTable<'a>, CliError> {
+    pub fn try_writing(self, out: &Path) -> Result<CheckedTable, CliError> {
         let tried = fs::File::create_new(out).and_then(|_| fs::remove_file(out));
         tried.with_context(|| format!("{} cannot be written", out.display())).map_err(|error| self.explain(error.into()))?;
         Ok(CheckedTable(self))
@@ -108,7 +108,7 @@ impl<'a> TablePreview<'a> {
     }
 }
 
-impl CheckedTable<'_> {
+impl CheckedTable {
     /// Revokes all write privileges on the table, so that its nodes can no longer sign, and reads it.
     ///
     /// The privileges stay revoked even if a later step fails. In that case the operator can run the command again.

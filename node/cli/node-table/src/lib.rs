@@ -19,4 +19,4 @@ mod postgres;
 pub use connection::DatabaseSession;
 pub use dry_run::{DryRunReport, ReplayRequest, replay};
 pub use import::{CheckedTable, LockedTable, TableImport, TablePreview};
-pub use postgres::{MarkedTable, ProvenTable, Reopening, TableLock, TableMark, TableSchema, is_locked, sees_mark};
+pub use postgres::{MarkedTable, ProvenTable, Reopening, TableLock, TableMark, TableSchema, is_locked, is_locked_at, sees_mark};

@@ -22,10 +22,10 @@ use ollin_schema::RefusalCode;
 use tokio_postgres::{Client, IsolationLevel, Row, Transaction};
 
 use super::advice;
-use super::connection::with_client;
+use super::connection::{READ_TIMEOUT, reading, with_client, within};
 use super::official::{OfficialDutyRow, OfficialDutyTable};
 pub(crate) use live::{LiveTable, RecordedClaim};
-pub use mark::{MarkedTable, TableLock, TableMark, is_locked, sees_mark};
+pub use mark::{MarkedTable, TableLock, TableMark, is_locked, is_locked_at, sees_mark};
 pub use reopen::Reopening;
 pub use schema::TableSchema;
 
@@ -94,28 +94,32 @@ pub(crate) enum RollupChoice {
 /// Reads the table `validator_duties` and the first schema version of its nodes' family, without changing anything. Fails if the
 /// connecting role could not later revoke the write privileges on it.
 pub(crate) async fn preview(url: &str, rollup: RollupChoice) -> Result<(OfficialDutyTable, i32), CliError> {
-    with_client(url, async |client| {
-        // Read from a single snapshot. Otherwise a row inserted between two queries could have a slot above the stop lines.
-        let transaction =
-            client.build_transaction().isolation_level(IsolationLevel::RepeatableRead).start().await.map_err(failed)?;
-        transaction.batch_execute(TRANSACTION_SETTINGS).await.map_err(failed)?;
-        let (_, TableSchema { family, .. }) = check_table_ownership(&transaction).await?;
-        Ok((read(&transaction, rollup, family).await?, family.schema_version()))
-    })
-    .await
+    with_client(url, async |client| reading(read_if_lockable(client, rollup)).await).await
+}
+
+async fn read_if_lockable(client: &mut Client, rollup: RollupChoice) -> Result<(OfficialDutyTable, i32), CliError> {
+    // Read from a single snapshot. Otherwise a row inserted between two queries could have a slot above the stop lines.
+    let transaction = client.build_transaction().isolation_level(IsolationLevel::RepeatableRead).start().await.map_err(failed)?;
+    transaction.batch_execute(TRANSACTION_SETTINGS).await.map_err(failed)?;
+    let (schema, TableSchema { family, .. }) = check_table_ownership(&transaction).await?;
+    access::require_rights_to_lock(&transaction, &schema).await?;
+    Ok((read(&transaction, rollup, family).await?, family.schema_version()))
 }
 
 /// Blocks all writes to the table `validator_duties`, so that the official nodes can no longer sign, and reads the
 /// duties of `rollup` from it.
 ///
 /// # Errors
-/// A [`CliError`] with the code `postgres`. In that case nothing was changed.
+/// A [`CliError`] with the code `postgres`, after which nothing was changed, or one that says that the server is silent.
 pub(crate) async fn take_over(
     url: &str,
     rollup: RollupChoice,
     proven: Option<ProvenTable<'_>>,
 ) -> Result<TableTakeover, CliError> {
-    with_client(url, async |client| in_transaction(client, rollup, proven).await).await
+    with_client(url, async |client| {
+        within(READ_TIMEOUT, "the lock, which it may have made,", in_transaction(client, rollup, proven)).await
+    })
+    .await
 }
 
 async fn in_transaction(
@@ -164,7 +168,7 @@ async fn check_table_ownership(transaction: &Transaction<'_>) -> Result<(String,
 /// Installs a trigger that rejects every write, revokes all write privileges, and returns the roles that had them. Creating the
 /// trigger waits for writes in progress, and blocks new writes until the transaction ends.
 async fn lock_out(transaction: &Transaction<'_>, schema: &str) -> Result<Vec<String>, CliError> {
-    access::require_create(transaction, schema).await?;
+    access::require_rights_to_lock(transaction, schema).await?;
     let schema = quote_identifier(schema);
     let trigger = format!(
         "CREATE OR REPLACE FUNCTION {schema}.ollin_has_taken_over() RETURNS trigger LANGUAGE plpgsql AS $$

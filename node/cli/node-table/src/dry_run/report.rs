@@ -59,6 +59,13 @@ impl DryRunReport {
         Self { schema_version: schema.version, family: schema.family, rollups, notes }
     }
 
+    /// Writes all lines but the last, which says that nothing was changed.
+    pub fn write_findings(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "schema version {}, nodes of {}", self.schema_version, self.family)?;
+        self.rollups.iter().try_for_each(|rollup| write!(f, "{rollup}"))?;
+        self.notes.iter().try_for_each(|note| writeln!(f, "note: {note}"))
+    }
+
     pub fn has_refusals(&self) -> bool {
         self.rollups.iter().any(|rollup| rollup.refused_count > 0)
     }
@@ -84,9 +91,7 @@ impl RollupReport {
 
 impl fmt::Display for DryRunReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "schema version {}, nodes of {}", self.schema_version, self.family)?;
-        self.rollups.iter().try_for_each(|rollup| rollup.fmt(f))?;
-        self.notes.iter().try_for_each(|note| writeln!(f, "note: {note}"))?;
+        self.write_findings(f)?;
         f.write_str("This was a dry run. Nothing was changed")
     }
 }

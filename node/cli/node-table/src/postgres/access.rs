@@ -23,6 +23,16 @@ FROM pg_class WHERE relname = $1::text AND relkind IN ('r', 'p', 'v', 'm', 'f') 
 const OTHER_DATABASES_QUERY: &str = "
 SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate AND datname <> current_database() ORDER BY 1 LIMIT 10";
 
+/// A query for the statement that gives this role a right which it lacks for the lock. `$1` is the table's schema.
+const MISSING_RIGHT_QUERY: &str = "
+SELECT quote_ident(current_user) AS role, remedy || quote_ident(current_user) AS remedy FROM (
+    SELECT 'GRANT TRIGGER ON validator_duties TO ' AS remedy WHERE NOT has_table_privilege('validator_duties', 'TRIGGER')
+    UNION ALL SELECT 'GRANT USAGE ON LANGUAGE plpgsql TO ' WHERE NOT has_language_privilege('plpgsql', 'USAGE')
+    UNION ALL SELECT format('ALTER FUNCTION %I.ollin_has_taken_over OWNER TO ', $1::text)
+    FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace
+    WHERE proname = 'ollin_has_taken_over' AND nspname = $1::text AND NOT pg_has_role(proowner, 'USAGE')
+) missing LIMIT 1";
+
 /// Fails if the server is a standby, or if the transaction is read-only. A read-only default is not overridden, because it often
 /// marks a database that the nodes have left.
 pub(super) async fn require_writable(transaction: &Transaction<'_>) -> Result<(), CliError> {
@@ -53,8 +63,18 @@ pub(super) async fn require_tables(transaction: &Transaction<'_>) -> Result<(), 
     Ok(())
 }
 
+/// Fails if the owner of the table lacks a further right that the lock needs. It only reads the catalogue.
+pub(super) async fn require_rights_to_lock(transaction: &Transaction<'_>, schema: &str) -> Result<(), CliError> {
+    require_create(transaction, schema).await?;
+    let Some(row) = transaction.query_opt(MISSING_RIGHT_QUERY, &[&schema]).await.map_err(failed)? else { return Ok(()) };
+    let (role, remedy) = (printable(&row, "role"), printable(&row, "remedy"));
+    Err(refused(format!(
+        "role {role} may not create the trigger that locks validator_duties: run `{remedy}`, or connect as a superuser"
+    )))
+}
+
 /// Fails if this role may not create the trigger's function in `schema`.
-pub(super) async fn require_create(transaction: &Transaction<'_>, schema: &str) -> Result<(), CliError> {
+async fn require_create(transaction: &Transaction<'_>, schema: &str) -> Result<(), CliError> {
     let query =
         "SELECT quote_ident($1) AS schema, quote_ident(current_user) AS role WHERE NOT has_schema_privilege($1::text, 'CREATE')";
     let Some(row) = transaction.query_opt(query, &[&schema]).await.map_err(failed)? else { return Ok(()) };

@@ -5,6 +5,7 @@ use ollin_client::CliError;
 use tokio_postgres::{Client, IsolationLevel, Row, Transaction};
 
 use super::{ROLLUPS_QUERY, TRANSACTION_SETTINGS, TableSchema, access, duty_row, failed};
+use crate::connection::reading;
 use crate::official::OfficialDutyRow;
 
 /// The number of rows that are held in memory at once.
@@ -57,7 +58,8 @@ impl<'a> LiveTable<'a> {
     pub(crate) async fn for_each_claim(&self, rollup: &str, mut visit: impl FnMut(RecordedClaim)) -> Result<(), CliError> {
         let portal = self.transaction.bind(ROWS_QUERY, &[&rollup]).await.map_err(failed)?;
         loop {
-            let rows = self.transaction.query_portal(&portal, BATCH_ROWS).await.map_err(failed)?;
+            let batch = async { self.transaction.query_portal(&portal, BATCH_ROWS).await.map_err(failed) };
+            let rows = reading(batch).await?;
             if rows.is_empty() {
                 return Ok(());
             }

@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
+use anyhow::Context;
 use ollin_client::CliError;
 use serde::{Deserialize, Serialize};
 use tokio_postgres::{Client, IsolationLevel, Transaction};
 
+use super::reopen::{CONSTRAINTS_QUERY, constraint_prefix};
 use super::{TRANSACTION_SETTINGS, TableSchema, access, failed};
+use crate::connection::{CHANGE_TIMEOUT, DatabaseSession, reading};
 
 /// A query for whether this database has the advisory lock (`$1`, `$2`), and this session finds the table `$3`.
 const MARK_QUERY: &str = "
@@ -42,6 +45,7 @@ pub struct MarkedTable<'a> {
     pub lock: TableLock,
     /// The attesters that have rows, on any rollup.
     pub attesters: BTreeSet<Address>,
+    constraints: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +59,15 @@ pub enum TableLock {
 
 impl<'a> MarkedTable<'a> {
     pub async fn open(client: &'a mut Client) -> Result<Self, CliError> {
+        reading(Self::read(client)).await
+    }
+
+    /// Checks whether the way back of this cluster had given the table its minimum slots when the table was opened.
+    pub fn has_minimum_of(&self, cluster_id: &str) -> bool {
+        self.constraints.iter().any(|name| name.starts_with(&constraint_prefix(cluster_id)))
+    }
+
+    async fn read(client: &'a mut Client) -> Result<Self, CliError> {
         let builder = client.build_transaction().isolation_level(IsolationLevel::ReadCommitted);
         let mut transaction = builder.start().await.map_err(failed)?;
         let settings = format!("{TRANSACTION_SETTINGS}; SET LOCAL idle_in_transaction_session_timeout = 0");
@@ -69,12 +82,14 @@ impl<'a> MarkedTable<'a> {
         let schema = TableSchema::read(&reads).await?;
         let rows = reads.query("SELECT DISTINCT validator_address::text FROM validator_duties", &[]).await.map_err(failed)?;
         let attesters = rows.iter().filter_map(|row| row.get::<_, Option<&str>>(0)?.parse().ok()).collect();
+        let constraints = reads.query(CONSTRAINTS_QUERY, &[]).await.map_err(failed)?.iter().map(|row| row.get(0)).collect();
         reads.rollback().await.map_err(failed)?;
         Ok(Self {
             mark: TableMark { lock, table_oid },
             schema,
             lock: TableLock::read(&transaction).await?,
             attesters,
+            constraints,
             transaction,
         })
     }
@@ -95,4 +110,11 @@ pub async fn sees_mark(transaction: &Transaction<'_>, mark: TableMark) -> Result
 pub async fn is_locked(transaction: &Transaction<'_>) -> Result<bool, tokio_postgres::Error> {
     let has_trigger = transaction.query_opt(LOCK_QUERY, &[]).await?.is_some();
     Ok(has_trigger || transaction.query_one(LOCK_BY_HAND_QUERY, &[]).await?.try_get(0)?)
+}
+
+/// Connects to the database at `url`, and checks whether its table refuses every new duty.
+pub async fn is_locked_at(url: &str) -> anyhow::Result<bool> {
+    let mut database = DatabaseSession::open(url).await?;
+    let read = async { is_locked(&database.client.transaction().await?).await };
+    Ok(tokio::time::timeout(CHANGE_TIMEOUT, read).await.ok().context("the database does not answer")??)
 }

@@ -12,10 +12,11 @@ use tokio_postgres::error::SqlState;
 
 use super::mark::{MarkedTable, TableLock};
 use super::{OWNER_QUERY, check_table_ownership, quote_identifier};
+use crate::connection::{CHANGE_TIMEOUT, within};
 
 /// A query for the names of the table's constraints, and for whether each is a lock that was made by hand. The expressions that
 /// the import advises for that are compared without their casts, parentheses and quotes.
-const CONSTRAINTS_QUERY: &str = "
+pub(super) const CONSTRAINTS_QUERY: &str = "
 SELECT conname::text, translate(replace(pg_get_expr(conbin, conrelid), '::text', ''), '()''', '')
     ~ '^(false|lowerrollup_address <> 0x[0-9a-f]{40})$'
 FROM pg_constraint
@@ -45,16 +46,22 @@ pub struct Reopening {
 impl MarkedTable<'_> {
     /// Makes and proves the change, and rolls it back.
     pub async fn try_reopening(&mut self, reopening: &Reopening) -> Result<(), CliError> {
-        let mut trial = self.transaction.savepoint("trial").await.map_err(failed)?;
-        check_table_ownership(&trial).await?;
-        reopening.perform(&mut trial, self.schema.version).await?;
-        trial.rollback().await.map_err(failed)
+        let statements = async {
+            let mut trial = self.transaction.savepoint("trial").await.map_err(failed)?;
+            check_table_ownership(&trial).await?;
+            reopening.perform(&mut trial, self.schema.version).await?;
+            trial.rollback().await.map_err(failed)
+        };
+        within(CHANGE_TIMEOUT, "the trial of the unlocking", statements).await
     }
 
     /// Makes, proves and commits the change, in the transaction whose mark the nodes have seen.
     pub async fn reopen(mut self, reopening: &Reopening) -> Result<(), CliError> {
-        reopening.perform(&mut self.transaction, self.schema.version).await?;
-        self.transaction.commit().await.map_err(failed)
+        let statements = async {
+            reopening.perform(&mut self.transaction, self.schema.version).await?;
+            self.transaction.commit().await.map_err(failed)
+        };
+        within(CHANGE_TIMEOUT, "the unlocking", statements).await
     }
 }
 
@@ -62,7 +69,7 @@ impl Reopening {
     async fn perform(&self, transaction: &mut Transaction<'_>, version: i32) -> Result<(), CliError> {
         let constraints = transaction.query(CONSTRAINTS_QUERY, &[]).await.map_err(failed)?;
         let locks = Vec::from_iter(constraints.iter().filter(|row| row.get(1)).map(|row| quote_identifier(row.get(0))));
-        let has_minimum = constraints.iter().any(|row| row.get::<_, &str>(0).starts_with(&self.constraint_prefix()));
+        let has_minimum = constraints.iter().any(|row| row.get::<_, &str>(0).starts_with(&constraint_prefix(&self.cluster_id)));
         let lock = match TableLock::read(transaction).await? {
             TableLock::Open if !locks.is_empty() => TableLock::Unnamed,
             lock @ (TableLock::Open | TableLock::Unnamed | TableLock::OfCluster(_)) => lock,
@@ -97,19 +104,16 @@ impl Reopening {
         if is_foreign {
             return Err(refused("a move to another cluster has locked this table: name the right database with --to-postgres"));
         }
-        if self.is_repeated && !has_minimum && !self.last_slots.is_empty() {
+        // The cluster's own lock shows that a table without the minimum slots is the same one, restored from a backup.
+        if self.is_repeated && !has_minimum && !self.last_slots.is_empty() && *lock == TableLock::Open {
             return Err(refused("an earlier run has prepared another table, which a node may use: name that with --to-postgres"));
         }
         Ok(())
     }
 
-    fn constraint_prefix(&self) -> String {
-        format!("ollin_{:.8}_", self.cluster_id)
-    }
-
     /// Returns the statement that refuses new rows up to the slot `last`. The old rows are not validated, and stay.
     fn minimum_slot(&self, rollup: Address, last: Slot) -> String {
-        let name = quote_identifier(&format!("{}{rollup:x}", self.constraint_prefix()));
+        let name = quote_identifier(&format!("{}{rollup:x}", constraint_prefix(&self.cluster_id)));
         format!(
             "ALTER TABLE validator_duties DROP CONSTRAINT IF EXISTS {name},
              ADD CONSTRAINT {name} CHECK (lower(rollup_address) <> '{rollup:#x}' OR slot > {last}) NOT VALID"
@@ -139,6 +143,10 @@ impl Reopening {
         }
         Ok(())
     }
+}
+
+pub(super) fn constraint_prefix(cluster_id: &str) -> String {
+    format!("ollin_{cluster_id:.8}_")
 }
 
 /// Returns an `INSERT` like the one that a node runs before it signs.
@@ -185,5 +193,6 @@ mod tests {
         reopening.is_repeated = true;
         assert!(reopening.require_own_table(&TableLock::Open, true).is_ok(), "the table of the earlier run");
         assert!(reopening.require_own_table(&TableLock::Open, false).is_err(), "another table");
+        assert!(reopening.require_own_table(&of("own"), false).is_ok(), "a restored backup");
     }
 }
