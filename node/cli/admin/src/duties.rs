@@ -42,7 +42,7 @@ use crate::cli::AdminAccess;
 use crate::cli::duties::{
     AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListDutiesArgs, SourceArgs, UnfreezeArgs, VerifyArgs,
 };
-use crate::http::{connect, fetch_status};
+use crate::http::connect;
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 use crate::status_text::render_next_duties;
 use source::DutySource;
@@ -83,7 +83,7 @@ async fn list(ListDutiesArgs { source, attester, slot, limit }: &ListDutiesArgs)
 }
 
 async fn next(admin: &AdminAccess) -> Result<ExitCode, CliError> {
-    let status = fetch_status(admin).await?;
+    let status = connect(admin).await?.status().await?;
     let next = status.next_duties.context(
         "the replica does not show its coming duties: ask its admin port, or its public port with the metrics key. Releases up to \
          0.4.0 do not know them",
@@ -229,7 +229,7 @@ fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
 }
 
 pub(crate) async fn request_and_print(admin: &AdminAccess, request: DutiesRequest) -> Result<ExitCode, CliError> {
-    print_response(admin, &send_request(admin, &request).await?)
+    print_response(admin, &connect(admin).await?.duties_with_progress(&request).await?)
 }
 
 fn print_response(admin: &AdminAccess, answer: &DutiesResponse) -> Result<ExitCode, CliError> {
@@ -239,10 +239,6 @@ fn print_response(admin: &AdminAccess, answer: &DutiesResponse) -> Result<ExitCo
         out!("{}", text(answer));
     }
     Ok(ExitCode::SUCCESS)
-}
-
-async fn send_request(admin: &AdminAccess, request: &DutiesRequest) -> Result<DutiesResponse, CliError> {
-    connect(admin).await?.duties_with_progress(request).await
 }
 
 /// Returns the body of a response as JSON, without the tag that names the enum variant.

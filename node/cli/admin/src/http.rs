@@ -9,18 +9,17 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use ollin_client::AdminClient;
 use ollin_console::address::AddressList;
 use ollin_console::{out, outln, output, secret};
 use ollin_folder::source::SourceFolder;
 use ollin_schema::view::{ClusterStatus, not_created_message};
 use ollin_schema::{CompanionSetup, CreateRequest, RefusalCode};
 
-use crate::cli::{AdminAccess, ClusterStatusArgs, CreateArgs};
+use crate::cli::{ClusterStatusArgs, CreateArgs};
 use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode, Verbosity};
 use target::TargetPort;
-pub(crate) use target::{close_tunnel, uses_folder};
+pub(crate) use target::{AdminConnection, connect, uses_folder};
 
 /// The number of attesters up to which `ollin cluster create` prints their addresses.
 const MAX_NAMED_ATTESTERS: usize = 5;
@@ -64,17 +63,6 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
             return Ok(ExitCode::SUCCESS);
         }
     }
-}
-
-/// Returns the client for the admin port of a command.
-pub(crate) async fn connect(admin: &AdminAccess) -> anyhow::Result<AdminClient> {
-    let client = TargetPort::of_command(admin).await?.client().await?;
-    Ok(if admin.json { client } else { client.reporting_retries() })
-}
-
-/// Fetches the status from the admin port of a command.
-pub(crate) async fn fetch_status(admin: &AdminAccess) -> anyhow::Result<ClusterStatus> {
-    connect(admin).await?.status().await
 }
 
 async fn fetch(port: &TargetPort) -> anyhow::Result<ClusterStatus> {

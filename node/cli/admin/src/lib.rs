@@ -44,12 +44,6 @@ impl OperatorCommand {
     /// Only `ollin status` returns an error, if it cannot get a status from the replica. The other commands print their own
     /// errors.
     pub async fn run(&self) -> anyhow::Result<ExitCode> {
-        let outcome = self.dispatch().await;
-        http::close_tunnel().await;
-        outcome
-    }
-
-    async fn dispatch(&self) -> anyhow::Result<ExitCode> {
         Ok(match self {
             Self::Status(arguments) => http::status(arguments).await?,
             Self::Duties(command) => duties::duties(command).await,

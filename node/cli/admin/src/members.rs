@@ -7,16 +7,17 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use ollin_client::AdminClient;
 use ollin_consensus::{ClusterFile, MemberKind};
 use ollin_console::{errln, outln};
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::view::ClusterStatus;
 use ollin_schema::{MemberChange, MembersChanged, RefusalCode};
 use serde::Serialize;
 
 use crate::cli::{AddMemberArgs, MemberArgs, MembersCommand, MembershipOptions, NewReplicaArgs, ReplaceArgs};
+use crate::discard;
+use crate::http::connect;
 use crate::refusal::{CliError, exit};
-use crate::{discard, http};
 
 const NOTE_AFTER_MOVE: &str = "note: official nodes accept the replica under a new name only if its ports-cert.pem has that name. \
                                `ollin cluster extend --moves` makes such a certificate";
@@ -83,7 +84,8 @@ fn print(done: &MembershipOutput, json: bool) {
 
 async fn add(arguments: &AddMemberArgs) -> Result<MembershipOutput, CliError> {
     let AddMemberArgs { replica, newcomer, target } = arguments;
-    let changed = send_change(target, &newcomer.add_request(*replica)?).await?;
+    let change = newcomer.add_request(*replica)?;
+    let changed = send_change(&*connect(&target.admin).await?, target, &change).await?;
     if !target.admin.json {
         errln!("start replica {replica}, if it does not run; when it has caught up: ollin cluster promote {replica}");
     }
@@ -91,27 +93,30 @@ async fn add(arguments: &AddMemberArgs) -> Result<MembershipOutput, CliError> {
 }
 
 async fn change_member(done: &'static str, arguments: &MemberArgs, change: MemberChange) -> Result<MembershipOutput, CliError> {
-    Ok(MembershipOutput { done, changed: send_change(&arguments.target, &change).await? })
+    let client = connect(&arguments.target.admin).await?;
+    Ok(MembershipOutput { done, changed: send_change(&client, &arguments.target, &change).await? })
 }
 
 async fn replace(arguments: &ReplaceArgs) -> Result<MembershipOutput, CliError> {
     let ReplaceArgs { old, new, newcomer, target } = arguments;
-    let status = status(target).await?;
+    let client = connect(&target.admin).await?;
+    let status = client.status().await?;
     if !status.members.iter().any(|member| member.id == *new) {
-        let changed = send_change(target, &newcomer.add_request(*new)?).await?;
+        let changed = send_change(&client, target, &newcomer.add_request(*new)?).await?;
         print_progress(
             target,
             &format!("replica {new} is a learner under Raft id {}: start it, if it does not run", changed.raft_id),
         );
     }
-    let changed = send_change(target, &MemberChange::Replace { old: *old, new: *new }).await?;
+    let changed = send_change(&client, target, &MemberChange::Replace { old: *old, new: *new }).await?;
     Ok(MembershipOutput { done: "in its place", changed })
 }
 
 async fn heal(arguments: &MemberArgs) -> Result<MembershipOutput, CliError> {
     let MemberArgs { replica, target } = arguments;
-    let before = status(target).await?;
-    let renewed = match send_change(target, &MemberChange::Renew { replica: *replica }).await {
+    let client = connect(&target.admin).await?;
+    let before = client.status().await?;
+    let renewed = match send_change(&client, target, &MemberChange::Renew { replica: *replica }).await {
         // An earlier, interrupted `heal` has already reserved the new Raft id, which the replica's store has not taken yet.
         Err(refused) if refused.is(&RefusalCode::Renewed) => None,
         outcome => Some(outcome?),
@@ -126,7 +131,7 @@ async fn heal(arguments: &MemberArgs) -> Result<MembershipOutput, CliError> {
     match renewed {
         Some(changed) if !had_vote => Ok(MembershipOutput { done: "a learner again", changed }),
         Some(_) | None => {
-            let changed = send_change(target, &MemberChange::Promote { replica: *replica }).await?;
+            let changed = send_change(&client, target, &MemberChange::Promote { replica: *replica }).await?;
             Ok(MembershipOutput { done: "a voter again", changed })
         }
     }
@@ -138,12 +143,12 @@ fn print_progress(target: &MembershipOptions, text: &str) {
     }
 }
 
-async fn send_change(target: &MembershipOptions, change: &MemberChange) -> Result<MembersChanged, CliError> {
-    Ok(http::connect(&target.admin).await?.change_members(change, Duration::from_secs(target.timeout)).await?)
-}
-
-async fn status(target: &MembershipOptions) -> anyhow::Result<ClusterStatus> {
-    http::fetch_status(&target.admin).await
+async fn send_change(
+    client: &AdminClient,
+    target: &MembershipOptions,
+    change: &MemberChange,
+) -> Result<MembersChanged, CliError> {
+    Ok(client.change_members(change, Duration::from_secs(target.timeout)).await?)
 }
 
 impl NewReplicaArgs {

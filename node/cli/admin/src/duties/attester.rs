@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use alloy_primitives::Address;
+use ollin_client::AdminClient;
 use ollin_consensus::format_error_chain;
 use ollin_console::address::AddressList;
 use ollin_console::errln;
@@ -16,10 +17,9 @@ use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResp
 use ollin_stake::display::date;
 use ollin_text::{counted, counted_as};
 
-use super::{given_up, print_response, read_interchange, request_and_print, send_request};
-use crate::cli::AdminAccess;
+use super::{given_up, print_response, read_interchange, request_and_print};
 use crate::cli::duties::{AddAttesterArgs, ReleaseArgs};
-use crate::http::fetch_status;
+use crate::http::connect;
 use crate::refusal::CliError;
 
 pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliError> {
@@ -36,7 +36,7 @@ pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliErro
         add_stop_lines(&mut request, file)?;
     }
     let (&[attester], None) = (attesters.as_slice(), keystore) else {
-        return print_response(admin, &request_several(admin, DutiesRequest::AddAttesters(request)).await?);
+        return print_response(admin, &request_several(&*connect(admin).await?, DutiesRequest::AddAttesters(request)).await?);
     };
     let AddAttestersRequest { after, drop_in, accept, .. } = request;
     request_and_print(admin, DutiesRequest::AddAttester { attester, after: after.get(&attester).copied(), drop_in, accept }).await
@@ -44,13 +44,17 @@ pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliErro
 
 pub(super) async fn release(ReleaseArgs { attesters, last_slot, admin }: &ReleaseArgs) -> Result<ExitCode, CliError> {
     let (attesters, last_slot) = (AddressList::join(attesters)?, last_slot.map(Slot::new));
+    let client = connect(admin).await?;
     // The status is read first, because it leaves out a released attester's later duties. Its failure must not prevent a release.
-    let next = fetch_status(admin).await.ok().and_then(|status| status.next_duties).unwrap_or_default();
+    let next = client.status().await.ok().and_then(|status| status.next_duties).unwrap_or_default();
     let response = match attesters[..] {
-        [attester] => send_request(admin, &DutiesRequest::ReleaseAttester { attester, last_slot }).await?,
+        [attester] => client.duties_with_progress(&DutiesRequest::ReleaseAttester { attester, last_slot }).await?,
         _ => {
-            request_several(admin, DutiesRequest::ReleaseAttesters { attesters: attesters.iter().copied().collect(), last_slot })
-                .await?
+            request_several(
+                &client,
+                DutiesRequest::ReleaseAttesters { attesters: attesters.iter().copied().collect(), last_slot },
+            )
+            .await?
         }
     };
     for warning in given_up::warnings(&next, &response) {
@@ -93,9 +97,9 @@ pub(super) fn released_text(AttestersChanged { changed, unchanged, .. }: &Attest
     text + "hand their file over: ollin duties export --attester ADDRESS,... --out released.json\n"
 }
 
-async fn request_several(admin: &AdminAccess, request: DutiesRequest) -> Result<DutiesResponse, CliError> {
+async fn request_several(client: &AdminClient, request: DutiesRequest) -> Result<DutiesResponse, CliError> {
     let advice = "A replica of an earlier release takes only one address at a time: upgrade it";
-    let outcome = send_request(admin, &request).await;
+    let outcome = client.duties_with_progress(&request).await;
     outcome.map_err(|refusal| if refusal.is(&RefusalCode::Malformed) { refusal.with_advice(advice) } else { refusal })
 }
 

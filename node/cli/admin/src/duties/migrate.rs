@@ -16,7 +16,7 @@ use ollin_schema::{AcceptedRisk, ClusterCreated, CreateRequest, DutiesRequest, D
 use ollin_text::counted;
 use serde_json::json;
 
-use super::{import, keystore_attesters, send_request, table_import};
+use super::{import, keystore_attesters, table_import};
 use crate::cli::AdminAccess;
 use crate::cli::duties::{ImportArgs, MigrateArgs};
 use crate::http::{connect, uses_folder};
@@ -72,7 +72,7 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
 
 async fn phase(admin: &AdminAccess) -> Result<MovePhase, CliError> {
     let list = DutiesRequest::List { attester: None, slot: None, limit: 1, rollup: None };
-    let DutiesResponse::List(state) = send_request(admin, &list).await? else {
+    let DutiesResponse::List(state) = connect(admin).await?.duties_with_progress(&list).await? else {
         return Err(anyhow!("the replica gave no list").into());
     };
     Ok(match state.phase.to_string().as_str() {
@@ -117,7 +117,7 @@ async fn raise_rules(arguments: &ImportArgs) -> Result<(), CliError> {
 
 async fn send_import(admin: &AdminAccess, request: &DutiesRequest) -> Result<(), CliError> {
     errln!("Step: importing the table.");
-    send_request(admin, request).await.map(drop).map_err(|error| error.after_change(LOCKED))
+    connect(admin).await?.duties_with_progress(request).await.map(drop).map_err(|error| error.after_change(LOCKED))
 }
 
 /// Creates the cluster. `attesters` is empty if an import has named them.

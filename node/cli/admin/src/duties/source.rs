@@ -10,21 +10,30 @@ use ollin_schema::{DutiesRequest, DutiesResponse};
 use ollin_text::comma_separated;
 
 use super::offline::StoppedReplica;
-use super::send_request;
 use crate::cli::duties::SourceArgs;
+use crate::http::{AdminConnection, connect};
 use crate::refusal::CliError;
 use crate::rollup::explain_older_release;
 
 /// The replica and the rollup that `ollin duties list`, `export` or `missed` reads.
 pub(super) struct DutySource<'a> {
     arguments: &'a SourceArgs,
-    stopped: Option<StoppedReplica<'a>>,
+    replica: SourceReplica<'a>,
+}
+
+enum SourceReplica<'a> {
+    Running(AdminConnection),
+    Stopped(Box<StoppedReplica<'a>>),
 }
 
 impl<'a> DutySource<'a> {
     /// Opens the source. If the cluster has several rollups and none is named, it says on standard error which are left out.
     pub(super) async fn open(arguments: &'a SourceArgs) -> Result<Self, CliError> {
-        let source = Self { arguments, stopped: arguments.data_directory.as_deref().map(StoppedReplica::read).transpose()? };
+        let replica = match &arguments.data_directory {
+            Some(directory) => SourceReplica::Stopped(StoppedReplica::read(directory)?.into()),
+            None => SourceReplica::Running(connect(&arguments.admin).await?),
+        };
+        let source = Self { arguments, replica };
         if arguments.rollup.is_none()
             && let DutyList { rollup: Some(first), other_rollups, .. } = source.list(None, None, 0).await?
             && !other_rollups.is_empty()
@@ -39,34 +48,37 @@ impl<'a> DutySource<'a> {
 
     pub(super) async fn list(&self, attester: Option<Address>, slot: Option<Slot>, limit: usize) -> Result<DutyList, CliError> {
         let rollup = self.arguments.rollup.map(AddressArgument::get);
-        if let Some(stopped) = &self.stopped {
-            return stopped.list(rollup, (attester, slot, limit));
-        }
-        let response = self.ask(DutiesRequest::List { attester, slot, limit, rollup }).await?;
+        let client = match &self.replica {
+            SourceReplica::Running(client) => client,
+            SourceReplica::Stopped(stopped) => return stopped.list(rollup, (attester, slot, limit)),
+        };
+        let response = self.ask(client, DutiesRequest::List { attester, slot, limit, rollup }).await?;
         if let DutiesResponse::List(list) = response { Ok(list) } else { Err(unexpected("a list of duties")) }
     }
 
     /// Returns the text of an interchange file.
     pub(super) async fn export(&self, attesters: &[Address]) -> Result<String, CliError> {
         let rollup = self.arguments.rollup.map(AddressArgument::get);
-        if let Some(stopped) = &self.stopped {
-            return stopped.export(rollup, attesters);
-        }
-        let response = self.ask(DutiesRequest::Export { attesters: attesters.to_vec(), rollup }).await?;
+        let client = match &self.replica {
+            SourceReplica::Running(client) => client,
+            SourceReplica::Stopped(stopped) => return stopped.export(rollup, attesters),
+        };
+        let response = self.ask(client, DutiesRequest::Export { attesters: attesters.to_vec(), rollup }).await?;
         if let DutiesResponse::Exported(file) = response { Ok(file) } else { Err(unexpected("an export")) }
     }
 
     pub(super) async fn missed(&self) -> Result<MissedDuties, CliError> {
         let rollup = self.arguments.rollup.map(AddressArgument::get);
-        if let Some(stopped) = &self.stopped {
-            return stopped.missed(rollup);
-        }
-        let response = self.ask(DutiesRequest::Missed { rollup }).await?;
+        let client = match &self.replica {
+            SourceReplica::Running(client) => client,
+            SourceReplica::Stopped(stopped) => return stopped.missed(rollup),
+        };
+        let response = self.ask(client, DutiesRequest::Missed { rollup }).await?;
         if let DutiesResponse::Missed(missed) = response { Ok(missed) } else { Err(unexpected("its missed duties")) }
     }
 
-    async fn ask(&self, request: DutiesRequest) -> Result<DutiesResponse, CliError> {
-        let response = send_request(&self.arguments.admin, &request).await;
+    async fn ask(&self, client: &AdminConnection, request: DutiesRequest) -> Result<DutiesResponse, CliError> {
+        let response = client.duties_with_progress(&request).await;
         if self.arguments.rollup.is_some() { response.map_err(explain_older_release) } else { response }
     }
 }

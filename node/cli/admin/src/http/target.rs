@@ -1,6 +1,6 @@
 //! Decides which port a command asks, and whether the admin key goes along. A flag overrides its variable.
 
-use std::net::SocketAddr;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -16,19 +16,23 @@ const URL_VARIABLE: &str = "OLLIN_ADMIN_URL";
 const DEFAULT_ADMIN_URL: &str = "http://127.0.0.1:8880";
 const DEFAULT_PUBLIC_URL: &str = "http://127.0.0.1:8080";
 
-/// The SSH connection that all requests of this process's command share, so that they reach the same replica.
-static TUNNEL: tokio::sync::Mutex<Option<AdminTunnel>> = tokio::sync::Mutex::const_new(None);
-
 /// A port of a replica, with the key for it.
 pub(crate) struct TargetPort {
     location: PortLocation,
-    key: Option<KeyFile>,
+    key_file: Option<KeyFile>,
+    /// The key, once it has been read. The file may be standard input, which a second reading would find empty.
+    key: OnceLock<AdminKey>,
+}
+
+/// The client through which a command sends all its requests, so that they reach the same replica. Dropping it closes its tunnel.
+pub(crate) struct AdminConnection {
+    client: AdminClient,
+    _port: TargetPort,
 }
 
 enum PortLocation {
     Url(Url),
-    /// The local end of the SSH tunnel.
-    Tunnel(SocketAddr),
+    Tunnel(Box<AdminTunnel>),
 }
 
 enum KeyFile {
@@ -41,18 +45,16 @@ enum KeyFile {
 impl TargetPort {
     /// Reaches a replica of the current folder through SSH.
     async fn through_ssh(via: Option<u64>, key_file: Option<&Path>) -> Result<Self> {
-        let mut tunnel = TUNNEL.lock().await;
-        let local_end = match &*tunnel {
-            Some(open) => open.local_end(),
-            None => tunnel.insert(AdminTunnel::open(Path::new("."), via).await?).local_end(),
-        };
-        Ok(Self {
-            location: PortLocation::Tunnel(local_end),
-            key: Some(KeyFile::ForThisPort(key_file.unwrap_or(Path::new("admin.key")).to_owned())),
-        })
+        let tunnel = AdminTunnel::open(Path::new("."), via).await?;
+        let key_file = KeyFile::ForThisPort(key_file.unwrap_or(Path::new("admin.key")).to_owned());
+        Ok(Self::new(PortLocation::Tunnel(tunnel.into()), Some(key_file)))
     }
 
-    pub(crate) async fn of_command(admin: &AdminAccess) -> Result<Self> {
+    const fn new(location: PortLocation, key_file: Option<KeyFile>) -> Self {
+        Self { location, key_file, key: OnceLock::new() }
+    }
+
+    async fn of_command(admin: &AdminAccess) -> Result<Self> {
         if admin.via.is_some() || uses_folder(admin.admin_url.as_ref()) {
             return Self::through_ssh(admin.via, admin.api_key_file.as_deref()).await;
         }
@@ -60,7 +62,7 @@ impl TargetPort {
         let key_file = if is_url_from_variable { KeyFile::IfDemanded } else { KeyFile::ForThisPort };
         let key = admin.api_key_file.as_deref().map(|file| key_file(file.to_owned())).or_else(key_from_variable);
         let url = admin.admin_url.clone().map_or_else(admin_url, Ok)?;
-        Ok(Self { location: PortLocation::Url(url), key })
+        Ok(Self::new(PortLocation::Url(url), key))
     }
 
     /// Without `--url`, the status comes from the admin port if a key or OLLIN_ADMIN_URL is given, and else from the public port.
@@ -74,15 +76,12 @@ impl TargetPort {
         }
         let named = arguments.api_key_file.clone().map(PathBuf::from);
         if let Some(url) = arguments.url.clone() {
-            return Ok(Self {
-                location: PortLocation::Url(url),
-                key: named.map(KeyFile::ForThisPort).or_else(key_from_variable),
-            });
+            return Ok(Self::new(PortLocation::Url(url), named.map(KeyFile::ForThisPort).or_else(key_from_variable)));
         }
         let key = named.map(KeyFile::IfDemanded).or_else(key_from_variable);
         let uses_admin_port = key.is_some() || variable(URL_VARIABLE).is_some();
         let url = if uses_admin_port { admin_url()? } else { DEFAULT_PUBLIC_URL.parse()? };
-        Ok(Self { location: PortLocation::Url(url), key })
+        Ok(Self::new(PortLocation::Url(url), key))
     }
 
     pub(super) const fn is_through_folder(&self) -> bool {
@@ -93,31 +92,39 @@ impl TargetPort {
     pub(super) async fn client(&self) -> Result<AdminClient> {
         let client = match &self.location {
             PortLocation::Url(url) => AdminClient::at_url(url.clone())?,
-            PortLocation::Tunnel(local_end) => AdminClient::through_ssh(*local_end)?,
+            PortLocation::Tunnel(tunnel) => AdminClient::through_ssh(tunnel.local_end())?,
         };
-        let (file, is_meant) = match &self.key {
+        let (file, is_meant) = match &self.key_file {
             None => return Ok(client),
             Some(KeyFile::ForThisPort(file)) => (file, true),
             Some(KeyFile::IfDemanded(file)) => (file, client.demands_key().await?),
         };
-        Ok(if is_meant { client.with_key(read_once(file)?) } else { client })
+        if !is_meant {
+            return Ok(client);
+        }
+        let key = self.key.get().cloned().map_or_else(|| AdminKey::read(file), Ok)?;
+        Ok(client.with_key(self.key.get_or_init(|| key).clone()))
     }
+}
+
+impl Deref for AdminConnection {
+    type Target = AdminClient;
+
+    fn deref(&self) -> &AdminClient {
+        &self.client
+    }
+}
+
+/// Connects to the admin port of a command.
+pub(crate) async fn connect(admin: &AdminAccess) -> Result<AdminConnection> {
+    let port = TargetPort::of_command(admin).await?;
+    let client = port.client().await?;
+    Ok(AdminConnection { client: if admin.json { client } else { client.reporting_retries() }, _port: port })
 }
 
 /// Checks whether a command reaches the cluster through SSH, because it runs in a folder of `ollin cluster apply` without a URL.
 pub(crate) fn uses_folder(url: Option<&Url>) -> bool {
     url.is_none() && variable(URL_VARIABLE).is_none() && SourceFolder::has_been_applied(Path::new("."))
-}
-
-pub(crate) async fn close_tunnel() {
-    TUNNEL.lock().await.take();
-}
-
-/// Returns the key of this process's command. The file may be standard input, which a second request would find empty.
-fn read_once(file: &Path) -> Result<AdminKey> {
-    static KEY: OnceLock<AdminKey> = OnceLock::new();
-    let key = KEY.get().cloned().map_or_else(|| AdminKey::read(file), Ok)?;
-    Ok(KEY.get_or_init(|| key).clone())
 }
 
 fn admin_url() -> Result<Url> {

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::cli::duties::{ImportArgs, MigrateArgs};
 use crate::duties::{keystore_attesters, replay_table, table_import};
-use crate::http::{connect, fetch_status};
+use crate::http::connect;
 use crate::refusal::CliError;
 
 struct FolderMove<'a> {
@@ -124,7 +124,7 @@ impl FolderMove<'_> {
             raise_rules(import).await.map_err(|error| error.with_advice("Run this command again when all replicas answer"))?;
         }
         let order = table_import(import, attesters.clone())?;
-        let checked = order.preview().await?.try_import(&connect(&import.admin).await?).await?;
+        let checked = order.preview().await?.try_import(&*connect(&import.admin).await?).await?;
         if !has_locked {
             // The checks can take minutes, in which somebody may have restarted a node.
             self.nodes.session.observe_again().await;
@@ -162,7 +162,7 @@ impl FolderMove<'_> {
     async fn move_without_database(&mut self) -> Result<ExitCode, CliError> {
         errln!("The nodes have no database, so nothing is locked or imported.");
         self.nodes.require_ready(self.arguments.family, &BTreeSet::new()).await?;
-        if fetch_status(&self.arguments.admin).await?.l1.head.is_none() {
+        if connect(&self.arguments.admin).await?.status().await?.l1.head.is_none() {
             return Err(CliError::new(RefusalCode::L1, "the replicas have not reached L1: run `ollin doctor`"));
         }
         let mut tasks = self.nodes.stop_tasks();
