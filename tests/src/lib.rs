@@ -48,6 +48,7 @@ pub mod official;
 pub mod peering;
 pub mod program;
 pub mod prometheus;
+mod remote_signer;
 pub mod replica;
 pub mod report;
 pub mod rpc;

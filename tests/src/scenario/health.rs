@@ -3,7 +3,6 @@
 mod miss_causes;
 mod native;
 mod official;
-mod signer;
 
 use std::time::Duration;
 

@@ -7,7 +7,6 @@ use ollin_schema::view::{FitnessName, MissReason};
 use ollin_test_servers::TcpProxy;
 use serde_json::{Value, json};
 
-use super::signer::TestRemoteSigner;
 use super::{
     POLL_INTERVAL, WARNING_TIMEOUT, check_creation_is_quiet, check_doctor, check_healthy, check_missed, missed_in_a_row,
     ollin_status, wait_for_warning,
@@ -15,6 +14,7 @@ use super::{
 use crate::browser::Browser;
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::port;
+use crate::remote_signer::TestRemoteSigner;
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
 use crate::scenario::missed::wait_for_missed_duty;

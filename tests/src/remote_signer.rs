@@ -16,14 +16,14 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// A server with the two methods of Web3Signer that a replica uses. It runs until it is dropped.
-pub(super) struct TestRemoteSigner {
-    pub(super) url: String,
+pub(crate) struct TestRemoteSigner {
+    pub(crate) url: String,
     refused: watch::Sender<Vec<Address>>,
     _task: JoinSet<std::io::Result<()>>,
 }
 
 impl TestRemoteSigner {
-    pub(super) async fn start(accounts: &[DevAccount]) -> Result<Self> {
+    pub(crate) async fn start(accounts: &[DevAccount]) -> Result<Self> {
         let keys =
             accounts.iter().map(|account| PrivateKeySigner::from_bytes(&account.private_key)).collect::<Result<Vec<_>, _>>()?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
@@ -40,7 +40,7 @@ impl TestRemoteSigner {
 
     /// Makes the signer respond with HTTP 403 to every request to sign for exactly these accounts. It keeps listing them, so that
     /// the replicas' health checks of the signer still pass.
-    pub(super) fn refuse(&self, accounts: &[DevAccount]) {
+    pub(crate) fn refuse(&self, accounts: &[DevAccount]) {
         self.refused.send_replace(accounts.iter().map(|account| account.address).collect());
     }
 }
