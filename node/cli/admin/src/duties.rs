@@ -12,7 +12,6 @@ mod attester;
 mod attester_list;
 mod given_up;
 pub(crate) mod migrate;
-pub(crate) mod migrate_back;
 mod missed;
 pub(crate) mod node_probe;
 mod offline;

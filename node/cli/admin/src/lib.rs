@@ -59,7 +59,7 @@ impl OperatorCommand {
                 refusal::exit(arguments.admin.json, Box::pin(duties::migrate::run(arguments)).await)
             }
             Self::Cluster(ClusterCommand::MigrateBack(arguments)) => {
-                refusal::exit(arguments.json, Box::pin(duties::migrate_back::run(arguments)).await)
+                refusal::exit(arguments.json, Box::pin(duties::migrate::run_back(arguments)).await)
             }
             Self::Cluster(ClusterCommand::Logs(arguments)) => init::logs(arguments).await,
             Self::Cluster(ClusterCommand::Extend(arguments)) => init::extend(arguments).await,

@@ -41,29 +41,27 @@ pub struct ApplyArgs {
     /// Print the result, or the error, as one JSON object
     #[arg(long)]
     pub json: bool,
-    /// True if the operator has ordered the move, so that the nodes' first files need no question.
+    /// True if the run is a part of `cluster migrate`. The nodes' first files then need no question, and their old settings no warning.
     #[arg(skip)]
     pub(crate) finishes_move: bool,
 }
 
 impl ApplyArgs {
     /// Makes the run ask before any step other than giving a node its first files.
-    #[must_use]
-    pub fn asking_beyond_the_move(self) -> Self {
-        Self { yes: false, finishes_move: true, ..self }
+    pub(crate) fn asking_beyond_the_move(self) -> Self {
+        Self { yes: false, ..self }
     }
 
     pub(crate) fn timeout(&self) -> Duration {
         Duration::from_secs(self.timeout.into())
     }
 
-    #[must_use]
-    pub fn as_dry_run(&self) -> Self {
+    pub(crate) fn as_dry_run(&self) -> Self {
         Self { dry_run: true, ..self.clone() }
     }
 
-    /// Returns the arguments of `ollin cluster apply --yes` in the current folder.
-    pub fn unattended() -> Self {
+    /// Returns the arguments of `ollin cluster apply --yes` as a part of the move.
+    pub(crate) fn for_move() -> Self {
         Self {
             out: None,
             dry_run: false,
@@ -75,7 +73,7 @@ impl ApplyArgs {
             make_publishers: false,
             timeout: DEFAULT_TIMEOUT_S,
             json: false,
-            finishes_move: false,
+            finishes_move: true,
         }
     }
 }

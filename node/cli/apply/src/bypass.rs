@@ -79,15 +79,10 @@ impl FolderSession {
         has_connected || node.has_files_of(self.cluster_id()) || !node.host.record.accounts.is_empty()
     }
 
-    /// Returns the cluster's id, and those from before each `cluster recover`. Other rules keep those replicas from signing.
-    fn own_cluster_ids(&self) -> impl Iterator<Item = &str> {
-        self.folder.history.retired_clusters.iter().map(String::as_str).chain([self.cluster_id()])
-    }
-
     fn probed_state(&self, node: &ObservedNode) -> ProbedState {
         ProbedState {
             database: node.database_in_use().map(str::to_owned),
-            runs_without_cluster: self.own_cluster_ids().all(|id| node.runs_without(id)),
+            runs_without_cluster: self.runs_without_ollin(node),
             // During the move, the nodes wait for their files, and their table has just been locked.
             has_been_moved: self.has_been_moved(node) && !(self.has_created_cluster && node.database_in_use().is_some()),
             release: node.host.installed_release.clone().filter(|_| !node.host.record.files.is_empty()),

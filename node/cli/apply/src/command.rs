@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use ollin_console::errln;
 use ollin_folder::source::{DESCRIPTION_FILE, RenderedCluster, SourceFolder, Standing};
 use ollin_schema::{CommandRefused, RefusalCode};
@@ -13,6 +13,7 @@ use crate::changes::Comparison;
 use crate::execute::{AccessLost, StepExecutor};
 use crate::fetch::{Fetch, FetchScope};
 use crate::fleet::{POLL_INTERVAL, SETTLING_TIMEOUT};
+use crate::migrate::stage::{ApplyScope, moved_back};
 use crate::observed::HostName;
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner};
 use crate::record::new_run_id;
@@ -20,12 +21,13 @@ use crate::recovery::{follow_recovery, is_recorded_as_retired};
 use crate::release::LocalRelease;
 use crate::report::{ApplyReport, SecretFilter, numbered};
 use crate::session::{FolderSession, confirm, invalid_folder};
-use crate::wanted::Wanted;
+use crate::wanted::{RunPurpose, Wanted};
 
 /// A run of `cluster apply`, from the moment at which it holds the hosts' locks.
 struct ApplyRun<'a> {
     arguments: &'a ApplyArgs,
     id: String,
+    purpose: RunPurpose,
     session: &'a mut FolderSession,
     report: ApplyReport,
 }
@@ -63,24 +65,30 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
 
 impl FolderSession {
     /// Brings the hosts in line with the folder, or fetches from them.
-    ///
-    /// # Errors
-    /// As for [`run`].
-    pub async fn apply(&mut self, arguments: &ApplyArgs) -> Result<ApplyReport> {
+    pub(crate) async fn apply(&mut self, arguments: &ApplyArgs) -> Result<ApplyReport> {
         let is_described = self.folder.root().join(DESCRIPTION_FILE).exists();
         let only_fetches = arguments.fetch || arguments.fetch_keys;
-        if !only_fetches {
-            self.require_no_way_back()?;
-        }
+        // The reason why a way back keeps the cluster from being started or recovered.
+        let obstacle = self.require_nodes_on_ollin().await.err();
+        let purpose = match self.stage().apply_scope() {
+            ApplyScope::Everything if arguments.finishes_move => RunPurpose::Move,
+            ApplyScope::Everything => RunPurpose::Apply,
+            ApplyScope::Nothing if !only_fetches => bail!(moved_back()),
+            ApplyScope::Repair | ApplyScope::Nothing => RunPurpose::Repair { may_start_cluster: obstacle.is_none() },
+        };
         if is_recorded_as_retired(&self.observed, self.cluster_id()) {
             let message = "this copy is from before `cluster recover`: update it with --fetch";
             ensure!(only_fetches, CommandRefused::new(RefusalCode::StaleFolder, message));
         } else {
+            let earlier_id = self.cluster_id().to_owned();
             follow_recovery(&mut self.folder, &self.observed, &arguments.consent).map_err(invalid_folder)?;
+            if self.cluster_id() != earlier_id {
+                self.release_again_after_recovery(obstacle)?;
+            }
             self.observed.require_cluster(self.cluster_id(), &self.folder.history)?;
         }
         let report = ApplyReport { dry_run: arguments.dry_run, ..ApplyReport::default() };
-        let mut run = ApplyRun { arguments, id: new_run_id(), session: self, report };
+        let mut run = ApplyRun { arguments, id: new_run_id(), purpose, session: self, report };
         // In an outdated copy, a fetch would take these changes for the operator's own.
         if !only_fetches || run.session.folder.history.runs.is_empty() {
             run.update_members_and_logins()?;
@@ -158,6 +166,7 @@ impl ApplyRun<'_> {
         }
         let mut wanted =
             Wanted::new(&self.session.folder, rendered.clone(), release.as_ref().map(|release| release.hash.clone()));
+        wanted.purpose = self.purpose;
         wanted.folder.history.runs.insert(self.id.clone());
         wanted.history.runs.insert(self.id.clone());
         if (Planner { wanted: &wanted, observed: &self.session.observed, consent: &self.arguments.consent }).has_untried_change()
@@ -167,6 +176,11 @@ impl ApplyRun<'_> {
         self.session.find_bypasses(&rendered).await;
         let mut plan = self.first_plan(&wanted).await?;
         let filter = SecretFilter::of(&rendered);
+        if wanted.only_repairs() && plan.steps.iter().all(ApplyStep::only_records) {
+            let mut refusal = moved_back();
+            plan.findings.errors.iter().for_each(|error| refusal.message += &format!(".\n{}", filter.hide(error)));
+            bail!(refusal);
+        }
         let comparison = Comparison {
             fleet: &self.session.fleet,
             observed: &self.session.observed,
@@ -179,7 +193,7 @@ impl ApplyRun<'_> {
             self.report.steps = plan.steps;
         } else {
             if !plan.steps.is_empty() {
-                self.ask(&plan, &filter).await?;
+                self.ask(&plan, &rendered, &filter).await?;
                 self.session.folder.history.runs.insert(self.id.clone());
                 self.session.folder.history.is_old_database_closed |= self.session.observed.cluster.is_some()
                     && self.arguments.consent.accept.contains(&AcceptWord::OldNodesStopped);
@@ -235,9 +249,15 @@ impl ApplyRun<'_> {
         Ok(plan)
     }
 
-    async fn ask(&self, plan: &ApplyPlan, filter: &SecretFilter) -> Result<()> {
+    async fn ask(&self, plan: &ApplyPlan, rendered: &RenderedCluster, filter: &SecretFilter) -> Result<()> {
         errln!("{}These steps are due:{}", self.report.changes, numbered(&plan.steps));
-        self.report.findings.warnings.iter().chain(&plan.findings.warnings).for_each(|warning| errln!("warning: {warning}"));
+        if plan.steps.iter().any(ApplyStep::gives_keys_to_replica) {
+            rendered.remote_signer_notices().iter().for_each(|notice| errln!("{notice}"));
+        }
+        // The move asks no question about these steps, and prints the warnings at its end.
+        if self.purpose != RunPurpose::Move || !self.arguments.yes {
+            self.report.findings.warnings.iter().chain(&plan.findings.warnings).for_each(|warning| errln!("warning: {warning}"));
+        }
         plan.findings.errors.iter().for_each(|error| errln!("warning: after these steps, {}", filter.hide(error)));
         if self.arguments.consent.start_stopped {
             errln!("warning: if `cluster recover` has given these hosts up, starting them can get your stake slashed.");

@@ -5,12 +5,14 @@ use std::fmt;
 
 use anyhow::{Context, Result};
 use futures::future::{join, join_all};
-use ollin_folder::source::SourceFolder;
+use ollin_folder::source::{RenderedCluster, SourceFolder};
 use ollin_text::counted;
 use serde::{Deserialize, Serialize};
 
 use crate::fallback::fallback_finding;
 use crate::finding::{CheckTopic, Finding, FindingVerdict};
+use crate::migrate::back::{WAY_BACK_SUBJECT, way_back_findings};
+use crate::migrate::stage::BackStage;
 use crate::node_check::NodeChecks;
 use crate::observed::{HostName, ObservedCluster, ObservedNode};
 use crate::remote::{HostAction, HostFact};
@@ -28,20 +30,14 @@ impl FolderDiagnosis {
     /// Examines all hosts. It holds their locks, because an observation can end the trial of a restarted companion.
     ///
     /// # Errors
-    /// If the folder is invalid, or the way back has begun.
+    /// If the folder is invalid.
     pub async fn of(folder: SourceFolder) -> Result<Self> {
         let mut session = FolderSession::lock(folder).await?;
-        session.require_no_way_back()?;
         let rendered = session.render().await?;
-        session.find_bypasses(&rendered).await;
-        let replicas = join_all(rendered.replicas.keys().map(|id| examine_replica(&session, *id)));
-        let (replicas, nodes) = join(replicas, examine_nodes(NodeChecks { session: &session, rendered: &rendered })).await;
-        let mut checks = [replicas.concat(), nodes?].concat();
-        // Before the move, a cluster that is not created is the normal state.
-        if session.observed.is_new() && !session.folder.history.has_begun_migration {
-            let not_created = checks.iter_mut().filter(|finding| finding.code.as_deref() == Some("not_created"));
-            not_created.for_each(|finding| finding.verdict = FindingVerdict::Warn);
-        }
+        let mut checks = match session.stage().back() {
+            Some(stage) => examine_way_back(NodeChecks { session: &session, rendered: &rendered }, stage).await,
+            None => examine_cluster(&mut session, &rendered).await?,
+        };
         let filter = SecretFilter::of(&rendered);
         for text in checks.iter_mut().flat_map(|finding| finding.cure.iter_mut().chain([&mut finding.message])) {
             *text = filter.hide(text);
@@ -60,7 +56,28 @@ impl FolderDiagnosis {
     }
 }
 
-async fn examine_replica(session: &FolderSession, id: u64) -> Vec<Finding> {
+async fn examine_cluster(session: &mut FolderSession, rendered: &RenderedCluster) -> Result<Vec<Finding>> {
+    session.find_bypasses(rendered).await;
+    let replicas = join_all(rendered.replicas.keys().map(|id| examine_replica(session, *id)));
+    let (replicas, nodes) = join(replicas, examine_nodes(NodeChecks { session, rendered })).await;
+    let mut checks = [replicas.concat(), nodes?].concat();
+    // Before the move, a cluster that is not created is the normal state.
+    if session.observed.is_new() && !session.folder.history.has_begun_migration {
+        let not_created = checks.iter_mut().filter(|finding| finding.code.as_deref() == Some("not_created"));
+        not_created.for_each(|finding| finding.verdict = FindingVerdict::Warn);
+    }
+    Ok(checks)
+}
+
+async fn examine_way_back(checks: NodeChecks<'_>, stage: BackStage) -> Vec<Finding> {
+    // The replicas matter only as long as they must release the keys, or watch L1.
+    let needs_replicas = matches!(stage, BackStage::Intended | BackStage::Recorded | BackStage::Released);
+    let ids = checks.rendered.replicas.keys().filter(|_| needs_replicas);
+    let replicas = join_all(ids.map(|id| examine_replica(checks.session, *id))).await;
+    [replicas.concat(), way_back_findings(checks.session, stage), checks.unobserved()].concat()
+}
+
+pub(crate) async fn examine_replica(session: &FolderSession, id: u64) -> Vec<Finding> {
     let name = HostName::Replica(id);
     let host = name.to_string();
     let topic = CheckTopic { host: &host, subject: "host" };
@@ -123,12 +140,16 @@ impl fmt::Display for FolderDiagnosis {
             writeln!(f, "{}", format!("{host:<width$}{verdict:<9}{subject:<14}{text}").replace(char::is_control, " "))
         };
         for findings in self.checks.chunk_by(|left, right| left.host == right.host) {
-            let passed = findings.iter().filter(|finding| finding.verdict == FindingVerdict::Ok).count();
+            let passed = findings
+                .iter()
+                .filter(|finding| finding.verdict == FindingVerdict::Ok && finding.subject != WAY_BACK_SUBJECT)
+                .count();
             if passed > 0 {
                 row(&findings[0].host, "ok", "", &format!("{} passed", counted(passed, "check")))?;
             }
             for Finding { host, subject, verdict, message, cure, .. } in findings {
                 let word = match verdict {
+                    FindingVerdict::Ok if subject == WAY_BACK_SUBJECT => "ok",
                     FindingVerdict::Ok | FindingVerdict::Note => continue,
                     FindingVerdict::Warn => "WARN",
                     FindingVerdict::Unknown => "UNKNOWN",

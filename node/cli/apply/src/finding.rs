@@ -1,7 +1,9 @@
 //! The result of one check of a node or a replica.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
+use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
 
 /// A row of the folder's doctor. Apart from `host`, it has the fields of a line of a replica's doctor.
@@ -14,6 +16,9 @@ pub(crate) struct Finding {
     pub(crate) code: Option<String>,
     pub(crate) message: String,
     pub(crate) cure: Option<String>,
+    /// The keys that cannot sign, if the problem concerns only some.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) accounts: BTreeSet<Address>,
 }
 
 /// The verdicts, from best to worst.
@@ -60,6 +65,7 @@ impl CheckTopic<'_> {
             code: None,
             message: format!("{message:#}").replace(char::is_control, " "),
             cure: Some(cure.to_owned()),
+            accounts: BTreeSet::new(),
         }
     }
 }

@@ -9,8 +9,8 @@
 //!
 //! All progress is kept on the hosts, so a run may be interrupted at any point, and the next one continues.
 //!
-//! The other commands that work on the folder's hosts share its [`FolderSession`]: [`NodeMove`] for `cluster migrate`, [`WayBack`]
-//! for `cluster migrate-back`, and [`FolderDiagnosis`] for `doctor`. They examine the real nodes through `node_check`.
+//! The other commands that work on the folder's hosts share its `session`: `migrate` for `cluster migrate` and `cluster migrate-back`,
+//! and [`FolderDiagnosis`] for `doctor`. They examine the real nodes through `node_check`.
 
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
@@ -53,8 +53,8 @@ pub use command::run;
 pub use discovery::read_nodes;
 pub use doctor::FolderDiagnosis;
 pub use logs::{LogsArgs, read_log};
-pub use migrate::back::{WayBack, WayBackArgs, WayBackReport, write_way_back_files};
-pub use migrate::forward::nodes::{MoveConsent, NodeMove};
+pub use migrate::back::{WayBackArgs, WayBackProgress, WayBackReport, migrate_back};
+pub use migrate::forward::{MoveArgs, MoveReport, create_cluster, migrate, raise_rules};
+pub use migrate::order::{MoveSteps, WayBackSteps};
 pub use probe::{OwnKeys, ProbeReply, ProbeRequest, TableView};
 pub use report::ApplyReport;
-pub use session::FolderSession;

@@ -8,7 +8,7 @@ use alloy_primitives::Address;
 use ollin_client::NeededKey;
 use ollin_folder::source::env_file::{self, EnvVariables};
 use ollin_folder::source::{
-    ApplyHistory, Description, FetchedEdits, Files, HOST_OVERRIDE_FILE, NodeLayout, NodeVariables, OVERRIDE_FILE,
+    ApplyHistory, Description, FetchedEdits, Files, HOST_OVERRIDE_FILE, NodeLayout, NodeVariables, OVERRIDE_FILE, WayBackStage,
     has_way_back_notice, node_variables, text_of,
 };
 use ollin_protocol::official::Family;
@@ -292,6 +292,19 @@ impl ObservedNode {
         let has_notice = |path| files.get(path).is_some_and(|file| has_way_back_notice(file));
         let is_replaced = [OVERRIDE_FILE, "node.env"].into_iter().any(|path| has_notice(path) && !record.knows(files, path));
         is_replaced || self.settings_file.has_way_back_beside
+    }
+
+    /// Checks whether the node's host was part of a cluster whose way back is finished.
+    pub(crate) fn has_finished_a_way_back(&self) -> bool {
+        self.host.record.ways_back.values().any(|record| record.stage == WayBackStage::Retired)
+    }
+
+    /// Checks whether the node is stopped, or runs with another database or keystore than its host's generated files give it.
+    pub(crate) fn lacks_delivered_settings(&self) -> bool {
+        let Some(running) = &self.variables else { return true };
+        let delivered = node_variables(&self.host.files);
+        let differs = |name: &str| delivered.get(name).is_some_and(|value| value != running.get(name).map_or("", String::as_str));
+        differs("VALIDATOR_HA_DATABASE_URL") || differs("KEY_STORE_DIRECTORY")
     }
 
     /// Returns the place on the node's host of a path that the node sees.

@@ -59,7 +59,7 @@ pub(crate) struct ApplyPlan {
     pub(crate) temporary_obstacle: Option<String>,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct ApplyFindings {
     /// The reasons why some host cannot be brought up to date.
     pub(crate) errors: Vec<String>,
@@ -109,6 +109,9 @@ impl Planner<'_> {
     fn findings(self) -> ApplyFindings {
         let mut findings = ApplyFindings { warnings: self.wanted.rendered.warnings.clone(), ..ApplyFindings::default() };
         for (name, reason) in &self.observed.unreachable {
+            if matches!(name, HostName::Node(_)) && self.wanted.only_repairs() {
+                continue;
+            }
             if matches!(name, HostName::Replica(id) if !self.is_in_use(*id)) {
                 findings
                     .warnings
@@ -118,8 +121,13 @@ impl Planner<'_> {
             }
         }
         self.replica_findings(&mut findings);
-        self.bypass_findings(&mut findings);
-        self.node_findings(&mut findings);
+        if self.wanted.only_repairs() {
+            findings.remaining.push("finish the way back with `ollin cluster migrate-back`".to_owned());
+        } else {
+            self.cluster_findings(&mut findings);
+            self.bypass_findings(&mut findings);
+            self.node_findings(&mut findings);
+        }
         findings
     }
 

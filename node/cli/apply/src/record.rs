@@ -4,8 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use ollin_folder::Runtime;
-use ollin_folder::source::{AppliedFolder, Files, NODE_KEYS, WayBackRecord, env_file, sha256, text_of};
+use ollin_folder::source::{AppliedFolder, ApplyHistory, Files, NODE_KEYS, WayBackRecord, env_file, sha256, text_of};
 use serde::{Deserialize, Serialize};
+
+/// The run that the hosts' records name during the way back. Release 0.6.0 then finds its folder stale, and applies nothing.
+pub(crate) const WAY_BACK_RUN: &str = "way-back";
 
 /// The hosts of the replicas that each node's companion reaches.
 pub(crate) type ReachedHosts = BTreeMap<String, BTreeSet<String>>;
@@ -32,6 +35,21 @@ pub(crate) struct AppliedRecord {
 }
 
 impl AppliedRecord {
+    /// Returns the run of `ollin cluster apply` that has written this record, if it was one.
+    pub(crate) fn last_apply(&self) -> Option<&String> {
+        Some(&self.run).filter(|run| !run.is_empty() && *run != WAY_BACK_RUN)
+    }
+
+    /// Checks that no newer copy of the folder has written to this host, either last or before the way back of one of `own_ids`.
+    pub(crate) fn is_known_to(&self, history: &ApplyHistory, own_ids: &[&str]) -> bool {
+        let has_fetched_since = history.runs.contains(WAY_BACK_RUN);
+        let mut ways_back = own_ids.iter().filter_map(|id| self.ways_back.get(*id)).peekable();
+        let is_of_other_way_back = self.run == WAY_BACK_RUN && ways_back.peek().is_none();
+        let knows_way_back =
+            has_fetched_since || (!is_of_other_way_back && ways_back.all(|record| history.runs.is_superset(&record.runs)));
+        knows_way_back && self.last_apply().is_none_or(|run| history.runs.contains(run))
+    }
+
     /// Checks whether the file at `path` in `files` is one that a run has left there.
     pub(crate) fn knows(&self, files: &Files, path: &str) -> bool {
         self.files.get(path).map_or(!files.contains_key(path), |known| known.contains(&digest(files, path)))

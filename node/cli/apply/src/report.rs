@@ -34,12 +34,12 @@ impl ApplyReport {
     }
 
     /// Adds work that only the operator can do.
-    pub fn add_task(&mut self, task: String) {
+    pub(crate) fn add_task(&mut self, task: String) {
         self.findings.remaining.push(task);
     }
 
     /// Checks whether there are steps that change more than a host's record.
-    pub fn has_steps(&self) -> bool {
+    pub(crate) fn has_steps(&self) -> bool {
         !self.steps.iter().all(ApplyStep::only_records)
     }
 }

@@ -5,20 +5,20 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use ollin_console::errln;
-use ollin_folder::source::{OVERRIDE_FILE, RenderedCluster, SourceFolder, WayBackRecord};
+use ollin_folder::source::{OVERRIDE_FILE, RenderedCluster, SourceFolder};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::bypass::BypassCache;
 use crate::fleet::{Fleet, POLL_INTERVAL};
-use crate::observed::Observed;
+use crate::observed::{Observed, ObservedNode};
 
 /// The time in which a creation must show in the status.
 const CREATION_DELAY: Duration = Duration::from_secs(10);
 /// The time in which a node's first request must show in the status of every replica. It takes about two seconds.
 const FIRST_REQUEST_DELAY: Duration = Duration::from_secs(4);
 
-pub struct FolderSession {
-    pub folder: SourceFolder,
+pub(crate) struct FolderSession {
+    pub(crate) folder: SourceFolder,
     pub(crate) fleet: Fleet,
     pub(crate) observed: Observed,
     pub(crate) bypasses: BypassCache,
@@ -28,10 +28,7 @@ pub struct FolderSession {
 
 impl FolderSession {
     /// Locks and observes all hosts that can be reached.
-    ///
-    /// # Errors
-    /// If another command holds a lock.
-    pub async fn lock(folder: SourceFolder) -> Result<Self> {
+    pub(crate) async fn lock(folder: SourceFolder) -> Result<Self> {
         errln!("Reading the hosts.");
         let mut fleet = Fleet::lock(&folder).await?;
         let mut session =
@@ -51,12 +48,12 @@ impl FolderSession {
         }
     }
 
-    pub async fn observe_again(&mut self) {
+    pub(crate) async fn observe_again(&mut self) {
         self.observed = self.fleet.observe().await;
     }
 
     /// Observes the hosts until a replica's status shows the cluster that was just created, for a limited time.
-    pub async fn await_created_cluster(&mut self) {
+    pub(crate) async fn await_created_cluster(&mut self) {
         self.has_created_cluster = true;
         let started = Instant::now();
         while self.observed.cluster.is_none() && started.elapsed() < CREATION_DELAY {
@@ -64,25 +61,23 @@ impl FolderSession {
         }
     }
 
-    /// Refuses once any copy of the folder has begun the way back.
-    ///
-    /// # Errors
-    /// [`RefusalCode::MovedBack`].
-    pub fn require_no_way_back(&self) -> Result<(), CommandRefused> {
-        let message = "the nodes are leaving this cluster, or have left it: finish that with `ollin cluster migrate-back`. To use \
-                       Ollin again, run `ollin cluster init` in a new folder";
-        self.way_back_record().map_or(Ok(()), |_| Err(CommandRefused::new(RefusalCode::MovedBack, message)))
-    }
-
-    /// Returns the most advanced record of the way back that the folder or a host has.
-    pub(crate) fn way_back_record(&self) -> Option<&WayBackRecord> {
-        let on_hosts = self.observed.hosts().filter_map(|(_, host)| host.record.ways_back.get(self.cluster_id()));
-        let all = on_hosts.chain(&self.folder.history.way_back);
-        all.max_by_key(|record| (record.family.is_some(), record.stage, record.release.is_some()))
-    }
-
     pub(crate) fn cluster_id(&self) -> &str {
         &self.folder.cluster().cluster_id
+    }
+
+    /// Returns the cluster's id, and those from before each `cluster recover`. Other rules keep those replicas from signing.
+    pub(crate) fn own_cluster_ids(&self) -> impl Iterator<Item = &str> {
+        self.folder.history.retired_clusters.iter().map(String::as_str).chain([self.cluster_id()])
+    }
+
+    /// Checks whether a node would start with this cluster's database, also from before a recovery.
+    pub(crate) fn has_ollins_files(&self, node: &ObservedNode) -> bool {
+        self.own_cluster_ids().any(|id| node.has_files_of(id))
+    }
+
+    /// Checks whether a node runs, and signs neither through this cluster nor through one from before a recovery.
+    pub(crate) fn runs_without_ollin(&self, node: &ObservedNode) -> bool {
+        self.own_cluster_ids().all(|id| node.runs_without(id))
     }
 
     /// Derives all files, after telling the folder what the hosts have shown.

@@ -23,6 +23,19 @@ pub(crate) struct Wanted {
     pub(crate) rendered: RenderedCluster,
     /// The hash of the release on the operator's machine, if it has one.
     pub(crate) release: Option<String>,
+    pub(crate) purpose: RunPurpose,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RunPurpose {
+    Apply,
+    /// The run is a part of `cluster migrate`, which has just explained why the nodes need a restart.
+    Move,
+    /// The way back is unfinished, so the run changes only the replicas' settings.
+    Repair {
+        /// True if all nodes were seen to be still on Ollin.
+        may_start_cluster: bool,
+    },
 }
 
 impl Wanted {
@@ -38,8 +51,18 @@ impl Wanted {
             history: folder.history.clone(),
             rendered,
             release,
+            purpose: RunPurpose::Apply,
             folder: folder.as_applied(),
         }
+    }
+
+    pub(crate) const fn only_repairs(&self) -> bool {
+        matches!(self.purpose, RunPurpose::Repair { .. })
+    }
+
+    /// Returns the cluster's id, and those from before each `cluster recover`.
+    pub(crate) fn own_ids(&self) -> Vec<&str> {
+        self.history.retired_clusters.iter().chain([&self.cluster_id]).map(String::as_str).collect()
     }
 
     /// Returns a host's `record` with this folder as the applied one.
@@ -50,7 +73,7 @@ impl Wanted {
 
     /// Checks whether a node's host has the files that give the node this cluster's database, also from before a recovery.
     pub(crate) fn has_moved(&self, node: &ObservedNode) -> bool {
-        self.history.retired_clusters.iter().chain([&self.cluster_id]).any(|id| node.has_files_of(id))
+        self.own_ids().into_iter().any(|id| node.has_files_of(id))
     }
 
     /// Returns the paths at which a node's host differs from the folder.

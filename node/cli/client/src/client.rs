@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 use ollin_console::errln;
-use ollin_schema::view::{AttesterList, AttesterSummary, ClusterStatus};
+use ollin_schema::view::{AttesterList, AttesterSummary, ClusterStatus, DutyList, LogPhase};
 use ollin_schema::{
     ClusterCreated, CommandRefused, CreateRequest, DutiesRequest, DutiesResponse, LeadershipRequest, LeadershipRequestOutcome,
     MemberChange, MembersChanged, RefusalCode, RulesUpgraded,
@@ -108,12 +108,20 @@ impl AdminClient {
 
     /// Returns every attester that the signing log has ever bound. Replicas of all releases answer this.
     pub async fn attester_states(&self) -> Result<Vec<AttesterSummary>, AdminError> {
+        Ok(self.short_list().await?.attesters)
+    }
+
+    pub async fn log_phase(&self) -> Result<LogPhase, AdminError> {
+        Ok(self.short_list().await?.phase)
+    }
+
+    async fn short_list(&self) -> Result<DutyList, AdminError> {
         let request = DutiesRequest::List { attester: None, slot: None, limit: 1, rollup: None };
         let attempt = || self.post("/duties", &request, self.query_limits());
         let DutiesResponse::List(list) = self.retry(Retries::new(Repetition::Harmless), attempt).await? else {
             return Err(anyhow!("the replica did not answer with a list of attesters").into());
         };
-        Ok(list.attesters)
+        Ok(list)
     }
 
     pub async fn create(&self, request: &CreateRequest) -> Result<ClusterCreated, AdminError> {

@@ -3,6 +3,7 @@
 //! The message goes to standard error. With `--json`, the object `{"error": {"code", "message"}}` is also printed to standard
 //! output.
 
+use std::fmt;
 use std::process::ExitCode;
 
 use ollin_console::address::AddressMistake;
@@ -70,6 +71,13 @@ impl CliError {
             outln!("{text}");
         }
         ExitCode::from(self.exit.code())
+    }
+}
+
+impl fmt::Display for CliError {
+    /// Writes the message without its code.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.refusal.message)
     }
 }
 

@@ -113,7 +113,7 @@ refusal_codes! {
         Keystore = "keystore": Refused, Never;
         /// A file in the cluster's folder is invalid.
         Folder = "folder": Refused, Never;
-        /// You have not agreed to `cluster apply` or `migrate-back`, or `--confirm-lost` does not name exactly the other voters.
+        /// You have not agreed to `cluster apply`, `migrate` or `migrate-back`, or `--confirm-lost` does not name exactly the other voters.
         Unconfirmed = "unconfirmed": Refused, Never;
         /// For `archive save`, the archive is damaged. For `cluster recover`, a member runs a release that this one cannot
         /// understand: use that release, or stop the member.
@@ -269,14 +269,14 @@ refusal_codes! {
         /// A node is not known to be stopped or to sign through the table that would be locked. Correct its database, or stop it.
         /// If it cannot be examined, `--vouch-for` gives your word for it.
         NodeUnsafe = "node_unsafe": Refused, Never;
-        /// A node could not use its new keystore, its companion or a replica. The message has the cause.
+        /// A node could not use its new keystore, its companion or a replica, or too few replicas could sign. The message has the cause.
         NodeAccess = "node_access": Refused, Never;
         /// The move would lose an attester or change a coinbase. Correct the folder's keys, or add `--remove` or
         /// `--accept coinbases`.
         NodeKeys = "node_keys": Refused, Never;
         /// A check of `cluster migrate-back` has failed. The message has the remedy.
         WayBack = "way_back": Refused, Never;
-        /// `cluster migrate-back` has begun, so this cluster takes no nodes again. Finish that command.
+        /// The nodes are leaving this cluster, or have left it. Finish that with `cluster migrate-back`.
         MovedBack = "moved_back": Refused, Never;
     }
     "Recovery and backups" {

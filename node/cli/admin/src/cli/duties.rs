@@ -147,40 +147,8 @@ pub struct ImportArgs {
 /// The arguments of `ollin cluster migrate`.
 #[derive(Debug, Args)]
 pub struct MigrateArgs {
-    /// The official nodes' database. Its table validator_duties is locked after all checks have passed. Connect as the table's
-    /// owner or as a superuser [default: in the cluster's folder, a node's own URL]
-    #[arg(long, value_name = "URL", hide_env_values = true, env = "OLLIN_FROM_POSTGRES")]
-    pub(crate) from_postgres: Option<String>,
-    /// Give your word for these nodes where a check has no result: each is stopped for good or signs through this table, and can
-    /// use its new files
-    #[arg(long, value_name = "NODE,...", value_delimiter = ',')]
-    pub(crate) vouch_for: Vec<String>,
-    /// Go on although no node would have these attesters, which then stop signing
-    #[arg(long, value_name = "ADDRESS,...")]
-    pub(crate) remove: Vec<AddressList>,
-    /// Change nothing, check the nodes, and list the duties in the table that Ollin would have refused
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-    /// The nodes' keystore, whose attesters are imported too. None of them may sign by another database [default: the folder's keys]
-    #[arg(long, value_name = "PATH")]
-    pub(crate) keystore: Option<PathArgument>,
-    /// The chain id of L1 [default: that in cluster.toml]
-    #[arg(long, value_name = "NUMBER")]
-    pub(crate) l1_chain_id: Option<u64>,
-    /// L1 execution endpoints, separated by commas. With them, --dry-run also finds duties that came too early or too late
-    #[arg(long, value_name = "URLS", env = "ETHEREUM_HOSTS", hide_env_values = true)]
-    pub(crate) l1_rpc_urls: Option<String>,
-    /// The rollup whose duties to import, if the table holds duties of several
-    #[arg(long, value_name = "ADDRESS")]
-    pub(crate) rollup: Option<AddressArgument>,
-    /// Release family of the official nodes, 4.x or 5/6. Needed if it cannot be detected from the rollup
-    #[arg(long)]
-    pub(crate) family: Option<Family>,
-    /// Override a refusal: `unheard` (the recent signing history is unknown), `at_work` (a key has recently signed elsewhere),
-    /// `coinbases` (the folder's coinbases are right, although a node has others) or `rehearsal` (the nodes' releases work with
-    /// Ollin, although a rehearsal has failed). Repeatable
-    #[arg(long, value_name = "WORD", value_parser = ["unheard", "at_work", "coinbases", "rehearsal"])]
-    pub(crate) accept: Vec<String>,
+    #[command(flatten)]
+    pub(crate) order: ollin_apply::MoveArgs,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }

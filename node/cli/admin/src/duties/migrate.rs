@@ -1,67 +1,65 @@
-//! Implements `ollin cluster migrate`, which raises the rules, imports the official nodes' table and creates the cluster.
+//! Runs `ollin cluster migrate` and `migrate-back`, and implements the move outside a folder, which examines no node.
 //!
-//! The cluster's phase shows which of those are done, so the command can be repeated after an interruption. In a folder of
-//! `ollin cluster apply`, the module `in_folder` also checks the nodes and gives them their files.
-
-mod in_folder;
+//! That move raises the rules, imports the nodes' table and creates the cluster. The cluster's phase shows which of those are done, so
+//! the command can be repeated after an interruption.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use alloy_primitives::Address;
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use clap::error::ErrorKind;
+use ollin_apply::{WayBackArgs, create_cluster, raise_rules};
+use ollin_client::AdminClient;
 use ollin_console::{errln, outln};
-use ollin_schema::{AcceptedRisk, ClusterCreated, CreateRequest, DutiesRequest, DutiesResponse, RefusalCode};
-use ollin_text::counted;
+use ollin_schema::RefusalCode;
+use ollin_schema::view::LogPhase;
 use serde_json::json;
 
 use super::{import, keystore_attesters, table_import};
-use crate::cli::AdminAccess;
 use crate::cli::duties::{ImportArgs, MigrateArgs};
 use crate::http::{connect, uses_folder};
+use crate::init::print_report;
 use crate::refusal::CliError;
 
 const LOCKED: &str = "The table is locked, and no node signs: correct that, and run this command again";
-const IMPORTED: &str = "An earlier run has locked and imported the table.";
-const COINBASES_WORD: &str = "coinbases";
-const REHEARSAL_WORD: &str = "rehearsal";
-/// The words of `--accept` that concern the nodes, and that a replica does not know.
-const NODE_WORDS: [&str; 2] = [COINBASES_WORD, REHEARSAL_WORD];
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum MovePhase {
-    Empty,
-    Imported,
-    Created,
-}
 
 pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
-    let admin = &arguments.admin;
-    if uses_folder(admin.admin_url.as_ref()) {
-        return Box::pin(in_folder::run(arguments)).await;
+    let MigrateArgs { order, admin } = arguments;
+    if !uses_folder(admin.admin_url.as_ref()) {
+        return move_by_hand(arguments).await;
     }
-    let Some(url) = &arguments.from_postgres else {
+    let report = ollin_apply::migrate(order, connect(admin)).await?;
+    outln!("{}", if admin.json { report.to_json().to_string() } else { report.to_string() });
+    Ok(report.exit_code().into())
+}
+
+pub(crate) async fn run_back(arguments: &WayBackArgs) -> Result<ExitCode, CliError> {
+    let report = ollin_apply::migrate_back(arguments).await?;
+    print_report(&report, arguments.json);
+    Ok(report.exit_code().into())
+}
+
+async fn move_by_hand(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
+    let MigrateArgs { order, admin } = arguments;
+    if order.from_postgres.is_none() {
         let message = "run this command in the cluster's folder after `ollin cluster apply`, or give --from-postgres <URL>\n";
         clap::Error::raw(ErrorKind::MissingRequiredArgument, message).exit()
-    };
+    }
     errln!("warning: no node is examined, because this command does not run in a folder of `ollin cluster apply`");
-    let import_arguments = import_arguments(arguments, url);
-    if arguments.dry_run {
+    let import_arguments = import_arguments(arguments);
+    if order.dry_run {
         return import(&import_arguments).await;
     }
-    match phase(admin).await? {
-        MovePhase::Created => return Err(exists()),
-        MovePhase::Imported => errln!("{IMPORTED}"),
-        MovePhase::Empty => {
-            let keystore = keystore_attesters(&import_arguments)?;
-            raise_rules(&import_arguments).await?;
-            let import = table_import(&import_arguments, keystore)?;
-            let table = import.preview().await?.try_import(&connect(admin).await?).await?;
-            send_import(admin, &import.request(table.take_over(None).await?)).await?;
+    let client = connect(admin).await?;
+    match client.log_phase().await? {
+        LogPhase::Open => {
+            let message = "the cluster is created already, so this run has locked and imported nothing";
+            return Err(CliError::new(RefusalCode::Exists, message));
         }
+        LogPhase::Imported => errln!("An earlier run has locked and imported the table."),
+        LogPhase::Unbound | LogPhase::Bound | LogPhase::Other(_) => lock_and_import(&import_arguments, &client).await?,
     }
-    let created = create(arguments, &BTreeSet::new()).await.map_err(|error| error.after_change(LOCKED))?;
+    let created = create_cluster(order, &client, &BTreeSet::new()).await.map_err(|error| error.after_change(LOCKED))?;
     if admin.json {
         outln!("{}", json!({ "created": created, "apply": null }));
     } else {
@@ -70,66 +68,29 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn phase(admin: &AdminAccess) -> Result<MovePhase, CliError> {
-    let list = DutiesRequest::List { attester: None, slot: None, limit: 1, rollup: None };
-    let DutiesResponse::List(state) = connect(admin).await?.duties_with_progress(&list).await? else {
-        return Err(anyhow!("the replica gave no list").into());
-    };
-    Ok(match state.phase.to_string().as_str() {
-        "open" => MovePhase::Created,
-        "imported" => MovePhase::Imported,
-        _ => MovePhase::Empty,
-    })
+async fn lock_and_import(arguments: &ImportArgs, client: &AdminClient) -> Result<(), CliError> {
+    let keystore = keystore_attesters(arguments)?;
+    arguments.l1_chain_id.context("give --l1-chain-id, which is 1 for mainnet")?;
+    let import = table_import(arguments, keystore)?;
+    raise_rules(client).await?;
+    let locked = import.preview().await?.try_import(client).await?.take_over(None).await?;
+    errln!("Step: importing the table.");
+    client.duties_with_progress(&import.request(locked)).await.map(drop).map_err(|error| error.after_change(LOCKED))
 }
 
-fn exists() -> CliError {
-    CliError::new(RefusalCode::Exists, "the cluster is created already, so this run has locked and imported nothing")
-}
-
-fn import_arguments(arguments: &MigrateArgs, url: &str) -> ImportArgs {
+fn import_arguments(MigrateArgs { order, admin }: &MigrateArgs) -> ImportArgs {
     ImportArgs {
         file: None,
-        from_postgres: Some(url.to_owned()),
-        l1_chain_id: arguments.l1_chain_id,
-        rollup: arguments.rollup,
+        from_postgres: order.from_postgres.clone(),
+        l1_chain_id: order.l1_chain_id,
+        rollup: order.rollup,
         out: None,
-        keystore: arguments.keystore.clone(),
-        dry_run: arguments.dry_run,
-        l1_rpc_urls: arguments.l1_rpc_urls.clone(),
+        keystore: order.keystore.clone(),
+        dry_run: order.dry_run,
+        l1_rpc_urls: order.l1_rpc_urls.clone(),
         drop_in: true,
-        family: arguments.family,
-        accept: words_for_replica(arguments),
-        admin: arguments.admin.clone(),
+        family: order.family,
+        accept: order.risks(),
+        admin: admin.clone(),
     }
-}
-
-fn words_for_replica(arguments: &MigrateArgs) -> Vec<AcceptedRisk> {
-    arguments.accept.iter().filter(|word| !NODE_WORDS.contains(&word.as_str())).flat_map(|word| word.parse()).collect()
-}
-
-async fn raise_rules(arguments: &ImportArgs) -> Result<(), CliError> {
-    arguments.l1_chain_id.context("give --l1-chain-id, which is 1 for mainnet")?;
-    errln!("Step: raising the rules, and checking the table.");
-    let client = connect(&arguments.admin).await?;
-    while !client.raise_rules().await?.already {}
-    Ok(())
-}
-
-async fn send_import(admin: &AdminAccess, request: &DutiesRequest) -> Result<(), CliError> {
-    errln!("Step: importing the table.");
-    connect(admin).await?.duties_with_progress(request).await.map(drop).map_err(|error| error.after_change(LOCKED))
-}
-
-/// Creates the cluster. `attesters` is empty if an import has named them.
-async fn create(arguments: &MigrateArgs, attesters: &BTreeSet<Address>) -> Result<ClusterCreated, CliError> {
-    errln!("Step: creating the cluster.");
-    let drop_in = attesters.iter().copied().collect();
-    let request = CreateRequest { listen_slots: None, accept: words_for_replica(arguments), drop_in, family: arguments.family };
-    let created = connect(&arguments.admin).await?.create_with_progress(&request).await?;
-    errln!(
-        "The cluster is created with {}, and signs after slot {}.",
-        counted(created.attesters.len(), "attester"),
-        created.floor
-    );
-    Ok(created)
 }

@@ -101,6 +101,28 @@ impl KeyComparison {
         self.pairs().filter_map(finding).collect()
     }
 
+    /// Names each of `attesters` whose generated keystore has another coinbase than a node uses, or than it had `before` the move.
+    pub(crate) fn coinbases_after_leaving(
+        &self,
+        attesters: &BTreeSet<Address>,
+        before: &BTreeMap<String, NodeKeys>,
+    ) -> Vec<String> {
+        let generated = BTreeMap::from_iter(self.generated.values().flat_map(|keys| &keys.coinbases));
+        let change = |(attester, new): (&Address, &Address)| {
+            let other_in = |nodes: &BTreeMap<String, NodeKeys>| {
+                nodes.values().filter_map(|keys| keys.coinbases.get(attester)).find(|old| *old != new).copied()
+            };
+            let unapplied =
+                other_in(&self.in_use).map(|old| format!("The rewards of {attester} will go to {new} instead of {old}."));
+            let applied = || {
+                other_in(before)
+                    .map(|old| format!("The rewards of {attester} keep going to {new}. Before the move they went to {old}."))
+            };
+            unapplied.or_else(applied)
+        };
+        generated.into_iter().filter(|(attester, _)| attesters.contains(*attester)).filter_map(change).collect()
+    }
+
     pub(crate) fn lost_publishers(&self) -> Vec<Finding> {
         let finding = |(topic, used, new): (CheckTopic<'_>, &NodeKeys, &NodeKeys)| {
             let lost = &used.publishers - &new.publishers;
@@ -167,6 +189,18 @@ mod tests {
         assert!(comparison([7, 8, 8]).changed_coinbases().is_empty(), "changed alike in both");
         assert_eq!(comparison([7, 8, 7]).changed_coinbases().len(), 1, "changed on the node");
         assert_eq!(comparison([7, 8, 9]).changed_coinbases().len(), 1, "changed differently in both");
+    }
+
+    #[test]
+    fn the_way_back_names_a_coinbase_that_differs_from_the_present_one_or_from_that_before_the_move() {
+        let named = |before, on_node, in_folder| {
+            comparison([0, on_node, in_folder])
+                .coinbases_after_leaving(&[ATTESTER].into(), &comparison([0, before, 0]).in_use)
+                .concat()
+        };
+        assert_eq!(named(7, 7, 7), "");
+        assert!(named(7, 7, 8).contains(&format!("instead of {}", Address::repeat_byte(7))), "never applied");
+        assert!(named(7, 8, 8).contains(&format!("they went to {}", Address::repeat_byte(7))), "changed since the move");
     }
 
     #[test]

@@ -15,9 +15,8 @@ impl NodeChecks<'_> {
 
     pub(crate) async fn signer(self, name: &str, node: &ObservedNode, mark: Option<TableMark>) -> Finding {
         let topic = CheckTopic { host: name, subject: "signing" };
-        let cluster_id = self.session.cluster_id();
         let stop = node.stop_advice();
-        if node.runs_without(cluster_id) {
+        if self.session.runs_without_ollin(node) {
             return match mark {
                 Some(mark) => self.running_signer(topic, node, mark).await,
                 None => topic.fail("it runs without Ollin", &stop),
@@ -25,7 +24,9 @@ impl NodeChecks<'_> {
         }
         match node.presence {
             NodePresence::Stopped => topic.ok("it is stopped"),
-            NodePresence::Running | NodePresence::Dormant if node.has_files_of(cluster_id) => topic.ok("it has Ollin's settings"),
+            NodePresence::Running | NodePresence::Dormant if self.session.has_ollins_files(node) => {
+                topic.ok("it has Ollin's settings")
+            }
             NodePresence::Running | NodePresence::Dormant | NodePresence::Outdated if mark.is_none() => {
                 topic.fail("it can come back with its old keys", &stop)
             }

@@ -10,13 +10,14 @@ use ollin_text::counted;
 use super::{ApplyFindings, ApplyStep, Planner, first_few};
 use crate::observed::{HostName, ObservedNode};
 use crate::record::is_keystore;
-use crate::wanted::FileScope;
+use crate::wanted::{FileScope, RunPurpose};
 
 impl<'a> Planner<'a> {
     /// Returns the nodes that can be reached, and whose files this command may write.
     pub(super) fn nodes(self) -> impl Iterator<Item = (&'a String, &'a ObservedNode)> {
         self.observed.nodes.iter().filter(move |(name, node)| {
-            self.wanted.rendered.nodes.contains_key(*name) && !has_foreign_override(node) && !self.stays_away(node)
+            let may_change = !self.wanted.only_repairs() && !has_foreign_override(node) && !self.stays_away(node);
+            self.wanted.rendered.nodes.contains_key(*name) && may_change
         })
     }
 
@@ -107,7 +108,7 @@ impl<'a> Planner<'a> {
     }
 
     pub(super) fn end_drain(self) -> Option<ApplyStep> {
-        self.observed.cluster.as_ref()?;
+        self.observed.cluster.as_ref().filter(|_| !self.wanted.only_repairs())?;
         let (name, _) = self.observed.nodes.iter().find(|(_, node)| node.is_drained_by_apply)?;
         Some(ApplyStep::EndDrain { node: name.clone() })
     }
@@ -161,13 +162,12 @@ impl<'a> Planner<'a> {
     fn missing_settings_warning(self, name: &String, node: &ObservedNode) -> Option<String> {
         let cluster = self.observed.cluster.as_ref().filter(|_| node.runs_without(&self.wanted.cluster_id))?;
         let login = &self.wanted.rendered.nodes[name].login;
-        Some(if cluster.heard_logins.contains(login) || cluster.silent_logins.contains(login) {
-            format!(
+        if cluster.heard_logins.contains(login) || cluster.silent_logins.contains(login) {
+            return Some(format!(
                 "{name} has signed through Ollin before, and now runs without Ollin's settings: find out what has started it so"
-            )
-        } else {
-            format!("{name} still runs without Ollin's database URL")
-        })
+            ));
+        }
+        (self.wanted.purpose != RunPurpose::Move).then(|| format!("{name} still runs without Ollin's database URL"))
     }
 
     /// Returns the valid logins that are in use, and that belong to no node of the folder.

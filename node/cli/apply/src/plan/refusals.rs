@@ -12,7 +12,7 @@ use super::step::first_few;
 use super::{AcceptWord, Planner};
 use crate::companion_files::{COMPANION_SETTINGS, companion_setting};
 use crate::health::ReplicaHealth;
-use crate::observed::{HostName, Observed, ObservedReplica, settings_in};
+use crate::observed::{HostName, Observed, ObservedNode, ObservedReplica, settings_in};
 use crate::record::is_keystore;
 use crate::wanted::FileScope;
 
@@ -78,10 +78,8 @@ impl Observed {
 impl Planner<'_> {
     pub(super) fn check(self) -> Result<(), CommandRefused> {
         self.observed.require_cluster(&self.wanted.cluster_id, &self.wanted.history)?;
-        let newer = self
-            .observed
-            .hosts()
-            .filter(|(_, host)| !host.record.run.is_empty() && !self.wanted.history.runs.contains(&host.record.run));
+        let newer =
+            self.observed.hosts().filter(|(_, host)| !host.record.is_known_to(&self.wanted.history, &self.wanted.own_ids()));
         require_none(RefusalCode::StaleFolder, newer.map(|(name, _)| name), |names| {
             format!(
                 "a newer copy of this folder has been applied to {names}: use that copy, or update this one with --fetch, \
@@ -117,9 +115,16 @@ impl Planner<'_> {
     /// Returns the files that a step would overwrite, and that no run has written.
     fn edited_files(self) -> Vec<String> {
         let replicas = self.replicas().map(|(id, _)| (HostName::Replica(id), self.differences(id)));
+        // After an earlier cluster's way back, a node's files are the operator's to edit until it moves again. The move compares the
+        // keys, and the host keeps a copy of each keystore that is replaced.
+        let is_operators = |node: &ObservedNode| {
+            node.has_finished_a_way_back() && node.host.record.accounts.is_empty() && !self.wanted.has_moved(node)
+        };
         let nodes = self.nodes().map(|(name, node)| {
             let scope = if self.is_held_back(node) { FileScope::CompanionOnly } else { FileScope::All };
-            (HostName::Node(name.clone()), self.node_differences(name, scope))
+            let mut paths = self.node_differences(name, scope);
+            paths.retain(|path| !is_operators(node) || path.starts_with("companion/"));
+            (HostName::Node(name.clone()), paths)
         });
         let mut edited = Vec::new();
         for (name, paths) in replicas.chain(nodes) {
@@ -176,11 +181,14 @@ impl Planner<'_> {
             |files| settings_in(files).get("OLLIN_AUTO_ADMIT").is_some_and(|value| !["false", "0"].contains(&value.as_str()));
         let [admitted, will_admit] = [&replica.host.files, &self.wanted.rendered.replicas[&id]].map(admits);
         let binds = if admitted { changes_keys } else { will_admit };
-        if binds && !self.consent.accept.contains(&AcceptWord::Unheard) {
+        if binds && !self.may_bind() {
             require_none(RefusalCode::Unheard, self.unbound(), |keys| {
-                format!(
-                    "with OLLIN_AUTO_ADMIT, this would bind {keys}. If nothing else signs with these keys, add `--accept unheard`"
-                )
+                let remedy = if self.wanted.only_repairs() {
+                    "Leave that setting off during the way back"
+                } else {
+                    "If nothing else signs with these keys, add `--accept unheard`"
+                };
+                format!("with OLLIN_AUTO_ADMIT, this would bind {keys}. {remedy}")
             })?;
         }
         let new = &(&self.wanted.rendered.attesters - &replica.host.known_accounts()) - &replica.loaded_keys;

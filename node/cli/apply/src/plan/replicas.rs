@@ -14,7 +14,7 @@ use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
 use crate::health::ReplicaHealth;
 use crate::observed::{HostName, ObservedCluster, ObservedHalt, ObservedMember, ObservedReplica, settings_in};
 use crate::record::{differing, is_keystore};
-use crate::wanted::FileScope;
+use crate::wanted::{FileScope, RunPurpose};
 
 impl<'a> Planner<'a> {
     /// Returns the replicas that can be reached, and that have not been removed.
@@ -26,13 +26,16 @@ impl<'a> Planner<'a> {
         let may_be_member = self.observed.cluster.as_ref().is_none_or(|cluster| cluster.members.contains_key(&id));
         // The old cluster.json is what marks the data as given up, so such a host gets no file.
         let is_retired = self.observed.replicas.get(&id).is_some_and(|replica| replica.is_retired(&self.wanted.history));
-        !is_retired && self.wanted.rendered.replicas.contains_key(&id) && (may_be_member || self.wanted.is_joining(id))
+        // A cluster that the nodes are leaving gains no member.
+        let is_wanted = |id| if self.wanted.is_joining(id) { !self.wanted.only_repairs() } else { may_be_member };
+        !is_retired && self.wanted.rendered.replicas.contains_key(&id) && is_wanted(id)
     }
 
     /// Returns the paths at which a replica's host differs from the folder.
     pub(super) fn differences(self, id: u64) -> BTreeSet<String> {
         let mut paths = differing(&self.wanted.rendered.replicas[&id], &self.observed.replicas[&id].host.files);
-        paths.retain(|path| self.wanted.description.keys.is_some() || !is_keystore(path));
+        let manages_keys = self.wanted.description.keys.is_some() && !self.wanted.only_repairs();
+        paths.retain(|path| manages_keys || !is_keystore(path));
         paths
     }
 
@@ -90,10 +93,16 @@ impl<'a> Planner<'a> {
         let is_only_member = self.wanted.rendered.replicas.keys().filter(|other| !self.wanted.is_joining(**other)).eq([&id]);
         let is_survivor =
             is_only_member && self.observed.replicas[&id].has_data && self.consent.accept.contains(&AcceptWord::Recovered);
-        self.observed.cluster.as_ref().is_some_and(is_listed)
-            || self.observed.is_new()
-            || is_survivor
-            || self.consent.start_stopped
+        let is_asked_for = self.observed.is_new() || is_survivor || self.consent.start_stopped;
+        !self.may_have_lost_nodes() && (self.observed.cluster.as_ref().is_some_and(is_listed) || is_asked_for)
+    }
+
+    /// Checks whether the nodes may have left by hand. The operator has then stopped the replicas for good.
+    fn may_have_lost_nodes(self) -> bool {
+        match self.wanted.purpose {
+            RunPurpose::Repair { may_start_cluster } => !may_start_cluster && self.observed.cluster.is_none(),
+            RunPurpose::Apply | RunPurpose::Move => self.observed.nodes.values().any(|node| self.stays_away(node)),
+        }
     }
 
     pub(super) fn confirm_restart(self) -> Option<ApplyStep> {
@@ -175,10 +184,13 @@ impl<'a> Planner<'a> {
         ids.all(|id| self.observed.replicas.contains_key(&id) && !self.differences(id).iter().any(|path| concerns(path)))
     }
 
+    pub(super) fn may_bind(self) -> bool {
+        self.consent.accept.contains(&AcceptWord::Unheard) && !self.wanted.only_repairs()
+    }
+
     pub(super) fn bind_attesters(self) -> Option<ApplyStep> {
         let attesters = self.unbound();
-        let is_due =
-            !attesters.is_empty() && self.consent.accept.contains(&AcceptWord::Unheard) && self.all_replicas_have(is_keystore);
+        let is_due = !attesters.is_empty() && self.may_bind() && self.all_replicas_have(is_keystore);
         is_due.then_some(ApplyStep::Bind { attesters })
     }
 
@@ -187,7 +199,7 @@ impl<'a> Planner<'a> {
             if self.is_in_use(*id) {
                 findings.errors.extend(self.replica_error(*id, replica));
                 findings.remaining.extend(self.membership_command(*id, replica));
-            } else if replica.is_retired(&self.wanted.history) && self.wanted.is_joining(*id) {
+            } else if replica.is_retired(&self.wanted.history) && self.wanted.is_joining(*id) && !self.wanted.only_repairs() {
                 findings.errors.push(format!("replica {id} has the data of the cluster that was given up, so it is not started: keep it stopped, empty its \
                      data directory, and apply again"));
             } else if replica.host.is_running || replica.host.files.keys().any(|path| is_keystore(path)) {
@@ -196,6 +208,9 @@ impl<'a> Planner<'a> {
                     .push(format!("replica {id} is removed, but still runs or holds keys: stop it, and delete its keys"));
             }
         }
+    }
+
+    pub(super) fn cluster_findings(self, findings: &mut ApplyFindings) {
         let unbound = self.unbound();
         if !unbound.is_empty() {
             findings.remaining.push(format!(
@@ -217,7 +232,9 @@ impl<'a> Planner<'a> {
     }
 
     fn replica_error(self, id: u64, replica: &ObservedReplica) -> Option<String> {
-        if !replica.host.is_running
+        if !replica.host.is_running && self.may_have_lost_nodes() {
+            Some(format!("replica {id} is not started, because the nodes may have left by hand: see docs/go-back.md"))
+        } else if !replica.host.is_running
             && self.observed.cluster.is_none()
             && self.observed.replicas.values().all(|other| !other.has_data)
         {

@@ -133,6 +133,15 @@ impl ApplyStep {
         matches!(self, Self::Deliver { files, .. } if files.is_empty())
     }
 
+    pub(crate) fn gives_keys_to_replica(&self) -> bool {
+        let (Self::Deliver { host: HostName::Replica(_), files, .. } | Self::Start { files, .. } | Self::Restart { files, .. }) =
+            self
+        else {
+            return false;
+        };
+        files.iter().any(|path| is_keystore(path))
+    }
+
     /// Returns the host on which this step works.
     pub(crate) fn host(&self) -> Option<HostName> {
         match self {

@@ -4,6 +4,7 @@ mod bypasses;
 mod companions;
 mod model;
 mod recovery;
+mod repair;
 
 use alloy_primitives::Address;
 use model::{HostsModel, NODES, WRONG_SETTING};

@@ -12,7 +12,7 @@ use super::description::DEFAULT_IMAGE;
 use super::env_file::{self, EnvVariables};
 use super::node_layout::{COMPANION_STATUS_PORT, CompanionLink, NodeNetwork};
 use super::render::GENERATED_NOTICE;
-use super::{Description, Files, NODE_KEYS, OVERRIDE_FILE, SourceFolder, text_of};
+use super::{Description, Files, NODE_KEYS, OVERRIDE_FILE, SourceFolder, text_of, way_back};
 use crate::runtime::Runtime;
 use crate::templates::COMPOSE_COMPANION;
 
@@ -126,9 +126,10 @@ impl CompanionService {
     }
 }
 
-/// Checks whether a Compose override beside a node was written by `ollin cluster init` or `ollin cluster apply`.
+/// Checks whether a Compose override beside a node was written by one of Ollin's commands.
 pub fn is_generated_override(contents: &[u8]) -> bool {
-    contents == COMPOSE_COMPANION.as_bytes() || contents.starts_with(GENERATED_NOTICE.as_bytes())
+    contents == COMPOSE_COMPANION.as_bytes()
+        || [GENERATED_NOTICE, way_back::NOTICE].iter().any(|notice| contents.starts_with(notice.as_bytes()))
 }
 
 /// Returns the variables that the generated files on a node's host give to the node, including the empty ones.

@@ -9,12 +9,14 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
+use super::env_file::EnvVariables;
 use super::node_keystore::{KeyHolder, KeystoreRecipient};
+use super::render::GENERATED_NOTICE;
 use super::{Files, RenderedCluster, RenderedNode, SourceFolder, disk, logins};
 
 /// The subfolder into which `--files-only` writes.
 pub const WAY_BACK_FOLDER: &str = "way-back";
-const NOTICE: &str =
+pub(super) const NOTICE: &str =
     "# This node has left Ollin, so you may edit this file. Keep it, because it names the node's database and keys.\n";
 
 /// The decision to go back, as the folder and each host store it. Later releases must be able to read it.
@@ -33,9 +35,16 @@ pub struct WayBackRecord {
     /// The runs of `ollin cluster apply` that a copy of the folder must know in order to continue.
     pub runs: BTreeSet<String>,
     pub release: Option<ReleaseLimits>,
+    /// The nodes' roles in their database. Release 0.7.0 has recorded none.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub roles: BTreeSet<String>,
+    /// True if the nodes have gone back by hand, so that no command changes them or their table.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_by_hand: bool,
 }
 
-/// The progress of the way back. The last two stages concern only the host that has the record.
+/// The progress of the way back. In a host's record, the last two stages concern only that host. In the folder's, they
+/// concern all hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WayBackStage {
@@ -62,6 +71,36 @@ pub struct ReleaseLimits {
     pub last_slots: BTreeMap<Address, Slot>,
     /// The Unix time after which no node attests to any of those slots.
     pub attestations_end_at: u64,
+    /// The times of each rollup's slots, which nobody can ask a retired cluster for. Release 0.7.0 has recorded none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub slot_times: BTreeMap<Address, SlotTimes>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlotTimes {
+    /// The Unix time at which slot 0 starts.
+    pub genesis_time: u64,
+    pub slot_duration_s: u64,
+}
+
+impl ReleaseLimits {
+    /// Returns the Unix time at which the first of the last slots ends. For a record of release 0.7.0, it is one slot too late.
+    pub fn signing_ends_at(&self) -> Option<u64> {
+        let end = |(rollup, last): (&Address, &Slot)| {
+            self.slot_times.get(rollup).map_or(self.attestations_end_at, |times| times.end_of(*last))
+        };
+        self.last_slots.iter().map(end).min()
+    }
+}
+
+impl SlotTimes {
+    pub const fn end_of(self, slot: Slot) -> u64 {
+        self.genesis_time.saturating_add(slot.get().saturating_add(1).saturating_mul(self.slot_duration_s))
+    }
+
+    pub fn slot_at(self, timestamp: u64) -> Slot {
+        Slot::new(timestamp.saturating_sub(self.genesis_time).checked_div(self.slot_duration_s).unwrap_or_default())
+    }
 }
 
 /// Checks whether a node's override or `node.env` is one that the way back has written.
@@ -72,6 +111,12 @@ pub fn has_way_back_notice(file: &[u8]) -> bool {
 impl WayBackRecord {
     pub fn returned_attesters(&self) -> BTreeSet<Address> {
         &self.attesters - &self.given_up
+    }
+
+    /// Returns the decision alone, as it was before the release.
+    #[must_use]
+    pub fn before_release(&self) -> Self {
+        Self { stage: WayBackStage::Recorded, release: None, ..self.clone() }
     }
 }
 
@@ -122,8 +167,18 @@ impl SourceFolder {
         variables.insert("VALIDATOR_HA_SIGNING_ENABLED".to_owned(), database_url.is_some().to_string());
         variables.insert("VALIDATOR_HA_NODE_ID".to_owned(), name.to_owned());
         variables.insert("VALIDATOR_HA_DATABASE_URL".to_owned(), database_url.unwrap_or_default().to_owned());
-        let mut files = self.files_without_companion(name, &variables)?;
-        files.values_mut().for_each(|file| file.extend(NOTICE.bytes()));
+        self.files_after_leaving(name, &variables)
+    }
+
+    /// Returns the file that gives a node these variables, and that says that it is no longer generated.
+    ///
+    /// # Errors
+    /// If a value cannot be written.
+    pub fn files_after_leaving(&self, name: &str, variables: &EnvVariables) -> Result<Files> {
+        let mut files = self.files_without_companion(name, variables)?;
+        for file in files.values_mut() {
+            *file = [NOTICE.as_bytes(), file.strip_prefix(GENERATED_NOTICE.as_bytes()).unwrap_or(file)].concat();
+        }
         Ok(files)
     }
 

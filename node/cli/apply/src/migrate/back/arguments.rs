@@ -1,11 +1,16 @@
 //! The command line of `ollin cluster migrate-back`.
 
+use std::collections::BTreeSet;
+
+use alloy_primitives::Address;
 use anyhow::{Result, bail, ensure};
 use clap::{Args, ValueEnum};
 use ollin_console::address::AddressList;
 use ollin_folder::source::{BeforeMove, Destination, SourceFolder};
 
 use super::refusal;
+use crate::migrate::order::RunMode;
+use crate::plan::first_few;
 
 /// The arguments of `ollin cluster migrate-back`.
 #[derive(Debug, Args)]
@@ -22,10 +27,10 @@ pub struct WayBackArgs {
     node_url: Vec<String>,
     /// Give these attesters to no node, so that they stop signing
     #[arg(long, value_name = "ADDRESS,...")]
-    pub(super) remove: Vec<AddressList>,
+    remove: Vec<AddressList>,
     /// Make all checks, and change nothing
     #[arg(long)]
-    pub dry_run: bool,
+    pub(super) dry_run: bool,
     /// Do not ask. Releasing the attesters then needs `--accept release`
     #[arg(long)]
     pub(super) yes: bool,
@@ -34,7 +39,7 @@ pub struct WayBackArgs {
     pub(super) accept: Option<WayBackWord>,
     /// Only write the nodes' files into the folder way-back, without SSH. This is for a cluster that has lost its quorum
     #[arg(long, conflicts_with = "dry_run")]
-    pub files_only: bool,
+    pub(super) files_only: bool,
     /// Print the result, or the error, as one JSON object
     #[arg(long)]
     pub json: bool,
@@ -78,13 +83,29 @@ impl WayBackArgs {
     }
 
     /// Returns the URL by which this machine reaches the table.
-    ///
-    /// # Errors
-    /// If neither the flags nor the folder have one.
-    pub fn database_url(&self, folder: &SourceFolder) -> Result<String> {
+    pub(super) fn database_url(&self, folder: &SourceFolder) -> Result<String> {
         let BeforeMove { databases, operator_url, .. } = folder.before_move()?;
         let before = operator_url.or_else(|| databases.into_values().flatten().next());
         Ok(self.to_postgres.clone().or(before).ok_or_else(|| refusal("name the nodes' database with --to-postgres URL"))?)
+    }
+
+    pub(super) const fn mode(&self) -> RunMode {
+        if self.dry_run { RunMode::DryRun } else { RunMode::Real }
+    }
+
+    /// Returns the attesters of `--remove`. A mistyped address is refused, because the key that was meant would reach the nodes.
+    pub(super) fn removed_attesters(&self, known: &BTreeSet<Address>) -> Result<BTreeSet<Address>> {
+        let removed = BTreeSet::from_iter(AddressList::join(&self.remove)?);
+        let unknown = &removed - known;
+        ensure!(
+            unknown.is_empty(),
+            refusal(format!(
+                "--remove names {}, which is no attester of this folder: correct the address. If only a node's own keystore has that \
+                 key, take it out there",
+                first_few(&unknown)
+            ))
+        );
+        Ok(removed)
     }
 
     /// Checks that the flags name no other URL than an earlier run in this folder has used.

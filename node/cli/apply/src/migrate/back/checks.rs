@@ -4,15 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use anyhow::{Result, bail, ensure};
-use ollin_console::address::AddressList;
-use ollin_folder::source::{Destination, Files, NodeKeys, OVERRIDE_FILE, WayBackRecord, WayBackStage};
+use ollin_client::CliError;
+use ollin_console::errln;
+use ollin_folder::source::{Destination, Files, NodeKeys, OVERRIDE_FILE, WayBackStage};
+use ollin_node_table::MarkedTable;
 use ollin_schema::{CommandRefused, RefusalCode};
 
-use super::decision::{binding_record, first_record, forget_retired_hosts, require_current_copy};
-use super::{WayBack, WayBackArgs, is_recipient, refusal};
+use super::decision::{first_record, forget_retired_hosts};
+use super::{WayBack, is_recipient, refusal};
 use crate::finding::{Finding, FindingVerdict};
-use crate::observed::{HostName, Installation, NodePresence, Observed, ObservedNode};
-use crate::plan::{ApplyFindings, first_few};
+use crate::observed::{HostName, Installation, NodePresence, ObservedNode};
+use crate::plan::first_few;
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
 use crate::record::{differing, is_keystore, with_hashed_keys};
 use crate::report::SecretFilter;
@@ -21,54 +23,35 @@ use crate::session::FolderSession;
 const NO_QUORUM: &str = "no quorum can release the keys, and it is not proven that the cluster was never created: start all \
                          replicas. If they are lost, see docs/go-back.md, and --files-only";
 
-impl<'a> WayBack<'a> {
-    /// Makes all checks that need no database.
-    ///
-    /// # Errors
-    /// A refusal with the remedy.
-    pub async fn check(mut session: FolderSession, arguments: &'a WayBackArgs) -> Result<Self> {
-        let has_nodes = !session.folder.description().nodes.is_empty();
-        ensure!(has_nodes, refusal("cluster.toml lists no official node. To move keys to another cluster, see docs/keys.md"));
-        let earlier = binding_record(&session).cloned();
-        let runs = require_current_copy(&session)?;
-        forget_retired_hosts(&mut session);
-        session.observed.require_cluster(session.cluster_id(), &session.folder.history)?;
-        let rendered = session.render().await?;
-        let destination = arguments.destination(&session.folder, earlier.as_ref().map(|record| &record.destination))?;
-        let is_resumed = earlier.is_some();
-        let mut record = match earlier {
-            Some(record) => WayBackRecord { stage: record.stage.min(WayBackStage::Cleared), ..record },
-            None => first_record(&session, destination, &rendered.attesters, runs)?,
-        };
-        for attester in AddressList::join(&arguments.remove)? {
-            let is_too_late = record.given_up.insert(attester) && record.stage >= WayBackStage::Cleared;
-            ensure!(
-                !is_too_late,
-                refusal(format!("a node may have {attester} already: take it out of each node's ollin-keys yourself"))
-            );
+/// The proof that all checks have passed.
+pub(super) struct WayBackChecked {
+    /// The Unix time at which the cluster would stop signing if it released the keys now.
+    signing_would_end_at: Option<u64>,
+}
+
+impl WayBackChecked {
+    pub(super) const fn signing_would_end_at(&self) -> Option<u64> {
+        self.signing_would_end_at
+    }
+}
+
+impl WayBack<'_> {
+    pub(super) async fn check_all(&mut self) -> Result<WayBackChecked, CliError> {
+        self.check_cluster()?;
+        if !self.record.keeps_settings {
+            self.choose_keys().await?;
+            self.check_nodes().await?;
         }
-        let findings = ApplyFindings::default();
-        let mut way_back = Self {
-            arguments,
-            session,
-            rendered,
-            record,
-            is_resumed,
-            keystores: BTreeMap::new(),
-            databases: BTreeMap::new(),
-            findings,
-        };
-        if way_back.awaits_delivery() {
-            way_back.check_cluster()?;
-            if !way_back.record.keeps_settings {
-                way_back.choose_keys().await?;
-                way_back.check_nodes().await?;
-            }
+        let signing_would_end_at = self.try_release().await?;
+        if let Some(MarkedTable { mark, schema, .. }) = self.table {
+            errln!("Trying each node's connection to the table.");
+            self.find_databases(mark, schema.version).await?;
         }
-        Ok(way_back)
+        self.try_reopening().await?;
+        Ok(WayBackChecked { signing_would_end_at })
     }
 
-    fn check_cluster(&self) -> Result<()> {
+    pub(super) fn check_cluster(&self) -> Result<()> {
         let FolderSession { folder, observed, .. } = &self.session;
         let before = folder.before_move()?;
         if !self.repeats_plan()?
@@ -81,30 +64,34 @@ impl<'a> WayBack<'a> {
             return Ok(());
         }
         // Replicas that have all lost their disks look new too. A node with Ollin's files shows that the cluster had existed.
-        let has_moved_node = observed.nodes.values().any(|node| node.has_files_of(self.session.cluster_id()));
+        let has_moved_node = observed.nodes.values().any(|node| self.session.has_ollins_files(node));
         // An earlier run may have stopped or retired a replica.
         let is_sealed = |id| match observed.replicas.get(id) {
             Some(replica) if replica.host.is_running => replica.is_sealed,
-            Some(_) | None => self.is_resumed,
+            Some(_) | None => self.is_resumed(),
         };
         let is_proven = self.rendered.replicas.keys().all(is_sealed) && !(has_moved_node && self.record.keeps_settings);
         ensure!(is_proven, refusal(NO_QUORUM));
         let had_database = before.databases.values().any(Option::is_some) || before.databases.is_empty();
         ensure!(
-            self.is_resumed || had_database == (self.record.destination == Destination::Postgres),
+            self.is_resumed() || had_database == (self.record.destination == Destination::Postgres),
             refusal("the cluster was never created, so the nodes can only return to the way in which they signed before")
         );
         Ok(())
     }
 
-    /// Refuses if the cluster has changed since the checks, for example while the question was open.
-    pub(super) async fn require_unchanged(&mut self) -> Result<()> {
+    /// Refuses if the cluster or the connection to the table has changed since the checks, for example during the question.
+    pub(super) async fn check_unchanged(&mut self) -> Result<WayBackChecked, CliError> {
         self.session.observe_again().await;
+        forget_retired_hosts(&mut self.session);
         self.check_cluster()?;
-        let now = first_record(&self.session, self.record.destination.clone(), &self.rendered.attesters, BTreeSet::new())?;
-        let is_unchanged = now.attesters == self.record.attesters && now.family == self.record.family;
-        ensure!(is_unchanged, refusal("the cluster's attesters have changed meanwhile: run this command again"));
-        Ok(())
+        let now = first_record(&self.session, self.record.destination.clone(), &self.rendered.attesters)?;
+        if now.attesters != self.record.attesters || now.family != self.record.family {
+            return Err(refusal("the cluster's attesters have changed meanwhile: run this command again").into());
+        }
+        let signing_would_end_at = self.try_release().await?;
+        self.try_reopening().await?;
+        Ok(WayBackChecked { signing_would_end_at })
     }
 
     async fn choose_keys(&mut self) -> Result<()> {
@@ -174,16 +161,12 @@ impl<'a> WayBack<'a> {
     }
 
     async fn check_nodes(&mut self) -> Result<()> {
-        // The nodes of a cluster that was never created can only have such files from an earlier one.
-        if self.was_created() && !self.is_resumed {
-            require_none_left(&self.session.observed)?;
-        }
         for (name, node) in self.session.observed.nodes.clone() {
             if let Err(error) = self.check_node(&name, &node).await {
                 self.leave_out(&name, error)?;
             }
         }
-        if self.is_resumed { Ok(()) } else { self.require_one_rollup() }
+        if self.is_resumed() { Ok(()) } else { self.require_one_rollup() }
     }
 
     async fn check_node(&mut self, name: &str, node: &ObservedNode) -> Result<()> {
@@ -195,8 +178,11 @@ impl<'a> WayBack<'a> {
         if self.record.destination != Destination::Postgres {
             self.try_start_without_database(name).await?;
         }
-        if !self.is_resumed {
-            require_unedited(name, &node.host)?;
+        if !self.is_resumed() {
+            // The files of an earlier cluster's way back are the operator's own.
+            if self.session.has_been_moved(node) {
+                require_unedited(name, &node.host)?;
+            }
             let differences = differing(&with_hashed_keys(&self.rendered.nodes[name].signing_files), &node.host.files);
             if differences.iter().any(|path| is_keystore(path)) {
                 let warning =
@@ -209,7 +195,7 @@ impl<'a> WayBack<'a> {
 
     /// Checks that a node which gets no key is stopped, or has only Ollin's settings.
     async fn require_unable_to_sign(&self, name: &str, node: &ObservedNode) -> Result<(), CommandRefused> {
-        if node.presence == NodePresence::Unknown && node.has_files_of(self.session.cluster_id()) {
+        if node.presence == NodePresence::Unknown && self.session.has_ollins_files(node) {
             return Ok(());
         }
         self.require_passed(&[self.checks().signer(name, node, None).await])
@@ -217,7 +203,7 @@ impl<'a> WayBack<'a> {
 
     /// Checks a node that was never restarted after the move. The unlocked table lets it sign with its old keystore again.
     async fn require_no_withheld_keys(&self, name: &str, node: &ObservedNode) -> Result<()> {
-        let has_old_settings = node.runs_without(self.session.cluster_id()) || node.presence == NodePresence::Outdated;
+        let has_old_settings = self.session.runs_without_ollin(node) || node.presence == NodePresence::Outdated;
         if !has_old_settings || self.record.stage >= WayBackStage::Cleared || !self.was_created() {
             return Ok(());
         }
@@ -270,15 +256,6 @@ impl<'a> WayBack<'a> {
         let fault = findings.iter().find(|finding| finding.verdict >= FindingVerdict::Unknown);
         fault.map_or(Ok(()), |finding| Err(refusal(SecretFilter::of(&self.rendered).hide(&finding.to_string()))))
     }
-}
-
-/// Refuses after a way back by hand. Its files are no edit that `ollin cluster apply` should replace.
-fn require_none_left(observed: &Observed) -> Result<(), CommandRefused> {
-    let Some((name, _)) = observed.nodes.iter().find(|(_, node)| node.has_left_by_hand()) else { return Ok(()) };
-    Err(refusal(format!(
-        "{name} has gone back by hand, so finish by hand too: stop every replica and companion for good, and move each replica's \
-         keys off its host, as docs/go-back.md says. Do not apply this folder again"
-    )))
 }
 
 fn require_unedited(name: &str, host: &Installation) -> Result<(), CommandRefused> {

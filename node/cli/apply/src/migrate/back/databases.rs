@@ -1,7 +1,5 @@
 //! Finds the URL by which each node reaches the one table that all will share.
 
-use std::collections::BTreeSet;
-
 use anyhow::{Result, ensure};
 use futures::future::join_all;
 use ollin_folder::source::{Files, WayBackStage};
@@ -14,11 +12,8 @@ use crate::probe::{NodeState, ProbeRequest, TableView};
 use crate::report::SecretFilter;
 
 impl WayBack<'_> {
-    /// Proves that every node reaches the marked table, which has the schema `version`. Returns the nodes' roles.
-    ///
-    /// # Errors
-    /// A refusal that names a node.
-    pub async fn find_databases(&mut self, mark: TableMark, version: i32) -> Result<BTreeSet<String>> {
+    /// Proves that every node reaches the marked table, which has the schema `version`, and notes the nodes' roles.
+    pub(super) async fn find_databases(&mut self, mark: TableMark, version: i32) -> Result<()> {
         // The nodes of a cluster that was never created keep their settings, but their roles need their rights back.
         let signs = |name: &String| {
             if self.record.keeps_settings { self.rendered.nodes.contains_key(name) } else { self.keystores.contains_key(name) }
@@ -26,7 +21,7 @@ impl WayBack<'_> {
         let find = async |name: &String| {
             let node = &self.session.observed.nodes[name];
             self.require_schema(name, version)?;
-            if node.runs_without(self.session.cluster_id()) {
+            if self.session.runs_without_ollin(node) {
                 self.require_on_table(name, node, mark).await?;
             }
             self.find_database(name, node, mark).await
@@ -39,7 +34,8 @@ impl WayBack<'_> {
                 Err(error) => self.leave_out(&name, error)?,
             }
         }
-        Ok(self.databases.values().map(|view| view.role.clone()).collect())
+        self.record.roles.extend(self.databases.values().map(|view| view.role.clone()));
+        Ok(())
     }
 
     /// Checks a node that runs without Ollin, because it has never been restarted or has already left.
@@ -88,7 +84,7 @@ impl WayBack<'_> {
     /// Returns the URLs to try, in their order. The command's own comes last, because its role may have more rights than a node needs.
     async fn candidates(&self, name: &str, node: &ObservedNode, mark: TableMark) -> Result<Vec<String>> {
         // A node that has got a URL may start with it at any moment, so the others must get the same table.
-        let has_left = self.record.stage >= WayBackStage::Cleared && !node.has_files_of(self.session.cluster_id());
+        let has_left = self.record.stage >= WayBackStage::Cleared && !self.session.has_ollins_files(node);
         let delivered = node.delivered_database().filter(|_| has_left);
         let named = if self.record.keeps_settings { node.database_in_use() } else { self.arguments.url_of(name) };
         if let Some(url) = delivered.as_deref().or(named) {

@@ -1,50 +1,96 @@
 //! Finds the decision that an earlier run has recorded, or makes the first one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use anyhow::{Context, Result, ensure};
 use ollin_folder::source::{Destination, WayBackRecord, WayBackStage};
 use ollin_schema::{CommandRefused, RefusalCode};
 
-use super::refusal;
-use crate::observed::Installation;
+use super::{WayBack, WayBackArgs, refusal};
+use crate::migrate::order::BackWork;
+use crate::migrate::stage::BackStage;
+use crate::observed::ObservedNode;
+use crate::plan::ApplyFindings;
 use crate::session::FolderSession;
 
-/// The run that the hosts' records name during the way back. Release 0.6.0 then finds its folder stale, and applies nothing.
-pub(super) const RUN: &str = "way-back";
-
-/// Returns the record that this run must follow.
-pub(super) fn binding_record(session: &FolderSession) -> Option<&WayBackRecord> {
-    let record = session.way_back_record()?;
-    let has_had_effect = record.stage > WayBackStage::Recorded || record.release.is_some();
-    let is_on_a_host = session.observed.hosts().any(|(_, host)| host.record.ways_back.contains_key(session.cluster_id()));
-    // A cluster that somebody has created since must release its keys like any other.
-    let is_outdated = record.family.is_none() && session.observed.cluster.is_some();
-    (has_had_effect || (is_on_a_host && !is_outdated)).then_some(record)
+impl<'a> WayBack<'a> {
+    /// Derives the stage and the decision, and changes nothing.
+    pub(super) async fn begin(mut session: FolderSession, arguments: &'a WayBackArgs) -> Result<Self> {
+        let has_nodes = !session.folder.description().nodes.is_empty();
+        ensure!(has_nodes, refusal("cluster.toml lists no official node. To move keys to another cluster, see docs/keys.md"));
+        let stage = session.stage();
+        let earlier = session.way_back_record().filter(|_| stage.back() != Some(BackStage::Intended));
+        let runs = require_current_copy(&session)?;
+        let knows_databases = knows_databases(&session)?;
+        forget_retired_hosts(&mut session);
+        session.observed.require_cluster(session.cluster_id(), &session.folder.history)?;
+        let rendered = session.render().await?;
+        let destination = match arguments.destination(&session.folder, earlier.as_ref().map(|record| &record.destination)) {
+            // The operator has chosen the destination by hand, and no step depends on it.
+            Err(_) if BackWork::at(stage) == BackWork::ReleaseOnly => Destination::Postgres,
+            destination => destination?,
+        };
+        let mut record = match earlier {
+            Some(record) => WayBackRecord { stage: record.stage.min(WayBackStage::Cleared), ..record },
+            None => first_record(&session, destination, &rendered.attesters)?,
+        };
+        record.runs.extend(runs);
+        let bound = session.observed.cluster.iter().flat_map(|cluster| &cluster.bound);
+        let known = rendered.attesters.iter().chain(&record.attesters).chain(&record.given_up).chain(bound).copied().collect();
+        for attester in arguments.removed_attesters(&known)? {
+            let is_too_late = record.given_up.insert(attester) && record.stage >= WayBackStage::Cleared;
+            ensure!(
+                !is_too_late,
+                refusal(format!("a node may have {attester} already: take it out of each node's ollin-keys yourself"))
+            );
+        }
+        Ok(Self {
+            arguments,
+            session,
+            rendered,
+            stage,
+            record,
+            knows_databases,
+            table: None,
+            keystores: BTreeMap::new(),
+            databases: BTreeMap::new(),
+            findings: ApplyFindings::default(),
+            shown_warnings: 0,
+        })
+    }
 }
 
 /// Refuses an outdated copy of the folder. Returns the last runs of `ollin cluster apply` on the hosts.
-pub(super) fn require_current_copy(session: &FolderSession) -> Result<BTreeSet<String>> {
+fn require_current_copy(session: &FolderSession) -> Result<BTreeSet<String>> {
+    let history = &session.folder.history;
+    let own_ids = Vec::from_iter(session.own_cluster_ids());
     let mut runs = BTreeSet::new();
-    for (_, Installation { record, .. }) in session.observed.hosts() {
-        match record.ways_back.get(session.cluster_id()) {
-            Some(way_back) => runs.extend(way_back.runs.iter().cloned()),
-            None => runs.extend(Some(record.run.clone()).filter(|run| !run.is_empty())),
+    for (_, host) in session.observed.hosts() {
+        // A retired host may have got the runs of a new cluster's folder.
+        if session.stage_on(host) != Some(WayBackStage::Retired) {
+            let stale = "a newer copy of this folder has been applied: use that copy, or run `ollin cluster apply --fetch-keys`";
+            ensure!(host.record.is_known_to(history, &own_ids), CommandRefused::new(RefusalCode::StaleFolder, stale));
+            runs.extend(host.record.last_apply().cloned());
         }
     }
-    let known = &session.folder.history.runs;
-    let has_fetched_since = known.contains(RUN);
-    let stale = "a newer copy of this folder has been applied: use that copy, or run `ollin cluster apply --fetch-keys`";
-    ensure!(known.is_superset(&runs) || has_fetched_since, CommandRefused::new(RefusalCode::StaleFolder, stale));
     Ok(runs)
+}
+
+/// Checks that no node's files name another database than the one that this copy of the folder has recorded for it.
+fn knows_databases(session: &FolderSession) -> Result<bool> {
+    let recorded = session.folder.before_move()?.databases;
+    let differs = |(name, node): (&String, &ObservedNode)| {
+        let delivered = node.delivered_database().filter(|_| !session.has_ollins_files(node));
+        delivered.is_some() && delivered.as_ref() != recorded.get(name).and_then(Option::as_ref)
+    };
+    Ok(!session.observed.nodes.iter().any(differs))
 }
 
 pub(super) fn first_record(
     session: &FolderSession,
     destination: Destination,
     in_folder: &BTreeSet<Address>,
-    runs: BTreeSet<String>,
 ) -> Result<WayBackRecord> {
     let (attesters, family) = match &session.observed.cluster {
         Some(cluster) => (
@@ -61,18 +107,18 @@ pub(super) fn first_record(
         given_up: BTreeSet::new(),
         keeps_settings,
         family,
-        runs,
+        runs: BTreeSet::new(),
         release: None,
+        roles: BTreeSet::new(),
+        is_by_hand: false,
     })
 }
 
 /// Leaves out the hosts that have finished the way back, because they may belong to a new cluster by now.
 pub(super) fn forget_retired_hosts(session: &mut FolderSession) {
-    let cluster_id = session.cluster_id().to_owned();
-    let is_retired =
-        |host: &Installation| host.record.ways_back.get(&cluster_id).is_some_and(|record| record.stage == WayBackStage::Retired);
-    let observed = &mut session.observed;
-    observed.replicas.retain(|_, replica| !is_retired(&replica.host));
-    observed.nodes.retain(|_, node| !is_retired(&node.host));
-    observed.cluster.take_if(|cluster| !observed.replicas.contains_key(&cluster.source_replica));
+    let mut observed = session.observed.clone();
+    observed.cluster = session.own_cluster().cloned();
+    observed.replicas.retain(|_, replica| session.stage_on(&replica.host) != Some(WayBackStage::Retired));
+    observed.nodes.retain(|_, node| session.stage_on(&node.host) != Some(WayBackStage::Retired));
+    session.observed = observed;
 }

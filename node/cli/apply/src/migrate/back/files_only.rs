@@ -1,9 +1,8 @@
 //! Implements `ollin cluster migrate-back --files-only`, for the way back by hand.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use anyhow::Result;
-use ollin_console::address::AddressList;
 use ollin_folder::source::{Destination, HOST_OVERRIDE_FILE, OVERRIDE_FILE, SourceFolder, WAY_BACK_FOLDER, WayBackRecord};
 
 use super::report::{WayBackReport, WayBackState};
@@ -17,14 +16,12 @@ const WARNINGS: [&str; 2] = [
 ];
 
 /// Writes each node's settings and keys into the folder, and contacts no host.
-///
-/// # Errors
-/// If the destination is unknown, or a key cannot be given to its node.
-pub async fn write_way_back_files(mut folder: SourceFolder, arguments: &WayBackArgs) -> Result<WayBackReport> {
+pub(super) async fn write_way_back_files(mut folder: SourceFolder, arguments: &WayBackArgs) -> Result<WayBackReport> {
     let rendered = folder.render().await.map_err(invalid_folder)?;
     let recorded = folder.history.way_back.clone();
     let destination = arguments.destination(&folder, recorded.as_ref().map(|record| &record.destination))?;
-    let given_up = BTreeSet::from_iter(AddressList::join(&arguments.remove)?);
+    let of_record = recorded.iter().flat_map(|record| &record.attesters);
+    let given_up = arguments.removed_attesters(&rendered.attesters.iter().chain(of_record).copied().collect())?;
     let attesters = &recorded.as_ref().map_or_else(|| rendered.attesters.clone(), WayBackRecord::returned_attesters) - &given_up;
     let mut keystores = folder.keystores_with_keys(&rendered, &attesters).map_err(|error| refusal(format!("{error:#}")))?;
     let before = folder.before_move()?.databases;
@@ -57,6 +54,6 @@ pub async fn write_way_back_files(mut folder: SourceFolder, arguments: &WayBackA
     if arguments.to_postgres.is_some() && nodes.keys().any(|name| arguments.url_of(name).is_none()) {
         findings.warnings.push("each node without a --node-url has the URL of --to-postgres, with its password".to_owned());
     }
-    let last_slots = recorded.and_then(|record| record.release).unwrap_or_default().last_slots;
-    Ok(WayBackReport { state: WayBackState::FilesWritten, attesters, last_slots, findings })
+    let release = recorded.and_then(|record| record.release).unwrap_or_default();
+    Ok(WayBackReport::new(WayBackState::FilesWritten, attesters, &release, findings))
 }

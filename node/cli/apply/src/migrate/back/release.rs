@@ -1,95 +1,72 @@
 //! Ends the cluster's signing, and finds out up to which slots it may have signed.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use anyhow::{Context, Result, bail, ensure};
-use futures::future::join_all;
 use ollin_client::AdminClient;
 use ollin_console::errln;
-use ollin_folder::source::{ReleaseLimits, WayBackStage};
+use ollin_folder::source::{ReleaseLimits, SlotTimes};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{AttesterSummary, RollupSummary};
 use ollin_schema::{DutiesRequest, DutiesResponse};
 use ollin_text::counted;
 
 use super::WayBack;
+use super::checks::WayBackChecked;
 use crate::fleet::POLL_INTERVAL;
 
 /// The time in which the asked replica must have applied the release.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The time by which L1's newest block may be behind this machine's clock.
-const MAX_L1_LAG_S: u64 = 300;
 
-impl WayBack<'_> {
-    /// Returns slots with which the table's change can be tried before the release.
-    ///
-    /// # Errors
-    /// If the cluster cannot be asked.
-    pub async fn trial_slots(&self) -> Result<BTreeMap<Address, Slot>> {
-        if !self.was_created() || self.record.release.is_some() {
-            return Ok(self.record.release.clone().unwrap_or_default().last_slots);
-        }
-        let rollups = self.session.fleet.cluster_port(&self.session.observed).await?.status().await?.rollups;
-        let highest = |rollup: &RollupSummary| {
-            let slot = rollup.slot.context("the replica does not know the current slot: see `ollin status`")?;
-            Ok((rollup.address, rollup.floor.map_or(slot, |floor| floor.max(slot))))
-        };
-        rollups.iter().map(highest).collect()
-    }
+/// The proof that the cluster signs nothing after the slots in it.
+pub(super) struct SigningEnded(ReleaseLimits);
 
-    /// Records the decision, and makes sure that the cluster signs nothing after the returned slots.
-    ///
-    /// # Errors
-    /// If a host or the cluster fails. The command can then be repeated.
-    pub async fn end_signing(&mut self) -> Result<ReleaseLimits> {
-        self.record_decision().await?;
-        if !self.was_created() {
-            errln!("Step: retiring the replicas, so that the cluster cannot be created any more.");
-            self.retire_replicas().await;
-            ensure!(self.findings.errors.is_empty(), self.findings.errors.join("; "));
-        } else if self.session.observed.cluster.is_some() {
-            errln!("Step: releasing {}.", counted(self.record.attesters.len(), "attester"));
-            let port = self.session.fleet.cluster_port(&self.session.observed).await?;
-            self.record.release = Some(release(&port, &self.record.attesters).await?);
-            self.save_record()?;
-        }
-        ensure!(self.record.release.is_some() || !self.was_created(), "the attesters are not released");
-        Ok(self.record.release.clone().unwrap_or_default())
-    }
-
-    /// Waits until both this machine's clock and L1 have passed the time in which a node could repeat a duty of the cluster.
-    ///
-    /// # Errors
-    /// If no replica shows such a block of L1.
-    pub async fn wait_for_end(&self, limits: &ReleaseLimits) -> Result<()> {
-        if !self.was_created() || self.record.stage >= WayBackStage::Cleared {
-            return Ok(());
-        }
-        let remaining = limits.attestations_end_at.saturating_sub(UNIX_EPOCH.elapsed()?.as_secs());
-        errln!("Waiting {remaining} s, until the cluster's last slot and its attestations are over. The node may keep running.");
-        tokio::time::sleep(Duration::from_secs(remaining)).await;
-        let started = Instant::now();
-        while self.l1_time().await < Some(limits.attestations_end_at) {
-            let fault = "no replica has seen L1 pass the last slot: check this machine's clock and the replicas' L1 endpoints";
-            ensure!(started.elapsed().as_secs() < MAX_L1_LAG_S, fault);
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
-    }
-
-    async fn l1_time(&self) -> Option<u64> {
-        let times = self.session.observed.replicas.iter().map(async |(id, replica)| {
-            self.session.fleet.admin_port(*id, &replica.host.files).await.ok()?.status().await.ok()?.l1.head_timestamp
-        });
-        join_all(times).await.into_iter().flatten().max()
+impl SigningEnded {
+    pub(super) const fn limits(&self) -> &ReleaseLimits {
+        &self.0
     }
 }
 
-/// Releases the attesters. The answer has only the first rollup's slots, so each rollup is read afterwards.
-async fn release(client: &AdminClient, attesters: &BTreeSet<Address>) -> Result<ReleaseLimits> {
-    client.duties(&DutiesRequest::ReleaseAttesters { attesters: attesters.clone(), last_slot: None }).await?;
+impl WayBack<'_> {
+    /// Releases the keys, or makes sure that a cluster which was never created cannot be created any more.
+    pub(super) async fn release_or_retire(&mut self, checked: WayBackChecked) -> Result<SigningEnded> {
+        if self.was_created() {
+            self.release().await?;
+        } else {
+            errln!("Step: retiring the replicas, so that the cluster cannot be created any more.");
+            self.retire_replicas().await;
+            ensure!(self.findings.errors.is_empty(), self.findings.errors.join("; "));
+        }
+        self.end_in_record(checked)
+    }
+
+    pub(super) fn end_in_record(&self, _: WayBackChecked) -> Result<SigningEnded> {
+        ensure!(self.record.release.is_some() || !self.was_created(), "the attesters are not released");
+        Ok(SigningEnded(self.record.release.clone().unwrap_or_default()))
+    }
+
+    /// Returns the attesters of the record that the observed cluster still signs for.
+    pub(super) fn unreleased(&self) -> BTreeSet<Address> {
+        self.session.observed.cluster.as_ref().map(|cluster| &self.record.attesters - &cluster.released).unwrap_or_default()
+    }
+
+    /// Releases the attesters unless an interrupted run has done so, and records their last slots.
+    pub(super) async fn release(&mut self) -> Result<()> {
+        let port = self.session.fleet.cluster_port(&self.session.observed).await?;
+        let attesters = &self.record.attesters;
+        if !self.unreleased().is_empty() {
+            errln!("Step: releasing {}.", counted(attesters.len(), "attester"));
+            port.duties(&DutiesRequest::ReleaseAttesters { attesters: attesters.clone(), last_slot: None }).await?;
+        }
+        self.record.release = Some(await_limits(&port, attesters).await?);
+        self.save_record()
+    }
+}
+
+/// Waits until the replica has applied the release. The answer to a release has only the first rollup's slots, so each rollup is read.
+async fn await_limits(client: &AdminClient, attesters: &BTreeSet<Address>) -> Result<ReleaseLimits> {
     let started = Instant::now();
     loop {
         match read_limits(client, attesters).await {
@@ -109,13 +86,19 @@ async fn read_limits(client: &AdminClient, attesters: &BTreeSet<Address>) -> Res
         ensure!(list.other_rollups.len() < rollups.len(), "the cluster has gained a rollup");
         let last = last_slot(&list.attesters, attesters).context("the replica has not applied the release")?;
         let last = list.floor.max(list.closed).map_or(last, |floor| floor.max(last));
-        let (genesis, length) = rollup.genesis_time.zip(rollup.slot_duration_s).context("a rollup's schedule is unknown")?;
+        let times = slot_times(rollup)?;
         // A node may still attest during the slot that follows.
-        let end = genesis.saturating_add(last.get().saturating_add(2).saturating_mul(length));
-        limits.attestations_end_at = limits.attestations_end_at.max(end);
+        limits.attestations_end_at = limits.attestations_end_at.max(times.end_of(last.saturating_add(1)));
+        limits.slot_times.insert(rollup.address, times);
         limits.last_slots.insert(rollup.address, last);
     }
     Ok(limits)
+}
+
+pub(super) fn slot_times(rollup: &RollupSummary) -> Result<SlotTimes> {
+    let unknown = || format!("the replica does not know the slots of rollup {}: check its L1 endpoints", rollup.address);
+    let (genesis_time, slot_duration_s) = rollup.genesis_time.zip(rollup.slot_duration_s).with_context(unknown)?;
+    Ok(SlotTimes { genesis_time, slot_duration_s })
 }
 
 /// Returns the highest slot in which one of `attesters` may have signed, or `None` if one is not released. Up to its floor, an

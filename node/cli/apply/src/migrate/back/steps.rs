@@ -3,16 +3,14 @@
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use ollin_console::errln;
-use ollin_folder::source::{
-    Destination, FileChanges, Files, OVERRIDE_FILE, Standing, WayBackRecord, WayBackStage, node_variables,
-};
+use ollin_folder::source::{Destination, FileChanges, Files, OVERRIDE_FILE, WayBackRecord, WayBackStage, node_variables};
 
 use super::WayBack;
-use super::decision::RUN;
+use super::limit::SlotsCleared;
 use crate::execute::record_files;
 use crate::observed::{HostName, Installation};
-use crate::record::{AppliedRecord, is_keystore, with_hashed_keys};
-use crate::remote::{HostAction, HostFact};
+use crate::record::{AppliedRecord, WAY_BACK_RUN, is_keystore, with_hashed_keys};
+use crate::remote::HostAction;
 
 impl WayBack<'_> {
     /// Writes the decision into the folder and to the hosts. A replica's host may fail, because every node's host has the record.
@@ -20,21 +18,31 @@ impl WayBack<'_> {
         if self.record.stage > WayBackStage::Recorded {
             return Ok(());
         }
-        errln!("Step: recording the decision in the folder and on the hosts.");
-        if self.record.destination == Destination::Postgres {
-            let url = self.arguments.database_url(&self.session.folder)?;
-            self.session.folder.edit_before_move(|record| {
-                record.operator_url = Some(url);
-                record.databases.extend(self.databases.iter().map(|(name, view)| (name.clone(), Some(view.url.clone()))));
-            })?;
+        let lacking = self.session.observed.hosts().filter(|(_, host)| self.session.stage_on(host).is_none()).count();
+        if lacking > 0 || !self.is_resumed() {
+            errln!("Step: recording the decision in the folder and on the hosts.");
         }
+        self.note_databases()?;
         self.save_record()?;
         let changes = self.session.observed.hosts().map(|(name, _)| (name, FileChanges::new())).collect();
         for (name, error) in self.write_all(changes, WayBackStage::Recorded).await {
-            let is_needed = matches!(name, HostName::Node(_)) && self.stage_of(self.session.observed.host(&name)).is_none();
+            let is_needed =
+                matches!(name, HostName::Node(_)) && self.session.stage_on(self.session.observed.host(&name)).is_none();
             ensure!(!is_needed, "{name} cannot record the decision: {error:#}");
         }
         Ok(())
+    }
+
+    /// Tells the folder the URLs that this run has proven, so that a repeated run needs no flags.
+    pub(super) fn note_databases(&mut self) -> Result<()> {
+        if self.table.is_none() {
+            return Ok(());
+        }
+        let url = self.arguments.database_url(&self.session.folder)?;
+        self.session.folder.edit_before_move(|record| {
+            record.operator_url = Some(url);
+            record.databases.extend(self.databases.iter().map(|(name, view)| (name.clone(), Some(view.url.clone()))));
+        })
     }
 
     pub(super) fn save_record(&mut self) -> Result<()> {
@@ -42,16 +50,17 @@ impl WayBack<'_> {
         self.session.folder.save()
     }
 
-    /// Gives the nodes their files. The caller has made sure that a node with them repeats no duty of the cluster.
-    ///
-    /// # Errors
-    /// If the folder cannot be written. A host that fails holds up no other, and is named in the report.
-    pub async fn deliver(&mut self) -> Result<()> {
+    /// Gives the nodes their files. A host that fails holds up no other, and is named in the report.
+    pub(super) async fn deliver_files(&mut self, _: SlotsCleared) -> Result<()> {
         self.record.stage = WayBackStage::Cleared;
         self.save_record()?;
         errln!("Step: giving the nodes their files.");
-        let due =
-            self.session.observed.nodes.iter().filter(|(_, node)| self.stage_of(&node.host) < Some(WayBackStage::Delivered));
+        let due = self
+            .session
+            .observed
+            .nodes
+            .iter()
+            .filter(|(_, node)| self.session.stage_on(&node.host) < Some(WayBackStage::Delivered));
         let changes = due.map(|(name, node)| Ok((HostName::Node(name.clone()), self.node_changes(name, &node.host)?)));
         for (name, error) in self.write_all(changes.collect::<Result<_>>()?, WayBackStage::Delivered).await {
             self.findings.errors.push(format!("{name} lacks its files ({error:#}): correct that, and repeat this command"));
@@ -66,7 +75,7 @@ impl WayBack<'_> {
             if !self.record.keeps_settings
                 && let Some(node) = self.rendered.nodes.get(name)
             {
-                return Ok(written(self.session.folder.files_without_companion(name, &node.environment)?));
+                return Ok(written(self.session.folder.files_after_leaving(name, &node.environment)?));
             }
             // The node keeps the variables that it has, and only its companion goes. The file stays, because COMPOSE_FILE lists it.
             let variables = node_variables(&host.files);
@@ -74,7 +83,7 @@ impl WayBack<'_> {
             if !is_ollins || !host.files.contains_key(OVERRIDE_FILE) {
                 return Ok(FileChanges::new());
             }
-            return Ok(written(self.session.folder.files_without_companion(name, &variables)?));
+            return Ok(written(self.session.folder.files_after_leaving(name, &variables)?));
         };
         let url = match self.record.destination {
             Destination::Postgres => Some(self.databases.get(name).context("a node's database is not proven")?.url.as_str()),
@@ -85,51 +94,12 @@ impl WayBack<'_> {
         Ok(replaced.map(|path| (path.clone(), None)).chain(new).collect())
     }
 
-    pub(super) async fn retire_companions(&mut self) {
-        self.retire(self.session.observed.nodes.keys().cloned().map(HostName::Node).collect()).await;
-    }
-
-    /// Disables the replicas, and moves their keys aside. A replica with a restored disk would not know of the release.
-    pub(super) async fn retire_replicas(&mut self) {
-        let hosts = &self.session.folder.description().hosts;
-        for (name, reason) in &self.session.observed.unreachable {
-            if matches!(name, HostName::Replica(id) if hosts[id].standing != Standing::Removed) {
-                self.findings
-                    .errors
-                    .push(format!("{name} still has keys, because {reason}: repeat this command, or wipe its host"));
-            }
-        }
-        self.retire(self.session.observed.replicas.keys().copied().map(HostName::Replica).collect()).await;
-    }
-
-    async fn retire(&mut self, mut names: Vec<HostName>) {
-        names.retain(|name| self.stage_of(self.session.observed.host(name)) < Some(WayBackStage::Retired));
-        let fleet = &self.session.fleet;
-        let results = join_all(names.iter().map(async |name| {
-            let data_directory = if let HostName::Replica(id) = name { Some(fleet.data_directory(*id)) } else { None };
-            fleet.host(name)?.call(HostAction::Retire { cluster_id: self.session.cluster_id(), data_directory }).await
-        }));
-        let mut retired = Vec::new();
-        let mut failures = Vec::new();
-        for (name, result) in names.iter().cloned().zip(results.await) {
-            match result {
-                Ok(report) => {
-                    let kept = ollin_text::comma_separated(report.fact(HostFact::Kept).unwrap_or_default().lines());
-                    self.findings
-                        .warnings
-                        .push(format!("the keys and secrets of {name} remain in {}", kept.replace(char::is_control, " ")));
-                    retired.push((name, FileChanges::new()));
-                }
-                Err(error) => failures.push((name, error)),
-            }
-        }
-        failures.extend(self.write_all(retired, WayBackStage::Retired).await);
-        let message = |(name, error)| format!("{name} is not retired ({error:#}): correct that, and repeat this command");
-        self.findings.errors.extend(failures.into_iter().map(message));
-    }
-
     /// Changes files on several hosts side by side, and brings their records to `stage`. Returns the failures.
-    async fn write_all(&mut self, changes: Vec<(HostName, FileChanges)>, stage: WayBackStage) -> Vec<(HostName, anyhow::Error)> {
+    pub(super) async fn write_all(
+        &mut self,
+        changes: Vec<(HostName, FileChanges)>,
+        stage: WayBackStage,
+    ) -> Vec<(HostName, anyhow::Error)> {
         let results = join_all(changes.iter().map(|(name, changes)| self.write(name, changes, stage))).await;
         let mut failures = Vec::new();
         for ((name, _), result) in changes.into_iter().zip(results) {
@@ -146,7 +116,7 @@ impl WayBack<'_> {
         let cluster_id = self.session.cluster_id().to_owned();
         let mut host = self.session.observed.host(name).clone();
         let mut during = host.record.clone();
-        let stage_during = self.stage_of(&host).map_or(self.record.stage, |own| own.max(self.record.stage));
+        let stage_during = self.session.stage_on(&host).map_or(self.record.stage, |own| own.max(self.record.stage));
         during.ways_back.insert(cluster_id.clone(), WayBackRecord { stage: stage_during, ..self.record.clone() });
         host.record.ways_back.insert(cluster_id, WayBackRecord { stage, ..self.record.clone() });
         host.files.retain(|path, _| !changes.contains_key(path));
@@ -164,7 +134,7 @@ impl WayBack<'_> {
             host.record =
                 AppliedRecord { files: host.record.files, ways_back: host.record.ways_back, ..AppliedRecord::default() };
         }
-        let records = record_files([during, host.record.clone()], if is_retired { "" } else { RUN })?;
+        let records = record_files([during, host.record.clone()], if is_retired { "" } else { WAY_BACK_RUN })?;
         self.session.fleet.host(name)?.send(HostAction::Deliver { node_service }, changes, &records).await?;
         Ok(host)
     }

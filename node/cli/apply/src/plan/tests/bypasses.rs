@@ -80,6 +80,17 @@ fn a_node_that_has_left_gets_no_file_even_without_a_quorum_and_holds_up_no_repli
 }
 
 #[test]
+fn replicas_whose_nodes_have_left_are_started_only_at_the_operators_word_for_the_nodes() {
+    let mut model = with_settings(&format!("{ON_POSTGRES}{NOTICE}"), None);
+    (1..=3).for_each(|id| model.replica(id).is_running = false);
+    (model.consent.start_stopped, model.consent.overwrite) = (true, true);
+    let starts = |model: &HostsModel| model.plan().unwrap().steps.iter().any(|step| matches!(step, ApplyStep::Start { .. }));
+    assert!(!starts(&model));
+    model.consent.accept.push(AcceptWord::OldNodesStopped);
+    assert!(starts(&model));
+}
+
+#[test]
 fn lost_settings_of_a_harmless_node_are_restored_without_any_flag() {
     let mut model = with_settings("", None);
     NODES.into_iter().for_each(|name| drop(node(&mut model, name).host.files.remove("node.env")));

@@ -12,7 +12,7 @@ use crate::companion_files::COMPANION_SETTINGS;
 use crate::health::ReplicaHealth;
 use crate::observed::{HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica};
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Consent, Planner, records_for};
-use crate::wanted::{FileScope, Wanted, files_for};
+use crate::wanted::{FileScope, RunPurpose, Wanted, files_for};
 
 pub(super) const NODES: [&str; 2] = ["a", "b"];
 /// A setting that passes the check on the host, and with which a replica does not work.
@@ -28,6 +28,7 @@ pub(super) struct ModelFolder {
     pub(super) keys: u8,
     pub(super) secrets: String,
     pub(super) is_imported: bool,
+    pub(super) purpose: RunPurpose,
 }
 
 #[derive(Clone)]
@@ -85,6 +86,7 @@ impl ModelFolder {
             },
             rendered,
             release: Some(self.release.to_string()),
+            purpose: self.purpose,
         }
     }
 }
@@ -98,6 +100,7 @@ impl HostsModel {
             keys: 2,
             secrets: "a 1\nb 2\n".to_owned(),
             is_imported: false,
+            purpose: RunPurpose::Apply,
         };
         let replicas = (1..=3).map(|id| (id, ObservedReplica::default())).collect();
         let nodes = NODES.map(|name| (name.to_owned(), ObservedNode::default())).into();
