@@ -8,12 +8,14 @@ use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
+use ollin_apply::WayBackProgress;
 use ollin_console::address::AddressList;
 use ollin_console::{out, outln, output, secret};
 use ollin_folder::source::SourceFolder;
 use ollin_schema::view::{ClusterStatus, not_created_message};
 use ollin_schema::{CompanionSetup, CreateRequest, RefusalCode};
+use serde::Serialize;
 
 use crate::cli::{ClusterStatusArgs, CreateArgs};
 use crate::refusal::{CliError, exit};
@@ -26,6 +28,15 @@ const MAX_NAMED_ATTESTERS: usize = 5;
 /// The refresh interval of `ollin status --watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The document of `ollin status --json`.
+#[derive(Serialize)]
+struct FolderStatus<'a> {
+    #[serde(flatten)]
+    status: &'a ClusterStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    way_back: Option<WayBackProgress>,
+}
+
 /// Runs `ollin status` once, or with `--watch` until it is interrupted or its reader has gone. The exit code of a single run
 /// reflects the cluster's health.
 ///
@@ -33,7 +44,11 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// If the replica cannot be reached, or its response is not a status. With `--watch`, such errors are printed and polling
 /// continues.
 pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<ExitCode> {
-    let port = TargetPort::of_status(arguments).await?;
+    let port = TargetPort::of_status(arguments).await.map_err(|error| match way_back(arguments) {
+        // The replicas are retired at the end of the way back.
+        Some(progress) => anyhow!("{progress}. In addition, {error:#}"),
+        None => error,
+    })?;
     if arguments.wait {
         let status = restart_wait::until_next_host_may_stop(&port, Duration::from_secs(arguments.timeout.into())).await?;
         out!("{}", format_status(&status, arguments)?);
@@ -76,13 +91,21 @@ async fn fetch(port: &TargetPort) -> anyhow::Result<ClusterStatus> {
 }
 
 fn format_status(status: &ClusterStatus, arguments: &ClusterStatusArgs) -> anyhow::Result<String> {
+    let way_back = way_back(arguments);
     if arguments.json {
-        return Ok(format!("{}\n", serde_json::to_string_pretty(status)?));
+        return Ok(format!("{}\n", serde_json::to_string_pretty(&FolderStatus { status, way_back })?));
     }
     let can_colour = stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     let ink = if can_colour { ColourMode::Colour } else { ColourMode::Plain };
     let verbosity = if arguments.verbose { Verbosity::Verbose } else { Verbosity::Short };
-    Ok(status_text::render(status, verbosity, ink))
+    let first_line = way_back.map(|progress| status_text::render_way_back(&progress)).unwrap_or_default();
+    Ok(first_line + &status_text::render(status, verbosity, ink))
+}
+
+/// Returns the stage of the way back, if the command runs in a folder that has begun it.
+fn way_back(arguments: &ClusterStatusArgs) -> Option<WayBackProgress> {
+    let is_in_folder = arguments.via.is_some() || uses_folder(arguments.url.as_ref());
+    is_in_folder.then(|| WayBackProgress::of(&SourceFolder::open(".".as_ref()).ok()?))?
 }
 
 pub(crate) async fn create_cluster(arguments: &CreateArgs) -> ExitCode {

@@ -8,6 +8,7 @@ mod members;
 #[cfg(test)]
 mod tests;
 
+use ollin_apply::WayBackProgress;
 use ollin_schema::view::{ClusterStatus, DutyName, HealthVerdict, LeaderChange, NO_ATTESTER, OfficialNodesSection, WarningCode};
 use ollin_text::counted;
 
@@ -26,6 +27,13 @@ pub(crate) enum Verbosity {
     /// The status of a healthy cluster has at most 20 lines, however many keys and nodes there are.
     Short,
     Verbose,
+}
+
+/// Renders the line that precedes the status in a folder whose way back has begun.
+pub(crate) fn render_way_back(progress: &WayBackProgress) -> String {
+    let mut text = StatusTextBuilder::default();
+    text.line("way back", &progress.to_string());
+    text.0
 }
 
 /// Renders the status as text. Released `start` scripts look for the label `health` and for the words `not created`.
