@@ -16,10 +16,12 @@ mod question;
 mod recovery;
 mod refusal;
 mod release;
+mod remote_signer;
 mod restart;
 mod round_trip;
 mod setup;
 mod single_node;
+mod troubled_way_back;
 mod two_rollups;
 
 use std::path::{Path, PathBuf};
@@ -46,6 +48,9 @@ pub const CASES: &[MachineCase] = &[
     MachineCase { name: "interruptions", start: OnPostgres, body: |site| Box::pin(interruption::at_each_step(site)) },
     MachineCase { name: "abandoned-move", start: OnPostgres, body: |site| Box::pin(interruption::abandoned_move(site)) },
     MachineCase { name: "resumed-move", start: OnPostgres, body: |site| Box::pin(interruption::resumed_move(site)) },
+    MachineCase { name: "remote-signer", start: WithoutNodes, body: |site| Box::pin(remote_signer::leave(site)) },
+    MachineCase { name: "troubled-way-back", start: OnPostgres, body: |site| Box::pin(troubled_way_back::through_faults(site)) },
+    MachineCase { name: "way-back-by-hand", start: OnPostgres, body: |site| Box::pin(troubled_way_back::by_hand(site)) },
     MachineCase { name: "two-rollups", start: OnPostgres, body: |site| Box::pin(two_rollups::go_back(site)) },
     MachineCase { name: "native", start: ForNativeMode, body: |site| Box::pin(native::first_cluster(site)) },
     MachineCase { name: "official-nodes", start: ForOfficialNodes, body: |site| Box::pin(official::round_trip(site)) },

@@ -11,6 +11,7 @@ use toml_edit::{DocumentMut, Item, Table};
 use super::machine::Machine;
 use crate::child::Child;
 use crate::cluster::CommandOutput;
+use crate::wait::until_ok;
 
 /// The exit code of a command that has succeeded, and leaves a task such as a node's restart to the operator.
 pub(super) const WORK_REMAINS: i32 = 5;
@@ -68,6 +69,25 @@ impl ClusterFolder {
         ensure!(output.json["error"]["code"] == code, "`{command}` is not refused with `{code}`: {}", output.text);
         ensure!(steps_in(&output.text).next().is_none(), "`{command}` has taken a step before its refusal");
         Ok(output)
+    }
+
+    /// Runs a command at a terminal, at which the operator types `answer`.
+    pub async fn run_at_terminal(&self, command: &str, answer: &str, code: i32) -> Result<CommandOutput> {
+        self.run_with_code(&format!("echo {answer} | script --quiet --return --command '{command}' /dev/null"), code).await
+    }
+
+    /// Waits until a replica of a created cluster knows a leader with a quorum.
+    pub async fn wait_for_leader(&self) -> Result<()> {
+        until_ok("a leader", async || {
+            let status = self.desk.try_run(&format!("cd {}; ollin status --json", self.path)).await?.json;
+            ensure!(
+                status["leader"].is_u64() && status["health"]["verdict"] != "no_quorum",
+                "the status is {}",
+                status["health"]
+            );
+            Ok(())
+        })
+        .await
     }
 
     /// Runs `ollin doctor`, which must find no failure. The disk is an exception, because it is that of the real machine.

@@ -58,7 +58,7 @@ pub(super) async fn restored_backup(site: &mut OperatorSite) -> Result<()> {
 }
 
 /// Adds a node whose publisher is made by a run that is then refused. The operator must still be asked to fund it.
-async fn add_third_node(site: &mut OperatorSite) -> Result<()> {
+pub(super) async fn add_third_node(site: &mut OperatorSite) -> Result<()> {
     let node = HostedNode::install(site.hosts[2].clone(), &site.chain).await?;
     site.folder.run(&format!("ollin cluster extend --node node-3 --node-host {}", node.machine.name)).await?;
     // The node has never run, so `apply` cannot find its unit from a process.

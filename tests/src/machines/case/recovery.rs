@@ -11,10 +11,7 @@ const RECOVER: &str = "setpriv --reuid ollin --regid ollin --clear-groups ollin 
 /// Gives up two replicas, and gets back to three from the folder. No file is edited on any host.
 pub(super) async fn two_lost_replicas(site: &OperatorSite) -> Result<()> {
     let (lost, survivor) = (&site.hosts[..2], &site.hosts[2]);
-    for host in &site.hosts {
-        host.run("systemctl stop ollin").await?;
-    }
-    survivor.run(RECOVER).await?;
+    recover_on_third_host(site).await?;
     site.folder.apply_is_refused("", "other_cluster").await?.ensure_mentions(&["--accept recovered"])?;
 
     // The lost replicas still have their data, so they would be a quorum of the old cluster.
@@ -43,4 +40,12 @@ pub(super) async fn two_lost_replicas(site: &OperatorSite) -> Result<()> {
     site.wait_for_signatures(&site.attester).await?;
     site.folder.apply("").await?;
     site.wait_for_replicas().await
+}
+
+/// Stops all replicas, and makes the third the only member of a new cluster.
+pub(super) async fn recover_on_third_host(site: &OperatorSite) -> Result<()> {
+    for host in &site.hosts {
+        host.run("systemctl stop ollin").await?;
+    }
+    site.hosts[2].run(RECOVER).await.map(drop)
 }

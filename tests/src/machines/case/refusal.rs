@@ -2,9 +2,10 @@
 
 use alloy::primitives::Address;
 use anyhow::Result;
+use ollin_protocol::official::Family;
 use serde_json::json;
 
-use crate::drop_in::{NodeAccess, attester};
+use crate::drop_in::{NodeAccess, SignerClient, attester};
 use crate::machines::OperatorSite;
 use crate::machines::hosted_node::OWN_KEYS;
 use crate::machines::site::{MIGRATE, old_keystore, open_to_machines};
@@ -58,6 +59,19 @@ pub(super) async fn promoted_standby(site: &OperatorSite) -> Result<()> {
     site.folder.is_refused(&command, "node_unsafe").await?.ensure_mentions(&["node-2"])?;
     node.use_database("node-2", &site.database)?;
     node.restart().await.map(drop)
+}
+
+/// Takes the right to lock the table from the nodes' role, which still owns it and signs through it.
+pub(super) async fn role_cannot_lock(site: &OperatorSite) -> Result<()> {
+    let mut database = SignerClient::new(site.database.clone(), Family::V5, site.chain.rollup)?;
+    database.query("REVOKE TRIGGER ON validator_duties FROM aztec", &[]).await?;
+    site.folder.is_refused(&format!("{MIGRATE} --dry-run"), "postgres").await?.ensure_mentions(&["GRANT TRIGGER"])?;
+    database.query("GRANT TRIGGER ON validator_duties TO aztec", &[]).await.map(drop)
+}
+
+/// Leaves out the family, which the replicas then take from the rollup. Only they can tell that it does not fit the table.
+pub(super) async fn other_family(site: &OperatorSite) -> Result<()> {
+    site.folder.is_refused("ollin cluster migrate --dry-run", "family").await.map(drop)
 }
 
 /// Drops the packets for one port of one replica, which the doctor must find too.

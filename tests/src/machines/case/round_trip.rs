@@ -46,7 +46,13 @@ async fn prepare(site: &OperatorSite) -> Result<()> {
     refusal::promoted_standby(site).await?;
     node_release::unknown_duty_stops_the_move(site).await?;
     refusal::firewall(site).await?;
-    site.folder.run_with_code(&format!("{MIGRATE} --dry-run"), 0).await?;
+    refusal::role_cannot_lock(site).await?;
+    refusal::other_family(site).await?;
+    let dry_run = site.folder.run_with_code(&format!("{MIGRATE} --dry-run"), 0).await?;
+    ensure!(dry_run.text.trim_end().ends_with(&format!("`{MIGRATE}`")), "the dry run does not end with the next command");
+    site.folder.run_at_terminal(MIGRATE, "n", REFUSED).await?.ensure_mentions(&["the database aztec", "Go on?"])?;
+    let status = site.folder.try_run("ollin status --json").await?.json;
+    ensure!(status["rules"]["version"] == 1 && !site.is_table_locked().await?, "a run without consent has changed something");
     ensure!(site.restart_nodes().await? == before, "a node has got Ollin's keystore before the move");
     Ok(())
 }
@@ -54,7 +60,10 @@ async fn prepare(site: &OperatorSite) -> Result<()> {
 async fn move_to_ollin(site: &OperatorSite) -> Result<()> {
     site.wait_for_block(site.chain.clock.slot_now()).await?;
     // A replica refuses an import with a word that it does not know, so the command must keep this one to itself.
-    site.folder.run_with_code(&format!("{MIGRATE} --accept rehearsal"), WORK_REMAINS).await?;
+    let moved = site.folder.run_at_terminal(&format!("{MIGRATE} --accept rehearsal --yes"), "n", WORK_REMAINS).await?;
+    let last_line = moved.text.lines().last().unwrap_or_default();
+    ensure!(last_line.starts_with("to do: restart node-2"), "the move does not end with what to do");
+    ensure!(!moved.text.contains("still runs without"), "the move warns of what its restarts explain");
     let first_slot = site.chain.clock.slot_now() + 2;
     ensure!(site.is_table_locked().await?, "a node can still use the old table");
     restart_is_advised_only_while_the_lock_is_seen(site).await?;
@@ -102,17 +111,29 @@ async fn examine(site: &OperatorSite) -> Result<()> {
 
 async fn go_back(site: &OperatorSite, released: &DevAccount) -> Result<()> {
     let backup = site.folder.copy("backup").await?;
-    site.folder
-        .run_with_code("ollin cluster migrate-back --dry-run", 0)
-        .await?
-        .ensure_mentions(&[&released.address.to_string()])?;
+    site.folder.run_with_code("ollin cluster migrate-back --dry-run", 0).await?.ensure_mentions(&[
+        &released.address.to_string(),
+        "the database aztec",
+        &COINBASE.to_string(),
+        "signing stops at about",
+    ])?;
     site.folder.run_with_code("ollin cluster migrate-back --yes", REFUSED).await?.ensure_mentions(&["--accept release"])?;
     ensure!(site.is_table_locked().await?, "a run without consent has unlocked the table");
     site.wait_for_signatures(&site.attester).await?;
 
-    site.folder.run_with_code(MIGRATE_BACK, WORK_REMAINS).await?;
+    let left = site.folder.run_with_code(MIGRATE_BACK, WORK_REMAINS).await?;
     site.ensure_pause_is_short(site.chain.first_rollup()).await?;
+    ensure!(left.text.lines().last().is_some_and(|line| line.contains(" UTC ")), "the last line lacks the end of the signing");
+    let settings = site.nodes[1].machine.read("/etc/ollin-node/node.env")?;
+    ensure!(settings.starts_with("# This node has left") && !settings.contains("cluster.toml"), "the file's notice is wrong");
     site.nodes[1].restart().await?;
+    site.folder.try_run("ollin status").await?.ensure_mentions(&["the way back has given the nodes their files"])?;
+    let doctor = site.folder.run_with_code("ollin doctor", 2).await?;
+    let says = |node: &str, words: &str| doctor.text.lines().any(|line| line.starts_with(node) && line.contains(words));
+    ensure!(
+        says("node-1", "does not run with its new files") && says("node-2", "it runs with its new files"),
+        "the doctor is wrong"
+    );
     site.ensure_blocks_are_protected(&site.nodes[1]).await?;
     backup.is_refused("ollin cluster apply --yes", "moved_back").await?;
     backup.is_refused(MIGRATE, "moved_back").await?;
@@ -122,6 +143,8 @@ async fn go_back(site: &OperatorSite, released: &DevAccount) -> Result<()> {
     site.nodes[1].wait_for_signature(&site.attester).await?;
     site.nodes[0].restart().await?;
     site.finish_way_back().await?;
+    site.folder.try_run("ollin status").await?.ensure_mentions(&["the way back is finished"])?;
+    site.folder.run_with_code("ollin doctor", 0).await?.ensure_mentions(&["the way back is finished"])?;
     for (node, key) in site.nodes.iter().zip(attester_keys(site, LATER_COINBASE).await?) {
         ensure!(key == KeySource::Plain(site.attester.private_key), "the node on {} lacks its key", node.machine.name);
         let lists_released = node.keystore().await?.attesters.contains_key(&released.address);

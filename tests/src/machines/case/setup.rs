@@ -12,7 +12,7 @@ use crate::machines::hosted_node::OWN_KEYS;
 use crate::machines::site::old_keystore;
 
 /// An encrypted key file, whose password is `test`.
-const KEY_FILE: &str = include_str!("../../../../node/duties/keystore/fixtures/v3.json");
+pub(super) const KEY_FILE: &str = include_str!("../../../../node/duties/keystore/fixtures/v3.json");
 
 /// Moves nodes with three keystores. One has a funding account and a delegator's coinbase, and one names an encrypted key file by a
 /// path that exists only at the node.
