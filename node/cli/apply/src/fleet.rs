@@ -10,7 +10,7 @@ use ollin_client::StopRule;
 use ollin_folder::Runtime;
 use ollin_folder::source::{Description, FetchedEdits, Files, SourceFolder, env_file};
 use ollin_protocol::official::Family;
-use ollin_schema::view::{AttesterSummary, ClusterStatus, KeyRole, KnownNode};
+use ollin_schema::view::{AttesterSummary, ClusterPhase, ClusterStatus, KeyRole, KnownNode};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::admin_port::{AdminPort, admin_address};
@@ -211,7 +211,7 @@ impl Fleet {
         replica.health = Some(ReplicaHealth::of(&status));
         replica.fault = fault(&status);
         replica.halt = halt(&status);
-        replica.is_sealed = status.phase == "sealed" && status.halted.is_none();
+        replica.is_sealed = status.phase == ClusterPhase::Sealed && status.halted.is_none();
         replica.cluster_ids.extend(status.cluster_id.clone());
         if replica.health < Some(ReplicaHealth::Voting) {
             return Ok((replica, None));

@@ -1,6 +1,6 @@
 //! Ranks how much a running replica contributes to the signing.
 
-use ollin_schema::view::{ClusterStatus, FitnessName, RestartEffect, WarningCode};
+use ollin_schema::view::{ClusterPhase, ClusterStatus, FitnessName, RestartEffect, WarningCode};
 use serde::{Deserialize, Serialize};
 
 /// The health of a running replica, from worst to best. Hosts store these names while a restart is unconfirmed.
@@ -25,7 +25,12 @@ impl ReplicaHealth {
         let mut codes = status.warnings.iter().map(|warning| &warning.code);
         let is_member = status.members.iter().any(|member| member.raft_id == status.replica.raft_id);
         let is_recovering = codes.clone().any(|code| *code == WarningCode::Recovering);
-        if status.phase == "sealed" || status.halted.is_some() || status.quorum_loss().is_some() || !is_member || is_recovering {
+        if status.phase == ClusterPhase::Sealed
+            || status.halted.is_some()
+            || status.quorum_loss().is_some()
+            || !is_member
+            || is_recovering
+        {
             return Self::Idle;
         }
         let class =

@@ -6,7 +6,9 @@ use std::net::SocketAddr;
 use ollin_client::{AdminClient, AdminKey};
 use ollin_l1::RollupStatus;
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::view::{ClusterStatus, DoctorVerdict, MemberStatus, ReplicaFitness, RollupSummary, StatusWarning};
+use ollin_schema::view::{
+    ClusterPhase, ClusterStatus, DoctorVerdict, MemberStatus, ReplicaFitness, RollupSummary, StatusWarning,
+};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -116,7 +118,7 @@ pub(crate) fn examine(status: &RawClusterStatus, tips: Option<RollupStatus>) -> 
 fn check_leadership(status: &ClusterStatus) -> CheckResult {
     if let Some(reason) = &status.halted {
         Diagnosis::Hindered.with_message(format!("halted: {reason}"))
-    } else if status.phase == "sealed" {
+    } else if status.phase == ClusterPhase::Sealed {
         Diagnosis::NotCreated.with_message("it runs, and the cluster is not created")
     } else if let (Some(leader), None) = (status.leader, status.quorum_loss()) {
         let is_silent = status.silent_members().any(|member| member.id == leader);

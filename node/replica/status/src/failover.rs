@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use ollin_consensus::MemberView;
 use ollin_leader_policy::fitness::NetworkView;
-use ollin_schema::view::{ClusterStatus, FitnessName, ReplicaFitness, StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterPhase, ClusterStatus, FitnessName, ReplicaFitness, StatusWarning, WarningCode};
 
 /// The time for which a problem must last before the status warns of it. Both problems occur briefly while replicas start.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
@@ -54,7 +54,7 @@ pub(crate) fn path_warning(network: &NetworkView) -> Option<StatusWarning> {
 /// Returns the warning's message if every follower that responds is unable to lead. Witnesses and learners never lead, so they
 /// are left out. A follower that does not respond is reported as such elsewhere.
 fn no_successor(status: &ClusterStatus) -> Option<String> {
-    let leader = status.leader.filter(|_| status.phase == "open")?;
+    let leader = status.leader.filter(|_| status.phase == ClusterPhase::Open)?;
     let is_candidate = |report: &&ReplicaFitness| {
         report.id != leader
             && report.age_ms.is_some_and(|age| Duration::from_millis(age) < MemberView::SILENCE_TIMEOUT)
@@ -80,7 +80,7 @@ pub(crate) mod tests {
 
     /// Returns the status of replica 1, which leads a healthy cluster of three.
     pub(crate) fn healthy() -> ClusterStatus {
-        let mut status = ClusterStatus { phase: "open".to_owned(), leader: Some(ReplicaId::new(1)), ..ClusterStatus::default() };
+        let mut status = ClusterStatus { phase: ClusterPhase::Open, leader: Some(ReplicaId::new(1)), ..ClusterStatus::default() };
         status.attesters.push(alloy_primitives::Address::ZERO);
         (status.replica.id, status.replica.role, status.replica.duty_state) =
             (ReplicaId::new(1), RoleName::Leader, DutyState::Active);

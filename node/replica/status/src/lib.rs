@@ -52,9 +52,9 @@ use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_rollup_connector::CanonicalRollup;
 use ollin_schema::view::{
-    ClusterHealth, ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection,
-    LogPosition, MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection,
-    StatusWarning,
+    ClusterHealth, ClusterPhase, ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips,
+    LeadershipSection, LogPosition, MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection,
+    RoleName, RulesSection, StatusWarning,
 };
 use ollin_sequencer::{DraftSender, Protection};
 use ollin_tcp::NameCache;
@@ -352,7 +352,7 @@ impl StatusFeed {
         ClusterStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: Some(view.cluster_id.clone()),
-            phase: if view.phase == SetupPhase::Open { "open" } else { "sealed" }.to_owned(),
+            phase: if view.phase == SetupPhase::Open { ClusterPhase::Open } else { ClusterPhase::Sealed },
             health: None,
             signing: None,
             rules: RulesSection { version: view.rules.get(), supported: versions(view.supported) },

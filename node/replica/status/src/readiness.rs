@@ -1,6 +1,6 @@
 //! Decides whether a replica is ready for requests, as a load balancer or Kubernetes asks at `/ready`.
 
-use ollin_schema::view::{ClusterStatus, HealthVerdict, ReadinessEffect, WarningCode};
+use ollin_schema::view::{ClusterPhase, ClusterStatus, HealthVerdict, ReadinessEffect, WarningCode};
 
 /// Returns the codes of the reasons why the replica is not ready. It is ready if it is part of a quorum and has no fault of its
 /// own. The loss of another replica does not count.
@@ -14,7 +14,7 @@ pub fn unready_because(status: &ClusterStatus) -> Vec<String> {
     let faults = status.warnings.iter().map(|warning| &warning.code).filter(is_fault).map(WarningCode::as_str);
     let lack = if !has_quorum(status) {
         Some("no_quorum")
-    } else if status.phase != "open" && !status.replica.signs_only {
+    } else if status.phase != ClusterPhase::Open && !status.replica.signs_only {
         // A replica knows the leader before it has applied the cluster's creation, and `node_isReady` is false until then.
         Some("not_created")
     } else {
@@ -53,7 +53,7 @@ mod tests {
 
     #[test]
     fn a_native_replica_is_not_ready_before_it_has_applied_the_clusters_creation() {
-        assert_eq!(unready_because(&ClusterStatus { phase: "sealed".to_owned(), ..healthy() }), ["not_created"]);
+        assert_eq!(unready_because(&ClusterStatus { phase: ClusterPhase::Sealed, ..healthy() }), ["not_created"]);
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! Decides from the rest of the status whether a duty that is due now would be signed.
 
-use ollin_schema::view::{ClusterStatus, KeyRole, KeysSection, NO_ATTESTER, OfficialNodesSection, SigningAbility, SigningEffect};
+use ollin_schema::view::{
+    ClusterPhase, ClusterStatus, KeyRole, KeysSection, NO_ATTESTER, OfficialNodesSection, SigningAbility, SigningEffect,
+};
 use ollin_text::counted_as;
 
 pub(crate) fn ability(status: &ClusterStatus) -> SigningAbility {
@@ -16,7 +18,7 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
     let serves_nodes = status.replica.signs_only && official.is_some_and(|section| section.ports_open);
     if status.halted.is_some() {
         Some("this replica is halted, so ask another".to_owned())
-    } else if status.phase != "open" {
+    } else if status.phase != ClusterPhase::Open {
         Some("the cluster is not created".to_owned())
     } else if !crate::readiness::has_quorum(status) {
         Some("this replica knows no leader with a quorum".to_owned())

@@ -13,6 +13,7 @@ use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
 use super::next_duties::{NextDuties, SlotDuties};
 use super::official_nodes::{KnownNode, OfficialNodesSection};
+use super::phase::ClusterPhase;
 use super::rollup::{RollupSummary, SearchProgress};
 use super::slashing::SlashingSection;
 use super::stake::{CheckpointReward, StakeSection};
@@ -37,7 +38,7 @@ pub struct ClusterStatus {
     pub cluster_id: Option<String>,
     /// The phase of the signing log: `sealed` before the cluster is created, and `open` afterwards. Any other value is free-form,
     /// human-readable text.
-    pub phase: String,
+    pub phase: ClusterPhase,
     /// The verdict on the cluster, with its reasons. Absent in the status of releases up to 0.7.0, so read it with
     /// [`ClusterStatus::health()`].
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ollin_text::comma_separated;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterStatus, MemberStatus, ReadinessEffect, StatusWarning, WarningCode};
+use super::{ClusterPhase, ClusterStatus, MemberStatus, ReadinessEffect, StatusWarning, WarningCode};
 
 /// The reason why a cluster does not sign once all of its attesters are released.
 pub const NO_ATTESTER: &str = "the cluster has no attester that may sign";
@@ -38,7 +38,7 @@ impl ClusterHealth {
         let and_warnings = |verdict, first| Self { verdict, reasons: [first].into_iter().chain(warnings.clone()).collect() };
         // A halted replica may have no log. It then reports the phase `sealed` even if the cluster exists, so the phase is
         // ignored.
-        if status.phase == "sealed" && status.halted.is_none() {
+        if status.phase == ClusterPhase::Sealed && status.halted.is_none() {
             return and_warnings(HealthVerdict::Degraded, not_created_message(status.replica.signs_only).to_owned());
         }
         if let Some(loss) = status.quorum_loss() {
@@ -73,7 +73,7 @@ impl ClusterStatus {
 
     /// Checks whether the cluster exists, but every attester is released and past its last slot. A halted replica cannot tell.
     pub fn lacks_attesters(&self) -> bool {
-        self.phase == "open" && self.halted.is_none() && self.attesters.is_empty() && self.pending_releases == 0
+        self.phase == ClusterPhase::Open && self.halted.is_none() && self.attesters.is_empty() && self.pending_releases == 0
     }
 
     /// Adds a warning that only the reader of the status knows of, and lowers the health accordingly.
@@ -103,7 +103,7 @@ pub const fn not_created_message(signs_only: bool) -> &'static str {
 pub fn is_consequence(code: &WarningCode, status: &ClusterStatus) -> bool {
     use WarningCode::{ClockSkew, Drained, L1Endpoint, NoLeader, NotCreated, PortsClosed, SignerSearch, SlashingUnreadable};
     let warns = |cause: WarningCode| status.warnings.iter().any(|warning| warning.code == cause);
-    let is_out_of_service = status.phase == "sealed" || status.halted.is_some() || status.quorum_loss().is_some();
+    let is_out_of_service = status.phase == ClusterPhase::Sealed || status.halted.is_some() || status.quorum_loss().is_some();
     let is_l1_down = warns(L1Endpoint) && !status.l1.endpoints.iter().any(|endpoint| endpoint.healthy);
     // An old L1 head explains one warning about the clock. A second one rests on the other replicas' clocks.
     let skew_warnings = status.warnings.iter().filter(|warning| warning.code == ClockSkew).count();

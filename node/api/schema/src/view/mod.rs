@@ -47,7 +47,7 @@ pub use next_duties::{ComingDuty, EpochDuties, NextDuties, RollupDuties, SlotDut
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{AttestersWithoutNode, KnownNode, OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
 pub use p2p::{AttestationTally, P2pSection};
-pub use phase::LogPhase;
+pub use phase::{ClusterPhase, LogPhase};
 pub use quorum::{MEMBER_TIMEOUT_MS, QuorumLoss};
 pub use rollup::{RollupAdded, RollupSummary, SearchProgress};
 pub use slashing::{SlashingSection, SlashingStage, SlashingState, SlashingTarget};

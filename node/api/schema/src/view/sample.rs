@@ -3,7 +3,7 @@
 use alloy_primitives::Address;
 use ollin_protocol::units::ReplicaId;
 
-use super::{ClusterStatus, DutyState, FitnessName, MemberStatus, ReplicaFitness, RoleName};
+use super::{ClusterPhase, ClusterStatus, DutyState, FitnessName, MemberStatus, ReplicaFitness, RoleName};
 
 /// Returns the status of the leader of a healthy cluster of three.
 pub fn well() -> ClusterStatus {
@@ -19,7 +19,7 @@ pub fn well() -> ClusterStatus {
         lag: Some(0),
     };
     let mut status = ClusterStatus {
-        phase: "open".to_owned(),
+        phase: ClusterPhase::Open,
         leader: Some(ReplicaId::new(1)),
         members: (1..=3).map(member).collect(),
         attesters: vec![Address::ZERO],

@@ -24,7 +24,7 @@ pub(super) fn append(text: &mut StatusTextBuilder, status: &ClusterStatus) {
         text.line("consequence", &format!("{}: {}", warning.code, warning.message));
     }
     text.line("cluster", status.cluster_id.as_deref().unwrap_or("not created"));
-    text.line("phase", or_dash(&status.phase));
+    text.line("phase", or_dash(&status.phase.to_string()));
     let (oldest, newest) = status.rules.supported;
     text.line("rules", &format!("version {}, this program supports {oldest} to {newest}", status.rules.version));
     let replica = &status.replica;

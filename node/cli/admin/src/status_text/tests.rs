@@ -2,8 +2,8 @@ use alloy_primitives::Address;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
 use ollin_schema::view::sample::{well, with_full_disk};
 use ollin_schema::view::{
-    AttestationTally, ClusterHealth, MemberStatus, OfficialNode, P2pSection, ProtectionName, PublisherBalance, ReleasedSlot,
-    ReplicaFitness, SigningAbility, StatusWarning, WarningCode,
+    AttestationTally, ClusterHealth, ClusterPhase, MemberStatus, OfficialNode, P2pSection, ProtectionName, PublisherBalance,
+    ReleasedSlot, ReplicaFitness, SigningAbility, StatusWarning, WarningCode,
 };
 
 use super::*;
@@ -156,7 +156,7 @@ fn status_text_gives_the_reason_why_p2p_is_off_in_one_line() {
 
 #[test]
 fn the_short_status_of_a_sealed_cluster_says_not_created() {
-    let sealed = ClusterStatus { phase: "sealed".to_owned(), ..ClusterStatus::default() };
+    let sealed = ClusterStatus { phase: ClusterPhase::Sealed, ..ClusterStatus::default() };
     assert!(render(&sealed, Verbosity::Short, ColourMode::Plain).contains("not created"));
 }
 

@@ -115,14 +115,14 @@ fn health_without_a_leader_also_lists_the_recovery_warning() {
 #[test]
 fn a_halted_replica_reports_the_halt_as_its_only_health_reason() {
     let halted = Some("its store is empty".to_owned());
-    let status = ClusterStatus { phase: "sealed".to_owned(), leader: None, halted, members: Vec::new(), ..well() };
+    let status = ClusterStatus { phase: ClusterPhase::Sealed, leader: None, halted, members: Vec::new(), ..well() };
     assert_eq!(ClusterHealth::from_status(&status).reasons, ["this replica is halted: its store is empty"]);
 }
 
 #[test]
 fn a_cluster_that_was_not_created_is_degraded() {
     assert_eq!(
-        ClusterHealth::from_status(&ClusterStatus { phase: "sealed".to_owned(), leader: None, ..well() }).verdict.exit_code(),
+        ClusterHealth::from_status(&ClusterStatus { phase: ClusterPhase::Sealed, leader: None, ..well() }).verdict.exit_code(),
         1
     );
 }
