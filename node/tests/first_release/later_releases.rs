@@ -68,7 +68,7 @@ struct LaterClaims {
     audit_head: &'static str,
 }
 
-const FIXTURES: [StoredCluster; 6] = [
+const FIXTURES: [StoredCluster; 7] = [
     StoredCluster {
         file: "rules-2.tar.gz",
         rules: RulesVersion::DROP_IN,
@@ -173,6 +173,23 @@ const FIXTURES: [StoredCluster; 6] = [
             count: 3,
             audit_head: "23894e4e3c8dad76a1d0aec430741e942deff76593edfb561607aeaf88731c11",
         }),
+    },
+    StoredCluster {
+        file: "release-0.7.0.tar.gz",
+        rules: RulesVersion::ROLLUPS,
+        floor: Slot::new(709),
+        watermark: Slot::new(651),
+        checkpoints: 6,
+        later_checkpoints: 0,
+        duties: 32,
+        last_claimed: Slot::new(716),
+        last_index: 81,
+        audit_records: 37,
+        audit_head: "6ac50a1965360c6b92bee7cda7d8ff4de5268cb3cc62b92e2cf0b7a1495681ba",
+        judged: [Some([715, 715]), Some([710, 715]), Some([710, 715])],
+        has_limits: true,
+        mined_bodies: &[12, 18, 18],
+        later_claims: None,
     },
 ];
 
