@@ -10,7 +10,7 @@ use anyhow::{Result, ensure};
 use ollin_schema::view::ProtectionName;
 
 use self::leader_change::LeaderChange;
-pub(super) use self::mixed::{run_fifth, run_fourth, run_previous, run_sixth};
+pub(super) use self::mixed::{run_fifth, run_fourth, run_previous, run_seventh, run_sixth};
 pub(super) use self::round_trip::run_round_trip;
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
@@ -51,8 +51,12 @@ fn sixth_release() -> Result<PathBuf> {
     earlier_program("OLLIN_SIXTH_RELEASE", "a4973f7b")
 }
 
+fn seventh_release() -> Result<PathBuf> {
+    earlier_program("OLLIN_SEVENTH_RELEASE", "d3109c06")
+}
+
 pub(super) fn previous_release() -> Result<PathBuf> {
-    earlier_program("OLLIN_PREVIOUS_RELEASE", "d3109c06")
+    earlier_program("OLLIN_PREVIOUS_RELEASE", "c5992f58")
 }
 
 /// Upgrades a cluster of the first release.

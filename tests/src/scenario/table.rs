@@ -106,6 +106,8 @@ pub const SCENARIOS: &[Scenario] = &[
         body: InWorld(Unstarted, |world, _| Box::pin(rolling::run_fifth(world))) },
     Scenario { name: "rolling-sixth", rollup: Failover,
         body: InWorld(Unstarted, |world, _| Box::pin(rolling::run_sixth(world))) },
+    Scenario { name: "rolling-seventh", rollup: Failover,
+        body: InWorld(Unstarted, |world, _| Box::pin(rolling::run_seventh(world))) },
     Scenario { name: "rolling-previous", rollup: Failover,
         body: InWorld(Unstarted, |world, _| Box::pin(rolling::run_previous(world))) },
     Scenario { name: "round-trip", rollup: Demo,

@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 
 use super::leader_change::LeaderChange;
 use super::{
-    CHANGES, check_nothing_lost, create_cluster, fifth_release, fourth_release, previous_release, protected_slot, sixth_release,
-    transfer,
+    CHANGES, check_nothing_lost, create_cluster, fifth_release, fourth_release, previous_release, protected_slot,
+    seventh_release, sixth_release, transfer,
 };
 use crate::program::program;
 use crate::report::ScenarioOutcome;
@@ -31,6 +31,10 @@ pub(in crate::scenario) async fn run_fifth(world: &mut World) -> Result<Scenario
 
 pub(in crate::scenario) async fn run_sixth(world: &mut World) -> Result<ScenarioOutcome> {
     run_mixed(world, "rolling-sixth", &sixth_release()?).await
+}
+
+pub(in crate::scenario) async fn run_seventh(world: &mut World) -> Result<ScenarioOutcome> {
+    run_mixed(world, "rolling-seventh", &seventh_release()?).await
 }
 
 /// Lets each release take over from the other, and then lead the other through a recovery and through changes of members. This is
