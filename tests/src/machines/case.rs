@@ -6,6 +6,7 @@
 mod access;
 mod companion;
 mod earlier_folder;
+mod eighth_release;
 mod fetch;
 mod interruption;
 mod lost_settings;
@@ -31,7 +32,9 @@ use anyhow::{Context, Result, ensure};
 use futures::future::LocalBoxFuture;
 use ollin_dev_l1::RollupProfile;
 
-use self::CaseStart::{ForNativeMode, ForOfficialNodes, Moved, OnPostgres, OnPostgresWithSeventhRelease, WithoutNodes};
+use self::CaseStart::{
+    ForNativeMode, ForOfficialNodes, Moved, OnPostgres, OnPostgresWithEighthRelease, OnPostgresWithSeventhRelease, WithoutNodes,
+};
 use super::site::OperatorSite;
 use crate::judge::Verdict;
 use crate::program::{earlier_program, program};
@@ -44,6 +47,7 @@ pub const CASES: &[MachineCase] = &[
     MachineCase { name: "earlier-folder", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::take_over(site)) },
     MachineCase { name: "earlier-release", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::upgrade_and_downgrade(site)) },
     MachineCase { name: "earlier-move", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::go_back(site)) },
+    MachineCase { name: "eighth-release", start: OnPostgresWithEighthRelease, body: |site| Box::pin(eighth_release::upgrade_and_downgrade(site)) },
     MachineCase { name: "single-node", start: WithoutNodes, body: |site| Box::pin(single_node::there_and_back(site)) },
     MachineCase { name: "interruptions", start: OnPostgres, body: |site| Box::pin(interruption::at_each_step(site)) },
     MachineCase { name: "abandoned-move", start: OnPostgres, body: |site| Box::pin(interruption::abandoned_move(site)) },
@@ -92,6 +96,8 @@ pub enum CaseStart {
     OnPostgres,
     /// Like `OnPostgres`, but all machines have release 0.6.0, which gave a node several keystores.
     OnPostgresWithSeventhRelease,
+    /// Like `OnPostgres`, but all machines have release 0.7.0.
+    OnPostgresWithEighthRelease,
     /// The nodes sign through Ollin. Other cases may have added keys, nodes and settings.
     Moved,
 }
@@ -135,21 +141,25 @@ impl CaseStart {
 
     /// Returns the `ollin` with which all machines begin.
     pub(super) fn program(self) -> Result<PathBuf> {
-        if self == OnPostgresWithSeventhRelease { earlier_program("OLLIN_SEVENTH_RELEASE", "d3109c06") } else { program("ollin") }
+        match self {
+            OnPostgresWithSeventhRelease => earlier_program("OLLIN_SEVENTH_RELEASE", "d3109c06"),
+            OnPostgresWithEighthRelease => earlier_program("OLLIN_EIGHTH_RELEASE", "c5992f58"),
+            WithoutNodes | ForNativeMode | ForOfficialNodes | OnPostgres | Moved => program("ollin"),
+        }
     }
 
     /// Checks whether real sequencers take the place of the test nodes, so that checkpoints land.
     const fn builds_blocks(self) -> bool {
         match self {
             ForNativeMode | ForOfficialNodes => true,
-            WithoutNodes | OnPostgres | OnPostgresWithSeventhRelease | Moved => false,
+            WithoutNodes | OnPostgres | OnPostgresWithSeventhRelease | OnPostgresWithEighthRelease | Moved => false,
         }
     }
 
     const fn node_count(self) -> usize {
         match self {
             WithoutNodes | ForNativeMode | ForOfficialNodes => 0,
-            OnPostgres | OnPostgresWithSeventhRelease | Moved => 2,
+            OnPostgres | OnPostgresWithSeventhRelease | OnPostgresWithEighthRelease | Moved => 2,
         }
     }
 }

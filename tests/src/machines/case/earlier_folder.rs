@@ -85,7 +85,8 @@ pub(super) async fn go_back(site: &mut OperatorSite) -> Result<()> {
     site.wait_for_signatures(&attester(2)).await
 }
 
-async fn upgrade_desk(site: &mut OperatorSite) -> Result<()> {
+/// Installs this release on the operator's machine, and makes it the site's package.
+pub(super) async fn upgrade_desk(site: &mut OperatorSite) -> Result<()> {
     site.package = site.shared.package("current", std::fs::read(program("ollin")?)?)?;
     site.folder.desk.run(&format!("dpkg --install {}", site.package)).await.map(drop)
 }
