@@ -1,5 +1,6 @@
 // Drives the official HA signer: node official.mjs NODE_MODULES DATABASE_URL...
 // Reads orders {database, millis, pause}, one JSON a line; answers {spent_us, elapsed_us}, the time of every signWithProtection.
+// {database, committee: {first, size}} requests those keys' attestations at once, and answers the microseconds until the last is signed.
 // {chain} makes the duties fit a running chain, and must come before the first load. {settings} adds a database.
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -23,6 +24,7 @@ let attesters;
 let rollup = `0x${'cc'.repeat(20)}`;
 // The duty of each attester in a round.
 let contextOf;
+let slotNow;
 let next = 0;
 const signers = [];
 
@@ -48,8 +50,9 @@ function useChain(chain) {
   rollup = chain.rollup;
   setDefaultCACertificates([readFileSync(chain.authority, 'utf8')]);
   const firstRounds = {};
+  slotNow = () => Math.floor((Date.now() / 1000 - chain.genesis) / chain.seconds);
   contextOf = round => {
-    const slot = Math.floor((Date.now() / 1000 - chain.genesis) / chain.seconds);
+    const slot = slotNow();
     firstRounds[slot] ??= round;
     return { slot, blockNumber: round, blockIndexWithinCheckpoint: 1 + round - firstRounds[slot], dutyType: DutyType.BLOCK_PROPOSAL };
   };
@@ -73,11 +76,27 @@ async function load({ database, millis, pause }) {
   return { spent_us, elapsed_us: Math.round((performance.now() - started) * 1000) };
 }
 
+// All attestations of a slot have the same message, as those of a real committee do.
+async function attest({ database, committee: { first, size } }) {
+  const { signer, sign } = signers[database];
+  const slot = slotNow();
+  const message = Buffer32.fromBigInt(BigInt(slot));
+  const context = { slot, blockNumber: 0, dutyType: DutyType.ATTESTATION };
+  const attestWith = attester => signer.signWithProtection(attester.address, message, context, hash => sign(attester, hash));
+  const called = performance.now();
+  await Promise.all(attesters.slice(first, first + size).map(attestWith));
+  return Math.round((performance.now() - called) * 1000);
+}
+
+function perform(order) {
+  if (order.chain) return useChain(order.chain);
+  if (order.settings) return add(order.settings);
+  return order.committee ? attest(order) : load(order);
+}
+
 for (const databaseUrl of urls) await add({ databaseUrl });
 console.log('ready');
 for await (const line of createInterface({ input: process.stdin })) {
-  const order = JSON.parse(line);
-  const answer = order.chain ? useChain(order.chain) : await (order.settings ? add(order.settings) : load(order));
-  console.log(JSON.stringify(answer));
+  console.log(JSON.stringify(await perform(JSON.parse(line))));
 }
 process.exit(0);

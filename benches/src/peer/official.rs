@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
@@ -71,13 +72,27 @@ impl OfficialSignerProcess {
     /// Times the official signer's `signWithProtection` method, which claims a duty in the database and signs it, for `millis`
     /// milliseconds. The caller waits for `pause` after every duty, which does not count towards the duty's latency.
     pub(crate) fn load_with_pauses(&mut self, database: SignerInstance, millis: u64, pause: Duration) -> Result<CallLatencies> {
-        let at = match database {
-            SignerInstance::Alone => 0,
-            SignerInstance::WithStandby => 1,
-            SignerInstance::Added(at) => at,
-        };
-        let order = json!({ "database": at, "millis": millis, "pause": pause.as_millis() });
+        let order = json!({ "database": database.index(), "millis": millis, "pause": pause.as_millis() });
         writeln!(self.requests, "{order}")?;
         serde_json::from_str(&self.line()?).context("the official signer's answer")
+    }
+
+    /// Requests the current slot's attestations of the chain's keys with the indexes `keys`, all at once. Returns the microseconds
+    /// until the last one is signed. Fails if one of these keys has already attested in this slot at this database.
+    pub(crate) fn attest_at_once(&mut self, database: SignerInstance, keys: Range<usize>) -> Result<u32> {
+        let order = json!({ "database": database.index(), "committee": { "first": keys.start, "size": keys.len() } });
+        writeln!(self.requests, "{order}")?;
+        serde_json::from_str(&self.line()?).context("the official signer's answer")
+    }
+}
+
+impl SignerInstance {
+    /// Returns the position of this instance in the script's list of signers.
+    const fn index(self) -> usize {
+        match self {
+            Self::Alone => 0,
+            Self::WithStandby => 1,
+            Self::Added(index) => index,
+        }
     }
 }

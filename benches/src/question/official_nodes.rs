@@ -1,7 +1,10 @@
 //! Measures the official signer's latency with three replicas as its database, both directly and through a companion, and
-//! compares it with PostgreSQL.
+//! compares it with PostgreSQL. The first table is about single duties, and the second about a whole committee's attestations.
+
+mod committee;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use ollin_bench_report::{ReportSection, ms, ratio};
@@ -18,6 +21,8 @@ use crate::peer::{OfficialSignerProcess, SignerInstance};
 use crate::sample::Quantiles;
 use crate::setting::BenchSettings;
 
+/// The number of attesters that the node signs for.
+const KEYS: usize = 500;
 /// The number of timed rounds, in each of which every setup has one turn.
 const ROUNDS: u64 = 75;
 /// The length of a turn. The speed of a shared disk changes within seconds, and short turns expose all setups to the same changes.
@@ -36,7 +41,7 @@ struct Subject {
     keys: Keys,
     connection: &'static str,
     database: SignerInstance,
-    /// The time of each duty in all timed rounds.
+    /// The time of each duty, or of each committee's attestations, in all timed rounds.
     spent_us: Vec<u32>,
 }
 
@@ -88,7 +93,7 @@ impl ClusterWithCompanion {
 
 async fn measure(setting: &BenchSettings, official: &mut OfficialSignerProcess, section: &mut ReportSection) -> Result<()> {
     let site = TestChain::start(RollupProfile::Failover, &setting.path("ours")).await?;
-    let attesters: Vec<_> = (0..500).map(attester).collect();
+    let attesters: Vec<_> = (0..KEYS).map(attester).collect();
     let own = ClusterWithCompanion::start(&site, "cluster", &attesters, program("ollin")?).await?;
     let peer = match setting.peer_program.clone() {
         Some(ollin) => Some(ClusterWithCompanion::start(&site, "peer", &attesters, ollin).await?),
@@ -106,10 +111,12 @@ async fn measure(setting: &BenchSettings, official: &mut OfficialSignerProcess, 
             subject.spent_us.extend(official.load_with_pauses(subject.database, TURN_MS, PAUSE)?.spent_us);
         }
     }
+    let committees = committee::measure(setting, official, &subjects, Duration::from_secs(site.clock.slot_duration)).await?;
     for cluster in peer.iter().chain([&own]) {
         cluster.require_same_leader().await?;
     }
-    table(&subjects, section)
+    table(&subjects, "a duty: p50, ms", section)?;
+    table(&committees, &format!("{} attestations at once: p50, ms", committee::SIZE), section)
 }
 
 /// Creates the setups. PostgreSQL comes first, and then PostgreSQL with a standby.
@@ -141,11 +148,12 @@ fn subjects(
     Ok(subjects)
 }
 
-fn table(subjects: &[Subject], section: &mut ReportSection) -> Result<()> {
+/// Adds a table with a row for each setup. `timed` is the heading of the column with the median.
+fn table(subjects: &[Subject], timed: &str, section: &mut ReportSection) -> Result<()> {
     let [alone, with_standby, ..] = subjects else { bail!("PostgreSQL was not measured") };
     let alone = alone.latency()?;
     let with_standby = with_standby.latency()?;
-    section.head(["keys", "database", "a duty: p50, ms", "p99", "p50 over PostgreSQL's", "over that with a standby"]);
+    section.head(["keys", "database", timed, "p99", "p50 over PostgreSQL's", "over that with a standby"]);
     for subject in subjects {
         let own = subject.latency()?;
         section.row([
