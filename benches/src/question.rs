@@ -47,7 +47,7 @@ pub(crate) enum Measured {
     Libraries,
     /// A single program, so that the benchmark is repeated for another build.
     OneProgram,
-    /// Both builds, which take turns in each round.
+    /// Both builds, which run side by side and share each table.
     BothPrograms,
 }
 
@@ -55,14 +55,10 @@ impl Benchmark {
     pub(crate) const fn measured(self) -> Measured {
         match self {
             Self::State | Self::Avm => Measured::Libraries,
-            Self::OfficialNodes => Measured::BothPrograms,
-            Self::Claims
-            | Self::Failover
-            | Self::Idle
-            | Self::Regions
-            | Self::HardwareModule
-            | Self::ManyKeys
-            | Self::Throughput => Measured::OneProgram,
+            Self::Idle | Self::OfficialNodes => Measured::BothPrograms,
+            Self::Claims | Self::Failover | Self::Regions | Self::HardwareModule | Self::ManyKeys | Self::Throughput => {
+                Measured::OneProgram
+            }
         }
     }
 
