@@ -48,6 +48,7 @@ pub const CASES: &[MachineCase] = &[
     MachineCase { name: "earlier-release", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::upgrade_and_downgrade(site)) },
     MachineCase { name: "earlier-move", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::go_back(site)) },
     MachineCase { name: "eighth-release", start: OnPostgresWithEighthRelease, body: |site| Box::pin(eighth_release::upgrade_and_downgrade(site)) },
+    MachineCase { name: "eighth-begun", start: OnPostgresWithEighthRelease, body: |site| Box::pin(eighth_release::finish_what_was_begun(site)) },
     MachineCase { name: "single-node", start: WithoutNodes, body: |site| Box::pin(single_node::there_and_back(site)) },
     MachineCase { name: "interruptions", start: OnPostgres, body: |site| Box::pin(interruption::at_each_step(site)) },
     MachineCase { name: "abandoned-move", start: OnPostgres, body: |site| Box::pin(interruption::abandoned_move(site)) },

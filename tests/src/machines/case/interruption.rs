@@ -142,7 +142,7 @@ pub(super) async fn resumed_move(site: &OperatorSite) -> Result<()> {
     .await
 }
 
-async fn kill_after_the_lock(site: &OperatorSite) -> Result<()> {
+pub(super) async fn kill_after_the_lock(site: &OperatorSite) -> Result<()> {
     start_replicas(site).await?;
     site.wait_for_block(site.chain.clock.slot_now()).await?;
     let migrate = site.folder.spawn(MIGRATE)?;

@@ -59,20 +59,25 @@ async fn is_refused_without_l1(site: &OperatorSite) -> Result<()> {
     site.ensure_working().await
 }
 
-async fn stop_after_the_release(site: &OperatorSite) -> Result<()> {
+/// Runs `migrate-back` on a database that fails when the table is unlocked.
+pub(super) async fn stop_after_the_release(site: &OperatorSite) -> Result<()> {
     let superuser = NodeAccess { user: "postgres".into(), ..site.database.clone() };
     let mut database = SignerClient::new(superuser, Family::V5, site.chain.rollup)?;
     for statement in FAIL_COMMITS {
         database.query(statement, &[]).await?;
     }
     site.folder.run_with_code(MIGRATE_BACK, 1).await?.ensure_mentions(&["Step: releasing", "run this command again"])?;
-    database.query("DROP EVENT TRIGGER fail_commits", &[]).await?;
-    let status = site.folder.try_run("ollin status --json").await?;
-    ensure!(status.json["way_back"]["stage"] == "released", "the status does not name the stage");
+    database.query("DROP EVENT TRIGGER fail_commits", &[]).await.map(drop)
+}
+
+pub(super) async fn ensure_stage(site: &OperatorSite, stage: &str) -> Result<()> {
+    let named = site.folder.try_run("ollin status --json").await?.json["way_back"]["stage"].take();
+    ensure!(named == stage, "the status names the stage {named}, expected {stage}");
     Ok(())
 }
 
 async fn repair_and_recover(site: &OperatorSite) -> Result<()> {
+    ensure_stage(site, "released").await?;
     let before = node_files(site).await?;
     site.folder.set("settings.LOG_LEVEL", "warn")?;
     site.folder.set("nodes.node-1.companion.LOG_LEVEL", "warn")?;
@@ -84,9 +89,7 @@ async fn repair_and_recover(site: &OperatorSite) -> Result<()> {
     site.folder.run_with_code("ollin cluster apply --yes --accept recovered", WORK_REMAINS).await?;
     site.folder.wait_for_leader().await?;
     ensure!(node_files(site).await? == before, "a repair has changed a node's files");
-    let status = site.folder.try_run("ollin status --json").await?;
-    ensure!(status.json["way_back"]["stage"] == "recorded", "the way back trusts a release from before the recovery");
-    Ok(())
+    ensure_stage(site, "recorded").await.context("a release from before the recovery does not count")
 }
 
 /// Goes back by hand while two replicas are stopped, retires them when they return, and later moves again with a new coinbase.
