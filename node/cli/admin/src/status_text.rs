@@ -9,7 +9,7 @@ mod members;
 mod tests;
 
 use ollin_apply::WayBackProgress;
-use ollin_schema::view::{ClusterStatus, DutyName, HealthVerdict, LeaderChange, NO_ATTESTER, OfficialNodesSection, WarningCode};
+use ollin_schema::view::{ClusterStatus, DutyName, HealthVerdict, LeaderChange, OfficialNodesSection, WarningCode};
 use ollin_text::counted;
 
 pub(crate) use attesters::render_attesters;
@@ -47,7 +47,7 @@ pub(crate) fn render(status: &ClusterStatus, verbosity: Verbosity, ink: ColourMo
     }
     if let Some(signing) = &status.signing {
         // Releases up to 0.7.0 say that a cluster without attesters can sign.
-        let obstacle = signing.reason.as_deref().or(status.lacks_attesters().then_some(NO_ATTESTER));
+        let obstacle = signing.reason.as_deref().or(status.no_attester_reason());
         text.line("can sign", &obstacle.map_or("yes".to_owned(), |reason| format!("no: {reason}")));
     }
     for advice in status.official_nodes.as_ref().map_or(&status.advice, |section| &section.advice) {

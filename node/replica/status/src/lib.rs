@@ -382,7 +382,7 @@ impl StatusFeed {
             members: members(view, leads),
             unreachable_members: Vec::new(),
             attesters: unreleased_attesters(log),
-            pending_releases: self.pending_releases(),
+            pending_releases: Some(self.pending_releases()),
             keys: None,
             warnings: self.warnings(view, archiver, &l1),
             advice: Vec::new(),

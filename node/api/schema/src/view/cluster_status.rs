@@ -76,9 +76,10 @@ pub struct ClusterStatus {
     pub unreachable_members: Vec<ReplicaId>,
     /// The attesters that this cluster signs for.
     pub attesters: Vec<Address>,
-    /// The number of released attesters whose last slot has not ended. They still sign, but are not among the `attesters`.
-    #[serde(default)]
-    pub pending_releases: usize,
+    /// The number of released attesters whose last slot has not ended. They still sign, but are not among the `attesters`. Absent
+    /// in the status of releases up to 0.7.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_releases: Option<usize>,
     /// The comparison of the replicas' keys. Absent in the status of releases up to 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<KeysSection>,

@@ -9,6 +9,8 @@ use super::{ClusterPhase, ClusterStatus, MemberStatus, ReadinessEffect, StatusWa
 
 /// The reason why a cluster does not sign once all of its attesters are released.
 pub const NO_ATTESTER: &str = "the cluster has no attester that may sign";
+/// The same reason for a replica of release 0.7.0 or an earlier one, which does not say whether a last slot is still to come.
+const ALL_RELEASED: &str = "all attesters are released, and each signs only until its last slot";
 
 /// The health of a cluster, as one replica sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,8 +49,9 @@ impl ClusterHealth {
         }
         let halted = status.halted.iter().map(|reason| format!("this replica is halted: {reason}"));
         let members = unable_members(status).into_iter().chain(silent_members(status));
-        let no_attester =
-            status.lacks_attesters().then(|| format!("{NO_ATTESTER}: add one with `ollin attester add`, or retire the cluster"));
+        let no_attester = status
+            .no_attester_reason()
+            .map(|reason| format!("{reason}: add one with `ollin attester add`, or retire the cluster"));
         let reasons: Vec<_> = halted.chain(members).chain(no_attester).chain(warnings).collect();
         Self { verdict: if reasons.is_empty() { HealthVerdict::Healthy } else { HealthVerdict::Degraded }, reasons }
     }
@@ -73,7 +76,15 @@ impl ClusterStatus {
 
     /// Checks whether the cluster exists, but every attester is released and past its last slot. A halted replica cannot tell.
     pub fn lacks_attesters(&self) -> bool {
-        self.phase == ClusterPhase::Open && self.halted.is_none() && self.attesters.is_empty() && self.pending_releases == 0
+        self.phase == ClusterPhase::Open
+            && self.halted.is_none()
+            && self.attesters.is_empty()
+            && self.pending_releases.unwrap_or_default() == 0
+    }
+
+    /// Says why no attester may sign, if that is so.
+    pub fn no_attester_reason(&self) -> Option<&'static str> {
+        self.lacks_attesters().then_some(if self.pending_releases.is_some() { NO_ATTESTER } else { ALL_RELEASED })
     }
 
     /// Adds a warning that only the reader of the status knows of, and lowers the health accordingly.

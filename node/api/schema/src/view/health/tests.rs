@@ -161,9 +161,11 @@ fn a_readers_warning_degrades_a_served_verdict_and_never_improves_it() {
 
 #[test]
 fn a_cluster_is_degraded_once_its_last_attester_may_no_longer_sign() {
-    let leaving = ClusterStatus { attesters: Vec::new(), pending_releases: 1, ..well() };
+    let leaving = ClusterStatus { attesters: Vec::new(), pending_releases: Some(1), ..well() };
     assert_eq!(leaving.health().verdict, HealthVerdict::Healthy);
-    let health = ClusterStatus { pending_releases: 0, ..leaving }.health();
+    let of_earlier_release = ClusterStatus { pending_releases: None, ..leaving.clone() }.health();
+    assert!(of_earlier_release.reasons[0].contains("until its last slot"), "a released key may still sign");
+    let health = ClusterStatus { pending_releases: Some(0), ..leaving }.health();
     assert_eq!(health.verdict, HealthVerdict::Degraded);
     assert_eq!(
         health.reasons,
