@@ -68,7 +68,14 @@ async fn every_subcommand_takes_its_defaults_from_the_clusters_folder() {
     rewrite(format!("{without_endpoints}\n[hosts.2.settings]\nETHEREUM_HOSTS = \"{}\"\n", facts.rpc_url));
     shell.run_json("sequencer status").await;
     rewrite(description.replace("\n[settings]", "\n[settings]\nROLLUP_VERSION = \"newest\""));
-    shell.refused("sequencer status", "setting").await.assert_contains("ROLLUP_VERSION");
+    shell.run_json("sequencer status").await;
+
+    let key_file: Value = serde_json::from_str(include_str!("../../duties/keystore/fixtures/v3.json")).unwrap();
+    std::fs::create_dir_all(shell.path("keys/encrypted")).unwrap();
+    shell.write("keys/encrypted/a.json", &key_file);
+    let of_node = json!({ "attester": { "path": "/var/lib/keystore/v3/a.json", "password": "test" }, "feeRecipient": RECIPIENT });
+    shell.write("keys/second.json", json!({ "schemaVersion": 1, "validators": [of_node] }));
+    assert_eq!(shell.run_json("sequencer status").await["attesters"].as_array().unwrap().len(), 2, "a key file by a node's path");
     rewrite(description.replace("release =", "relaese ="));
     shell.refused("sequencer status", "folder").await;
     let given = shell.run(&format!("sequencer status --l1-rpc-urls {}", facts.rpc_url)).await;

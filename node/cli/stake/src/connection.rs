@@ -76,7 +76,15 @@ impl ConnectionArgs {
     /// Connects with the defaults of the current folder. A fault in the folder does not stop a command that names its endpoints.
     pub(crate) async fn connect(&self, need: KeystoreNeed) -> Result<StakeContext, StakeError> {
         match self.with_defaults_of_folder(Path::new(".")) {
-            Ok(completed) => completed.connect_as_given(need).await,
+            Ok(mut completed) => {
+                let uses_folders_keys = self.key_store_directory.is_none() && completed.key_store_directory.is_some();
+                // If the copy fails, loading the keystores themselves names the fault, or does without them.
+                let copy = uses_folders_keys.then(|| SourceFolder::open(Path::new(".")).ok()?.loadable_keys().ok()?).flatten();
+                if let Some(copy) = &copy {
+                    completed.key_store_directory = copy.path().join("keys").try_into().ok();
+                }
+                completed.connect_as_given(need).await
+            }
             Err(error) if non_empty(&self.l1_rpc_urls).is_some() => {
                 errln!(
                     "warning: going on without this folder's settings and keys: {}",
@@ -126,7 +134,8 @@ impl ConnectionArgs {
             l1_rpc_urls: setting(&self.l1_rpc_urls, "ETHEREUM_HOSTS"),
             l1_chain_id: setting(&self.l1_chain_id, "L1_CHAIN_ID"),
             registry_address: setting(&self.registry_address, "REGISTRY_CONTRACT_ADDRESS"),
-            rollup_version: setting(&self.rollup_version, "ROLLUP_VERSION"),
+            // Replicas read that setting only until their cluster is created, so the folder's may name a rollup that has ended.
+            rollup_version: self.rollup_version.clone(),
             key_store_directory: self.key_store_directory.clone().or(keys),
         })
     }

@@ -59,6 +59,24 @@ impl SourceFolder {
         Ok(KeystoreFolder::parse(&directory, &self.key_files())?)
     }
 
+    /// Returns a temporary folder whose `keys` a loader can open, or `None` if the keystores refer to no file. The folder's own
+    /// keystores may name a key file by the path that it had at a node.
+    ///
+    /// # Errors
+    /// If a keystore is invalid, or the folder cannot be written.
+    pub fn loadable_keys(&self) -> Result<Option<tempfile::TempDir>> {
+        let mut keystores = self.keystores()?;
+        if keystores.referenced_contents().is_empty() {
+            return Ok(None);
+        }
+        let copy = disk::temporary_folder(&std::path::absolute(&self.root)?)?;
+        let mut files = Files::from_iter(keystores.relocate(&copy.path().join("keys").to_string_lossy()));
+        files.extend(keystores.files().map(|(path, contents)| (file_name(path), contents)));
+        let files: Files = files.into_iter().map(|(name, contents)| (format!("keys/{name}"), contents)).collect();
+        disk::write_unsynced(copy.path(), &files)?;
+        Ok(Some(copy))
+    }
+
     fn key_files(&self) -> Files {
         let files = self.description.keys.iter().flat_map(|folder| self.files_in(folder));
         files.map(|(name, contents)| (name.to_owned(), contents.clone())).collect()
