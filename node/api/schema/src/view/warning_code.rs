@@ -179,8 +179,8 @@ warning_codes! {
     /// expired blobs and a full disk, see [The archive](native/archive.md).
     Archiver = "archiver":
         Unready, CanSign, DoctorFails, AllowsRestart, AdminOnly, NativeOnly, ["OllinWarning"];
-    /// This replica is [reading a long chain, or copying another replica's archive](native/archive.md). The message gives the
-    /// progress and the time left. Wait.
+    /// This replica has just started and has not read L1 yet, or it is [reading a long chain, or copying another replica's
+    /// archive](native/archive.md). In the last two cases, the message gives the progress and the time left. Wait.
     CatchingUp = "catching_up":
         Unready, CanSign, DoctorWarns, HoldsRestart, Public, NativeOnly, ["OllinWarning"];
     /// This replica needs [a copy of an archive](native/archive.md#a-copy-from-another-replica), and cannot get it now. The
