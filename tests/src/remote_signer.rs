@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 
+use alloy::dyn_abi::TypedData;
 use alloy::primitives::{Address, Bytes};
 use alloy::signers::SignerSync;
 use alloy::signers::local::PrivateKeySigner;
@@ -15,7 +16,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// A server with the two methods of Web3Signer that a replica uses. It runs until it is dropped.
+/// A server with the methods of Web3Signer that list accounts and sign duties. It runs until it is dropped.
 pub(crate) struct TestRemoteSigner {
     pub(crate) url: String,
     refused: watch::Sender<Vec<Address>>,
@@ -49,7 +50,12 @@ fn respond(keys: &[PrivateKeySigner], refused: &[Address], call: &Value) -> Opti
     if call["method"] == "eth_accounts" {
         return Some(json!(keys.iter().map(PrivateKeySigner::address).collect::<Vec<_>>()));
     }
-    let (address, message): (Address, Bytes) = serde_json::from_value(call["params"].clone()).ok()?;
+    let (address, message): (Address, String) = serde_json::from_value(call["params"].clone()).ok()?;
     let key = keys.iter().find(|key| key.address() == address && !refused.contains(&address))?;
-    Some(json!(alloy::hex::encode_prefixed(key.sign_message_sync(&message).ok()?.as_bytes())))
+    let signature = if call["method"] == "eth_signTypedData" {
+        key.sign_hash_sync(&serde_json::from_str::<TypedData>(&message).ok()?.eip712_signing_hash().ok()?)
+    } else {
+        key.sign_message_sync(&message.parse::<Bytes>().ok()?)
+    };
+    Some(json!(alloy::hex::encode_prefixed(signature.ok()?.as_bytes())))
 }

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use alloy::primitives::{Address, B256};
+use alloy::primitives::{Address, B256, b256};
 use anyhow::{Context, Result, ensure};
 use ollin_dev_l1::DevAccount;
 use ollin_test_servers::TcpProxy;
@@ -17,12 +17,15 @@ use crate::machines::{HostedNode, OperatorSite};
 use crate::network::HARNESS;
 use crate::remote_signer::TestRemoteSigner;
 
+/// The key in [`KEY_FILE`], which is the first of the public test mnemonic.
+const KEY_IN_FILE: B256 = b256!("ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80");
+
 /// Refuses the move while only the node reaches its signer. Then takes the signer's keys into the replicas, and switches it off.
 pub(super) async fn leave(site: &mut OperatorSite) -> Result<()> {
     let key_file: Value = serde_json::from_str(KEY_FILE)?;
-    let encrypted = DevAccount { address: Address::deserialize(&key_file["address"])?, private_key: B256::ZERO };
+    let encrypted = DevAccount { address: Address::deserialize(&key_file["address"])?, private_key: KEY_IN_FILE };
     let publisher = publisher_of(1);
-    let signer = TestRemoteSigner::start(&[site.attester.clone(), publisher.clone()]).await?;
+    let signer = TestRemoteSigner::start(&[site.attester.clone(), encrypted.clone(), publisher.clone()]).await?;
     let port = Url::parse(&signer.url)?.port().context("the signer has no port")?;
     let proxy = TcpProxy::start_at((HARNESS, port).into(), (Ipv4Addr::LOCALHOST, port).into())?;
     let url = format!("http://{HARNESS}:{port}");

@@ -54,7 +54,7 @@ async fn is_refused_without_l1(site: &OperatorSite) -> Result<()> {
     for command in ["ollin cluster migrate-back --dry-run", MIGRATE_BACK] {
         site.folder.is_refused(command, "way_back").await?.ensure_mentions(&["could not release", "ollin cluster apply"])?;
     }
-    site.network.remove_packet_filters()?;
+    site.network.restore_links()?;
     site.wait_for_replicas().await?;
     site.ensure_working().await
 }
@@ -143,13 +143,14 @@ async fn leave_by_hand(site: &OperatorSite) -> Result<()> {
     }
     for (number, node) in (1..).zip(&site.nodes) {
         site.folder.run(&format!("scp -r way-back/node-{number}/* {}:/etc/ollin-node", node.machine.name)).await?;
+        node.machine.run("chown -R aztec /etc/ollin-node/ollin-keys").await?;
     }
     site.restart_in_turn().await
 }
 
 /// Returns the checksums of the nodes' and the companions' files.
 async fn node_files(site: &OperatorSite) -> Result<Vec<String>> {
-    let command = "find /etc/ollin-node /etc/ollin-companion -type f ! -path '*/.*' -exec sha256sum {} + 2> /dev/null | sort";
+    let command = "find /etc/ollin-node /etc/ollin/companion -type f -exec sha256sum {} + | sort";
     try_join_all(site.nodes.iter().map(|node| node.machine.run(command))).await
 }
 
