@@ -52,6 +52,10 @@ impl ApplyArgs {
         Self { yes: false, ..self }
     }
 
+    pub(crate) const fn only_fetches(&self) -> bool {
+        self.fetch || self.fetch_keys
+    }
+
     pub(crate) fn timeout(&self) -> Duration {
         Duration::from_secs(self.timeout.into())
     }

@@ -67,26 +67,18 @@ impl FolderSession {
     /// Brings the hosts in line with the folder, or fetches from them.
     pub(crate) async fn apply(&mut self, arguments: &ApplyArgs) -> Result<ApplyReport> {
         let is_described = self.folder.root().join(DESCRIPTION_FILE).exists();
-        let only_fetches = arguments.fetch || arguments.fetch_keys;
-        // The reason why a way back keeps the cluster from being started or recovered.
-        let obstacle = self.require_nodes_on_ollin().await.err();
-        let purpose = match self.stage().apply_scope() {
-            ApplyScope::Everything if arguments.finishes_move => RunPurpose::Move,
-            ApplyScope::Everything => RunPurpose::Apply,
-            ApplyScope::Nothing if !only_fetches => bail!(moved_back()),
-            ApplyScope::Repair | ApplyScope::Nothing => RunPurpose::Repair { may_start_cluster: obstacle.is_none() },
-        };
+        let only_fetches = arguments.only_fetches();
+        // Retired hosts may belong to a new cluster by now, which the following checks would report instead.
+        ensure!(only_fetches || self.stage().apply_scope() != ApplyScope::Nothing, moved_back());
+        let recoveries = self.folder.history.retired_clusters.len();
         if is_recorded_as_retired(&self.observed, self.cluster_id()) {
             let message = "this copy is from before `cluster recover`: update it with --fetch";
             ensure!(only_fetches, CommandRefused::new(RefusalCode::StaleFolder, message));
         } else {
-            let earlier_id = self.cluster_id().to_owned();
             follow_recovery(&mut self.folder, &self.observed, &arguments.consent).map_err(invalid_folder)?;
-            if self.cluster_id() != earlier_id {
-                self.release_again_after_recovery(obstacle)?;
-            }
             self.observed.require_cluster(self.cluster_id(), &self.folder.history)?;
         }
+        let purpose = self.purpose_of_run(arguments, self.folder.history.retired_clusters.len() > recoveries).await?;
         let report = ApplyReport { dry_run: arguments.dry_run, ..ApplyReport::default() };
         let mut run = ApplyRun { arguments, id: new_run_id(), purpose, session: self, report };
         // In an outdated copy, a fetch would take these changes for the operator's own.
@@ -194,6 +186,10 @@ impl ApplyRun<'_> {
         } else {
             if !plan.steps.is_empty() {
                 self.ask(&plan, &rendered, &filter).await?;
+                let starts_replica = plan.steps.iter().any(|step| matches!(step, ApplyStep::Start { .. }));
+                if wanted.only_repairs() && starts_replica && self.session.observed.cluster.is_none() {
+                    self.session.forget_release();
+                }
                 self.session.folder.history.runs.insert(self.id.clone());
                 self.session.folder.history.is_old_database_closed |= self.session.observed.cluster.is_some()
                     && self.arguments.consent.accept.contains(&AcceptWord::OldNodesStopped);

@@ -24,6 +24,8 @@ pub(crate) struct Wanted {
     /// The hash of the release on the operator's machine, if it has one.
     pub(crate) release: Option<String>,
     pub(crate) purpose: RunPurpose,
+    /// True if the folder has the files for a way back by hand.
+    pub(crate) has_way_back_files: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +54,7 @@ impl Wanted {
             rendered,
             release,
             purpose: RunPurpose::Apply,
+            has_way_back_files: folder.has_way_back_files(),
             folder: folder.as_applied(),
         }
     }

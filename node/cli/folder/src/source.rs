@@ -53,7 +53,9 @@ use ollin_consensus::ClusterFile;
 pub use render::RenderedCluster;
 use serde::{Deserialize, Serialize};
 use toml_edit::DocumentMut;
-pub use way_back::{Destination, ReleaseLimits, SlotTimes, WAY_BACK_FOLDER, WayBackRecord, WayBackStage, has_way_back_notice};
+pub use way_back::{
+    Destination, ReleaseLimits, SLOTS_AHEAD, SlotTimes, WAY_BACK_FOLDER, WayBackRecord, WayBackStage, has_way_back_notice,
+};
 
 use crate::assignment::SettingOrigin;
 

@@ -100,7 +100,10 @@ async fn take_steps(folder: SourceFolder, arguments: &WayBackArgs) -> Result<Way
             }
             go_back(&mut way_back, first, arguments.mode()).await?;
         }
-        BackWork::ReleaseOnly => way_back.release_after_leaving_by_hand().await?,
+        BackWork::ReleaseOnly => {
+            way_back.release_after_leaving_by_hand().await?;
+            way_back.keep_table_open().await;
+        }
         BackWork::None => way_back.keep_table_open().await,
     }
     Ok(way_back.finish().await)
@@ -131,10 +134,6 @@ impl WayBackSteps for WayBack<'_> {
         Ok(self.release_or_retire(checked).await?)
     }
 
-    fn recorded_end(&self, checked: WayBackChecked) -> Result<SigningEnded, CliError> {
-        Ok(self.end_in_record(checked)?)
-    }
-
     async fn clear(&mut self, ended: SigningEnded) -> Result<SlotsCleared, CliError> {
         self.clear_slots(&ended).await
     }
@@ -162,7 +161,11 @@ impl WayBack<'_> {
         let stays_on_ollin = self.session.has_ollins_files(node)
             && !self.session.runs_without_ollin(node)
             && node.presence != NodePresence::Outdated;
-        if !stays_on_ollin || !self.repeats_plan()? || self.record.release.is_none() {
+        // After a recovery, no companion reaches the cluster.
+        let is_released =
+            self.record.release.is_some() || (self.session.observed.cluster.is_some() && self.unreleased().is_empty());
+        let has_signing_stopped = is_released || !node.has_files_of(self.session.cluster_id());
+        if !stays_on_ollin || !self.repeats_plan()? || !has_signing_stopped {
             return Err(error);
         }
         self.session.observed.nodes.remove(name);

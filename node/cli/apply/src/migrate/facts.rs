@@ -1,6 +1,10 @@
 //! Collects the facts of the move from the folder and the observed hosts.
 
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
 use ollin_folder::source::{Standing, WayBackRecord, WayBackStage};
+use ollin_schema::{CommandRefused, RefusalCode};
 
 use super::stage::{LogState, MoveFacts, MoveStage, RetiredHosts, WayBackFacts};
 use crate::observed::{HostName, Installation, ObservedCluster, ObservedNode};
@@ -35,16 +39,33 @@ impl FolderSession {
         all.max_by_key(|record| (record.is_by_hand, record.family.is_some(), record.stage, record.release.is_some()))
     }
 
+    /// Refuses an outdated copy of the folder. Returns the last runs of `ollin cluster apply` on the hosts.
+    pub(super) fn require_current_copy(&self) -> Result<BTreeSet<String>> {
+        let history = &self.folder.history;
+        let own_ids = Vec::from_iter(self.own_cluster_ids());
+        let mut runs = BTreeSet::new();
+        for (_, host) in self.observed.hosts() {
+            // A retired host may have got the runs of a new cluster's folder.
+            if self.stage_on(host) != Some(WayBackStage::Retired) {
+                let stale =
+                    "a newer copy of this folder has been applied: use that copy, or run `ollin cluster apply --fetch-keys`";
+                ensure!(host.record.is_known_to(history, &own_ids), CommandRefused::new(RefusalCode::StaleFolder, stale));
+                runs.extend(host.record.last_apply().cloned());
+            }
+        }
+        Ok(runs)
+    }
+
     /// Returns how far the way back has come on one host.
     pub(crate) fn stage_on(&self, host: &Installation) -> Option<WayBackStage> {
         self.record_on(host).map(|record| record.stage)
     }
 
-    /// Returns a host's record. Of one from before a recovery only the decision counts, because the release may be forgotten.
+    /// Returns a host's record. A release from before a recovery does not count, because the survivor may have missed it.
     fn record_on(&self, host: &Installation) -> Option<WayBackRecord> {
         let records = &host.record.ways_back;
         let earlier = || self.folder.history.retired_clusters.iter().find_map(|id| records.get(id));
-        records.get(self.cluster_id()).cloned().or_else(|| earlier().map(WayBackRecord::before_release))
+        records.get(self.cluster_id()).cloned().or_else(|| earlier().map(WayBackRecord::without_release))
     }
 
     /// Returns the observed cluster, unless a retired host has shown it. Such a host may belong to a new cluster by now.

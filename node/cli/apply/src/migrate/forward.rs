@@ -43,6 +43,8 @@ struct NodeMove<'a> {
     client: &'a AdminClient,
     session: FolderSession,
     rendered: RenderedCluster,
+    /// True if the replicas are too old to try the creation.
+    is_creation_untried: bool,
     /// The cluster, if this run has created it.
     created: Option<ClusterCreated>,
     /// The steps at the hosts, and the operator's tasks.
@@ -73,7 +75,16 @@ pub async fn migrate(
         .await
         .map_err(|error| if has_begun { error.with_advice("An earlier run may have locked the table") } else { error })?;
     let facts = MoveFacts { log: log_state(&phase), ..session.move_facts() };
-    let run = NodeMove { arguments, consent, client: &client, session, rendered, created: None, report: ApplyReport::default() };
+    let run = NodeMove {
+        arguments,
+        consent,
+        client: &client,
+        session,
+        rendered,
+        is_creation_untried: false,
+        created: None,
+        report: ApplyReport::default(),
+    };
     Box::pin(run.take_steps(facts)).await
 }
 

@@ -11,7 +11,7 @@ use ollin_client::CliError;
 use super::stage::{BackStage, ForwardStage, MoveStage};
 
 const UNFINISHED: &str = "The way back has begun, and a node cannot sign until it has its files: correct that, and run this command \
-                          again. `ollin cluster apply` can still repair the replicas' settings";
+                          again. `ollin cluster apply` can still repair the replicas' settings, and docs/go-back.md has the steps by hand";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RunMode {
@@ -103,10 +103,9 @@ pub trait WayBackSteps {
     async fn confirm(&mut self, checked: Self::Checked) -> Result<Self::Checked, CliError>;
     /// Writes the decision into the folder and to the hosts that lack it.
     async fn record(&mut self, checked: Self::Checked) -> Result<Self::Checked, CliError>;
-    /// Releases the keys, or retires the replicas of a cluster that was never created.
+    /// Releases the keys, or retires the replicas of a cluster that was never created. If an earlier run has done so, it still reads
+    /// the last slots from a cluster that answers, because the recorded ones may be those of a forgotten release.
     async fn end_signing(&mut self, checked: Self::Checked) -> Result<Self::Ended, CliError>;
-    /// Returns the end that an earlier run has recorded.
-    fn recorded_end(&self, checked: Self::Checked) -> Result<Self::Ended, CliError>;
     /// Unlocks the table for the later slots, or waits until the last slot has passed.
     async fn clear(&mut self, ended: Self::Ended) -> Result<Self::Cleared, CliError>;
     async fn deliver(&mut self, cleared: Self::Cleared) -> Result<(), CliError>;
@@ -180,13 +179,10 @@ pub(crate) async fn go_back<S: WayBackSteps>(steps: &mut S, first: BackStep, mod
         checked = steps.confirm(checked).await?;
     }
     let remaining = async {
-        let ended = match first {
-            BackStep::Question | BackStep::Release => {
-                let checked = steps.record(checked).await?;
-                steps.end_signing(checked).await?
-            }
-            BackStep::Limit => steps.recorded_end(checked)?,
-        };
+        if first != BackStep::Limit {
+            checked = steps.record(checked).await?;
+        }
+        let ended = steps.end_signing(checked).await?;
         let cleared = steps.clear(ended).await?;
         steps.deliver(cleared).await
     };

@@ -1,22 +1,23 @@
-//! Decides whether `cluster apply` may bring a cluster back while its way back is unfinished.
+//! Decides what `cluster apply` may do while a way back is unfinished.
 
 use anyhow::{Context, Result, ensure};
-use ollin_folder::source::{Destination, WAY_BACK_FOLDER};
+use ollin_console::errln;
+use ollin_folder::source::{Destination, WAY_BACK_FOLDER, WayBackStage};
 use ollin_node_table::is_locked_at;
 use ollin_schema::{CommandRefused, RefusalCode};
 
+use super::stage::{ApplyScope, moved_back};
+use crate::arguments::ApplyArgs;
 use crate::session::FolderSession;
+use crate::wanted::RunPurpose;
 
 impl FolderSession {
     /// Checks that no node can have begun to sign without Ollin. Only then may replicas run that have perhaps forgotten the release.
-    pub(crate) async fn require_nodes_on_ollin(&self) -> Result<()> {
+    async fn require_nodes_on_ollin(&self) -> Result<()> {
         let Some(record) = self.way_back_record() else { return Ok(()) };
-        ensure!(self.stage().may_revive_cluster(), "a node may have its keys already");
+        ensure!(self.stage().may_revive_cluster() && record.stage < WayBackStage::Cleared, "a node may have its keys already");
         ensure!(record.family.is_some(), "the cluster was never created");
-        ensure!(
-            !self.folder.root().join(WAY_BACK_FOLDER).exists(),
-            "the folder {WAY_BACK_FOLDER} has files for a way back by hand"
-        );
+        ensure!(!self.folder.has_way_back_files(), "the folder {WAY_BACK_FOLDER} has files for a way back by hand");
         for name in self.folder.description().nodes.keys() {
             let node = self.observed.nodes.get(name).with_context(|| format!("{name} cannot be examined"))?;
             // A node that the move has not reached is held up by the lock.
@@ -29,23 +30,47 @@ impl FolderSession {
             );
         }
         if record.destination == Destination::Postgres {
+            errln!("Checking that the nodes' table is still locked.");
             let url = self.folder.before_move()?.operator_url.context("this folder does not know the nodes' database")?;
             ensure!(is_locked_at(&url).await.context("the nodes' table cannot be examined")?, "the nodes' table is not locked");
         }
         Ok(())
     }
 
-    /// Makes an unfinished way back release the keys again, because the recovered cluster may not know of the release. `obstacle` is
-    /// the error of [`Self::require_nodes_on_ollin`] from before the folder took the new id.
-    pub(crate) fn release_again_after_recovery(&mut self, obstacle: Option<anyhow::Error>) -> Result<(), CommandRefused> {
-        if let Some(obstacle) = obstacle {
-            let message = format!(
-                "the way back has begun and {obstacle:#}, so the recovered cluster could sign beside a node: keep it stopped, and go \
-                 back by hand as docs/go-back.md says"
-            );
-            return Err(CommandRefused::new(RefusalCode::MovedBack, message));
+    /// Returns what a run of `cluster apply` may do. `is_recovered` is true if this run has just followed a recovery.
+    pub(crate) async fn purpose_of_run(
+        &mut self,
+        arguments: &ApplyArgs,
+        is_recovered: bool,
+    ) -> Result<RunPurpose, CommandRefused> {
+        match self.stage().apply_scope() {
+            ApplyScope::Everything if arguments.finishes_move => return Ok(RunPurpose::Move),
+            ApplyScope::Everything => return Ok(RunPurpose::Apply),
+            ApplyScope::Nothing if !arguments.only_fetches() => return Err(moved_back()),
+            ApplyScope::Repair | ApplyScope::Nothing => {}
         }
-        self.folder.history.way_back = self.way_back_record().map(|record| record.before_release());
-        Ok(())
+        if self.observed.cluster.is_some() && !is_recovered {
+            return Ok(RunPurpose::Repair { may_start_cluster: false });
+        }
+        match self.require_nodes_on_ollin().await {
+            Err(obstacle) if is_recovered => Err(CommandRefused::new(
+                RefusalCode::MovedBack,
+                format!(
+                    "the way back has begun, and the recovered cluster could sign beside a node ({obstacle:#}): keep it stopped, and go \
+                     back by hand as docs/go-back.md says"
+                ),
+            )),
+            outcome => {
+                if is_recovered {
+                    self.forget_release();
+                }
+                Ok(RunPurpose::Repair { may_start_cluster: outcome.is_ok() })
+            }
+        }
+    }
+
+    /// Makes an unfinished way back ask the cluster again, because started or recovered replicas may not know of the release.
+    pub(crate) fn forget_release(&mut self) {
+        self.folder.history.way_back = self.way_back_record().map(|record| record.without_release());
     }
 }

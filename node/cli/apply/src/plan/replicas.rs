@@ -101,7 +101,11 @@ impl<'a> Planner<'a> {
     fn may_have_lost_nodes(self) -> bool {
         match self.wanted.purpose {
             RunPurpose::Repair { may_start_cluster } => !may_start_cluster && self.observed.cluster.is_none(),
-            RunPurpose::Apply | RunPurpose::Move => self.observed.nodes.values().any(|node| self.stays_away(node)),
+            RunPurpose::Apply | RunPurpose::Move => {
+                let has_unseen_node = self.wanted.description.nodes.keys().any(|name| !self.observed.nodes.contains_key(name));
+                let is_suspected = self.wanted.has_way_back_files && has_unseen_node && self.observed.cluster.is_none();
+                (is_suspected && !self.has_word_for_old_nodes()) || self.observed.nodes.values().any(|node| self.stays_away(node))
+            }
         }
     }
 

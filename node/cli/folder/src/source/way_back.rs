@@ -16,6 +16,8 @@ use super::{Files, RenderedCluster, RenderedNode, SourceFolder, disk, logins};
 
 /// The subfolder into which `--files-only` writes.
 pub const WAY_BACK_FOLDER: &str = "way-back";
+/// The number of slots after the current one for which a node may have made claims.
+pub const SLOTS_AHEAD: u64 = 3;
 pub(super) const NOTICE: &str =
     "# This node has left Ollin, so you may edit this file. Keep it, because it names the node's database and keys.\n";
 
@@ -84,6 +86,18 @@ pub struct SlotTimes {
 }
 
 impl ReleaseLimits {
+    /// Returns limits that also cover whatever may have been signed until the Unix time `now`. Those of release 0.7.0 stay as they are.
+    #[must_use]
+    pub fn covering(&self, now: u64) -> Self {
+        let mut limits = self.clone();
+        for (rollup, times) in &self.slot_times {
+            let last = limits.last_slots.entry(*rollup).or_default();
+            *last = times.slot_at(now).saturating_add(SLOTS_AHEAD).max(*last);
+            limits.attestations_end_at = limits.attestations_end_at.max(times.end_of(last.saturating_add(1)));
+        }
+        limits
+    }
+
     /// Returns the Unix time at which the first of the last slots ends. For a record of release 0.7.0, it is one slot too late.
     pub fn signing_ends_at(&self) -> Option<u64> {
         let end = |(rollup, last): (&Address, &Slot)| {
@@ -113,10 +127,9 @@ impl WayBackRecord {
         &self.attesters - &self.given_up
     }
 
-    /// Returns the decision alone, as it was before the release.
     #[must_use]
-    pub fn before_release(&self) -> Self {
-        Self { stage: WayBackStage::Recorded, release: None, ..self.clone() }
+    pub fn without_release(&self) -> Self {
+        Self { release: None, ..self.clone() }
     }
 }
 
@@ -182,6 +195,11 @@ impl SourceFolder {
         Ok(files)
     }
 
+    /// Checks whether `--files-only` has written the nodes' files, with which they may have left by hand.
+    pub fn has_way_back_files(&self) -> bool {
+        self.root.join(WAY_BACK_FOLDER).exists()
+    }
+
     /// Writes each node's files into a subfolder of [`WAY_BACK_FOLDER`].
     ///
     /// # Errors
@@ -193,5 +211,23 @@ impl SourceFolder {
             files.iter().try_for_each(|(path, file)| disk::replace(&root.join(name).join(path), Some(file)))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limits_are_raised_to_the_slots_that_may_have_been_claimed_and_never_lowered() {
+        let limits = ReleaseLimits {
+            last_slots: [(Address::ZERO, Slot::new(20))].into(),
+            attestations_end_at: 1_220,
+            slot_times: [(Address::ZERO, SlotTimes { genesis_time: 1_000, slot_duration_s: 10 })].into(),
+        };
+        assert_eq!(limits.signing_ends_at(), Some(1_210));
+        assert_eq!(limits.covering(1_100), limits);
+        let later = limits.covering(1_305);
+        assert_eq!((later.last_slots[&Address::ZERO], later.attestations_end_at), (Slot::new(33), 1_350));
     }
 }

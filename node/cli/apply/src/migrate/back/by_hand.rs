@@ -20,16 +20,17 @@ impl WayBack<'_> {
         if unreleased > 0 {
             errln!("The cluster releases {} for good.", counted(unreleased, "attester"));
         }
-        if !self.is_resumed() {
+        if !self.record.is_by_hand {
             errln!("Each replica that can be reached is retired, so a node that still uses Ollin stops signing at once.");
         }
+        let has_word = self.record.is_by_hand;
+        self.record.is_by_hand = true;
         if self.arguments.dry_run {
             return Ok(());
         }
-        if !self.is_resumed() {
+        if !has_word {
             self.require_word(true).await?;
         }
-        self.record.is_by_hand = true;
         // Release 0.7.0 then delivers no keys either.
         self.record.keeps_settings = true;
         self.save_record()?;

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use anyhow::{Context, Result, ensure};
 use ollin_folder::source::{Destination, WayBackRecord, WayBackStage};
-use ollin_schema::{CommandRefused, RefusalCode};
 
 use super::{WayBack, WayBackArgs, refusal};
 use crate::migrate::order::BackWork;
@@ -21,7 +20,7 @@ impl<'a> WayBack<'a> {
         ensure!(has_nodes, refusal("cluster.toml lists no official node. To move keys to another cluster, see docs/keys.md"));
         let stage = session.stage();
         let earlier = session.way_back_record().filter(|_| stage.back() != Some(BackStage::Intended));
-        let runs = require_current_copy(&session)?;
+        let runs = session.require_current_copy()?;
         let knows_databases = knows_databases(&session)?;
         forget_retired_hosts(&mut session);
         session.observed.require_cluster(session.cluster_id(), &session.folder.history)?;
@@ -59,22 +58,6 @@ impl<'a> WayBack<'a> {
             shown_warnings: 0,
         })
     }
-}
-
-/// Refuses an outdated copy of the folder. Returns the last runs of `ollin cluster apply` on the hosts.
-fn require_current_copy(session: &FolderSession) -> Result<BTreeSet<String>> {
-    let history = &session.folder.history;
-    let own_ids = Vec::from_iter(session.own_cluster_ids());
-    let mut runs = BTreeSet::new();
-    for (_, host) in session.observed.hosts() {
-        // A retired host may have got the runs of a new cluster's folder.
-        if session.stage_on(host) != Some(WayBackStage::Retired) {
-            let stale = "a newer copy of this folder has been applied: use that copy, or run `ollin cluster apply --fetch-keys`";
-            ensure!(host.record.is_known_to(history, &own_ids), CommandRefused::new(RefusalCode::StaleFolder, stale));
-            runs.extend(host.record.last_apply().cloned());
-        }
-    }
-    Ok(runs)
 }
 
 /// Checks that no node's files name another database than the one that this copy of the folder has recorded for it.

@@ -32,7 +32,8 @@ impl WayBack<'_> {
     pub(super) async fn clear_slots(&mut self, ended: &SigningEnded) -> Result<SlotsCleared, CliError> {
         let was_cleared = self.stage.back() == Some(BackStage::Cleared);
         if self.record.destination != Destination::Postgres {
-            if self.was_created() && !was_cleared {
+            let has_waited = was_cleared && ended.limits().attestations_end_at <= now();
+            if self.was_created() && !has_waited {
                 self.wait_for_end(ended.limits()).await?;
             }
             return Ok(SlotsCleared(()));

@@ -37,9 +37,9 @@ impl WayBackProgress {
 
     fn description(&self) -> String {
         let stage = match self.stage {
-            BackStage::Intended | BackStage::Recorded => "the way back has begun, and the keys may still be unreleased",
-            BackStage::Released => "the way back has released the keys, and the nodes lack their files",
-            BackStage::Cleared => "the way back has released the keys, and a node may still lack its files",
+            BackStage::Intended | BackStage::Recorded => "the way back has begun, and the cluster may still sign",
+            BackStage::Released => "the way back has ended the cluster's signing, and the nodes lack their files",
+            BackStage::Cleared => "the way back has ended the cluster's signing, and a node may still lack its files",
             BackStage::Delivered => "the way back has given the nodes their files, with which they sign after a restart",
             BackStage::Retiring => "the nodes have left, and some hosts are not retired yet",
             BackStage::Retired => "the way back is finished: the nodes have left, and the cluster is retired",

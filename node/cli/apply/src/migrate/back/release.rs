@@ -7,7 +7,7 @@ use alloy_primitives::Address;
 use anyhow::{Context, Result, bail, ensure};
 use ollin_client::AdminClient;
 use ollin_console::errln;
-use ollin_folder::source::{ReleaseLimits, SlotTimes};
+use ollin_folder::source::{ReleaseLimits, SlotTimes, WayBackStage};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{AttesterSummary, RollupSummary};
 use ollin_schema::{DutiesRequest, DutiesResponse};
@@ -16,6 +16,7 @@ use ollin_text::counted;
 use super::WayBack;
 use super::checks::WayBackChecked;
 use crate::fleet::POLL_INTERVAL;
+use crate::migrate::text::now;
 
 /// The time in which the asked replica must have applied the release.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -31,20 +32,20 @@ impl SigningEnded {
 
 impl WayBack<'_> {
     /// Releases the keys, or makes sure that a cluster which was never created cannot be created any more.
-    pub(super) async fn release_or_retire(&mut self, checked: WayBackChecked) -> Result<SigningEnded> {
-        if self.was_created() {
+    pub(super) async fn release_or_retire(&mut self, _: WayBackChecked) -> Result<SigningEnded> {
+        if self.was_created() && self.session.observed.cluster.is_some() {
             self.release().await?;
-        } else {
+        } else if !self.was_created() && self.awaits_release() {
             errln!("Step: retiring the replicas, so that the cluster cannot be created any more.");
             self.retire_replicas().await;
             ensure!(self.findings.errors.is_empty(), self.findings.errors.join("; "));
         }
-        self.end_in_record(checked)
-    }
-
-    pub(super) fn end_in_record(&self, _: WayBackChecked) -> Result<SigningEnded> {
         ensure!(self.record.release.is_some() || !self.was_created(), "the attesters are not released");
-        Ok(SigningEnded(self.record.release.clone().unwrap_or_default()))
+        let recorded = self.record.release.clone().unwrap_or_default();
+        // Replicas that cannot be asked may have forgotten the release, and signed until now.
+        let is_table_open = self.table.is_some() && self.record.stage >= WayBackStage::Cleared;
+        let is_confirmed = self.session.observed.cluster.is_some() || is_table_open;
+        Ok(SigningEnded(if is_confirmed { recorded } else { recorded.covering(now()) }))
     }
 
     /// Returns the attesters of the record that the observed cluster still signs for.
@@ -58,15 +59,23 @@ impl WayBack<'_> {
         let attesters = &self.record.attesters;
         if !self.unreleased().is_empty() {
             errln!("Step: releasing {}.", counted(attesters.len(), "attester"));
-            port.duties(&DutiesRequest::ReleaseAttesters { attesters: attesters.clone(), last_slot: None }).await?;
+            let request = DutiesRequest::ReleaseAttesters { attesters: attesters.clone(), last_slot: None };
+            // The last slots of a release that the replicas have forgotten are too low, so no later run may find them.
+            self.record.release = None;
+            self.save_record()?;
+            port.duties(&request).await?;
         }
-        self.record.release = Some(await_limits(&port, attesters).await?);
+        self.record.release = Some(await_limits(&port, &self.record.attesters).await?);
         self.save_record()
     }
 }
 
 /// Waits until the replica has applied the release. The answer to a release has only the first rollup's slots, so each rollup is read.
 async fn await_limits(client: &AdminClient, attesters: &BTreeSet<Address>) -> Result<ReleaseLimits> {
+    if let Ok(limits) = read_limits(client, attesters).await {
+        return Ok(limits);
+    }
+    errln!("Waiting up to {} s until the replica shows the last slots.", APPLY_TIMEOUT.as_secs());
     let started = Instant::now();
     loop {
         match read_limits(client, attesters).await {

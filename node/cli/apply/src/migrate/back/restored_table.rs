@@ -3,22 +3,20 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use ollin_client::CliError;
 use ollin_console::errln;
-use ollin_folder::source::Destination;
+use ollin_folder::source::{Destination, ReleaseLimits, SLOTS_AHEAD};
 use ollin_node_table::{DatabaseSession, MarkedTable, TableLock};
 use ollin_protocol::units::Slot;
 
 use super::{WayBack, refusal};
 use crate::migrate::text::{database_name, now};
 
-/// The number of slots after the current one for which a node may have made claims.
-const SLOTS_AHEAD: u64 = 3;
 const BY_HAND: &str = "unlock it with steps 3 and 4 of \"Without a quorum\" in docs/go-back.md";
 
 impl WayBack<'_> {
-    /// Examines the table of nodes that all have their files. No result holds up the retirement, except a lock that stays.
+    /// Examines the table of nodes that all have their files, or that have left by hand. No result holds up the retirement, except a lock that stays.
     pub(super) async fn keep_table_open(&mut self) {
         let is_nodes_table = self.knows_databases || self.arguments.to_postgres.is_some();
         if self.record.destination != Destination::Postgres || !is_nodes_table {
@@ -34,12 +32,22 @@ impl WayBack<'_> {
             Ok(table) => table,
             Err(error) => return self.findings.warnings.push(unexamined(error.to_string())),
         };
+        // The nodes may have gone to a new database, and their old one must stay locked.
+        let recorded = self.session.folder.before_move().ok().and_then(|record| record.operator_url);
+        let is_proven = self.knows_databases && recorded.as_ref() == Some(&url);
+        if !is_proven && self.has_own_lock(&table) {
+            let name = database_name(&url);
+            return self
+                .findings
+                .remaining
+                .push(format!("{name} has the move's lock: if the nodes use that database, {BY_HAND}"));
+        }
         if let Err(error) = self.undo_lock(table).await {
             self.findings.errors.push(format!("the table in {} is locked, so no node signs: {error}", database_name(&url)));
         }
     }
 
-    async fn undo_lock(&mut self, table: MarkedTable<'_>) -> Result<(), CliError> {
+    async fn undo_lock(&mut self, mut table: MarkedTable<'_>) -> Result<(), CliError> {
         // A later move keeps the minimum slots, and a backup from before the way back lacks them.
         if table.lock == TableLock::Unnamed && !self.session.own_cluster_ids().any(|id| table.has_minimum_of(id)) {
             return Err(refusal(format!("unless a later move has made that lock, {BY_HAND}")).into());
@@ -47,8 +55,10 @@ impl WayBack<'_> {
         if !self.has_own_lock(&table) {
             return Ok(());
         }
+        if self.record.is_by_hand {
+            return Err(refusal(BY_HAND).into());
+        }
         let reopening = self.reopening(self.slots_after_restore()?);
-        let mut table = table;
         if self.arguments.dry_run {
             self.findings.warnings.push("the table has the move's lock again, which a run without --dry-run undoes".to_owned());
             return table.try_reopening(&reopening).await;
@@ -69,11 +79,7 @@ impl WayBack<'_> {
     /// Returns the slots that a restored table must refuse. It has lost the rows of all duties since the way back.
     pub(super) fn slots_after_restore(&self) -> Result<BTreeMap<Address, Slot>> {
         let unknown = || refusal(format!("the move's lock is back, and the record lacks the times of the slots, so {BY_HAND}"));
-        let Some(limits) = self.record.release.as_ref().filter(|_| !self.record.roles.is_empty()) else { bail!(unknown()) };
-        let minimum = |(rollup, last): (&Address, &Slot)| {
-            let current = limits.slot_times.get(rollup).with_context(unknown)?.slot_at(now());
-            Ok((*rollup, current.saturating_add(SLOTS_AHEAD).max(*last)))
-        };
-        limits.last_slots.iter().map(minimum).collect()
+        let is_complete = |limits: &&ReleaseLimits| !limits.slot_times.is_empty() && !self.record.roles.is_empty();
+        Ok(self.record.release.as_ref().filter(is_complete).with_context(unknown)?.covering(now()).last_slots)
     }
 }

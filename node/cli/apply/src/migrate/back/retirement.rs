@@ -31,16 +31,19 @@ impl WayBack<'_> {
         for (name, reason) in observed.unreachable.iter().filter(|(name, _)| matches!(name, HostName::Node(_))) {
             self.findings.errors.push(format!("{name} may not have left, because {reason}: repeat this command later"));
         }
-        // After a way back by hand, nobody has checked that a node may start.
         let signs = |(name, node): &(&String, &ObservedNode)| {
-            self.rendered.nodes.contains_key(*name) && !self.session.has_ollins_files(node) && !self.record.is_by_hand
+            self.rendered.nodes.contains_key(*name) && !self.session.has_ollins_files(node)
         };
         let due = Vec::from_iter(observed.nodes.iter().filter(signs).filter(|(_, node)| node.lacks_delivered_settings()));
         let awaits_restarts = !due.is_empty();
-        let is_in_use = due.iter().any(|(_, node)| node.variables.is_some());
+        // After a way back by hand, a node on Ollin may sign beside one that has left, so the cluster does not wait for it.
+        let is_in_use = !self.record.is_by_hand && due.iter().any(|(_, node)| node.variables.is_some());
         let has_native_attesters =
             observed.cluster.as_ref().is_some_and(|cluster| !cluster.bound.is_subset(&(&cluster.drop_in | &cluster.released)));
-        self.findings.remaining.extend(due.iter().map(|(name, node)| format!("restart {name}{}", node.restart_advice())));
+        let condition = if self.record.is_by_hand { "once you have taken steps 3 and 4 by hand, " } else { "" };
+        self.findings
+            .remaining
+            .extend(due.iter().map(|(name, node)| format!("{condition}restart {name}{}", node.restart_advice())));
         let mut reached = self.findings.errors.is_empty().then_some(WayBackStage::Delivered);
         if is_in_use {
             self.findings.remaining.push("then run `ollin cluster migrate-back` again, which retires the cluster".to_owned());

@@ -52,15 +52,15 @@ impl NodeMove<'_> {
     }
 
     /// Completes the checks with the replica's trial of the creation.
-    pub(super) fn require_tried(&self, _: NodesReady, trial: &Trial<()>) -> Result<MoveChecked, CommandRefused> {
-        match trial {
-            // The real run tries the import itself, once it has raised the rules.
-            Trial::Unsupported if self.arguments.dry_run => Err(CommandRefused::new(
-                RefusalCode::NotApplied,
-                "the replicas run an earlier release, which cannot try the creation: give them this release with `ollin cluster apply`",
-            )),
-            Trial::Unsupported | Trial::Passed(()) => Ok(MoveChecked(())),
+    pub(super) fn with_trial(&mut self, _: NodesReady, trial: &Trial<()>) -> MoveChecked {
+        if let Trial::Unsupported = trial {
+            self.is_creation_untried = true;
+            errln!(
+                "warning: the replicas run an earlier release, which cannot try the creation. The move may still be refused for the \
+                 family, the clock or another signer: give them this release with `ollin cluster apply`"
+            );
         }
+        MoveChecked(())
     }
 
     /// Checks that every node is stopped, or signs through the marked table.

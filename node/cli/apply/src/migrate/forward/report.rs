@@ -32,13 +32,17 @@ impl NodeMove<'_> {
     }
 
     fn next_steps(&self, replay: Option<&DryRunReport>) -> Result<String, CliError> {
-        const PASSED: &str = "All checks have passed, and nothing was changed.";
+        let passed = if self.is_creation_untried {
+            "The creation was not tried, the other checks have passed, and nothing was changed."
+        } else {
+            "All checks have passed, and nothing was changed."
+        };
         let is_before_stop = replay.is_none() && self.session.observed.cluster.is_none() && self.awaits_operator();
         if is_before_stop {
             return Ok(self
                 .tasks_before_creation()?
                 .iter()
-                .fold(PASSED.to_owned(), |text, task| format!("{text}\nto do: {task}")));
+                .fold(passed.to_owned(), |text, task| format!("{text}\nto do: {task}")));
         }
         let is_url_from_flag = self.arguments.from_postgres != std::env::var("OLLIN_FROM_POSTGRES").ok();
         let url = if is_url_from_flag && replay.is_some() { " with the same --from-postgres" } else { "" };
@@ -48,7 +52,7 @@ impl NodeMove<'_> {
                 "to do: find out why Ollin would have refused those duties. If it may refuse such duties from now on, {command}"
             )
         } else {
-            format!("{PASSED}\nto do: {command}")
+            format!("{passed}\nto do: {command}")
         })
     }
 

@@ -47,7 +47,7 @@ impl MoveSteps for StoppedNodesMove<'_, '_> {
         if run.stop_tasks().is_empty() {
             run.require_safe(None).await?;
         }
-        Ok(run.require_tried(ready, &trial)?)
+        Ok(run.with_trial(ready, &trial))
     }
 
     async fn confirm(&mut self, _: MoveChecked) -> Result<Option<StopConfirmed>, CliError> {
@@ -65,6 +65,8 @@ impl MoveSteps for StoppedNodesMove<'_, '_> {
 
     async fn check_still_closed(&mut self) -> Result<NodesStopped, CliError> {
         errln!("An earlier run has made the checks.");
+        // An outdated copy could give the nodes and the cluster a key that has been taken out since.
+        self.0.session.require_current_copy()?;
         self.0.require_safe(None).await?;
         if !self.0.arguments.risks().contains(&AcceptedRisk::Unheard) {
             let command = self.0.arguments.after_stop().command_line()?;

@@ -121,7 +121,7 @@ impl<'a> TableMove<'a, '_> {
         let ready = self.run.require_ready(Some(schema.family), attesters).await?;
         errln!("Trying the lock, the import and the creation.");
         let trial = self.import()?.preview().await?.try_creation(self.run.client).await?;
-        Ok(self.run.require_tried(ready, &trial)?)
+        Ok(self.run.with_trial(ready, &trial))
     }
 
     /// Raises the rules, and repeats the checks whose results may have changed during the others or during the question.

@@ -29,6 +29,7 @@ pub(super) struct ModelFolder {
     pub(super) secrets: String,
     pub(super) is_imported: bool,
     pub(super) purpose: RunPurpose,
+    pub(super) has_way_back_files: bool,
 }
 
 #[derive(Clone)]
@@ -87,6 +88,7 @@ impl ModelFolder {
             rendered,
             release: Some(self.release.to_string()),
             purpose: self.purpose,
+            has_way_back_files: self.has_way_back_files,
         }
     }
 }
@@ -101,6 +103,7 @@ impl HostsModel {
             secrets: "a 1\nb 2\n".to_owned(),
             is_imported: false,
             purpose: RunPurpose::Apply,
+            has_way_back_files: false,
         };
         let replicas = (1..=3).map(|id| (id, ObservedReplica::default())).collect();
         let nodes = NODES.map(|name| (name.to_owned(), ObservedNode::default())).into();

@@ -43,3 +43,14 @@ fn a_repair_starts_a_stopped_cluster_only_while_its_nodes_are_seen_on_ollin() {
         assert_eq!(starts(&model), expected);
     }
 }
+
+#[test]
+fn files_for_a_way_back_by_hand_keep_the_cluster_stopped_while_a_node_cannot_be_seen() {
+    let mut model = HostsModel::signing();
+    model.consent.start_stopped = true;
+    model.folder.has_way_back_files = true;
+    (1..=3).for_each(|id| model.replica(id).is_running = false);
+    assert_eq!(starts(&model), 3, "both nodes are seen on Ollin");
+    model.hosts.nodes.remove("b");
+    assert_eq!(starts(&model), 0);
+}

@@ -26,6 +26,8 @@ pub(super) enum Command {
     LoseL1,
     /// Two replicas are lost for good.
     LoseQuorum,
+    /// The replicas get back disks from before the release, while no node can sign outside the cluster yet.
+    RestoreReplicas,
     LoseDatabase,
     LoseNodeHost,
     EndOutages,
@@ -36,7 +38,7 @@ impl Command {
     pub(super) const WEIGHTED: &[Self] = &[
         Self::Migrate, Self::Migrate, Self::Migrate, Self::Migrate, Self::MigrateBack, Self::MigrateBack, Self::MigrateBack,
         Self::Apply, Self::StopNodes, Self::StopNodes, Self::RestartNodes, Self::RestartNodes, Self::RestartFirstNode, Self::Wait,
-        Self::LoseL1, Self::LoseQuorum, Self::LoseDatabase, Self::LoseNodeHost, Self::EndOutages,
+        Self::LoseL1, Self::LoseQuorum, Self::RestoreReplicas, Self::LoseDatabase, Self::LoseNodeHost, Self::EndOutages,
     ];
 }
 
@@ -125,7 +127,11 @@ impl SiteModel {
     pub(super) fn stage(&self) -> MoveStage {
         let way_back = self.record.map(|record| WayBackFacts {
             is_shared: self.nodes.iter().any(|node| node.has_record),
-            has_signing_ended: if record.was_created { record.last_slot.is_some() } else { self.retired_replicas == REPLICAS },
+            has_signing_ended: if record.was_created {
+                record.last_slot.is_some() && (self.last_slot.is_some() || !self.has_quorum)
+            } else {
+                self.retired_replicas == REPLICAS
+            },
             is_cleared: record.is_cleared,
             has_node_without_files: self.nodes.iter().any(|node| !node.is_delivered),
             retired: match self.retired_replicas {
@@ -245,6 +251,9 @@ impl ModelRun<'_> {
             Command::Wait => self.effect(|site| site.slot += 1),
             Command::LoseL1 => self.effect(|site| site.has_l1 = false),
             Command::LoseQuorum => self.effect(|site| site.has_quorum &= site.log != LogState::Created),
+            Command::RestoreReplicas if self.site.has_table && !self.site.is_locked => Ok(()),
+            Command::RestoreReplicas if self.site.nodes.iter().any(|node| node.is_delivered) => Ok(()),
+            Command::RestoreReplicas => self.effect(|site| site.last_slot = None),
             Command::LoseDatabase => self.effect(|site| site.has_database = false),
             Command::LoseNodeHost => self.effect(|site| site.has_node_hosts = false),
             Command::EndOutages => self.effect(|site| (site.has_database, site.has_node_hosts) = (true, true)),
@@ -340,23 +349,26 @@ impl WayBackSteps for ModelWayBack<'_, '_> {
     }
 
     async fn record(&mut self, (): ()) -> Result<(), CliError> {
-        let was_created = self.run.site.log == LogState::Created;
-        self.run.effect(|site| site.record = Some(RecordModel { was_created, last_slot: None, is_cleared: false }))?;
+        let first = RecordModel { was_created: self.run.site.log == LogState::Created, last_slot: None, is_cleared: false };
+        self.run
+            .effect(|site| site.record = site.record.filter(|record| record.was_created == first.was_created).or(Some(first)))?;
         self.run.for_each_node(|node| node.has_record = true)
     }
 
     async fn end_signing(&mut self, (): ()) -> Result<Option<u64>, CliError> {
-        if self.run.site.log == LogState::Created {
-            self.run.effect(|site| site.last_slot = site.last_slot.or(Some(site.floor.max(site.slot + 1))))?;
-            self.run.effect(|site| site.record.iter_mut().for_each(|record| record.last_slot = site.last_slot))?;
-        } else {
+        let save = |site: &mut SiteModel| site.record.iter_mut().for_each(|record| record.last_slot = site.last_slot);
+        if self.run.site.log != LogState::Created {
             self.run.retire_replicas()?;
+        } else if self.run.site.has_quorum {
+            if self.run.site.last_slot.is_none() {
+                self.run.effect(save)?;
+                self.run.effect(|site| site.last_slot = Some(site.floor.max(site.slot + 1)))?;
+            }
+            self.run.effect(save)?;
         }
-        self.recorded_end(())
-    }
-
-    fn recorded_end(&self, (): ()) -> Result<Option<u64>, CliError> {
-        Ok(self.run.site.record.and_then(|record| record.last_slot))
+        let site = &*self.run.site;
+        let recorded = site.record.and_then(|record| record.last_slot);
+        Ok(recorded.map(|last| if site.has_quorum { last } else { last.max(site.slot + 1) }))
     }
 
     async fn clear(&mut self, last_slot: Option<u64>) -> Result<(), CliError> {
