@@ -22,7 +22,7 @@ pub(super) struct DutySource<'a> {
 }
 
 enum SourceReplica<'a> {
-    Running(AdminConnection),
+    Running(Box<AdminConnection>),
     Stopped(Box<StoppedReplica<'a>>),
 }
 
@@ -31,7 +31,7 @@ impl<'a> DutySource<'a> {
     pub(super) async fn open(arguments: &'a SourceArgs) -> Result<Self, CliError> {
         let replica = match &arguments.data_directory {
             Some(directory) => SourceReplica::Stopped(StoppedReplica::read(directory)?.into()),
-            None => SourceReplica::Running(connect(&arguments.admin).await?),
+            None => SourceReplica::Running(connect(&arguments.admin).await?.into()),
         };
         let source = Self { arguments, replica };
         if arguments.rollup.is_none()

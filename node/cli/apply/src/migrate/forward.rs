@@ -110,9 +110,9 @@ impl NodeMove<'_> {
         };
         let table = if stage == ForwardStage::Imported { table.unwrap_or_default() } else { table? };
         let lock = match table.as_ref().map(|table| &table.lock) {
-            Some(TableLock::OfCluster(id)) if id == self.session.cluster_id() => LockOwner::ThisCluster,
-            Some(TableLock::OfCluster(_)) => LockOwner::OtherCluster,
-            Some(TableLock::Open | TableLock::Unnamed) | None => LockOwner::NoCluster,
+            Some(TableLock::OfCluster(id)) if id == self.session.cluster_id() => LockOwner::This,
+            Some(TableLock::OfCluster(_)) => LockOwner::Another,
+            Some(TableLock::Open | TableLock::Unnamed) | None => LockOwner::Unknown,
         };
         // Only a lock counts for nodes that have a table.
         let stage = MoveStage::of(MoveFacts { lock, awaits_creation: false, ..facts }).forward()?;

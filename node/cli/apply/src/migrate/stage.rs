@@ -29,14 +29,14 @@ pub(crate) enum LogState {
     Created,
 }
 
-/// The owner of the lock on the nodes' table.
+/// The cluster whose name is on the lock of the nodes' table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum LockOwner {
     /// The table is open, has a lock without a name, was not examined, or does not exist.
     #[default]
-    NoCluster,
-    ThisCluster,
-    OtherCluster,
+    Unknown,
+    This,
+    Another,
 }
 
 /// The progress that the records of the way back show.
@@ -128,11 +128,9 @@ impl MoveStage {
             (LogState::Created, true) => Self::Forward(ForwardStage::Created),
             (LogState::Created, false) => Self::CreatedByHand,
             (LogState::Imported, false) => Self::ImportedByHand,
-            (LogState::Imported | LogState::Empty, _) if facts.lock == LockOwner::OtherCluster => Self::LockedByOther,
+            (LogState::Imported | LogState::Empty, _) if facts.lock == LockOwner::Another => Self::LockedByOther,
             (LogState::Imported, true) => Self::Forward(ForwardStage::Imported),
-            (LogState::Empty, _) if facts.lock == LockOwner::ThisCluster || facts.awaits_creation => {
-                Self::Forward(ForwardStage::Closed)
-            }
+            (LogState::Empty, _) if facts.lock == LockOwner::This || facts.awaits_creation => Self::Forward(ForwardStage::Closed),
             (LogState::Empty, _) => Self::Forward(ForwardStage::NotBegun),
         }
     }

@@ -1,6 +1,6 @@
 //! The table of the stages.
 
-use super::LockOwner::{NoCluster, OtherCluster, ThisCluster};
+use super::LockOwner::{Another, This, Unknown};
 use super::*;
 
 /// Returns the stage from which `cluster migrate` goes on, or the code of its refusal.
@@ -14,18 +14,18 @@ fn back(way_back: WayBackFacts) -> MoveStage {
 
 #[test]
 fn the_move_goes_on_only_from_its_own_steps() {
-    assert_eq!(forward(LogState::Empty, false, NoCluster), Ok(ForwardStage::NotBegun));
-    assert_eq!(forward(LogState::Empty, true, NoCluster), Ok(ForwardStage::NotBegun), "interrupted before the lock");
-    assert_eq!(forward(LogState::Empty, true, ThisCluster), Ok(ForwardStage::Closed));
-    assert_eq!(forward(LogState::Empty, false, ThisCluster), Ok(ForwardStage::Closed), "locked from another copy of the folder");
-    assert_eq!(forward(LogState::Imported, true, ThisCluster), Ok(ForwardStage::Imported));
-    assert_eq!(forward(LogState::Imported, true, NoCluster), Ok(ForwardStage::Imported), "the database has failed since");
-    assert_eq!(forward(LogState::Created, true, OtherCluster), Ok(ForwardStage::Created));
-    assert_eq!(forward(LogState::Empty, true, OtherCluster), Err(RefusalCode::Postgres));
-    assert_eq!(forward(LogState::Imported, true, OtherCluster), Err(RefusalCode::Postgres));
-    assert_eq!(forward(LogState::Imported, false, ThisCluster), Err(RefusalCode::Rejected));
-    assert_eq!(forward(LogState::Created, false, ThisCluster), Err(RefusalCode::Exists));
-    assert_eq!(forward(LogState::Unseen, true, ThisCluster), Err(RefusalCode::Failed));
+    assert_eq!(forward(LogState::Empty, false, Unknown), Ok(ForwardStage::NotBegun));
+    assert_eq!(forward(LogState::Empty, true, Unknown), Ok(ForwardStage::NotBegun), "interrupted before the lock");
+    assert_eq!(forward(LogState::Empty, true, This), Ok(ForwardStage::Closed));
+    assert_eq!(forward(LogState::Empty, false, This), Ok(ForwardStage::Closed), "locked from another copy of the folder");
+    assert_eq!(forward(LogState::Imported, true, This), Ok(ForwardStage::Imported));
+    assert_eq!(forward(LogState::Imported, true, Unknown), Ok(ForwardStage::Imported), "the database has failed since");
+    assert_eq!(forward(LogState::Created, true, Another), Ok(ForwardStage::Created));
+    assert_eq!(forward(LogState::Empty, true, Another), Err(RefusalCode::Postgres));
+    assert_eq!(forward(LogState::Imported, true, Another), Err(RefusalCode::Postgres));
+    assert_eq!(forward(LogState::Imported, false, This), Err(RefusalCode::Rejected));
+    assert_eq!(forward(LogState::Created, false, This), Err(RefusalCode::Exists));
+    assert_eq!(forward(LogState::Unseen, true, This), Err(RefusalCode::Failed));
 }
 
 #[test]

@@ -143,7 +143,7 @@ impl SiteModel {
         });
         MoveStage::of(MoveFacts {
             log: self.log,
-            lock: if self.is_locked { LockOwner::ThisCluster } else { LockOwner::NoCluster },
+            lock: if self.is_locked { LockOwner::This } else { LockOwner::Unknown },
             has_begun_move: self.has_begun_move,
             awaits_creation: self.awaits_creation,
             has_node_left_by_hand: false,
