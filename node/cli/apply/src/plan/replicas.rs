@@ -237,7 +237,10 @@ impl<'a> Planner<'a> {
 
     fn replica_error(self, id: u64, replica: &ObservedReplica) -> Option<String> {
         if !replica.host.is_running && self.may_have_lost_nodes() {
-            Some(format!("replica {id} is not started, because the nodes may have left by hand: see docs/go-back.md"))
+            Some(format!(
+                "replica {id} is not started, because the nodes may have left by hand: see docs/go-back.md. If none has, make every \
+                 node's host reachable, and delete the folder `way-back` if there is one"
+            ))
         } else if !replica.host.is_running
             && self.observed.cluster.is_none()
             && self.observed.replicas.values().all(|other| !other.has_data)

@@ -98,12 +98,24 @@ impl ReleaseLimits {
         limits
     }
 
+    /// Returns the higher of each limit in this and in `other`.
+    #[must_use]
+    pub fn at_least(mut self, other: &Self) -> Self {
+        for (rollup, slot) in &other.last_slots {
+            let last = self.last_slots.entry(*rollup).or_default();
+            *last = (*slot).max(*last);
+        }
+        self.attestations_end_at = self.attestations_end_at.max(other.attestations_end_at);
+        self.slot_times.extend(&other.slot_times);
+        self
+    }
+
     /// Returns the Unix time at which the first of the last slots ends. For a record of release 0.7.0, it is one slot too late.
     pub fn signing_ends_at(&self) -> Option<u64> {
         let end = |(rollup, last): (&Address, &Slot)| {
             self.slot_times.get(rollup).map_or(self.attestations_end_at, |times| times.end_of(*last))
         };
-        self.last_slots.iter().map(end).min()
+        self.last_slots.iter().map(end).min().filter(|end| *end > 0)
     }
 }
 
@@ -229,5 +241,7 @@ mod tests {
         assert_eq!(limits.covering(1_100), limits);
         let later = limits.covering(1_305);
         assert_eq!((later.last_slots[&Address::ZERO], later.attestations_end_at), (Slot::new(33), 1_350));
+        assert_eq!(limits.clone().at_least(&later), later);
+        assert_eq!(later.clone().at_least(&limits), later);
     }
 }

@@ -35,6 +35,10 @@ impl<'a> WayBack<'a> {
             None => first_record(&session, destination, &rendered.attesters)?,
         };
         record.runs.extend(runs);
+        // The last slots of a release that the replicas have forgotten are too low, so no later run may find them.
+        if session.observed.cluster.as_ref().is_some_and(|cluster| !record.attesters.is_subset(&cluster.released)) {
+            record.release = None;
+        }
         let bound = session.observed.cluster.iter().flat_map(|cluster| &cluster.bound);
         let known = rendered.attesters.iter().chain(&record.attesters).chain(&record.given_up).chain(bound).copied().collect();
         for attester in arguments.removed_attesters(&known)? {

@@ -38,9 +38,11 @@ impl WayBack<'_> {
             }
             return Ok(SlotsCleared(()));
         }
+        let reopening = self.reopening(self.minimum_slots(ended.limits())?);
+        // A repeated run must not lower the table's minimum.
+        self.record.release.iter_mut().for_each(|limits| limits.last_slots.clone_from(&reopening.last_slots));
         self.note_databases()?;
         self.save_record()?;
-        let reopening = self.reopening(self.minimum_slots(ended.limits())?);
         let table = self.table.take().context("the table has not been examined")?;
         if !was_cleared || table.lock != TableLock::Open {
             errln!("Step: unlocking the table for the slots after the cluster's last one.");

@@ -7,7 +7,7 @@ use alloy_primitives::Address;
 use anyhow::{Context, Result, bail, ensure};
 use ollin_client::AdminClient;
 use ollin_console::errln;
-use ollin_folder::source::{ReleaseLimits, SlotTimes, WayBackStage};
+use ollin_folder::source::{Destination, ReleaseLimits, SlotTimes, WayBackStage};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{AttesterSummary, RollupSummary};
 use ollin_schema::{DutiesRequest, DutiesResponse};
@@ -41,11 +41,11 @@ impl WayBack<'_> {
             ensure!(self.findings.errors.is_empty(), self.findings.errors.join("; "));
         }
         ensure!(self.record.release.is_some() || !self.was_created(), "the attesters are not released");
-        let recorded = self.record.release.clone().unwrap_or_default();
         // Replicas that cannot be asked may have forgotten the release, and signed until now.
-        let is_table_open = self.table.is_some() && self.record.stage >= WayBackStage::Cleared;
-        let is_confirmed = self.session.observed.cluster.is_some() || is_table_open;
-        Ok(SigningEnded(if is_confirmed { recorded } else { recorded.covering(now()) }))
+        if self.session.observed.cluster.is_none() && self.record.stage < WayBackStage::Cleared {
+            self.record.release = self.record.release.as_ref().map(|limits| limits.covering(now()));
+        }
+        Ok(SigningEnded(self.record.release.clone().unwrap_or_default()))
     }
 
     /// Returns the attesters of the record that the observed cluster still signs for.
@@ -59,13 +59,15 @@ impl WayBack<'_> {
         let attesters = &self.record.attesters;
         if !self.unreleased().is_empty() {
             errln!("Step: releasing {}.", counted(attesters.len(), "attester"));
-            let request = DutiesRequest::ReleaseAttesters { attesters: attesters.clone(), last_slot: None };
-            // The last slots of a release that the replicas have forgotten are too low, so no later run may find them.
-            self.record.release = None;
-            self.save_record()?;
-            port.duties(&request).await?;
+            port.duties(&DutiesRequest::ReleaseAttesters { attesters: attesters.clone(), last_slot: None }).await?;
         }
-        self.record.release = Some(await_limits(&port, &self.record.attesters).await?);
+        let limits = await_limits(&port, attesters).await?;
+        // An earlier run may have given the table higher slots, which no run may lower.
+        let limits = limits.at_least(&self.record.release.clone().unwrap_or_default());
+        let knows_times = limits.last_slots.keys().all(|rollup| limits.slot_times.contains_key(rollup));
+        let fault = "the replica does not know when the last slot ends: check its L1 endpoints";
+        ensure!(knows_times || self.record.destination == Destination::Postgres, fault);
+        self.record.release = Some(limits);
         self.save_record()
     }
 }
@@ -95,10 +97,11 @@ async fn read_limits(client: &AdminClient, attesters: &BTreeSet<Address>) -> Res
         ensure!(list.other_rollups.len() < rollups.len(), "the cluster has gained a rollup");
         let last = last_slot(&list.attesters, attesters).context("the replica has not applied the release")?;
         let last = list.floor.max(list.closed).map_or(last, |floor| floor.max(last));
-        let times = slot_times(rollup)?;
-        // A node may still attest during the slot that follows.
-        limits.attestations_end_at = limits.attestations_end_at.max(times.end_of(last.saturating_add(1)));
-        limits.slot_times.insert(rollup.address, times);
+        if let Ok(times) = slot_times(rollup) {
+            // A node may still attest during the slot that follows.
+            limits.attestations_end_at = limits.attestations_end_at.max(times.end_of(last.saturating_add(1)));
+            limits.slot_times.insert(rollup.address, times);
+        }
         limits.last_slots.insert(rollup.address, last);
     }
     Ok(limits)

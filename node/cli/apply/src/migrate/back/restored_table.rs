@@ -16,7 +16,7 @@ use crate::migrate::text::{database_name, now};
 const BY_HAND: &str = "unlock it with steps 3 and 4 of \"Without a quorum\" in docs/go-back.md";
 
 impl WayBack<'_> {
-    /// Examines the table of nodes that all have their files, or that have left by hand. No result holds up the retirement, except a lock that stays.
+    /// Examines the table of nodes that all have their files, or that have left by hand. It reports faults in the findings.
     pub(super) async fn keep_table_open(&mut self) {
         let is_nodes_table = self.knows_databases || self.arguments.to_postgres.is_some();
         if self.record.destination != Destination::Postgres || !is_nodes_table {

@@ -32,7 +32,12 @@ impl WayBack<'_> {
             self.findings.errors.push(format!("{name} may not have left, because {reason}: repeat this command later"));
         }
         let signs = |(name, node): &(&String, &ObservedNode)| {
-            self.rendered.nodes.contains_key(*name) && !self.session.has_ollins_files(node)
+            // After a way back by hand, a node that still has its files from before the move may have to stay stopped.
+            let has_new_files =
+                self.session.has_left_by_hand(node) || self.session.stage_on(&node.host) >= Some(WayBackStage::Delivered);
+            self.rendered.nodes.contains_key(*name)
+                && !self.session.has_ollins_files(node)
+                && (has_new_files || !self.record.is_by_hand)
         };
         let due = Vec::from_iter(observed.nodes.iter().filter(signs).filter(|(_, node)| node.lacks_delivered_settings()));
         let awaits_restarts = !due.is_empty();
@@ -40,7 +45,11 @@ impl WayBack<'_> {
         let is_in_use = !self.record.is_by_hand && due.iter().any(|(_, node)| node.variables.is_some());
         let has_native_attesters =
             observed.cluster.as_ref().is_some_and(|cluster| !cluster.bound.is_subset(&(&cluster.drop_in | &cluster.released)));
-        let condition = if self.record.is_by_hand { "once you have taken steps 3 and 4 by hand, " } else { "" };
+        let condition = if self.record.is_by_hand {
+            "once you have taken steps 3 and 4 of \"Without a quorum\" in docs/go-back.md, "
+        } else {
+            ""
+        };
         self.findings
             .remaining
             .extend(due.iter().map(|(name, node)| format!("{condition}restart {name}{}", node.restart_advice())));

@@ -16,7 +16,7 @@ impl WayBack<'_> {
     /// Writes the decision into the folder and to the hosts. A replica's host may fail, because every node's host has the record.
     pub(super) async fn record_decision(&mut self) -> Result<()> {
         if self.record.stage > WayBackStage::Recorded {
-            return Ok(());
+            return self.save_record();
         }
         let lacking = self.session.observed.hosts().filter(|(_, host)| self.session.stage_on(host).is_none()).count();
         if lacking > 0 || !self.is_resumed() {

@@ -252,7 +252,7 @@ impl ModelRun<'_> {
             Command::LoseL1 => self.effect(|site| site.has_l1 = false),
             Command::LoseQuorum => self.effect(|site| site.has_quorum &= site.log != LogState::Created),
             Command::RestoreReplicas if self.site.has_table && !self.site.is_locked => Ok(()),
-            Command::RestoreReplicas if self.site.nodes.iter().any(|node| node.is_delivered) => Ok(()),
+            Command::RestoreReplicas if self.site.record.is_some_and(|record| record.is_cleared) => Ok(()),
             Command::RestoreReplicas => self.effect(|site| site.last_slot = None),
             Command::LoseDatabase => self.effect(|site| site.has_database = false),
             Command::LoseNodeHost => self.effect(|site| site.has_node_hosts = false),
@@ -368,7 +368,9 @@ impl WayBackSteps for ModelWayBack<'_, '_> {
         }
         let site = &*self.run.site;
         let recorded = site.record.and_then(|record| record.last_slot);
-        Ok(recorded.map(|last| if site.has_quorum { last } else { last.max(site.slot + 1) }))
+        Ok(recorded.map(|last| {
+            if site.has_quorum || site.record.is_some_and(|record| record.is_cleared) { last } else { last.max(site.slot + 1) }
+        }))
     }
 
     async fn clear(&mut self, last_slot: Option<u64>) -> Result<(), CliError> {
