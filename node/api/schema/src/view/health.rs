@@ -16,7 +16,7 @@ const ALL_RELEASED: &str = "all attesters are released, and each signs only unti
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterHealth {
     pub verdict: HealthVerdict,
-    /// One sentence for each cause of the verdict, for people to read. The list is empty for a healthy cluster.
+    /// The causes of the verdict, each as a sentence for people to read. The list is empty for a healthy cluster.
     pub reasons: Vec<String>,
 }
 

@@ -112,7 +112,7 @@ pub(crate) enum BackStage {
 pub(crate) enum ApplyScope {
     #[default]
     Everything,
-    /// It may repair the replicas' settings, but changes no node's files and no keys.
+    /// Repairs of the replicas' settings only. The nodes' files and the keys stay as they are.
     Repair,
     Nothing,
 }

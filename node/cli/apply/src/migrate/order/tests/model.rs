@@ -90,7 +90,7 @@ pub(super) struct SiteModel {
     open_outside: BTreeSet<u64>,
 }
 
-/// One run of a command, which is interrupted after some effects.
+/// A command at work on the model. It is interrupted when it has used up `effects_left`.
 struct ModelRun<'a> {
     site: &'a mut SiteModel,
     effects_left: usize,
