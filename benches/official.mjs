@@ -76,11 +76,12 @@ async function load({ database, millis, pause }) {
   return { spent_us, elapsed_us: Math.round((performance.now() - started) * 1000) };
 }
 
-// All attestations of a slot have the same message, as those of a real committee do.
+// All attestations of a slot have the same message, as those of a real committee do. Its high bit keeps it apart from the
+// blocks' messages, because a cluster refuses a message that a key has for another duty.
 async function attest({ database, committee: { first, size } }) {
   const { signer, sign } = signers[database];
   const slot = slotNow();
-  const message = Buffer32.fromBigInt(BigInt(slot));
+  const message = Buffer32.fromBigInt((1n << 128n) + BigInt(slot));
   const context = { slot, blockNumber: 0, dutyType: DutyType.ATTESTATION };
   const attestWith = attester => signer.signWithProtection(attester.address, message, context, hash => sign(attester, hash));
   const called = performance.now();
