@@ -45,6 +45,9 @@ const MAX_APPENDS_IN_FLIGHT: usize = 16;
 
 /// The longest time for which the leader holds back an append while its previous append with entries is unanswered. On a fast
 /// network, the response arrives within this time, and the entries that accumulated meanwhile are sent as one batch.
+///
+/// After an append with several entries, the leader always waits this long. Claims are then arriving in a burst, such as a
+/// committee's attestations, and each further append costs every replica a sync and more processor time than its entries do.
 const BATCHING_DELAY: Duration = Duration::from_millis(1);
 
 /// The limit on unacknowledged entry bytes to one replica. Above it, the leader sends no further append until responses arrive,
@@ -288,10 +291,16 @@ impl RaftNetworkV2<Raft> for RaftClient {
         let peer = &*self;
         // This counts the bytes of entries that have been sent but not yet answered.
         let ahead = Arc::new(watch::Sender::new(0_usize));
-        let spaced = stream::unfold((requests, ahead.subscribe()), |(mut requests, mut ahead)| async {
-            drop(timeout(BATCHING_DELAY, ahead.wait_for(|ahead| *ahead == 0)).await);
+        let spaced = stream::unfold((requests, ahead.subscribe(), false), |(mut requests, mut ahead, is_burst)| async move {
+            if is_burst {
+                sleep(BATCHING_DELAY).await;
+            } else {
+                drop(timeout(BATCHING_DELAY, ahead.wait_for(|ahead| *ahead == 0)).await);
+            }
             drop(ahead.wait_for(|ahead| *ahead <= MAX_BYTES_IN_FLIGHT).await);
-            Some((requests.next().await?, (requests, ahead)))
+            let request = requests.next().await?;
+            let is_burst = request.entries.len() > 1;
+            Some((request, (requests, ahead, is_burst)))
         });
         let answers = spaced.map(move |rpc| {
             let ahead = ahead.clone();
