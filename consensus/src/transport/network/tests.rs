@@ -261,6 +261,23 @@ async fn a_pipelined_append_that_arrives_out_of_order_is_a_network_error_not_a_c
     );
 }
 
+#[tokio::test]
+async fn appends_with_several_entries_are_spaced_out_even_if_the_follower_answers_at_once() {
+    const BATCHES: u32 = 20;
+    let follower = Stopped { shared: shared(2), started: Arc::new(AtomicBool::new(true)), heard: Arc::default() };
+    let mut peer = replication_client(follower);
+    let batches = (0..u64::from(BATCHES)).map(|batch| {
+        let mut request = append(2 * batch + 1);
+        request.entries.extend(append(2 * batch + 2).entries);
+        request
+    });
+    let started = Instant::now();
+    let answers = peer.stream_append(stream::iter(batches), RPCOption::new(Duration::from_secs(5))).await.unwrap();
+    let last = answers.collect::<Vec<_>>().await.pop();
+    assert!(matches!(last, Some(Ok(Ok(Some(last)))) if last == log_id(1, u64::from(2 * BATCHES))), "{last:?}");
+    assert!(started.elapsed() >= BATCHING_DELAY * (BATCHES - 1), "{:?}", started.elapsed());
+}
+
 /// A mock peer (replica 2) that is reached at an address which its name had earlier.
 struct AtRememberedAddress(RememberedAddress);
 
