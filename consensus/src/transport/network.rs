@@ -47,7 +47,8 @@ const MAX_APPENDS_IN_FLIGHT: usize = 16;
 /// network, the response arrives within this time, and the entries that accumulated meanwhile are sent as one batch.
 ///
 /// After an append with several entries, the leader always waits this long. Claims are then arriving in a burst, such as a
-/// committee's attestations, and each further append costs every replica a sync and more processor time than its entries do.
+/// committee's attestations, and each further append costs every replica a sync and more processor time than its entries do. The
+/// timer rounds the wait up to as much as 2 ms, which still lets a replica catch up at 30,000 entries a second.
 const BATCHING_DELAY: Duration = Duration::from_millis(1);
 
 /// The limit on unacknowledged entry bytes to one replica. Above it, the leader sends no further append until responses arrive,

@@ -1,6 +1,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest, WireResponse};
 use ollin_protocol::units::ReplicaId;
@@ -262,20 +263,24 @@ async fn a_pipelined_append_that_arrives_out_of_order_is_a_network_error_not_a_c
 }
 
 #[tokio::test]
-async fn appends_with_several_entries_are_spaced_out_even_if_the_follower_answers_at_once() {
-    const BATCHES: u32 = 20;
-    let follower = Stopped { shared: shared(2), started: Arc::new(AtomicBool::new(true)), heard: Arc::default() };
-    let mut peer = replication_client(follower);
-    let batches = (0..u64::from(BATCHES)).map(|batch| {
-        let mut request = append(2 * batch + 1);
-        request.entries.extend(append(2 * batch + 2).entries);
-        request
-    });
-    let started = Instant::now();
-    let answers = peer.stream_append(stream::iter(batches), RPCOption::new(Duration::from_secs(5))).await.unwrap();
-    let last = answers.collect::<Vec<_>>().await.pop();
-    assert!(matches!(last, Some(Ok(Ok(Some(last)))) if last == log_id(1, u64::from(2 * BATCHES))), "{last:?}");
-    assert!(started.elapsed() >= BATCHING_DELAY * (BATCHES - 1), "{:?}", started.elapsed());
+async fn the_next_append_waits_only_after_one_with_several_entries() {
+    for (entries, waits) in [(1, false), (2, true)] {
+        let follower = Stopped { shared: shared(2), started: Arc::new(AtomicBool::new(true)), heard: Arc::default() };
+        let mut peer = replication_client(follower);
+        let mut first = append(1);
+        first.entries.extend((2..=entries).flat_map(|index| append(index).entries));
+        let requests = stream::iter([first, append(entries + 1)]);
+        let mut answers = peer.stream_append(requests, RPCOption::new(Duration::from_secs(5))).await.unwrap();
+        // The follower answers at once, and no timer can fire before this task yields.
+        assert!(answers.next().now_or_never().is_some());
+        let at_once = answers.next().now_or_never();
+        assert_eq!(at_once.is_none(), waits, "after an append with {entries} entries");
+        let second = match at_once {
+            Some(answer) => answer,
+            None => answers.next().await,
+        };
+        assert!(matches!(second, Some(Ok(Ok(Some(last)))) if last == log_id(1, entries + 1)), "{second:?}");
+    }
 }
 
 /// A mock peer (replica 2) that is reached at an address which its name had earlier.
