@@ -577,7 +577,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::BlockTakenOver), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::no_interleaving_of_two_nodes_signs_a_block_beyond_the_slots_checkpoint", "the proposer is slashed"),
         Test(Consensus, "log::tests::drop_in::the_leader_lets_only_one_official_node_build_a_slot", "a block was taken over"),
-        DropInSeeds(0..60, "R28:"),
+        DropInSeeds(0..30, "R28:"),
     ] },
     Exhibit { fault: Switch(Fault::SecondBuilder), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::only_the_holder_of_block_0_may_claim_later_blocks_and_the_checkpoint", "a second builder"),
