@@ -43,10 +43,15 @@ impl ClusterFolder {
     pub async fn try_run(&self, command: &str) -> Result<CommandOutput> {
         println!("{}$ {command}", self.path);
         let started = Instant::now();
-        let output = self.desk.try_run(&format!("cd {}; {command}", self.path)).await?;
+        let output = self.try_run_quietly(command).await?;
         let code = output.code.context("a signal has ended the command")?;
         println!("{}(exit code {code} after {:.1} s)", output.text, started.elapsed().as_secs_f64());
         Ok(output)
+    }
+
+    /// Runs a shell command that may fail, and prints nothing. It is meant for polling.
+    pub async fn try_run_quietly(&self, command: &str) -> Result<CommandOutput> {
+        self.desk.try_run(&format!("cd {}; {command}", self.path)).await
     }
 
     /// Runs a shell command that must succeed. It may leave a task to the operator.
@@ -79,7 +84,7 @@ impl ClusterFolder {
     /// Waits until a replica of a created cluster knows a leader with a quorum.
     pub async fn wait_for_leader(&self) -> Result<()> {
         until_ok("a leader", async || {
-            let status = self.desk.try_run(&format!("cd {}; ollin status --json", self.path)).await?.json;
+            let status = self.try_run_quietly("ollin status --json").await?.json;
             ensure!(
                 status["leader"].is_u64() && status["health"]["verdict"] != "no_quorum",
                 "the status is {}",
