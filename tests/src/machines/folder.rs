@@ -81,6 +81,24 @@ impl ClusterFolder {
         self.run_with_code(&format!("echo {answer} | script --quiet --return --command '{command}' /dev/null"), code).await
     }
 
+    /// Runs a command that must be refused, and lets `change` happen between its question and the operator's consent.
+    pub async fn is_refused_after_question(
+        &self,
+        command: &str,
+        change: impl Future<Output = Result<()>>,
+    ) -> Result<CommandOutput> {
+        self.run("rm -f /tmp/screen /tmp/keyboard; mkfifo /tmp/keyboard").await?;
+        let at_terminal = format!("script --quiet --flush --return --command '{command}' /tmp/screen <> /tmp/keyboard");
+        let operator = async {
+            until_ok("the question", async || self.desk.run("grep 'Go on?' /tmp/screen").await).await?;
+            change.await?;
+            self.run("echo y > /tmp/keyboard").await
+        };
+        let (output, _) = tokio::try_join!(self.run_with_code(&at_terminal, REFUSED), operator)?;
+        ensure!(steps_in(&output.text).next().is_none(), "`{command}` has taken a step before its refusal");
+        Ok(output)
+    }
+
     /// Waits until a replica of a created cluster knows a leader with a quorum.
     pub async fn wait_for_leader(&self) -> Result<()> {
         until_ok("a leader", async || {

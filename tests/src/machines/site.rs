@@ -30,6 +30,8 @@ use crate::test_chain::TestChain;
 pub(super) const MIGRATE: &str = "ollin cluster migrate --family 5/6";
 /// The command that moves the nodes back, with the operator's consent.
 pub(super) const MIGRATE_BACK: &str = "ollin cluster migrate-back --yes --accept release";
+/// The command that moves the nodes back, and asks at a terminal.
+pub(super) const ASK_TO_MIGRATE_BACK: &str = "ollin cluster migrate-back";
 /// The coinbase with which the nodes begin.
 pub(super) const COINBASE: Address = Address::repeat_byte(0x11);
 

@@ -9,7 +9,7 @@ use super::fetch::add_third_node;
 use super::recovery::recover_on_third_host;
 use crate::drop_in::{NodeAccess, SignerClient};
 use crate::machines::folder::{WORK_REMAINS, steps_in};
-use crate::machines::site::{COINBASE, MIGRATE, MIGRATE_BACK};
+use crate::machines::site::{ASK_TO_MIGRATE_BACK, COINBASE, MIGRATE, MIGRATE_BACK};
 use crate::machines::{ClusterFolder, OperatorSite};
 
 /// The statements after which every change of a table fails at its commit, and at no trial that is rolled back.
@@ -25,6 +25,7 @@ pub(super) async fn through_faults(site: &mut OperatorSite) -> Result<()> {
     site.move_to_ollin().await?;
     add_third_node(site).await?;
     let backup = site.postgres.copy()?;
+    is_refused_after_late_edits(site).await.context("with edits during the question")?;
     is_refused_without_l1(site).await.context("without L1")?;
     site.while_competing(async {
         site.wait_for_block(site.chain.clock.slot_now()).await?;
@@ -42,6 +43,26 @@ pub(super) async fn through_faults(site: &mut OperatorSite) -> Result<()> {
     site.folder.run_with_code(MIGRATE_BACK, WORK_REMAINS).await?.ensure_mentions(&["lock", "backup"])?;
     site.while_competing(site.restart_in_turn()).await.context("after the restore")?;
     site.finish_way_back().await
+}
+
+/// Edits a node's files while the question is open. The way back would overwrite those edits.
+async fn is_refused_after_late_edits(site: &OperatorSite) -> Result<()> {
+    const SETTINGS: &str = "/etc/ollin-node/node.env";
+    const KEYSTORE: &str = "/etc/ollin-node/ollin-keys/keystore.json";
+    let machine = &site.nodes[0].machine;
+    let colleague = site.folder.copy("colleague").await?;
+    colleague.run("ollin cluster migrate-back --files-only").await?;
+    for (path, edited, refusal) in [
+        (SETTINGS, machine.read(SETTINGS)? + "LOG_LEVEL=debug\n", "has changed node.env"),
+        (KEYSTORE, machine.read(KEYSTORE)? + "\n", "has changed ollin-keys/keystore.json"),
+        (SETTINGS, colleague.read("way-back/node-1/node.env")?, "has begun the way back"),
+    ] {
+        let original = machine.read(path)?;
+        let edit = async { machine.write(path, edited) };
+        site.folder.is_refused_after_question(ASK_TO_MIGRATE_BACK, edit).await?.ensure_mentions(&[refusal])?;
+        machine.write(path, original)?;
+    }
+    Ok(())
 }
 
 /// Restarts the replicas without L1, so that the leader cannot verify the time of a release.

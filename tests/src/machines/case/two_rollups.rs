@@ -7,7 +7,7 @@ use ollin_schema::view::ClusterStatus;
 use crate::drop_in::TestRollup;
 use crate::machines::OperatorSite;
 use crate::machines::folder::WORK_REMAINS;
-use crate::machines::site::MIGRATE_BACK;
+use crate::machines::site::{ASK_TO_MIGRATE_BACK, MIGRATE_BACK};
 use crate::wait::until_ok;
 
 /// Lets the second node sign on a younger rollup, whose slots have much lower numbers. No single minimum slot would suit both.
@@ -19,10 +19,16 @@ pub(super) async fn go_back(site: &mut OperatorSite) -> Result<()> {
     println!("the slots of the second rollup begin {offset_s} s after those of the first");
     let add = format!("ollin rollup add {} --accept unheard", second.address());
     site.folder.run(&add).await?;
+    wait_until_status_shows(site, [first, first]).await?;
+
+    // The node changes its rollup while the question is open.
     site.nodes[1].use_rollup(second)?;
-    site.nodes[1].restart().await?;
-    site.wait_for_signatures(&site.attester).await?;
-    wait_until_status_shows(site, [first, second]).await?;
+    let restart = async {
+        site.nodes[1].restart().await?;
+        site.wait_for_signatures(&site.attester).await?;
+        wait_until_status_shows(site, [first, second]).await
+    };
+    site.folder.is_refused_after_question(ASK_TO_MIGRATE_BACK, restart).await?.ensure_mentions(&["different rollups"])?;
     site.folder.is_refused(MIGRATE_BACK, "way_back").await?.ensure_mentions(&["different rollups"])?;
     ensure!(site.is_table_locked().await?, "the refused command has unlocked the table");
 

@@ -122,7 +122,7 @@ impl WayBackSteps for WayBack<'_> {
 
     async fn confirm(&mut self, _: WayBackChecked) -> Result<WayBackChecked, CliError> {
         self.require_word(self.was_created()).await?;
-        self.check_unchanged().await
+        self.check_again().await
     }
 
     async fn record(&mut self, checked: WayBackChecked) -> Result<WayBackChecked, CliError> {

@@ -13,6 +13,7 @@ use ollin_schema::{CommandRefused, RefusalCode};
 use super::decision::{first_record, forget_retired_hosts};
 use super::{WayBack, is_recipient, refusal};
 use crate::finding::{Finding, FindingVerdict};
+use crate::migrate::order::BackWork;
 use crate::observed::{HostName, Installation, NodePresence, ObservedNode};
 use crate::plan::first_few;
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
@@ -80,18 +81,32 @@ impl WayBack<'_> {
         Ok(())
     }
 
-    /// Refuses if the cluster or the connection to the table has changed since the checks, for example during the question.
-    pub(super) async fn check_unchanged(&mut self) -> Result<WayBackChecked, CliError> {
+    /// Repeats all checks, because the question may have been open for long. Refuses if the announced plan no longer holds.
+    pub(super) async fn check_again(&mut self) -> Result<WayBackChecked, CliError> {
+        let changed = |fact: &str| refusal(format!("{fact} meanwhile: run this command again"));
+        errln!("Repeating the checks.");
         self.session.observe_again().await;
+        let work = BackWork::at(self.session.stage());
         forget_retired_hosts(&mut self.session);
         self.check_cluster()?;
+        if work != BackWork::at(self.stage) {
+            return Err(changed("somebody has begun the way back").into());
+        }
         let now = first_record(&self.session, self.record.destination.clone(), &self.rendered.attesters)?;
         if now.attesters != self.record.attesters || now.family != self.record.family {
-            return Err(refusal("the cluster's attesters have changed meanwhile: run this command again").into());
+            return Err(changed("the cluster's attesters have changed").into());
         }
-        let signing_would_end_at = self.try_release().await?;
-        self.try_reopening().await?;
-        Ok(WayBackChecked { signing_would_end_at })
+        let announced = std::mem::take(&mut self.databases);
+        let warning_count = self.findings.warnings.len();
+        self.keystores.clear();
+        let checked = self.check_all().await?;
+        if !announced.values().map(|view| &view.url).eq(self.databases.values().map(|view| &view.url)) {
+            return Err(changed("a node's connection to the table has changed").into());
+        }
+        let mut new_warnings = self.findings.warnings.split_off(warning_count);
+        new_warnings.retain(|warning| !self.findings.warnings.contains(warning));
+        self.findings.warnings.extend(new_warnings);
+        Ok(checked)
     }
 
     async fn choose_keys(&mut self) -> Result<()> {
