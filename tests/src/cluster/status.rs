@@ -97,18 +97,25 @@ impl TestCluster {
 
     /// Waits until the statuses of replica `id` and of the leader both show that the replica may lead. Returns the leader's id.
     pub async fn wait_until_able_to_lead(&self, id: u64) -> Result<u64> {
-        let shows_able = async |at: u64| {
+        self.wait_for_fitness(id, FitnessName::Degraded).await
+    }
+
+    /// Waits until the statuses of replica `id` and of the leader both rate the replica as `least` or better, or until it leads.
+    /// Returns the leader's id.
+    pub async fn wait_for_fitness(&self, id: u64, least: FitnessName) -> Result<u64> {
+        let shows_class = async |at: u64| {
             let reports = self.replica(at).status().await?.leadership.replicas;
             let report = reports.into_iter().find(|report| report.id.get() == id)?;
             let is_recent = at == id || report.age_ms.is_some_and(|age_ms| age_ms < MAX_REPORT_AGE_MS);
-            (is_recent && report.class >= Some(FitnessName::Degraded)).then_some(())
+            (is_recent && report.class >= Some(least)).then_some(())
         };
         self.wait_until_caught_up(id, STEP_TIMEOUT).await?;
         let look = || async {
             let leader = self.active_except(None).await?;
-            (leader == id || shows_able(id).await.and(shows_able(leader).await).is_some()).then_some(leader)
+            (leader == id || shows_class(id).await.and(shows_class(leader).await).is_some()).then_some(leader)
         };
-        until(format!("replica {id} able to lead"), STEP_TIMEOUT, look).await.map_err(|fault| self.with_log_tails(fault))
+        let what = format!("a rating of replica {id} as {least:?} or better");
+        until(what, STEP_TIMEOUT, look).await.map_err(|fault| self.with_log_tails(fault))
     }
 
     /// Waits until each replica's status shows the rules that every member supports, which `ollin cluster upgrade` needs. All

@@ -16,8 +16,10 @@ use crate::network::which;
 const HANG_DURATIONS_MS: [u64; 3] = [600, 4_000, 14_000];
 /// The delays that the drill may add to every disk sync of a replica's log, in milliseconds.
 const SYNC_DELAYS_MS: [u64; 3] = [50, 300, 900];
-/// The mount option that sets the size of the small tmpfs disk. It fits the signing log and the archiver's database, with enough
-/// free space for the replica to be fit to lead.
+/// The size of a replica's tmpfs disk, except while it is filled. The replica keeps the disk in later drills, and with less than
+/// 1 GiB free it would be too degraded to stay the leader. Only the data on the disk takes memory.
+const ROOMY_DISK: &str = "size=2g";
+/// The size to which that disk shrinks before it is filled. It fits the signing log and the archiver's database.
 const SMALL_DISK: &str = "size=224m";
 
 /// Runs one round that blocks a disk sync of one replica's log for a while. If the replica exits because of that, it is
@@ -48,20 +50,22 @@ pub(super) async fn slow(stage: &mut DrillContext<'_>) -> Result<()> {
     restart_if_exited(stage, victim).await
 }
 
-/// Runs one round that moves a replica to a small disk, fills the disk until a checkpoint has landed, and frees the space again.
+/// Runs one round that moves a replica to a disk of its own, fills the disk until a checkpoint has landed, and frees the space.
 pub(super) async fn full(stage: &mut DrillContext<'_>) -> Result<()> {
     let victim = choose_victim(stage).await?;
     let leading = stage.random.random_bool(0.5);
-    let data = move_to_small_disk(stage, victim).await?;
+    let data = move_to_own_disk(stage, victim).await?;
     if leading {
         stage.wait_until_healthy().await?;
         stage.make_leader(victim).await?;
     }
     let ballast = data.join("ballast");
     stage.record_lasting_fault(victim, if leading { "disk full, leading" } else { "disk full, following" }).await?;
+    mount_tmpfs(&data, &["remount", SMALL_DISK])?;
     fill(&ballast)?;
     let landed = stage.wait_for_completed_slot().await;
     std::fs::remove_file(&ballast)?;
+    mount_tmpfs(&data, &["remount", ROOMY_DISK])?;
     landed.with_context(|| format!("while the disk of replica {victim} was full"))?;
     stage.restart(victim).await.context("with space on its disk again")
 }
@@ -75,17 +79,23 @@ async fn restart_if_exited(stage: &mut DrillContext<'_>, victim: u64) -> Result<
     stage.world.replica(victim).failpoints().clear()
 }
 
-/// Mounts a small empty tmpfs over a replica's data directory, and heals the replica on it. Returns the directory's path.
-async fn move_to_small_disk(stage: &mut DrillContext<'_>, victim: u64) -> Result<PathBuf> {
+/// Mounts an empty tmpfs over a replica's data directory, and heals the replica on it. Returns the directory's path.
+async fn move_to_own_disk(stage: &mut DrillContext<'_>, victim: u64) -> Result<PathBuf> {
     let data = stage.world.replica(victim).data_directory();
     stage.world.kill(victim)?;
     unmount_below(&data)?;
-    let mounted =
-        std::process::Command::new(which("mount")?).args(["-t", "tmpfs", "-o", SMALL_DISK, "none"]).arg(&data).status()?;
-    ensure!(mounted.success(), "mount {}: {mounted}", data.display());
+    mount_tmpfs(&data, &[ROOMY_DISK])?;
     stage.world.replica_mut(victim).start()?;
     super::directory::heal(stage, victim).await?;
     Ok(data)
+}
+
+fn mount_tmpfs(directory: &Path, options: &[&str]) -> Result<()> {
+    let options = options.join(",");
+    let mounted =
+        std::process::Command::new(which("mount")?).args(["-t", "tmpfs", "-o", &options, "none"]).arg(directory).status()?;
+    ensure!(mounted.success(), "mount -o {options} {}: {mounted}", directory.display());
+    Ok(())
 }
 
 /// Unmounts every file system that is mounted at or below `directory`.
