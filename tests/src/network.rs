@@ -23,6 +23,9 @@ use crate::wait::until;
 pub use uplink::FullUplink;
 
 const BRIDGE: &str = "ollin0";
+/// The bridge's MAC address. Without a fixed one, Linux gives a bridge the lowest address of its ports. A new host could then
+/// change it, and cut the other hosts off from L1 until their ARP entries expire.
+const BRIDGE_MAC: &str = "02:00:00:00:00:02";
 /// A MAC address that no interface has, so packets sent to it are lost.
 const UNUSED_MAC: &str = "02:00:00:00:00:01";
 /// The time allowed for a new network namespace to appear.
@@ -66,7 +69,7 @@ impl VirtualNetwork {
                 let _ = ip(&["link", "delete", device.0.trim()]);
             }
         }
-        ip(&["link", "add", BRIDGE, "type", "bridge"])?;
+        ip(&["link", "add", BRIDGE, "address", BRIDGE_MAC, "type", "bridge"])?;
         for address in [HARNESS, L1] {
             ip(&["addr", "add", &format!("{address}/24"), "dev", BRIDGE])?;
         }
