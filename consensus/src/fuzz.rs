@@ -11,7 +11,7 @@ use std::fmt::Debug;
 use alloy_primitives::{Address, B256};
 use bytes::Bytes;
 use ollin_fuzz::Fuzz;
-use ollin_guard::{Binding, Claim, Duty, DutyKind, GuardCommand, Usage};
+use ollin_guard::{Binding, Claim, Duty, DutyKind, ForeignSignature, GuardCommand, Sighting, Usage};
 use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, SigningRoot, Slot};
@@ -34,6 +34,7 @@ use crate::state::command::{Command, CommandEnvelope, ProposalId};
 use crate::state::drop_in::tests::{hold, word};
 use crate::state::entry::{EntryBody, EntryError, LogEntry, StoredMembership};
 use crate::state::holder::HoldRequest;
+use crate::state::proposal_stop::ForeignAttestation;
 use crate::state::rollup_command::RollupCommand;
 use crate::state::votes::VotePolicy;
 use crate::state::{EntryApplyError, ReplicatedState};
@@ -116,6 +117,12 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::AddRollup { rollup: SECOND_ROLLUP, parameters: FASTER, floor: Slot::new(20) },
         RollupCommand::Hold(hold(90, 2, "c"), Some(word("node-1"))).on(LATER),
         Command::DrainNode { node: word("node-1"), drained: true },
+        Command::Upgrade { version: RulesVersion::PROPOSAL_STOPS },
+        Command::StopProposals(ForeignAttestation {
+            rollup: SECOND_ROLLUP,
+            evidence: ForeignSignature { duty: Duty { slot: Slot::new(95), ..held }, root: ROOT, seen: Sighting::Gossip },
+        }),
+        Command::ResumeProposals { attester: held.attester, last_seen: Slot::new(95), reason: "gone".to_owned() },
     ]
 }
 

@@ -16,6 +16,7 @@ mod leader_request;
 mod members;
 pub(crate) mod non_duty_grant;
 mod open;
+mod proposal_stop;
 mod rejoin;
 mod relay;
 mod role_loop;

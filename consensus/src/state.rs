@@ -1,5 +1,6 @@
 //! The replicated state machine. For each rollup it holds the guard, the recorded signatures and the holders. It also holds the
-//! attempt ledger, the vote policy, the drained nodes, the members with their Raft ids, and the last applied log position.
+//! attempt ledger, the vote policy, the drained nodes, the stopped proposers, the members with their Raft ids, and the last
+//! applied log position.
 
 pub(crate) mod add_rollup;
 pub(crate) mod all_rollups;
@@ -13,6 +14,7 @@ pub(crate) mod holder;
 mod holder_register;
 pub(crate) mod lineage;
 pub(crate) mod one_builder;
+pub(crate) mod proposal_stop;
 pub(crate) mod relayed;
 pub(crate) mod replay;
 pub(crate) mod rollup;
@@ -25,8 +27,9 @@ mod snapshot;
 pub(crate) mod submission;
 pub(crate) mod votes;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use alloy_primitives::Address;
 use ollin_guard::{Guard, GuardCommand, GuardReply, SetupPhase, Usage};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
@@ -41,6 +44,7 @@ use crate::state::command::{Command, CommandBytesError, CommandEnvelope, Proposa
 use crate::state::entry::{EntryBody, LogEntry, StoredMembership};
 use crate::state::holder::NodeId;
 use crate::state::lineage::Lineage;
+use crate::state::proposal_stop::ProposalStop;
 use crate::state::rollup_state::{RollupKey, RollupState};
 use crate::state::votes::VotePolicy;
 use signature_register::SignatureRegister;
@@ -69,6 +73,7 @@ pub struct ReplicatedState {
     family: Option<Family>,
     vote_policy: VotePolicy,
     drained: BTreeSet<NodeId>,
+    proposal_stops: BTreeMap<Address, ProposalStop>,
 }
 
 /// The state machine's reply to a command, with the id by which the process that proposed the command recognizes the reply.
@@ -217,6 +222,14 @@ impl ReplicatedState {
             }
             Command::OnRollup { rollup, command } => self.execute_on_rollup(*rollup, command, index),
             Command::DrainNode { node, drained } => StateMachineReply::Drained(self.drain_node(node, *drained)),
+            Command::StopProposals(cause) => {
+                self.stop_proposals(cause, index);
+                StateMachineReply::Guard(GuardReply::Done)
+            }
+            Command::ResumeProposals { attester, last_seen, reason } => {
+                let resumed = self.resume_proposals(*attester, *last_seen, reason, index);
+                StateMachineReply::Guard(resumed.map_or_else(GuardReply::Rejected, |()| GuardReply::Done))
+            }
             Command::Recover { retired, replica, token } => {
                 self.lineage.retire(*retired, index);
                 let id = self.roster.reserve(*replica, index);

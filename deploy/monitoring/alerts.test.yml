@@ -98,7 +98,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: An attester's key has attested outside the cluster, which still signs with it.
+              summary: An attester's key has attested outside the cluster.
               runbook: docs/trouble.md#a-key-signs-elsewhere
       - alertname: OllinAttesterFrozen
         eval_time: 0m

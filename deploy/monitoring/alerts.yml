@@ -76,7 +76,7 @@ groups:
         expr: max by (cluster) (ollin_warning{code="other_signer"})
         labels: {severity: critical}
         annotations:
-          summary: An attester's key has attested outside the cluster, which still signs with it.
+          summary: An attester's key has attested outside the cluster.
           runbook: docs/trouble.md#a-key-signs-elsewhere
 
       # Any proposer can cast one vote against anybody, so a single vote never alerts, however small the quorum is. The second

@@ -438,6 +438,12 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::UnprovenSlotFreezes), rule: "R29", place: "node/duties/doppelganger/src/other_signer.rs", catchers: &[
         Test(Evidence, "other_signer::tests::a_replayed_checkpoint_freezes_nobody_and_warns_as_the_model_does", "has frozen the attester"),
     ] },
+    Exhibit { fault: Switch(Fault::ProposesBesideOtherSigner), rule: "R29", place: "consensus/src/state/proposal_stop.rs", catchers: &[
+        Test(Consensus, "state::proposal_stop::tests::a_stopped_key_begins_no_slot_on_any_rollup_but_attests_and_votes", "a block is granted"),
+    ] },
+    Exhibit { fault: Switch(Fault::StoppedByOneSource), rule: "R29", place: "node/duties/doppelganger/src/proposal_stop/agreement.rs", catchers: &[
+        Test(Evidence, "proposal_stop::agreement::tests::one_host_or_one_endpoint_stops_no_key_unless_the_cluster_has_no_other", "one host stops the key"),
+    ] },
     Exhibit { fault: Switch(Fault::IdleDespiteMissingLogs), rule: "R37", place: "node/duties/doppelganger/src/completeness.rs", catchers: &[
         Test(Evidence, "completeness::tests::a_whole_history_explains_the_tip_and_one_without_any_single_event_does_not", "goes unnoticed"),
         Test(Evidence, "search::tests::no_key_is_idle_while_the_logs_lag_behind_the_blocks", "although logs are missing"),

@@ -349,6 +349,18 @@ faults! {
     EquivocationByArchive = "equivocation-by-archive",
     /// an attestation on a rollup of version 5 or 6 freezes its attester, although only an endpoint's block time gives its slot
     UnprovenSlotFreezes = "unproven-slot-freezes",
+    /// a key begins a slot as its proposer although another signer is known to use it
+    ProposesBesideOtherSigner = "proposes-beside-other-signer",
+    /// the word of one replica or one L1 endpoint stops a key's proposals
+    StoppedByOneSource = "stopped-by-one-source",
+    /// a wall clock that jumps ahead of the uptime, as after a restore with the memory, is simply followed
+    ClockJumpForgotten = "clock-jump-forgotten",
+    /// a replica whose clock has jumped grants claims before it has compared its time with a quorum's
+    GrantsAfterClockJump = "grants-after-clock-jump",
+    /// a restarted process does not know of a clock jump or a closing since its machine booted
+    BootRecordLostAtRestart = "boot-record-lost-at-restart",
+    /// a replica whose machine has just booted admits claims right after a closing, although its clock may lag
+    NoWaitAfterBoot = "no-wait-after-boot",
     /// keys are admitted automatically although the operator has not allowed it
     AdmittedWithoutSetting = "admitted-without-setting",
     /// a key is admitted automatically without a floor

@@ -37,9 +37,11 @@ impl RulesVersion {
     /// The version in which a cluster serves several rollups, adds and releases attesters in batches, and stores which official
     /// nodes are drained.
     pub const ROLLUPS: Self = Self(6);
+    /// The version in which another signer on a rollup of version 5 or 6 stops that key's proposals.
+    pub const PROPOSAL_STOPS: Self = Self(7);
     /// A rules version that no release supports, for testing upgrades.
     #[cfg(any(test, feature = "next-rules"))]
-    pub(crate) const NEXT: Self = Self(7);
+    pub(crate) const NEXT: Self = Self(8);
 
     pub const fn get(self) -> u16 {
         self.0
@@ -74,7 +76,7 @@ impl SupportedRules {
     /// The rules versions that the first release supports.
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// The rules versions that a release build of this code supports.
-    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::ROLLUPS };
+    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::PROPOSAL_STOPS };
     /// All rules versions that this test build implements, including one that exists only to test upgrades. A replica supports
     /// that extra version only if it is configured with this value.
     #[cfg(any(test, feature = "next-rules"))]
@@ -121,11 +123,11 @@ mod tests {
             |supported: SupportedRules| (0..9).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
         assert_eq!(
             [SupportedRules::FIRST, SupportedRules::RELEASED, SupportedRules::BUILD].map(included),
-            [vec![1], vec![1, 2, 3, 4, 5, 6], vec![1, 2, 3, 4, 5, 6, 7]]
+            [vec![1], vec![1, 2, 3, 4, 5, 6, 7], vec![1, 2, 3, 4, 5, 6, 7, 8]]
         );
         assert_eq!(
             [SupportedRules::FIRST, SupportedRules::RELEASED].map(|one| one.to_string()),
-            ["version 1", "versions 1 to 6"]
+            ["version 1", "versions 1 to 7"]
         );
     }
 }

@@ -34,6 +34,7 @@ impl ReplicatedState {
                 let reply = self.apply_to_rollup(RollupKey::Later(rollup), &command, index);
                 debug_assert_eq!(reply, GuardReply::Done, "a later rollup accepts what the first rollup has accepted");
             }
+            self.end_obsolete_stops();
         }
         reply
     }

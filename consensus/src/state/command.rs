@@ -15,6 +15,7 @@ use crate::state::add_rollup::RollupRefusal;
 use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
 use crate::state::drain::DrainRefusal;
 use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken, LoginName, NodeId};
+use crate::state::proposal_stop::ForeignAttestation;
 use crate::state::rollup::RollupParameters;
 use crate::state::rollup_command::RollupCommand;
 use crate::state::votes::{VotePolicy, VotePolicyRefusal};
@@ -126,6 +127,11 @@ pub enum Command {
     OnRollup { rollup: Address, command: RollupCommand },
     /// An operator drains an official node, or undoes that.
     DrainNode { node: NodeId, drained: bool },
+    /// Another signer has attested with a key, so the key begins no slot as a proposer (safety rule R29). This command and the
+    /// following command need rules version 7.
+    StopProposals(ForeignAttestation),
+    /// An operator lets a stopped key propose again. `last_seen` must be the slot of the attestation that has stopped it.
+    ResumeProposals { attester: Address, last_seen: Slot, reason: String },
 }
 
 /// The result of applying a command to the replicated state.

@@ -54,6 +54,9 @@ impl ReplicatedState {
         if holder.is_none() && self.rollup(key).holders.of(duty).is_none() {
             return Err(HoldRefusal::Unclaimed);
         }
+        if self.is_stopped_proposal(key, duty) {
+            return Err(HoldRefusal::ProposalsStopped { attester: duty.attester });
+        }
         if !(planted(Fault::ReleasedRootForgotten) && self.rollup(key).holders.is(duty, HolderProgress::GivenBack)) {
             self.bind(key, hold, index)?;
         }

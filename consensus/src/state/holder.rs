@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use ollin_guard::{CommandRejection, Duty, Refusal};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
@@ -108,6 +108,9 @@ pub enum HoldRefusal {
     /// The signing log cannot serve official nodes, for example because its rules version is too old or no family is declared.
     #[error(transparent)]
     DropIn(#[from] DropInRefusal),
+    /// The attester begins no slot, because its key has attested outside this cluster (safety rule R29). Retrying cannot help.
+    #[error("attester {attester} proposes nothing, because another signer uses its key")]
+    ProposalsStopped { attester: Address },
 }
 
 /// The reason why the signing log cannot serve official nodes.

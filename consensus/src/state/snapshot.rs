@@ -60,6 +60,9 @@ pub enum StateBytesError {
     /// A later rollup is listed twice, is not open, or does not have the attesters of the first rollup.
     #[error("the later rollups contradict the first rollup")]
     Rollups,
+    /// A stop of proposals is for an attester that is unknown, or for a closed slot.
+    #[error("a stop of proposals contradicts the guard")]
+    ProposalStops,
     /// The bytes are not the canonical encoding of the state, or a list exceeds its size limit.
     #[error("not in canonical form")]
     NotCanonical,
@@ -74,8 +77,8 @@ impl StateBytesError {
 
 /// The serialized form of the replicated state, without the checksum header. From rules version 2 on, a snapshot appends the
 /// family of official nodes and the duties' holders to this struct. From version 4 on, it also appends the vote policy, and
-/// from version 5 on the holders' logins and the rollup's parameters. Version 6 appends the later rollups and the drained nodes.
-/// Under earlier versions a snapshot omits these parts, so that earlier releases can still read it.
+/// from version 5 on the holders' logins and the rollup's parameters. Version 6 appends the later rollups and the drained nodes,
+/// and version 7 the stops of proposals. Under earlier versions a snapshot omits these parts, so that earlier releases can still read it.
 #[derive(Serialize, Deserialize)]
 struct SerializedState {
     /// The rules version. It comes first so that a binary that does not support it can stop before decoding the rest.
@@ -128,16 +131,13 @@ impl ReplicatedState {
             checksummed::encode(&(record, self.family, holders, &self.vote_policy, holders.logins(), parameters))
         } else {
             let later: Vec<_> = self.later.iter().map(SerializedRollup::of).collect();
-            checksummed::encode(&(
-                record,
-                self.family,
-                holders,
-                &self.vote_policy,
-                holders.logins(),
-                parameters,
-                later,
-                &self.drained,
-            ))
+            let of_version_6 =
+                (record, self.family, holders, &self.vote_policy, holders.logins(), parameters, later, &self.drained);
+            if self.rules < RulesVersion::PROPOSAL_STOPS {
+                checksummed::encode(&of_version_6)
+            } else {
+                checksummed::encode(&(of_version_6, &self.proposal_stops))
+            }
         }
     }
 
@@ -161,6 +161,7 @@ impl ReplicatedState {
         }
         let (mut first, mut later) = (SerializedRollup::default(), Vec::<SerializedRollup>::new());
         let (mut family, mut vote_policy, mut drained) = (None, VotePolicy::default(), BTreeSet::new());
+        let mut proposal_stops = BTreeMap::new();
         let record: SerializedState;
         if version < RulesVersion::DROP_IN {
             record = checksummed::decode(bytes)?;
@@ -170,8 +171,11 @@ impl ReplicatedState {
             (record, family, first.holders, vote_policy) = checksummed::decode(bytes)?;
         } else if version < RulesVersion::ROLLUPS {
             (record, family, first.holders, vote_policy, first.logins, first.parameters) = checksummed::decode(bytes)?;
-        } else {
+        } else if version < RulesVersion::PROPOSAL_STOPS {
             (record, family, first.holders, vote_policy, first.logins, first.parameters, later, drained) =
+                checksummed::decode(bytes)?;
+        } else {
+            ((record, family, first.holders, vote_policy, first.logins, first.parameters, later, drained), proposal_stops) =
                 checksummed::decode(bytes)?;
         }
         if !record.attempts.is_consistent() {
@@ -206,9 +210,13 @@ impl ReplicatedState {
             family,
             vote_policy,
             drained,
+            proposal_stops,
         };
         if !state.has_consistent_rollups() {
             return Err(StateBytesError::Rollups);
+        }
+        if !state.has_consistent_stops() {
+            return Err(StateBytesError::ProposalStops);
         }
         let is_too_long = state.settled.len() > MAX_SETTLED_DEMANDS || state.drained.len() > MAX_DRAINED_NODES;
         // Equal states must have equal bytes on every replica. Compare with a fresh encoding, because postcard accepts repeated

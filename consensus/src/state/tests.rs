@@ -186,14 +186,15 @@ fn a_rules_upgrade_entry_fails_on_an_old_release_and_applies_identically_on_new_
         state.apply_as(SupportedRules::RELEASED, &raise(5, RulesVersion::VOTES), None).unwrap();
         state.apply_as(SupportedRules::RELEASED, &raise(6, RulesVersion::LOGINS_AND_TIME), None).unwrap();
         state.apply_as(SupportedRules::RELEASED, &raise(7, RulesVersion::ROLLUPS), None).unwrap();
+        state.apply_as(SupportedRules::RELEASED, &raise(8, RulesVersion::PROPOSAL_STOPS), None).unwrap();
     }
     let before = old.clone();
-    let stopped = old.apply_as(SupportedRules::RELEASED, &raise(8, RulesVersion::NEXT), None);
-    assert!(matches!(stopped, Err(EntryApplyError::Rules { index: 8, version: RulesVersion::NEXT, .. })), "{stopped:?}");
+    let stopped = old.apply_as(SupportedRules::RELEASED, &raise(9, RulesVersion::NEXT), None);
+    assert!(matches!(stopped, Err(EntryApplyError::Rules { index: 9, version: RulesVersion::NEXT, .. })), "{stopped:?}");
     assert_eq!(old, before, "it stops before the entry");
     assert!(matches!(first, Err(EntryApplyError::Rules { index: 3, .. })), "the first release stops at version 2");
 
-    let raised = new.apply_as(SupportedRules::BUILD, &raise(8, RulesVersion::NEXT), None).unwrap().unwrap();
+    let raised = new.apply_as(SupportedRules::BUILD, &raise(9, RulesVersion::NEXT), None).unwrap().unwrap();
     assert_eq!((raised.reply, new.rules()), (StateMachineReply::Upgraded(RulesVersion::NEXT), RulesVersion::NEXT));
     for again in [RulesVersion::NEXT, RulesVersion::FIRST] {
         let index = new.applied().unwrap().index + 1;
@@ -202,7 +203,7 @@ fn a_rules_upgrade_entry_fails_on_an_old_release_and_applies_identically_on_new_
     }
     let mut other = ReplicatedState::decode(&new.encode()).unwrap();
     for state in [&mut new, &mut other] {
-        state.apply_as(SupportedRules::BUILD, &claim(11, 20), None).unwrap();
+        state.apply_as(SupportedRules::BUILD, &claim(12, 20), None).unwrap();
         assert_eq!(state.guard().floor(), Some(Slot::new(18)), "the rules of the next version");
     }
     assert_eq!(new.encode(), other.encode(), "a snapshot carries the version");

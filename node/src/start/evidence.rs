@@ -10,7 +10,7 @@ use super::task::{ok, spawn};
 impl Engines<'_> {
     /// Starts a scan for each rollup that the cluster serves, if this replica reads L1. Returns the record of their warnings.
     pub(super) fn spawn_evidence_scans(&mut self, chain: Option<&ChainHandles>) -> OtherSigners {
-        let other_signers = OtherSigners::new(self.config.auto_admit);
+        let other_signers = OtherSigners::new(self.log.clone(), self.config.auto_admit);
         let Some(chain) = chain.cloned() else { return other_signers };
         let (log, results, shutdown) = (self.log.clone(), other_signers.clone(), self.shutdown.clone());
         let scans = async move {
@@ -23,11 +23,11 @@ impl Engines<'_> {
                             .run(&rollup, &chain.signers, shutdown)
                             .await;
                     } else if !chain.is_witness {
-                        results.watch(log, rollup, &chain.signers).await;
+                        results.watch(rollup, &chain.signers).await;
                     }
                 }
             };
-            chain.rollups.for_each(scan).await
+            tokio::join!(chain.rollups.for_each(scan), results.stop_proposals(&chain.rollup)).0
         };
         spawn(self.tasks, "scan of L1 for foreign signatures", ok(self.shutdown.clone().run_until_cancelled_owned(scans)));
         other_signers

@@ -86,8 +86,12 @@ pub enum AuditEvent {
     AddedBatch { attesters: Vec<Address>, floor: Slot },
     /// Several attesters were released after the same slot.
     ReleasedBatch { attesters: Vec<Address>, last_slot: Slot },
-    /// The guard of a later rollup has changed. All other events belong to the first rollup.
+    /// The guard of a later rollup has changed. The events above belong to the first rollup.
     OnRollup { rollup: Address, event: RollupEvent },
+    /// An attester's proposals were stopped on all rollups, because its key attested outside this cluster on `rollup`.
+    ProposalsStopped { rollup: Address, duty: Duty, root: SigningRoot, seen: Sighting },
+    /// An operator let an attester propose again.
+    ProposalsResumed { attester: Address, reason: String },
 }
 
 /// Returns the audit events for a command that the guard has just applied. `before` summarizes the guard's state before the

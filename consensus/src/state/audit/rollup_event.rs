@@ -39,7 +39,12 @@ impl RollupEvent {
             AuditEvent::Released { last_slot, .. } | AuditEvent::ReleasedBatch { last_slot, .. } => Self::Released { last_slot },
             AuditEvent::Frozen { duty, .. } => Self::Frozen { slot: duty.slot },
             AuditEvent::Unfrozen { floor, .. } => Self::Unfrozen { floor },
-            AuditEvent::Bound { .. } | AuditEvent::Imported { .. } | AuditEvent::Opened { .. } | AuditEvent::OnRollup { .. } => {
+            AuditEvent::Bound { .. }
+            | AuditEvent::Imported { .. }
+            | AuditEvent::Opened { .. }
+            | AuditEvent::OnRollup { .. }
+            | AuditEvent::ProposalsStopped { .. }
+            | AuditEvent::ProposalsResumed { .. } => {
                 return None;
             }
         })

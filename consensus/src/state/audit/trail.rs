@@ -163,6 +163,8 @@ impl AuditRecord {
             | AuditEvent::Released { .. }
             | AuditEvent::Frozen { .. }
             | AuditEvent::Unfrozen { .. }
+            | AuditEvent::ProposalsStopped { .. }
+            | AuditEvent::ProposalsResumed { .. }
             | AuditEvent::OnRollup { .. } => 0,
         }
     }

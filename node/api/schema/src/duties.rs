@@ -160,4 +160,6 @@ pub enum DutiesResponse {
     AttestersReleased(AttestersChanged),
     /// The attester was unfrozen, and may sign again after the given slot.
     Unfrozen(AttesterChanged),
+    /// The attester, whose proposals alone were stopped, may propose again at once. The slot is the floor that it had before.
+    ProposalsResumed(AttesterChanged),
 }

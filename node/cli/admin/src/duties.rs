@@ -253,6 +253,9 @@ fn response_json(answer: &DutiesResponse) -> anyhow::Result<String> {
         DutiesResponse::AttestersAdded(moved) | DutiesResponse::AttestersReleased(moved) => pretty(moved),
         DutiesResponse::CreationTried {} => Ok("{}".to_owned()),
         DutiesResponse::Missed(missed) => pretty(missed),
-        DutiesResponse::Added(moved) | DutiesResponse::Released(moved) | DutiesResponse::Unfrozen(moved) => pretty(moved),
+        DutiesResponse::Added(moved)
+        | DutiesResponse::Released(moved)
+        | DutiesResponse::Unfrozen(moved)
+        | DutiesResponse::ProposalsResumed(moved) => pretty(moved),
     }
 }

@@ -79,7 +79,7 @@ impl Checkpoint {
     /// recovered for both possible roots, and the wrong root gives an address that nobody has the key of.
     pub(crate) async fn recover_signers(self, event: &CheckpointProposed) -> Option<Vec<UnprovenAttestation>> {
         let seen = Sighting::L1 { block: event.l1_block, transaction: event.transaction };
-        let (slot, roots, signatures) = (self.slot, self.possible_roots(), self.attestations?.signatures());
+        let (slot, roots, signatures) = (self.slot, possible_roots(self.payload_digest), self.attestations?.signatures());
         let attestation = move |root: SigningRoot, raw: &RawSignature| {
             let (attester, signature) = signer(&root, raw)?;
             let duty = Duty { slot, kind: DutyKind::Attestation, attester };
@@ -89,19 +89,13 @@ impl Checkpoint {
         spawn_blocking(recover_all).await.ok()
     }
 
-    /// Returns the payload digest with the EIP-191 prefix, which attesters of Aztec 4.1.2 sign, and the bare digest, which those
-    /// of versions 5 and 6 sign.
-    fn possible_roots(&self) -> [SigningRoot; 2] {
-        [eip191(self.payload_digest), SigningRoot::new(self.payload_digest)]
-    }
-
     /// Verifies the attestations against the committee of the checkpoint's epoch.
     ///
     /// Both possible roots are tried. This cannot make an invalid checkpoint valid, because the proposer's signature, which the
     /// rollup has verified, fits only the right one.
     pub fn verify(&self, committee: &[Address]) -> AttestationValidity {
         let Some(attestations) = &self.attestations else { return AttestationValidity::Unreadable };
-        let roots = self.possible_roots();
+        let roots = possible_roots(self.payload_digest);
         if roots.iter().any(|root| attestations.validate(committee, root).is_ok()) {
             return attestations.unpack(committee.len()).map_or(AttestationValidity::Unreadable, AttestationValidity::Valid);
         }
@@ -110,6 +104,12 @@ impl Checkpoint {
         let is_understood = roots.iter().any(|root| has_member_signed(attestations, committee, root));
         if is_understood { AttestationValidity::Invalid } else { AttestationValidity::Unreadable }
     }
+}
+
+/// Returns the payload digest with the EIP-191 prefix, which attesters of Aztec 4.1.2 sign, and the bare digest, which those of
+/// versions 5 and 6 sign.
+pub(crate) fn possible_roots(payload_digest: B256) -> [SigningRoot; 2] {
+    [eip191(payload_digest), SigningRoot::new(payload_digest)]
 }
 
 fn has_member_signed(attestations: &CommitteeAttestations, committee: &[Address], root: &SigningRoot) -> bool {

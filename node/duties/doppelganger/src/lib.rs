@@ -17,8 +17,8 @@
 //! record is complete and recent (safety rule R37). It has these readers:
 //!
 //! - The [`check`] module asks it before attesters are bound to the cluster (safety rule R9), as the automatic admission does.
-//! - [`OtherSigners`] watches it on a rollup of version 5 or 6. An attestation's slot cannot be proved there, so it freezes nobody
-//!   and only warns (safety rule R29).
+//! - [`OtherSigners`] watches it on a rollup of version 5 or 6. An attestation's slot cannot be proved there, so it freezes nobody,
+//!   and only stops the key's proposals (safety rule R29).
 //! - The [`EvidenceScan`] takes from it the checkpoints whose logs an endpoint has shown late.
 
 pub mod check;
@@ -29,6 +29,7 @@ mod completeness;
 mod fuzz;
 mod gaps;
 mod other_signer;
+mod proposal_stop;
 mod recent_use;
 mod record;
 mod search;
@@ -144,7 +145,7 @@ impl EvidenceScan {
     /// where the cluster's records begin.
     pub fn new(log: SigningLog, l1: L1, head: HeadFeed, results: OtherSigners) -> Self {
         Self {
-            other_signers: OtherSignerCheck::new(log.clone(), l1.contracts().rollup, l1.schedule(), results),
+            other_signers: OtherSignerCheck::new(l1.contracts().rollup, l1.schedule(), results),
             backoff: RetryBackoff::new(&l1.schedule()),
             log,
             l1,

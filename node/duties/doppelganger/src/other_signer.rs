@@ -1,13 +1,17 @@
-//! Warns about attestations on L1 that this cluster did not permit, where they cannot justify a freeze (safety rule R29).
+//! Finds attestations on L1 that this cluster did not permit, where they cannot justify a freeze (safety rule R29).
 //!
 //! Ollin cannot decode the headers of versions 5 and 6, so it takes a checkpoint's slot from an endpoint's block time. An endpoint
-//! that showed an old checkpoint in a new block could otherwise freeze all its signers, and get them slashed for inactivity.
+//! that showed an old checkpoint in a new block could otherwise freeze all its signers, and get them slashed for inactivity. A
+//! finding therefore causes a warning, and at most stops the key's proposals.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_consensus::{Duty, ForeignSignature, RollupLog, SeenSignature, SetupPhase, SigningLog};
+use ollin_consensus::{
+    Duty, ForeignAttestation, ForeignSignature, RollupLog, RulesVersion, SeenSignature, SetupPhase, SigningLog,
+};
 use ollin_guard::CommandRejection;
 use ollin_l1::RollupBasics;
 use ollin_planted::{Fault, planted};
@@ -17,6 +21,7 @@ use ollin_schema::view::{StatusWarning, WarningCode};
 use ollin_text::counted;
 use tokio::sync::watch;
 
+use crate::proposal_stop::{OpenFindings, ProposalStopper};
 use crate::record::{CheckpointSigners, RECENT_SLOTS};
 use crate::search::SignerSearch;
 
@@ -29,16 +34,18 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The attesters whose keys have recently attested outside this cluster. The scans write to it, and the status reads it.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct OtherSigners {
+    log: SigningLog,
     /// True if the operator has declared that nothing else signs with the keys, not even while a key is being admitted.
     is_only_signer: bool,
     /// The latest finding for each attester, by the rollup's address.
     findings: watch::Sender<BTreeMap<Address, BTreeMap<Address, OtherSignerFinding>>>,
+    open: OpenFindings,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct OtherSignerFinding {
+pub(crate) struct OtherSignerFinding {
     evidence: ForeignSignature,
     /// The Unix time, in seconds, at which the warning ends.
     expires_at: u64,
@@ -63,16 +70,23 @@ pub(crate) struct OtherSignerCheck {
 
 impl OtherSigners {
     /// Creates an empty record. `is_only_signer` is the value of `OLLIN_AUTO_ADMIT`.
-    pub fn new(is_only_signer: bool) -> Self {
-        Self { is_only_signer, findings: watch::Sender::default() }
+    pub fn new(log: SigningLog, is_only_signer: bool) -> Self {
+        Self { log, is_only_signer, findings: watch::Sender::default(), open: OpenFindings::default() }
+    }
+
+    /// Compares the findings of [`Self::watch`] with those of the other replicas, and stops the proposals of their keys, forever.
+    /// `l1` is any of the cluster's rollups.
+    pub async fn stop_proposals(&self, l1: &RollupBasics) -> Infallible {
+        ProposalStopper::run(self.log.clone(), self.open.clone(), l1).await
     }
 
     /// Compares each checkpoint in a rollup's record of recent signers with the signing log, forever.
-    pub async fn watch(self, log: SigningLog, rollup: RollupBasics, search: &SignerSearch) {
-        let mut check = OtherSignerCheck::new(log.clone(), rollup.rollup().address, rollup.schedule(), self);
+    pub async fn watch(self, rollup: RollupBasics, search: &SignerSearch) {
+        let address = rollup.rollup().address;
+        let mut check = OtherSignerCheck::new(address, rollup.schedule(), self.clone());
         let mut compared = 0;
         loop {
-            let view = log.view();
+            let view = self.log.view();
             if view.phase == SetupPhase::Open && view.halted.is_none() {
                 for checkpoint in search.added_after(&rollup, compared) {
                     compared = checkpoint.addition;
@@ -80,33 +94,55 @@ impl OtherSigners {
                         check.queue_all(attestations).await;
                     }
                 }
-                check.report().await;
+                for OtherSignerFinding { evidence, expires_at } in check.report().await {
+                    self.open.add(ForeignAttestation { rollup: address, evidence }, &rollup, expires_at);
+                }
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Checks whether `attester` has a finding that is still recent at the Unix time `now`.
+    /// Checks whether the proposals of `attester` are stopped, or it has a finding that is still recent at the Unix time `now`.
     pub fn has_recent_finding(&self, attester: &Address, now: u64) -> bool {
-        self.findings.borrow().values().filter_map(|findings| findings.get(attester)).any(|finding| now < finding.expires_at)
+        let is_recent = |(rollup, findings): (&Address, &BTreeMap<Address, OtherSignerFinding>)| {
+            findings.get(attester).is_some_and(|finding| self.needs_warning(*rollup, finding, now))
+        };
+        let is_in_use = || self.log.attester(attester).is_some_and(|state| state.released.is_none());
+        (self.log.proposal_stop(attester).is_some() && is_in_use()) || self.findings.borrow().iter().any(is_recent)
     }
 
-    /// Returns one warning for each rollup with findings that are still recent at the Unix time `now`.
+    /// Returns one warning for each stopped attester, and one for each rollup with other findings that are still recent at the Unix
+    /// time `now`.
     pub fn warnings(&self, now: u64) -> Vec<StatusWarning> {
+        let upgrade = if self.log.rules() < RulesVersion::PROPOSAL_STOPS {
+            ". The upgrade of the rules is due, without which such a key still proposes: run `ollin cluster upgrade --all`"
+        } else {
+            ""
+        };
         let warning = |(rollup, findings): (&Address, &BTreeMap<Address, OtherSignerFinding>)| {
-            let recent = || findings.values().filter(|finding| now < finding.expires_at);
+            let recent = || findings.values().filter(|finding| self.needs_warning(*rollup, finding, now));
             let ForeignSignature { duty, seen, .. } = recent().max_by_key(|finding| finding.expires_at)?.evidence;
             let message = format!(
                 "attester {} attested in slot {} of rollup {rollup} ({seen}) without this cluster's permission. This replica's log \
                  names {}. Two signers of one key cost its stake: stop the other signer, or run `ollin attester \
-                 release`",
+                 release`{upgrade}",
                 duty.attester,
                 duty.slot,
                 counted(recent().count(), "such attester")
             );
-            Some(StatusWarning { code: WarningCode::OtherSigner, message })
+            Some(message)
         };
-        self.findings.borrow().iter().filter_map(warning).collect()
+        let mut messages = Vec::from_iter(self.log.unsettled_stops().iter().map(stop_message));
+        messages.extend(self.findings.borrow().iter().filter_map(warning));
+        messages.into_iter().map(|message| StatusWarning { code: WarningCode::OtherSigner, message }).collect()
+    }
+
+    /// Checks whether a finding is recent, and is covered neither by a stop nor by an operator's lifting of one.
+    fn needs_warning(&self, rollup: Address, finding: &OtherSignerFinding, now: u64) -> bool {
+        let evidence = finding.evidence;
+        now < finding.expires_at
+            && self.log.proposal_stop(&evidence.duty.attester).is_none()
+            && !self.log.is_stop_lifted(&ForeignAttestation { rollup, evidence })
     }
 
     fn record(&self, rollup: Address, finding: OtherSignerFinding) {
@@ -124,8 +160,8 @@ impl UnprovenAttestation {
 }
 
 impl OtherSignerCheck {
-    pub(crate) fn new(log: SigningLog, rollup: Address, schedule: Schedule, results: OtherSigners) -> Self {
-        Self { log, rollup, schedule, suspects: BTreeMap::new(), results }
+    pub(crate) fn new(rollup: Address, schedule: Schedule, results: OtherSigners) -> Self {
+        Self { log: results.log.clone(), rollup, schedule, suspects: BTreeMap::new(), results }
     }
 
     /// Queues those of a checkpoint's attestations that our attesters have made, and that this replica's log does not account for.
@@ -152,23 +188,27 @@ impl OtherSignerCheck {
         }
     }
 
-    /// Catches up with the leader, and warns about the queued attestations that still have no claim. Without a leader, they stay
-    /// queued.
-    pub(crate) async fn report(&mut self) {
+    /// Catches up with the leader, and records and returns the queued attestations that still have no claim. Without a leader,
+    /// they stay queued.
+    pub(crate) async fn report(&mut self) -> Vec<OtherSignerFinding> {
         let drop_in = self.log.drop_in();
         // Before a family is declared, the leader may run a release that does not know this request.
         if self.suspects.is_empty()
             || drop_in.family().is_none()
             || drop_in.catch_up(Instant::now() + CATCH_UP_TIMEOUT).await.is_err()
         {
-            return;
+            return Vec::new();
         }
+        let mut findings = Vec::new();
         for evidence in std::mem::take(&mut self.suspects).into_values().filter(|evidence| self.is_unexplained(evidence)) {
             let ForeignSignature { duty, root, seen } = evidence;
             tracing::error!(rollup = %self.rollup, %duty, %root, %seen, "a key of ours has attested elsewhere: stop the other signer");
             let expires_at = self.schedule.slot_end(duty.slot.saturating_add(RECENT_SLOTS));
-            self.results.record(self.rollup, OtherSignerFinding { evidence, expires_at });
+            let finding = OtherSignerFinding { evidence, expires_at };
+            self.results.record(self.rollup, finding);
+            findings.push(finding);
         }
+        findings
     }
 
     fn is_unexplained(&self, attestation: &ForeignSignature) -> bool {
@@ -193,6 +233,16 @@ impl OtherSignerCheck {
         let floor = log.attester(&duty.attester).filter(|state| state.thawed.is_none()).and_then(|state| state.floor);
         floor.is_some_and(|floor| duty.slot <= floor && floor < duty.slot.saturating_add(slots))
     }
+}
+
+fn stop_message(ForeignAttestation { rollup, evidence }: &ForeignAttestation) -> String {
+    let Duty { attester, slot, .. } = evidence.duty;
+    format!(
+        "attester {attester} attested in slot {slot} of rollup {rollup} ({}) without this cluster's permission, so it proposes \
+         nothing and only attests. When the other signer is gone for good: `ollin attester unfreeze {attester} --last-seen {slot} \
+         --reason TEXT`",
+        evidence.seen
+    )
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ mod connect;
 mod expected_tip;
 mod follower;
 #[cfg(test)]
-mod mock_chain;
+pub(crate) mod mock_chain;
 #[cfg(test)]
 mod tests;
 

@@ -128,6 +128,25 @@ impl AdminContext {
         Ok(self.attester_response(attester, slot))
     }
 
+    /// Checks whether another signer has stopped the proposals of `attester`, but has not frozen it.
+    pub(crate) fn is_only_stopped(&self, attester: &Address) -> bool {
+        self.log.proposal_stop(attester).is_some() && self.log.attester(attester).is_some_and(|state| state.frozen.is_none())
+    }
+
+    /// Lets an attester propose again (rule R29). It gets no new floor, because that would cost it attestations.
+    pub(crate) async fn resume_proposals(
+        &self,
+        attester: Address,
+        last_seen: Slot,
+        reason: String,
+    ) -> Result<AttesterChanged, CommandRefused> {
+        let resumed = self.log.resume_proposals(attester, last_seen, reason.clone(), Instant::now() + COMMAND_TIMEOUT).await;
+        resumed.map_err(|error| from_command_error(&error))?;
+        tracing::warn!(%attester, reason, "attester proposes again");
+        let floor = self.log.attester(&attester).and_then(|state| state.floor).max(self.log.view().floor);
+        Ok(self.attester_response(attester, floor.unwrap_or_default()))
+    }
+
     fn attester_response(&self, attester: Address, slot: Slot) -> AttesterChanged {
         AttesterChanged { attester, slot, over_at: self.chain.as_ref().map(|chain| chain.rollup.schedule().slot_end(slot)) }
     }

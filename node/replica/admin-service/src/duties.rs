@@ -52,6 +52,9 @@ pub(crate) async fn handle(sources: &AdminContext, request: DutiesRequest) -> Re
         DutiesRequest::ReleaseAttester { attester, last_slot } => {
             sources.release(attester, last_slot).await.map(DutiesResponse::Released)
         }
+        DutiesRequest::Unfreeze { attester, last_seen, reason } if sources.is_only_stopped(&attester) => {
+            sources.resume_proposals(attester, last_seen, reason).await.map(DutiesResponse::ProposalsResumed)
+        }
         DutiesRequest::Unfreeze { attester, last_seen, reason } => {
             sources.unfreeze(attester, last_seen, reason).await.map(DutiesResponse::Unfrozen)
         }

@@ -43,6 +43,25 @@ pub(super) async fn admit_and_watch(stage: &KeysFixture<'_>, outcome: &mut Scena
     outcome.check("the status says that all rollups are watched", status["official_nodes"]["looks_for_foreign"] == true);
     let signs = stage.sign_with_own_key(&stage.attestation(idle)).await? == SigningOutcome::Signed;
     outcome.check("its attester is not frozen, and signs", signs && status["frozen"][0].is_null());
+    stop_and_resume_proposals(stage, idle, outcome).await
+}
+
+async fn stop_and_resume_proposals(stage: &KeysFixture<'_>, key: &DevAccount, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let advice = format!("attester unfreeze {} --last-seen ", key.address);
+    let slot = until_ok("the stop of the proposals", async || {
+        let warnings = stage.leader_status().await?["warnings"].to_string();
+        let (_, rest) = warnings.split_once(&advice).with_context(|| warnings.clone())?;
+        Ok(rest.split(' ').next().unwrap_or_default().to_owned())
+    })
+    .await?;
+    let block = || TestDuty { kind: TestDutyKind::Block(0), ..stage.attestation(key) };
+    let is_refused = stage.sign_with_own_key(&block()).await?.refusal().is_some_and(|reason| reason.contains("another signer"));
+    outcome.check("the key's block is refused", is_refused);
+    let attests = stage.sign_with_own_key(&stage.attestation(key)).await?.refusal().is_none();
+    outcome.check("the stopped key attests", attests);
+    stage.ollin(&format!("{advice}{slot} --reason gone")).await?.ensure_success()?;
+    let proposes = stage.sign_with_own_key(&block()).await? == SigningOutcome::Signed;
+    outcome.check("the key proposes at once after the command in the warning", proposes);
     Ok(())
 }
 

@@ -113,8 +113,8 @@ warning_codes! {
     /// The cluster has stopped signing for an attester, because [its key has signed elsewhere](#a-key-signs-elsewhere).
     Frozen = "frozen":
         Ready, CannotSign("an attester is frozen"), DoctorFails, AllowsRestart, Public, BothModes, ["OllinAttesterFrozen"];
-    /// Within the last 128 slots, L1 has shown an attestation by one of your keys that this cluster did not permit. The cluster
-    /// keeps signing. [Find the other signer](#a-key-signs-elsewhere) and stop it now.
+    /// L1 has shown an attestation by one of your keys that this cluster did not permit. The message says whether the key's
+    /// proposals are stopped. If not, the warning ends after 128 slots. [Find the other signer](#a-key-signs-elsewhere) and stop it now.
     OtherSigner = "other_signer":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinOtherSigner"];
     /// For three slots, the [search for other signers](keys.md#the-search-for-other-signers) has not been able to follow a

@@ -34,7 +34,7 @@ pub enum AttesterCommand {
     Add(AddAttesterArgs),
     /// Stop signing for attesters, irrevocably, so that another cluster can take over their keys
     Release(ReleaseArgs),
-    /// Resume signing for a frozen attester after the printed slot. Use this only once the other signer that held its key is gone
+    /// Resume signing for a frozen attester, or proposing for one whose proposals are stopped. Use this only once the other signer that held its key is gone
     Unfreeze(UnfreezeArgs),
 }
 
@@ -233,7 +233,7 @@ pub struct ReleaseArgs {
 /// The arguments of `ollin attester unfreeze`.
 #[derive(Debug, Args)]
 pub struct UnfreezeArgs {
-    /// The address of the frozen attester
+    /// The address of the attester
     pub(crate) attester: AddressArgument,
     /// The slot in which the key last signed outside this cluster, as `ollin status` shows it. The command is refused if that
     /// slot has changed since

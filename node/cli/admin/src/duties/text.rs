@@ -45,6 +45,9 @@ pub(super) fn text(answer: &DutiesResponse) -> String {
                 moved.attester, moved.slot
             )
         }
+        DutiesResponse::ProposalsResumed(resumed) => {
+            format!("attester {} unfrozen: it proposes again from now on\n", resumed.attester)
+        }
         DutiesResponse::Released(moved) => {
             let (attester, slot) = (moved.attester, moved.slot);
             let over = moved

@@ -13,6 +13,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::Checkpoint;
 use crate::record::tests::proposal;
+use crate::search::mock_chain::{self, BLOCKS_PER_SLOT, MockChain, MockEvent};
 
 const SCHEDULE: Schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
 
@@ -39,13 +40,20 @@ struct WatchedCluster {
     _directory: TempDir,
 }
 
+fn recording() -> Recording {
+    serde_json::from_str(include_str!("../../fixtures/checkpoints-v5.json")).unwrap()
+}
+
 fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(30)
 }
 
 impl WatchedCluster {
     async fn with_floor(floor: u64) -> Self {
-        let recording: Recording = serde_json::from_str(include_str!("../../fixtures/checkpoints-v5.json")).unwrap();
+        Self::of(recording(), floor).await
+    }
+
+    async fn of(recording: Recording, floor: u64) -> Self {
         let (directory, listen, replica) =
             (tempfile::tempdir().unwrap(), ollin_ports::free_address().unwrap(), ReplicaId::new(1));
         let path = |name: &str| directory.path().join(name);
@@ -71,11 +79,12 @@ impl WatchedCluster {
     }
 
     /// Returns a new check to which an endpoint has shown a recorded checkpoint in `slot`.
-    async fn show(&self, checkpoint: usize, slot: u64, results: OtherSigners) -> OtherSignerCheck {
+    async fn show(&self, checkpoint: usize, slot: u64, is_only_signer: bool) -> OtherSignerCheck {
         let RecordedCheckpoint { ref input, payload_digest, attestations_hash, .. } = self.recording.checkpoints[checkpoint];
         let attestations = find_attestations(input, 1, attestations_hash);
         let shown = Checkpoint { slot: Slot::new(slot), payer: None, coinbase: None, payload_digest, attestations };
-        let mut check = OtherSignerCheck::new(self.log.clone(), self.recording.rollup, SCHEDULE, results);
+        let results = OtherSigners::new(self.log.clone(), is_only_signer);
+        let mut check = OtherSignerCheck::new(self.recording.rollup, SCHEDULE, results);
         check.queue_all(shown.recover_signers(&proposal(1, 1)).await.unwrap()).await;
         check
     }
@@ -89,11 +98,11 @@ async fn warnings(check: &mut OtherSignerCheck) -> Vec<StatusWarning> {
 #[tokio::test]
 async fn an_unclaimed_attestation_warns_for_a_while_and_one_whose_claim_arrives_late_does_not() {
     let cluster = WatchedCluster::with_floor(10).await;
-    let mut unclaimed = cluster.show(0, 16, OtherSigners::new(false)).await;
+    let mut unclaimed = cluster.show(0, 16, false).await;
     assert!(warnings(&mut unclaimed).await[0].message.contains(&format!("{} attested in slot 16", cluster.attester)));
     assert_eq!([144, 145].map(|slot| unclaimed.results.warnings(slot * 72).len()), [1, 0]);
 
-    let mut behind = cluster.show(1, 17, OtherSigners::new(false)).await;
+    let mut behind = cluster.show(1, 17, false).await;
     cluster.claim(1).await;
     assert_eq!(warnings(&mut behind).await, []);
     cluster.log.shutdown().await;
@@ -113,7 +122,7 @@ async fn a_replayed_checkpoint_freezes_nobody_and_warns_as_the_model_does() {
                 cluster.claim(checkpoint).await;
                 is_claimed[checkpoint] = true;
             }
-            let warned = warnings(&mut cluster.show(checkpoint, slot, OtherSigners::new(is_only_signer)).await).await;
+            let warned = warnings(&mut cluster.show(checkpoint, slot, is_only_signer).await).await;
             assert!(cluster.log.view().frozen.is_empty(), "seed {seed}: an unproven slot has frozen the attester");
             let first_slot = if is_only_signer { floor - 3 } else { floor + 1 };
             let expected = !is_claimed[checkpoint] && (first_slot..=last_slot).contains(&slot);
@@ -121,4 +130,44 @@ async fn a_replayed_checkpoint_freezes_nobody_and_warns_as_the_model_does() {
         }
         cluster.log.shutdown().await;
     }
+}
+
+#[tokio::test]
+async fn an_attestation_stops_the_proposals_once_both_endpoints_show_it_and_until_an_operator_lifts_that() {
+    let cluster = WatchedCluster::of(Recording { rollup: mock_chain::ROLLUP, ..recording() }, 10).await;
+    let (log, attester) = (&cluster.log, cluster.attester);
+    let now = ollin_clock::now();
+    let slot = now.as_secs() / SCHEDULE.slot_duration - 1;
+    let chain = MockChain { head: (slot + 1) * BLOCKS_PER_SLOT, ..MockChain::default() };
+    let events = vec![(slot * BLOCKS_PER_SLOT, MockEvent::ProposedByKnownKey)];
+    let [first, second] = [MockChain { events: events.clone(), ..chain.clone() }, chain].map(watch::Sender::new);
+    let rollup = mock_chain::serve([&first, &second].map(mock_chain::endpoint), B256::ZERO).await;
+    let search = SignerSearch::new(move || Some(now));
+    let signers = OtherSigners::new(log.clone(), false);
+
+    let steps = async {
+        signers.findings.subscribe().wait_for(|findings| !findings.is_empty()).await.unwrap();
+        assert!(signers.warnings(0)[0].message.contains("The upgrade of the rules is due"));
+        while log.upgrade().await.unwrap().version < RulesVersion::PROPOSAL_STOPS {}
+
+        // The second query about the checkpoint shows that a whole round has passed.
+        second.subscribe().wait_for(|chain| chain.single_block_queries >= 2).await.unwrap();
+        assert_eq!(log.proposal_stop(&attester), None, "one endpoint has stopped the key");
+        assert!(signers.warnings(0)[0].message.contains("stop the other signer"));
+
+        second.send_modify(|chain| chain.events = events);
+        log.applied().wait_for(|_| log.proposal_stop(&attester).is_some()).await.unwrap();
+        let [warning] = &signers.warnings(u64::MAX)[..] else { panic!("a stop has one warning, which does not expire") };
+        assert!(warning.message.contains(&format!("unfreeze {attester} --last-seen {slot}")), "{}", warning.message);
+
+        log.resume_proposals(attester, Slot::new(slot), "gone".to_owned(), deadline()).await.unwrap();
+        assert_eq!(signers.warnings(0), []);
+    };
+    tokio::select! {
+        never = search.clone().run() => match never {},
+        never = signers.stop_proposals(&rollup) => match never {},
+        () = signers.clone().watch(rollup.clone(), &search) => {}
+        ended = tokio::time::timeout(Duration::from_secs(120), steps) => ended.unwrap(),
+    }
+    log.shutdown().await;
 }

@@ -11,48 +11,50 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-pub(super) const SCHEDULE: Schedule =
+pub(crate) const SCHEDULE: Schedule =
     Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
-pub(super) const BLOCKS_PER_SLOT: u64 = 6;
-const ROLLUP: Address = Address::repeat_byte(0x22);
+pub(crate) const BLOCKS_PER_SLOT: u64 = 6;
+pub(crate) const ROLLUP: Address = Address::repeat_byte(0x22);
 
 /// A checkpoint that a rollup of version 5 has accepted. The mock's checkpoints all carry its attestation.
-pub(super) static RECORDED: LazyLock<RecordedProposal> = LazyLock::new(|| {
+pub(crate) static RECORDED: LazyLock<RecordedProposal> = LazyLock::new(|| {
     let recording: Value = serde_json::from_str(include_str!("../../fixtures/checkpoints-v5.json")).unwrap();
     RecordedProposal::deserialize(&recording["checkpoints"][0]).unwrap()
 });
 
 #[derive(Deserialize)]
-pub(super) struct RecordedProposal {
+pub(crate) struct RecordedProposal {
     input: Bytes,
     payload_digest: B256,
     attestations_hash: B256,
-    pub(super) committee: [Address; 1],
+    pub(crate) committee: [Address; 1],
 }
 
 /// The state of a chain whose block number N has the timestamp 12 N, and the limits of the endpoint that shows it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct MockChain {
-    pub(super) head: u64,
+pub(crate) struct MockChain {
+    pub(crate) head: u64,
     /// The rollup's events, each with its block, in log order.
-    pub(super) events: Vec<(u64, MockEvent)>,
+    pub(crate) events: Vec<(u64, MockEvent)>,
     /// The number of blocks by which the node that answers log queries is behind.
-    pub(super) log_lag_blocks: u64,
+    pub(crate) log_lag_blocks: u64,
     /// The first block that the endpoint still has. It answers requests for earlier blocks with an error.
-    pub(super) first_block: u64,
+    pub(crate) first_block: u64,
     /// True if the endpoint has the state of every block, and not only of the last 16.
-    pub(super) has_old_state: bool,
+    pub(crate) has_old_state: bool,
     /// The number N such that every Nth request is answered with "too many requests", if any.
-    pub(super) limits_every: Option<u64>,
-    pub(super) requests: u64,
+    pub(crate) limits_every: Option<u64>,
+    pub(crate) requests: u64,
+    /// The number of queries for the rollup's logs in one single block.
+    pub(crate) single_block_queries: u64,
     /// The value that a fork has put in the place of the headers' bloom filter, if any.
-    pub(super) bloom: Option<Value>,
+    pub(crate) bloom: Option<Value>,
     /// True if the rollup's release has another signature for the event of a proposal.
-    pub(super) has_changed_event: bool,
+    pub(crate) has_changed_event: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum MockEvent {
+pub(crate) enum MockEvent {
     /// A proposal that the attester of [`RECORDED`] has signed.
     ProposedByKnownKey,
     ProposedByStranger,
@@ -61,7 +63,7 @@ pub(super) enum MockEvent {
 }
 
 /// Starts a server for each function that maps a JSON-RPC request to its result or error, and returns a client for all of them.
-pub(super) async fn serve<F>(endpoints: impl IntoIterator<Item = F>, circuits: B256) -> RollupBasics
+pub(crate) async fn serve<F>(endpoints: impl IntoIterator<Item = F>, circuits: B256) -> RollupBasics
 where
     F: Fn(&Value) -> Value + Clone + Send + Sync + 'static,
 {
@@ -85,10 +87,15 @@ where
 }
 
 /// Returns the function that answers requests from the current value of `chain`.
-pub(super) fn endpoint(chain: &watch::Sender<MockChain>) -> impl Fn(&Value) -> Value + Clone + Send + Sync + use<> {
+pub(crate) fn endpoint(chain: &watch::Sender<MockChain>) -> impl Fn(&Value) -> Value + Clone + Send + Sync + use<> {
     let chain = chain.clone();
     move |request| {
-        chain.send_modify(|chain| chain.requests += 1);
+        let query = &request["params"][0];
+        let is_single_block = query.get("address").is_some() && query["fromBlock"] == query["toBlock"];
+        chain.send_modify(|chain| {
+            chain.requests += 1;
+            chain.single_block_queries += u64::from(is_single_block);
+        });
         match chain.borrow().answer(request["method"].as_str().unwrap(), &request["params"]) {
             Ok(result) => json!({"result": result}),
             Err((code, message)) => json!({"error": {"code": code, "message": message}}),

@@ -41,6 +41,9 @@ impl FinalRefusal {
         if let HoldRefusal::SameHash { .. } = refusal {
             return Some(Self { reason: "same_hash", text: format!("{refusal}; a rollup without a committee is not served") });
         }
+        if let HoldRefusal::ProposalsStopped { .. } = refusal {
+            return Some(Self { reason: "other_signer", text: format!("{refusal}; see `ollin status`") });
+        }
         let HoldRefusal::Guard(refusal) = refusal else { return None };
         let (reason, remedy) = match **refusal {
             Refusal::Conflict { .. } | Refusal::Sealed => return None,
