@@ -77,7 +77,7 @@ pub use log::signature::{SignerError, UnrecordedSignature};
 pub use log::{
     AccountedSignature, AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, DropIn, DutyRecord,
     HoldError, InvalidClaim, LimitError, NextL1Block, NotReadyReason, OpenError, ProceedError, RollupLog, SendRefusal,
-    SigningLog, SigningLogParts, Unaccounted, UnknownAttester,
+    SigningLog, SigningLogParts, SlotDoubt, Unaccounted, UnknownAttester,
 };
 pub use log_error::{CommandError, LogError, MemberError, UpgradeError};
 pub use membership::{MemberChanged, MemberKind, MemberRefusal, MemberRequest};
@@ -94,8 +94,8 @@ pub use primitives::role::{LogIndex, Role, Term};
 pub use primitives::rules::{RulesVersion, SupportedRules, UpgradeRefusal, Upgraded};
 pub use primitives::seen_signature::{NotReportable, SeenSignature};
 pub use recovery::{
-    Anchor, AnchorRecord, DurableState, MemberBootHistories, MemberBootHistory, RecentLimit, RecentLimits, RecoveryStatus,
-    StartRefusal, default_anchor_directory,
+    Anchor, AnchorRecord, BootRecord, DurableState, MemberBootHistories, MemberBootHistory, RecentLimit, RecentLimits,
+    RecoveryStatus, StartRefusal, default_anchor_directory,
 };
 pub use state::add_rollup::{MAX_ROLLUPS, RollupRefusal};
 pub use state::attempt::{

@@ -19,6 +19,7 @@ mod open;
 mod proposal_stop;
 mod rejoin;
 mod relay;
+mod restore;
 mod role_loop;
 mod rollup_log;
 pub(crate) mod signature;
@@ -33,7 +34,6 @@ pub(crate) mod writer;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
@@ -78,7 +78,7 @@ pub use horizon::NextL1Block;
 pub(crate) use open::OpenedFiles;
 pub use open::SigningLogParts;
 pub use rollup_log::RollupLog;
-pub use slot_limit::LimitError;
+pub use slot_limit::{LimitError, SlotDoubt};
 pub use unknown_attester::UnknownAttester;
 
 /// The maximum time to wait for the store to close at shutdown.
@@ -105,8 +105,10 @@ struct Inner {
     role: channel::Receiver<Role>,
     writer: Arc<CommandWriter>,
     horizon: Arc<ClaimHorizon>,
-    /// True while a recent limit seems too low, and no closing has been demanded yet (safety rule R36).
-    has_suspect_limit: AtomicBool,
+    /// The reason why slots that are open may have to be closed, while no closing has been demanded yet.
+    slot_doubt: Mutex<Option<SlotDoubt>>,
+    /// The uptime before which this replica admits no claim after a new closing (safety rule R39).
+    wait_after_boot: Mutex<Duration>,
     unknown_attesters: UnknownAttesterQueue,
     enlistment: Enlistment,
     /// The queue of membership changes and other requests that only the leader executes. One task handles them, one at a time.

@@ -35,6 +35,7 @@
 //! Either way, the duty is never signed with a second root.
 
 mod anchor;
+mod boot_record;
 mod durable_state;
 #[cfg(test)]
 mod fuzz;
@@ -48,6 +49,7 @@ mod store_boot_history;
 
 pub use anchor::{Anchor, AnchorRecord, default_anchor_directory};
 pub(crate) use anchor::{AnchorFile, Continuity, continuity, memory_backed, write_or_remove};
+pub use boot_record::BootRecord;
 pub use durable_state::DurableState;
 pub(crate) use marker::Marker;
 pub(crate) use member_boot_history::SenderCheck;

@@ -38,7 +38,7 @@ pub fn now() -> Instant {
     Instant::now()
 }
 
-/// Returns the time since the machine booted, or since a simulation began. It is comparable between the processes of one machine,
+/// Returns the time since the machine booted. It is comparable between the processes of one machine,
 /// includes the time for which the machine was suspended, and does not change when the wall clock is set.
 pub(crate) fn uptime() -> Duration {
     #[cfg(any(test, feature = "simulation"))]

@@ -18,6 +18,7 @@ use std::time::Duration;
 use anyhow::Context;
 use ollin_admin_service::KeyAdmission;
 use ollin_archive_copy::CopyStatus;
+use ollin_clock::report_clock_jumps;
 use ollin_config::NodeConfig;
 use ollin_consensus::{SigningLog, require_unused};
 use ollin_drop_in::{Ports, report_absent_ports};
@@ -208,6 +209,9 @@ impl ReplicaRuntime {
         let to_start_anew = self.watch_for_restart(chain.clone(), archive_copy.clone());
 
         let Self { config, log, tasks, shutdown } = self;
+        if chain.is_none() {
+            spawn(tasks, "clock jumps", ok(shutdown.clone().run_until_cancelled_owned(report_clock_jumps(log.clone()))));
+        }
         if activity.is_none() {
             spawn(tasks, "absent ports", ok(shutdown.clone().run_until_cancelled_owned(report_absent_ports(log.clone()))));
         }

@@ -211,6 +211,17 @@ impl TestCluster {
         backup::empty(&self.anchor_directory(id))
     }
 
+    /// Deletes a stopped replica's record of clock jumps, as if its wall clock had never been stepped.
+    pub fn delete_boot_record(&self, id: u64) -> Result<()> {
+        for entry in std::fs::read_dir(self.anchor_directory(id))? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|extension| extension == "boot") {
+                std::fs::remove_file(path)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Kills a replica that is no longer a member, and removes it. The oracles still check its outlet record.
     pub fn remove_replica(&mut self, id: u64) -> Result<()> {
         self.kill(id)?;

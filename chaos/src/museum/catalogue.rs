@@ -324,6 +324,19 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_machine_is_paused_after_a_floor_costs_no_slot", "no claim was lost"),
         LastingSeeds(0..20, "V4:"),
     ] },
+    Exhibit { fault: Switch(Fault::ClockJumpForgotten), rule: "R38", place: "consensus/src/recovery/boot_record.rs", catchers: &[
+        Test(Chaos, "simulation::drop_in::scripts::hosts_that_are_restored_with_their_memory_close_the_forgotten_slots_in_whatever_order_their_clocks_are_stepped", "Forgotten"),
+    ] },
+    Exhibit { fault: Switch(Fault::GrantsAfterClockJump), rule: "R38", place: "node/chain/clock/src/clock_jump.rs", catchers: &[
+        Test(Chaos, "simulation::drop_in::scripts::hosts_that_are_restored_with_their_memory_close_the_forgotten_slots_in_whatever_order_their_clocks_are_stepped", "Forgotten"),
+    ] },
+    Exhibit { fault: Switch(Fault::BootRecordLostAtRestart), rule: "R38", place: "consensus/src/recovery/recover.rs", catchers: &[
+        Test(Chaos, "simulation::drop_in::scripts::hosts_that_are_restored_with_their_memory_close_the_forgotten_slots_in_whatever_order_their_clocks_are_stepped", "Forgotten"),
+        Test(Chaos, "simulation::drop_in::scripts::hosts_that_are_restored_with_their_old_clocks_outwait_the_forgotten_slots", "before its wait is over"),
+    ] },
+    Exhibit { fault: Switch(Fault::NoWaitAfterBoot), rule: "R39", place: "consensus/src/recovery/boot_record.rs", catchers: &[
+        Test(Chaos, "simulation::drop_in::scripts::hosts_that_are_restored_with_their_old_clocks_outwait_the_forgotten_slots", "before its wait is over"),
+    ] },
     Exhibit { fault: Switch(Fault::RefusesByUnconfirmedTime), rule: "V", place: "node/duties/drop-in/src/claim_service/availability.rs", catchers: &[
         LastingSeeds(0..20, "V4: a punctual claim"),
     ] },

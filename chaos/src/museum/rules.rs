@@ -19,7 +19,7 @@ pub(crate) fn rows() -> anyhow::Result<Vec<String>> {
     let histories = histories()?;
     let invariants = (1..=7).map(|number| format!("S{number}"));
     let broken = invariants.filter(|name| CATALOGUE.iter().any(|exhibit| exhibit.rule == name));
-    let rules = broken.chain((1..=37).map(|number| format!("R{number}")));
+    let rules = broken.chain((1..=39).map(|number| format!("R{number}")));
     Ok(rules.map(|rule| row(&rule, &histories)).collect())
 }
 

@@ -16,7 +16,7 @@ use super::duties::run_native_replica;
 use super::evidence::DiskRegistry;
 use super::fault::SimulatedFault;
 use super::faulty_host::FaultyHost;
-use super::host::{L1_SLOT, SharedLogCell, SimulatedHost, TrueTime, address};
+use super::host::{Boot, L1_SLOT, SharedLogCell, SimulatedHost, TrueTime, address};
 use super::l1::SimulatedL1;
 use super::mode::SimulatedMode;
 use super::network::SimulatedNetwork;
@@ -217,6 +217,15 @@ impl SimulatedCluster {
         let Some(host) = self.hosts.get_mut(&id).filter(|host| host.process.is_none()) else { return };
         let process = world.process();
         world.set_clock_offset(process, host.uptime_offset_ms);
+        if host.boot == Boot::Pending {
+            let offset = Duration::from_millis(host.uptime_offset_ms.unsigned_abs());
+            let now = world.elapsed();
+            host.boot = Boot::At(if host.uptime_offset_ms < 0 { now.saturating_sub(offset) } else { now + offset });
+            self.recorder.record(now, SimulationEvent::Booted { host: id });
+        }
+        if let Boot::At(boot_time) = host.boot {
+            world.set_boot_time(process, boot_time);
+        }
         host.process = Some(process);
         host.halted = false;
         host.log = SharedLogCell::default();
@@ -266,7 +275,8 @@ impl SimulatedCluster {
     /// Cuts a machine's power. Its disk keeps the synced data and the first `kept` unsynced write batches.
     pub(super) fn power_off(&mut self, id: HostId, kept: usize) {
         let process = self.end_process(id);
-        let Some(host) = self.hosts.get(&id) else { return };
+        let Some(host) = self.hosts.get_mut(&id) else { return };
+        host.boot = Boot::Pending;
         let lost_batches = host.disk.unsynced().saturating_sub(kept);
         host.disk.crash(kept);
         host.anchor.reboot();

@@ -45,6 +45,9 @@ pub enum SimulatedFault {
     /// All machines lose power and restart with their disks rolled back in time by the duration `by`, as if restored from one
     /// backup.
     AllRolledBack { by: Duration, down: Duration },
+    /// All machines return to a snapshot that is `by` old and has their memory, so that they keep its anchors, uptime and wall
+    /// clock. A simulated process cannot be copied, so a new one starts in its place.
+    AllRestoredWithMemory { by: Duration },
     /// A machine restarts with an empty disk.
     Wiped { host: HostId, down: Duration, power: Power },
     /// A clone of `host` starts on another machine, takes over the host's address, and runs for the duration `lives`. Its disk is
@@ -96,6 +99,7 @@ impl SimulatedFault {
                 Some(Duration::MAX)
             }
             Self::WrongClock { .. }
+            | Self::AllRestoredWithMemory { .. }
             | Self::Drift { .. }
             | Self::Transfer { .. }
             | Self::L1 { .. }

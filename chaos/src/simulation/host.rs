@@ -54,8 +54,8 @@ pub(super) struct SimulatedHost {
     pub(super) clock: HostClock,
     pub(super) process: Option<ProcessId>,
     pub(super) log: SharedLogCell,
-    /// Past images of the disk's durable contents, with the time of each, oldest first.
-    pub(super) backups: VecDeque<(Duration, DiskImage)>,
+    /// Past snapshots of the machine, oldest first.
+    backups: VecDeque<HostSnapshot>,
     pub(super) halted: bool,
     pub(super) initial_image: DiskImage,
     /// The acknowledged data that the disk lost when a fault replaced its contents. It is `None` while the disk holds what the
@@ -72,6 +72,25 @@ pub(super) struct SimulatedHost {
     pub(super) out_since: Option<Duration>,
     /// The milliseconds that the machine's monotonic clock and uptime have gained through drift, or lost in pauses.
     pub(super) uptime_offset_ms: i64,
+    pub(super) boot: Boot,
+}
+
+/// The time of a machine's last boot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Boot {
+    BeforeRun,
+    /// The machine has lost power, and boots when its next process starts.
+    Pending,
+    /// The machine's monotonic clock had this value.
+    At(Duration),
+}
+
+/// A machine's durable data and its anchor at the time `at`.
+#[derive(Clone)]
+pub(super) struct HostSnapshot {
+    pub(super) at: Duration,
+    pub(super) disk: DiskImage,
+    pub(super) anchor: MemoryAnchor,
 }
 
 /// The effect of replacing a disk's contents on the votes and entries that its replica had acknowledged.
@@ -125,6 +144,7 @@ impl SimulatedHost {
             is_member: false,
             out_since: None,
             uptime_offset_ms: 0,
+            boot: Boot::BeforeRun,
         }
     }
 
@@ -132,14 +152,17 @@ impl SimulatedHost {
         if self.backups.len() == MAX_BACKUPS {
             self.backups.pop_front();
         }
-        self.backups.push_back((at, self.disk.image()));
+        self.backups.push_back(HostSnapshot { at, disk: self.disk.image(), anchor: self.anchor.snapshot() });
     }
 
     /// Returns the disk's contents as they were at the time `now - by`, or the oldest backup if none is that old.
     pub(super) fn backup(&self, now: Duration, by: Duration) -> DiskImage {
-        let then = now.saturating_sub(by);
-        let kept = self.backups.iter().rev().find(|(at, _)| *at <= then).or(self.backups.front());
-        kept.map(|(_, image)| image.clone()).unwrap_or_default()
+        self.snapshot(now, by).map(|snapshot| snapshot.disk.clone()).unwrap_or_default()
+    }
+
+    /// Returns the newest snapshot that is at least `by` old, or the oldest if none is.
+    pub(super) fn snapshot(&self, now: Duration, by: Duration) -> Option<&HostSnapshot> {
+        self.backups.iter().rev().find(|snapshot| snapshot.at <= now.saturating_sub(by)).or(self.backups.front())
     }
 
     /// Returns the vote and log position that the last process to write to this disk may have acknowledged.

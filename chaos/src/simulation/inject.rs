@@ -11,6 +11,8 @@ use super::trace::{HostId, SimulationEvent};
 
 /// The amount by which a drifting clock is moved at a time.
 const DRIFT_STEP_MS: u32 = 20;
+/// The time after which a machine that is restored with its memory runs again.
+const RESUME_DELAY: Duration = Duration::from_millis(10);
 
 /// The disk contents with which a machine restarts after a fault.
 enum ReplacementContents {
@@ -92,6 +94,11 @@ impl SimulatedCluster {
                     self.restart_with_disk(host, &ReplacementContents::Backup(by), down, Power::Lost);
                 }
             }
+            SimulatedFault::AllRestoredWithMemory { by } => {
+                for host in self.ids() {
+                    self.restore_with_memory(host, by);
+                }
+            }
             SimulatedFault::Wiped { host, down, power } => {
                 self.restart_with_disk(host, &ReplacementContents::Nothing, down, power)
             }
@@ -135,6 +142,16 @@ impl SimulatedCluster {
         };
         self.swap_disk(id, image);
         self.after(down, ScheduledStep::Start(id));
+    }
+
+    fn restore_with_memory(&mut self, id: HostId, by: Duration) {
+        let now = self.world.elapsed();
+        let Some(snapshot) = self.hosts.get(&id).and_then(|host| host.snapshot(now, by)).cloned() else { return };
+        self.kill(id);
+        self.swap_disk(id, snapshot.disk);
+        self.move_clocks(id, -i64::try_from((now - snapshot.at).as_millis()).unwrap_or(i64::MAX));
+        self.hosts.entry(id).and_modify(|host| host.anchor = snapshot.anchor.snapshot());
+        self.after(RESUME_DELAY, ScheduledStep::Start(id));
     }
 
     /// Replaces the contents of a machine's disk with `image`, and records an event if that loses or restores acknowledged data.

@@ -32,6 +32,10 @@ pub struct TimedEvent {
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum SimulationEvent {
+    /// A machine that had lost power is up again.
+    Booted {
+        host: HostId,
+    },
     Started {
         host: HostId,
         replica: ReplicaId,
@@ -346,6 +350,7 @@ impl fmt::Display for TimedEvent {
 impl fmt::Display for SimulationEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Booted { host } => write!(f, "{host} boots"),
             Self::Started { host, replica } => write!(f, "{host}: replica {replica} starts"),
             Self::Opened { host, raft_id, memory } => {
                 write!(f, "{host}: opens its store as Raft id {raft_id}, memory {memory:?}")

@@ -62,7 +62,7 @@ impl SigningLog {
         if requests.is_empty() {
             return Err(InvalidClaim::Empty.into());
         }
-        let horizon = self.inner.horizon.latest();
+        let horizon = self.claim_horizon().map(|next_block| next_block.slot);
         let admit = |request: ClaimRequest| {
             let slot = request.payload.slot();
             if Some(slot) > horizon && !planted(Fault::ClaimTooEarly) {

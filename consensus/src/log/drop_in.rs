@@ -1,7 +1,6 @@
 //! The signing log's interface for official nodes. It works on any full replica, and relays writes to the leader.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
@@ -10,7 +9,7 @@ use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 
-use super::{CreateError, SigningLog, create};
+use super::{CreateError, SigningLog, SlotDoubt, create};
 use crate::log::grant::Grant;
 use crate::log::non_duty_grant::{NonDutyGrant, NonDutyMessage};
 use crate::log::signature::UnrecordedSignature;
@@ -66,9 +65,9 @@ pub enum NotReadyReason {
     /// The replica is still in its roll call, and does not know yet whether it has lost log entries (safety rule R6).
     #[error("this replica is recovering")]
     Recovering,
-    /// Slots that are open may have to be closed (safety rule R36).
-    #[error("a recent closing or floor seems too low by this replica's clock: compare the replicas' clocks")]
-    SuspectLimit,
+    /// Slots that are open may have to be closed.
+    #[error(transparent)]
+    Slots(SlotDoubt),
     /// The cluster has not been created yet.
     #[error("the cluster is not created")]
     Sealed,
@@ -147,8 +146,8 @@ impl DropIn {
         if inner.shared.recovery.status() == RecoveryStatus::Recovering {
             return Err(NotReadyReason::Recovering);
         }
-        if inner.has_suspect_limit.load(Ordering::SeqCst) {
-            return Err(NotReadyReason::SuspectLimit);
+        if let Some(doubt) = *inner.slot_doubt.lock() {
+            return Err(NotReadyReason::Slots(doubt));
         }
         if inner.state.read().guard().phase() == SetupPhase::Open { Ok(()) } else { Err(NotReadyReason::Sealed) }
     }

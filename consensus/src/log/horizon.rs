@@ -88,11 +88,7 @@ impl ClaimHorizon {
         self.early.lock().remove(&key)
     }
 
-    /// Returns the latest slot for which claims are accepted, however long ago it was set.
-    pub(super) fn latest(&self) -> Option<Slot> {
-        self.next_block().map(|next_block| next_block.slot)
-    }
-
+    /// Returns the block from which the horizons follow, however long ago it was set.
     pub(super) fn next_block(&self) -> Option<NextL1Block> {
         self.set.read().map(|horizon| horizon.next_block)
     }
@@ -140,7 +136,7 @@ mod tests {
         let (horizon, now) = (ClaimHorizon::default(), Instant::now());
         assert_eq!(last_begun_slot(&horizon, Some(7), 0, now), None, "without a clock there is no limit");
         horizon.set(Slot::new(10).into(), now);
-        assert_eq!(horizon.latest(), Some(Slot::new(10)));
+        assert_eq!(horizon.next_block(), Some(Slot::new(10).into()));
         assert_eq!(last_begun_slot(&horizon, None, 0, now), Some(11), "another signer's clock may be a slot ahead");
         assert_eq!(last_begun_slot(&horizon, Some(7), 0, now), Some(11));
         assert_eq!(last_begun_slot(&horizon, Some(30), 0, now), Some(31), "another replica's clock was ahead");
@@ -149,6 +145,6 @@ mod tests {
         let later = now + MAX_HORIZON_AGE * 2;
         assert_eq!(last_begun_slot(&horizon, None, 0, later), None, "this process was paused, or the clock is not read any more");
         horizon.set_for_claims_only(Slot::new(10).into());
-        assert_eq!((horizon.latest(), last_begun_slot(&horizon, None, 0, now)), (Some(Slot::new(10)), None));
+        assert_eq!((horizon.next_block(), last_begun_slot(&horizon, None, 0, now)), (Some(Slot::new(10).into()), None));
     }
 }

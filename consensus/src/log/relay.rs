@@ -128,8 +128,7 @@ impl SigningLog {
     }
 
     fn admit_hold(&self, key: RollupKey, hold: &HoldRequest, slots_ahead: u64) -> Result<(), HoldRefusal> {
-        let latest =
-            self.inner.horizon.next_block().and_then(|next| self.inner.state.read().horizon_on(key, next.slot, next.time));
+        let latest = self.claim_horizon().and_then(|next| self.inner.state.read().horizon_on(key, next.slot, next.time));
         let (slot, horizon) = (hold.duty.slot, latest.map(|latest| latest.saturating_add(slots_ahead)));
         if Some(slot) <= horizon {
             return Ok(());

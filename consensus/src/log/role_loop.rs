@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ollin_guard::SetupPhase;
 use ollin_planted::{Fault, planted};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Instant as _, RaftMetrics, ServerState};
@@ -15,7 +16,9 @@ use crate::membership::{MemberKind, MembershipRecord};
 use crate::primitives::incarnation::Incarnation;
 use crate::primitives::role::{LogIndex, Role, RoleAction, RoleEvent, Term};
 use crate::raft::{Raft, from_log_id};
+use crate::recovery::BootRecord;
 use crate::runtime::{self, JoinHandle};
+use crate::state::ReplicatedState;
 use crate::store::{ApplyProgress, SharedState, StateMachine};
 use crate::transport::{SetBy, TransportState};
 
@@ -117,6 +120,8 @@ impl RoleLoop {
         }
         let applied = {
             let state = self.state.read();
+            // Before the anchor is written again, because a restart must find the wait that a closing causes (safety rule R39).
+            self.record_closings(&state);
             if let Err(error) = self.shared.recovery.settle(state.settled()) {
                 self.shared.halt.halt_on_anchor_error(&error);
             }
@@ -126,6 +131,15 @@ impl RoleLoop {
             self.step(RoleEvent::Applied { term: Term::new(applied.term), index: LogIndex::new(applied.index) });
         }
         (!demands.is_empty()).then_some((term, demands))
+    }
+
+    fn record_closings(&self, state: &ReplicatedState) {
+        let recovery = &self.shared.recovery;
+        recovery.record_closing(*self.progress.last_closing.borrow());
+        let is_settled = |demand: &Incarnation| state.settled().contains(demand);
+        if state.guard().phase() == SetupPhase::Open && recovery.demands().all().iter().any(is_settled) {
+            recovery.update_boot_record(BootRecord::record_settled_demand);
+        }
     }
 
     /// Returns `Witness` if either the Raft membership or the local `cluster.json` lists this replica as a witness. A witness in

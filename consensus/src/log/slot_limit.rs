@@ -1,7 +1,6 @@
 //! The one source of the slot of every closing, floor and release (safety rule R7), and the record by which a limit that was
 //! computed from a lagging time is made again (safety rule R36).
 
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use ollin_guard::{SetupPhase, Usage};
@@ -29,6 +28,17 @@ pub enum LimitError {
          the clock. If it is right and the other time was wrong, restart the replicas"
     )]
     Behind { own: Slot, begun: Slot },
+}
+
+/// The reason why a replica suspects that the cluster has forgotten claims in slots that are still open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SlotDoubt {
+    /// A closing or floor may have been computed by a lagging clock (safety rule R36).
+    #[error("a recent closing or floor seems too low by this replica's clock: compare the replicas' clocks")]
+    LowLimit,
+    /// The host may have been restored together with its memory (safety rule R38).
+    #[error("this host's clock has jumped ahead, as after a restore from a snapshot, and no quorum has confirmed its time yet")]
+    ClockJump,
 }
 
 impl SigningLog {
@@ -86,9 +96,9 @@ impl SigningLog {
         self.inner.shared.recovery.demands().forget_horizons();
     }
 
-    /// Records whether a recent limit seems too low while no closing is demanded yet. This replica serves no official node then.
-    pub fn set_has_suspect_limit(&self, has_suspect_limit: bool) {
-        self.inner.has_suspect_limit.store(has_suspect_limit, Ordering::SeqCst);
+    /// Records why open slots may have to be closed, while no closing is demanded yet. This replica serves no official node then.
+    pub fn set_slot_doubt(&self, doubt: Option<SlotDoubt>) {
+        *self.inner.slot_doubt.lock() = doubt;
     }
 
     /// Checks whether a closing of `slot`, which does not include the look-ahead, would close anything. Before the cluster is
@@ -98,16 +108,20 @@ impl SigningLog {
         state.guard().phase() == SetupPhase::Open && state.guard().closed() < Some(state.with_lookahead(slot, Usage::Native))
     }
 
-    /// Demands a closing, unless `slot` is closed already. `slot` is the last slot, without the look-ahead, that a limit should
-    /// have covered. No replica that knows of the demand grants anything until a leader has closed that slot.
-    pub fn demand_closing_of(&self, slot: Slot) {
+    /// Demands a closing, unless `slot` is closed already. `slot` is the last slot, without the look-ahead, in which a claim
+    /// may have been forgotten. No replica that knows of the demand grants anything until a leader has closed that slot.
+    pub fn demand_closing_of(&self, slot: Slot, doubt: SlotDoubt) {
         let shared = &self.inner.shared;
         // The demand is identified by its slot, so repeating this call causes no second closing.
         let demand = Incarnation { raft_id: shared.me.raft_id, boot: slot.get() };
         if !self.needs_closing(slot) || shared.recovery.demands().all().contains(&demand) {
             return;
         }
-        tracing::warn!(%slot, "a closing or floor was computed by a clock that lagged: nothing is granted until this slot is closed");
+        let cause = match doubt {
+            SlotDoubt::LowLimit => "a closing or floor was computed by a clock that lagged",
+            SlotDoubt::ClockJump => "the clocks of a quorum have jumped ahead, as after a restore from a snapshot",
+        };
+        tracing::warn!(%slot, "{cause}: nothing is granted until this slot is closed");
         // A closing ends one slot after the latest begun slot that is sent with the demand.
         shared.recovery.demands().record_begun_slot(slot.saturating_sub(1));
         if let Err(error) = shared.recovery.demand(demand) {

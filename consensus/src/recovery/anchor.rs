@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{DurableState, MemberBootHistories, RecentLimits, StoreBootHistory};
+use super::{BootRecord, DurableState, MemberBootHistories, RecentLimits, StoreBootHistory};
 use crate::primitives::chain::ChainIndex;
 use crate::primitives::checksummed;
 use crate::primitives::incarnation::RaftId;
@@ -58,6 +58,15 @@ pub trait Anchor: std::fmt::Debug + Send + Sync {
     /// # Errors
     /// If the write fails. The earlier limits remain.
     fn write_limits(&self, limits: &RecentLimits) -> io::Result<()>;
+
+    /// Returns the boot record that was last written since the machine booted, if any. [`Self::remove`] leaves it too.
+    fn read_boot_record(&self) -> Option<BootRecord>;
+
+    /// Replaces the boot record atomically.
+    ///
+    /// # Errors
+    /// If the write fails. The earlier record remains.
+    fn write_boot_record(&self, record: &BootRecord) -> io::Result<()>;
 }
 
 /// The contents of the anchor, which a process leaves for the next process on the same machine.
@@ -84,6 +93,7 @@ pub(crate) struct AnchorFile {
     limits: PathBuf,
     /// The file with the same limits in the format of release 0.4.0, which may run before or after this process.
     limits_without_ids: PathBuf,
+    boot_record: PathBuf,
     /// The open anchor file that this process created. If it has been unlinked, for example because another process replaced it,
     /// the next write creates a new file.
     file: Mutex<Option<File>>,
@@ -139,6 +149,7 @@ impl AnchorFile {
             scratch: at("anchor.new"),
             limits: at("limits-2"),
             limits_without_ids: at("limits"),
+            boot_record: at("boot"),
             file: Mutex::default(),
             machine_boot,
         })
@@ -211,6 +222,14 @@ impl Anchor for AnchorFile {
     fn write_limits(&self, limits: &RecentLimits) -> io::Result<()> {
         self.write_for_this_boot(&self.limits, limits)?;
         self.write_for_this_boot(&self.limits_without_ids, &limits.without_ids())
+    }
+
+    fn read_boot_record(&self) -> Option<BootRecord> {
+        self.read_of_this_boot(&self.boot_record)
+    }
+
+    fn write_boot_record(&self, record: &BootRecord) -> io::Result<()> {
+        self.write_for_this_boot(&self.boot_record, record)
     }
 }
 

@@ -147,7 +147,7 @@ fn age(computed_at_ms: i64, uptime: Duration) -> Duration {
     Duration::from_millis(millis(uptime).saturating_sub(computed_at_ms).try_into().unwrap_or_default())
 }
 
-fn millis(time: Duration) -> i64 {
+pub(super) fn millis(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 

@@ -17,7 +17,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::member_boot_history::{KnownProcess, MemberBootHistories, SenderCheck};
-use super::{Anchor, AnchorRecord, CloseDemands, DurableState, RecentLimits, RecoveryStatus, RollCallResponse, write_or_remove};
+use super::{
+    Anchor, AnchorRecord, BootRecord, CloseDemands, DurableState, RecentLimits, RecoveryStatus, RollCallResponse, write_or_remove,
+};
 use crate::primitives::chain::TermIndex;
 use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::raft::{Raft, Vote, log_id, vote_despite_lease};
@@ -60,6 +62,8 @@ struct Inner {
     demands: CloseDemands,
     /// The recent closings and floors. Subscribers are notified when one is added.
     limits: watch::Sender<RecentLimits>,
+    /// The signs of a restore. Whoever needs both locks takes this one before that of `anchor`.
+    boot_record: Mutex<BootRecord>,
     /// The current process under each Raft id, with its predecessors and the durable state that it last reported.
     heard: Mutex<BTreeMap<RaftId, KnownProcess>>,
 }
@@ -144,16 +148,21 @@ impl Recovery {
             campaigns: Mutex::new(CampaignConditions { may: false, wanted: Some(true), outranked: None, is_handing_over: false }),
             demands: CloseDemands::default(),
             limits: watch::Sender::default(),
+            boot_record: Mutex::new(BootRecord::at_first_start(own.place())),
             heard: Mutex::default(),
         };
         Self { inner: Arc::new(inner) }
     }
 
     /// Starts maintaining `anchor` for this Raft id. `boot` is this process's boot nonce, which identifies it as the store's
-    /// user. The recent limits of the previous process are taken over.
+    /// user. The recent limits and the boot record of the previous process are taken over.
     pub(crate) fn attach_anchor(&self, anchor: Box<dyn Anchor>, raft_id: RaftId, boot: u64) {
         if let Some(limits) = anchor.read_limits().filter(|_| !planted(Fault::LimitsLostAtRestart)) {
             self.inner.limits.send_replace(limits);
+        }
+        match anchor.read_boot_record().filter(|_| !planted(Fault::BootRecordLostAtRestart)) {
+            Some(record) => *self.inner.boot_record.lock() = record,
+            None => write_boot_record(anchor.as_ref(), &self.inner.boot_record.lock()),
         }
         *self.inner.anchor.lock() = Some(Anchored { anchor, raft_id, boot });
     }
@@ -218,6 +227,24 @@ impl Recovery {
         {
             tracing::warn!(%error, "the time of a closing or floor cannot be written to OLLIN_ANCHOR_DIRECTORY: check its free space");
         }
+    }
+
+    /// Changes the boot record, writes it beside the anchor for the next process if it differs, and returns it.
+    pub(crate) fn update_boot_record(&self, change: impl FnOnce(&mut BootRecord)) -> BootRecord {
+        let mut record = self.inner.boot_record.lock();
+        let before = *record;
+        change(&mut record);
+        if *record != before
+            && let Some(Anchored { anchor, .. }) = self.inner.anchor.lock().as_ref()
+        {
+            write_boot_record(anchor.as_ref(), &record);
+        }
+        *record
+    }
+
+    /// Adds the last closing that this process has applied to the boot record, and returns that record.
+    pub(crate) fn record_closing(&self, last_closing: Option<TermIndex>) -> BootRecord {
+        self.update_boot_record(|record| last_closing.into_iter().for_each(|entry| record.record_closing(entry)))
     }
 
     /// Returns the replicas that recovery is waiting for, by Raft id.
@@ -480,6 +507,12 @@ impl Recovery {
     pub(crate) fn become_whole(&self) -> io::Result<()> {
         self.inner.memory.send_replace(RecoveryStatus::Whole);
         self.update_anchor()
+    }
+}
+
+fn write_boot_record(anchor: &dyn Anchor, record: &BootRecord) {
+    if let Err(error) = anchor.write_boot_record(record) {
+        tracing::warn!(%error, "the signs of a restore cannot be written to OLLIN_ANCHOR_DIRECTORY: check its free space");
     }
 }
 

@@ -7,7 +7,7 @@ use ollin_planted::{Fault, planted};
 use parking_lot::Mutex;
 
 use crate::primitives::incarnation::RaftId;
-use crate::recovery::{Anchor, AnchorRecord, DurableState, RecentLimits};
+use crate::recovery::{Anchor, AnchorRecord, BootRecord, DurableState, RecentLimits};
 
 /// The anchor of one simulated machine. Clones share the same record.
 #[derive(Clone, Debug, Default)]
@@ -15,7 +15,7 @@ pub struct MemoryAnchor {
     kept: Arc<Mutex<Kept>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Kept {
     /// The number of times the simulated machine has rebooted.
     boot: u64,
@@ -23,14 +23,21 @@ struct Kept {
     /// not erased by a simulated reboot, so only its outdated reboot count marks it as invalid.
     record: Option<(u64, RaftId, AnchorRecord)>,
     limits: Option<RecentLimits>,
+    boot_record: Option<BootRecord>,
 }
 
 impl MemoryAnchor {
-    /// Simulates a reboot, which invalidates the current record and erases the recent limits.
+    /// Simulates a reboot, which invalidates the current record and erases the files beside it.
     pub fn reboot(&self) {
         let mut kept = self.kept.lock();
         kept.boot += 1;
         kept.limits = None;
+        kept.boot_record = None;
+    }
+
+    /// Returns a copy that shares nothing with this anchor, as in a snapshot of the machine's memory.
+    pub fn snapshot(&self) -> Self {
+        Self { kept: Arc::new(Mutex::new(self.kept.lock().clone())) }
     }
 
     /// Returns the durable state in the anchor, or `None` if there is no record from the current boot.
@@ -65,6 +72,15 @@ impl Anchor for MemoryAnchor {
 
     fn write_limits(&self, limits: &RecentLimits) -> io::Result<()> {
         self.kept.lock().limits = Some(limits.clone());
+        Ok(())
+    }
+
+    fn read_boot_record(&self) -> Option<BootRecord> {
+        self.kept.lock().boot_record
+    }
+
+    fn write_boot_record(&self, record: &BootRecord) -> io::Result<()> {
+        self.kept.lock().boot_record = Some(*record);
         Ok(())
     }
 }

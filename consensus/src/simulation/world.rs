@@ -16,6 +16,8 @@ use super::timer::{SimulatedClock, SimulatedSleep};
 
 /// The maximum number of polls without the clock advancing. More polls are reported as a livelock.
 const MAX_POLLS_PER_INSTANT: u64 = 200_000;
+/// The uptime at the start of a simulation.
+const INITIAL_UPTIME: Duration = Duration::from_secs(86_400);
 /// The maximum number of live tasks. More are reported as a livelock, in which tasks spawn each other endlessly.
 const MAX_LIVE_TASKS: usize = 20_000;
 
@@ -45,6 +47,8 @@ struct Inner {
     paused: RefCell<BTreeMap<ProcessId, Vec<usize>>>,
     /// The milliseconds by which the monotonic clock and the uptime of a process are ahead of the simulated time.
     clock_offsets_ms: RefCell<BTreeMap<ProcessId, i64>>,
+    /// The monotonic time at which the machine of a process has booted, if that was during the simulation.
+    boot_times: RefCell<BTreeMap<ProcessId, Duration>>,
     /// The processes that called `abort_current`. They are killed after the current poll.
     doomed: RefCell<Vec<ProcessId>>,
     dead: RefCell<BTreeSet<ProcessId>>,
@@ -83,6 +87,7 @@ impl SimulatedWorld {
             living: Cell::default(),
             paused: RefCell::default(),
             clock_offsets_ms: RefCell::default(),
+            boot_times: RefCell::default(),
             doomed: RefCell::default(),
             dead: RefCell::default(),
             panics: RefCell::default(),
@@ -100,7 +105,7 @@ impl SimulatedWorld {
 
     /// Returns the monotonic clock of the current process, if a simulation is running on this thread.
     pub(crate) fn time() -> Option<Instant> {
-        CURRENT.with_borrow(|world| world.as_ref().map(|world| world.inner.started + world.uptime()))
+        CURRENT.with_borrow(|world| world.as_ref().map(|world| world.inner.started + world.monotonic_time()))
     }
 
     pub fn now(&self) -> Instant {
@@ -112,8 +117,21 @@ impl SimulatedWorld {
         self.now().saturating_duration_since(self.inner.started)
     }
 
-    /// Returns the time since the simulation was created, by the clock of the current process.
+    /// Returns the time since the machine of the current process has booted.
     pub(crate) fn uptime(&self) -> Duration {
+        match self.inner.boot_times.borrow().get(&self.current_process()) {
+            Some(boot_time) => self.monotonic_time().saturating_sub(*boot_time),
+            None => self.monotonic_time() + INITIAL_UPTIME,
+        }
+    }
+
+    /// Sets the value that the monotonic clock of `process` had when its machine booted.
+    pub fn set_boot_time(&self, process: ProcessId, boot_time: Duration) {
+        self.inner.boot_times.borrow_mut().insert(process, boot_time);
+    }
+
+    /// Returns the time since the simulation was created, by the clock of the current process.
+    fn monotonic_time(&self) -> Duration {
         let offset_ms = self.inner.clock_offsets_ms.borrow().get(&self.current_process()).copied().unwrap_or_default();
         let offset = Duration::from_millis(offset_ms.unsigned_abs());
         if offset_ms < 0 { self.elapsed().saturating_sub(offset) } else { self.elapsed() + offset }

@@ -96,7 +96,7 @@ pub enum HoldRefusal {
     #[error("no node has claimed the duty")]
     Unclaimed,
     /// The slot is beyond the leader's horizon, or the horizon is unknown. Nothing was written to the log.
-    #[error("slot {slot} is beyond the leader's horizon, {}", horizon.map_or_else(|| "which its clock and L1 do not agree on".to_owned(), |slot| format!("slot {slot}")))]
+    #[error("slot {slot} is beyond the leader's horizon, {}", horizon.map_or_else(|| "which is unset while it doubts its time or waits after a reboot".to_owned(), |slot| format!("slot {slot}")))]
     TooEarly {
         slot: Slot,
         /// The latest slot for which the leader accepts claims, if known.

@@ -16,7 +16,7 @@ use super::database::Database;
 use super::disk::DiskBatch;
 use super::sync::SyncQueue;
 use crate::failpoint;
-use crate::primitives::chain::{ChainIndex, Position};
+use crate::primitives::chain::{ChainIndex, Position, TermIndex};
 use crate::primitives::halt::HaltSwitch;
 use crate::primitives::rules::SupportedRules;
 use crate::raft::{ApplyReply, LogId, Raft, RaftMembership, RaftSnapshot, SnapshotMeta, log_id};
@@ -34,11 +34,14 @@ pub(crate) struct ApplyProgress {
     pub(crate) applied: Arc<watch::Sender<u64>>,
     /// The number of snapshots that were received and installed in place of entries.
     pub(crate) installed: Arc<watch::Sender<u64>>,
+    /// The last closing that this process has applied, or the end of the installed snapshot that contains it. It changes while the
+    /// state is locked, so whoever has seen the closing in the state sees it here too.
+    pub(crate) last_closing: Arc<watch::Sender<Option<TermIndex>>>,
 }
 
 impl ApplyProgress {
     pub(crate) fn new() -> Self {
-        Self { applied: Arc::new(watch::Sender::new(0)), installed: Arc::new(watch::Sender::new(0)) }
+        Self { applied: Arc::default(), installed: Arc::default(), last_closing: Arc::default() }
     }
 }
 
@@ -95,6 +98,18 @@ impl StateMachine {
     #[cfg(test)]
     pub(super) fn without_log(self) -> Self {
         Self { chain: Arc::default(), ..self }
+    }
+
+    /// Changes the state, and records it if the change contains a closing. Each closing settles a demand, and closes
+    /// nothing before the cluster is open.
+    fn change_state<T>(&self, change: impl FnOnce(&mut ReplicatedState) -> T) -> T {
+        let mut state = self.state.write();
+        let last_settled = state.settled().back().copied();
+        let result = change(&mut state);
+        if state.settled().back().copied() != last_settled && state.guard().closed().is_some() {
+            self.progress.last_closing.send_replace(state.applied().map(|applied| (applied.term, applied.index)));
+        }
+        result
     }
 
     /// Halts the replica because an entry or snapshot cannot be applied. Continuing would apply later entries to a different
@@ -155,7 +170,7 @@ impl RaftStateMachine<Raft> for StateMachine {
             let (entry, responder) = item?;
             let entry = LogEntry::from(&entry);
             let known = self.chain.read().at(entry.index).filter(|held| held.term == entry.term);
-            let applied = self.state.write().apply_as(self.rules, &entry, known);
+            let applied = self.change_state(|state| state.apply_as(self.rules, &entry, known));
             let answer = applied.map_err(|error| self.stop(error))?;
             self.progress.applied.send_replace(entry.index);
             if let Some(responder) = responder {
@@ -188,7 +203,7 @@ impl RaftStateMachine<Raft> for StateMachine {
         failpoint::reach("snapshot-received", Slot::new(0)).await;
         self.snapshots.store(found.last_log_id, &snapshot).await?;
         let applied = state.applied().map_or(0, |applied| applied.index);
-        *self.state.write() = state;
+        self.change_state(|current| *current = state);
         self.progress.installed.send_modify(|count| *count += 1);
         self.progress.applied.send_replace(applied);
         Ok(())

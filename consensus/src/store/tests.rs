@@ -485,6 +485,14 @@ impl Anchor for Gated<MemoryAnchor> {
     fn write_limits(&self, limits: &crate::RecentLimits) -> std::io::Result<()> {
         self.written.write_limits(limits)
     }
+
+    fn read_boot_record(&self) -> Option<crate::BootRecord> {
+        self.written.read_boot_record()
+    }
+
+    fn write_boot_record(&self, record: &crate::BootRecord) -> std::io::Result<()> {
+        self.written.write_boot_record(record)
+    }
 }
 
 /// Starts saving a vote while the test holds `gate`, a lock that blocks the store's writes. Asserts that the write is reported as

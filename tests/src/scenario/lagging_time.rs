@@ -1,4 +1,4 @@
-//! The scenario in which the replicas' clocks, their L1 endpoint, or both are behind the true time (safety rules R7, R36 and R37).
+//! The scenario in which the replicas' clocks, their L1 endpoint, or both are behind the true time (safety rules R7, R36 to R38).
 
 use anyhow::{Context, Result};
 use ollin_protocol::official::Family;
@@ -59,6 +59,8 @@ impl LaggingTimeScenario<'_> {
         // Each replica has now left an anchor, so its restart causes no closing by itself.
         self.cluster.wait_for_end_of_warning("doubtful").await?;
         self.cluster.kill_all()?;
+        // The jump of the clocks would cause a closing too, and hide whether the first one is found to be too low.
+        (1..=3).try_for_each(|id| self.cluster.delete_boot_record(id))?;
         self.set_clocks_back(0)?;
         self.set_l1_back(0);
         self.cluster.start().await?;
@@ -89,6 +91,10 @@ impl LaggingTimeScenario<'_> {
         for id in 1..=3 {
             self.cluster.wait_for_status(id, "the corrected clock", is_corrected).await?;
         }
+        // All clocks have jumped ahead, as they do after a restore with the memory.
+        self.wait_until_closed(being_built).await?;
+        self.sign_block().await?;
+        let being_built = self.site.clock.slot_now() + 1;
         operator.run(&add).await?;
         let listed = operator.duty_list(self.site.rollup.address).await?.attesters;
         let floor = listed.iter().find(|key| key.address == attester(1).address).and_then(|key| Some(key.floor?.get()));

@@ -66,6 +66,12 @@ impl RollupSchedules {
         }
     }
 
+    /// Returns three slots of `rollup` and one L1 slot, for which a machine that has booted admits no claim after a closing.
+    pub(in crate::simulation) fn wait_after_boot(self, rollup: Address) -> Duration {
+        let schedule = self.of(rollup);
+        Duration::from_secs(3 * schedule.slot_duration + schedule.ethereum_slot_duration)
+    }
+
     /// Returns the latest slot of `rollup` that a node may work on at the Unix time `time`. Nodes of 5 and 6 build one slot ahead.
     pub(in crate::simulation) fn slot_being_built(self, rollup: Address, time: Duration) -> Slot {
         self.of(rollup).slot_of_next_block(time.as_secs()).unwrap_or_default().saturating_add(1)

@@ -38,8 +38,12 @@ fn endpoints(host: Option<HostId>, count: usize, fault: EndpointFault, seconds: 
     SimulatedFault::Endpoints { selection: EndpointSelection { host, count }, fault, down: Duration::from_secs(seconds) }
 }
 
+fn kill(host: HostId) -> SimulatedFault {
+    SimulatedFault::Kill { host, down: Duration::from_millis(10) }
+}
+
 fn rolling_restart() -> impl Iterator<Item = (u64, SimulatedFault)> {
-    founding_hosts().map(|host| (7 + 2 * host.0, SimulatedFault::Kill { host, down: Duration::from_millis(10) }))
+    founding_hosts().map(|host| (7 + 2 * host.0, kill(host)))
 }
 
 fn restore(second: u64, by_seconds: u64) -> impl Iterator<Item = (u64, SimulatedFault)> {
@@ -78,6 +82,56 @@ fn restored_hosts_sign_nothing_twice_if_one_of_them_reaches_an_endpoint_with_the
         let down = others.map(|host| (16, endpoints(Some(host), ENDPOINT_COUNT, EndpointFault::Down, 10)));
         let restored = (16, endpoints(Some(informed), ENDPOINT_COUNT - 1, EndpointFault::FollowsClock, 10));
         play(down.chain([restored]).chain(restore(16, 8)));
+    }
+}
+
+#[test]
+fn hosts_that_are_restored_with_their_old_clocks_outwait_the_forgotten_slots() {
+    // The clocks and L1 lag by more than a closing covers, and are never corrected before the forgotten slots are over.
+    let restored = (12, endpoints(None, ENDPOINT_COUNT, EndpointFault::FollowsClock, 14));
+    for restarts in [Vec::new(), Vec::from_iter(founding_hosts().map(|host| (14, kill(host))))] {
+        for story in play(restore(12, 5).chain([restored.clone()]).chain(restarts)) {
+            assert!(!signs_during(&story, 13..19), "a leader signs before its wait is over");
+            assert!(signs_during(&story, 28..38));
+        }
+    }
+}
+
+#[test]
+fn hosts_that_are_restored_with_their_memory_close_the_forgotten_slots_in_whatever_order_their_clocks_are_stepped() {
+    // The second at which each host's clock is stepped. At 20, that happens before its process starts.
+    for steps in [[20, 20, 20], [21, 23, 22]] {
+        let restored = (20, SimulatedFault::AllRestoredWithMemory { by: Duration::from_secs(3) });
+        let stepped = founding_hosts().zip(steps).map(|(host, second)| (second, SimulatedFault::WrongClock { host, by_ms: 0 }));
+        for story in play([restored].into_iter().chain(stepped)) {
+            let being_built = story.rollups.slot_being_built(FIRST, START + Duration::from_secs(20));
+            assert!(story.final_limits(FIRST).closed >= Some(being_built), "a forgotten slot is open");
+            assert!(signs_during(&story, 32..38));
+        }
+    }
+}
+
+#[test]
+fn one_host_whose_clock_jumps_closes_no_slot_and_leads_again() {
+    for host in founding_hosts() {
+        let pause = (10, SimulatedFault::MachinePause { host, down: Duration::from_secs(4) });
+        let correction = (15, SimulatedFault::WrongClock { host, by_ms: 0 });
+        for story in play([(8, ADD_KEY), pause, correction, (20, SimulatedFault::Transfer { to: host })]) {
+            assert_key_added_without_closing(&story);
+            let leads = |told: &TimedEvent| matches!(told.event, SimulationEvent::Role { host: leader, role, .. } if leader == host && role.active_term().is_some());
+            assert!(story.events.iter().any(|told| told.at.as_secs() >= 20 && leads(told)), "{host} does not lead again");
+            assert!(signs_during(&story, 22..24));
+        }
+    }
+}
+
+#[test]
+fn hosts_that_are_rebooted_one_after_another_wait_for_nothing_although_they_replay_a_closing() {
+    let down = Duration::from_millis(10);
+    let reboots = founding_hosts().map(|host| (18 + 2 * host.0, SimulatedFault::Crash { host, kept: 0, down }));
+    for story in play(reboots.chain([(8, SimulatedFault::PowerCut { kept: 0, down })])) {
+        assert!(story.final_limits(FIRST).closed.is_some(), "no closing is replayed");
+        assert!(signs_during(&story, 25..27), "the hosts wait after their reboots");
     }
 }
 

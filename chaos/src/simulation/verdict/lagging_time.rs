@@ -2,6 +2,8 @@
 //!
 //! - A leader whose clock and L1 endpoints agree on a time in the past cannot know that it has forgotten later slots.
 //! - A closing by such a time is repeated only if a replica with the right time has heard of it (safety rule R36).
+//!
+//! Neither excuses a signature before the restored machines have been up for three slots (safety rule R39).
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -28,7 +30,8 @@ pub(super) fn without_excused_signatures(story: &SimulationTrace) -> SimulationT
         SimulationEvent::Signed { rollup, duty, took, .. } => {
             let leader_lags = lagging.iter().any(|period| period.start <= told.at && told.at - took < period.end);
             let is_excused = losses.iter().any(|&(lost_at, is_closing_missed)| {
-                let is_forgotten = lost_at < told.at && duty.slot <= story.rollups.slot_being_built(rollup, START + lost_at);
+                let has_waited = lost_at + story.rollups.wait_after_boot(rollup) < told.at;
+                let is_forgotten = has_waited && duty.slot <= story.rollups.slot_being_built(rollup, START + lost_at);
                 is_forgotten && (leader_lags || is_closing_missed)
             });
             removed.extend(is_excused.then_some((rollup, duty)));
@@ -84,15 +87,16 @@ mod tests {
     use crate::simulation::HostId;
 
     #[test]
-    fn a_signature_is_excused_only_for_a_forgotten_slot_and_only_while_the_leader_lags() {
+    fn a_signature_is_excused_only_for_a_forgotten_slot_and_only_while_the_leader_lags_after_its_wait() {
         let is_kept = |at_ms, slot| {
             let lost = |id| (10_000, SimulationEvent::DiskLostData { host: HostId(id), replica: ReplicaId::new(id) });
             let lags = |at_ms, lags| (at_ms, SimulationEvent::TimeLags { host: HostId(1), lags });
             let mut events =
-                vec![lost(1), lost(2), lags(10_500, true), (11_000, acts(1)), lags(13_000, false), (at_ms, signed(1, slot, 7))];
+                vec![lost(1), lost(2), lags(10_500, true), (11_000, acts(1)), lags(19_000, false), (at_ms, signed(1, slot, 7))];
             events.sort_by_key(|(at_ms, _)| *at_ms);
             without_excused_signatures(&story(events)).signatures() == 1
         };
-        assert_eq!([is_kept(12_000, 506), is_kept(12_000, 507), is_kept(14_000, 506)], [false, true, true]);
+        assert_eq!([is_kept(18_000, 506), is_kept(18_000, 507), is_kept(20_000, 506)], [false, true, true]);
+        assert!(is_kept(12_000, 506), "the leader had to wait");
     }
 }

@@ -8,6 +8,7 @@ use ollin_consensus::{RecoveryStatus, Term};
 use ollin_protocol::units::ReplicaId;
 
 use super::SimulationViolation;
+use crate::simulation::fault::SimulatedFault;
 use crate::simulation::trace::{HostId, SimulationEvent, SimulationTrace};
 
 /// The oracle's record of a machine whose disk has lost acknowledged data.
@@ -34,6 +35,10 @@ struct DamagedHost {
 /// voted twice.
 pub fn no_amnesia(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let mut findings = two_leaders(story);
+    // No roll call can notice that all machines have returned to one moment. Rule R38 closes the slots instead.
+    if story.faults().any(|(_, fault)| matches!(fault, SimulatedFault::AllRestoredWithMemory { .. })) {
+        return findings;
+    }
     let mut struck: BTreeMap<HostId, DamagedHost> = BTreeMap::new();
     let mut ids = BTreeMap::new();
     for told in &story.events {

@@ -9,7 +9,7 @@ use ollin_guard::DutyKind;
 use ollin_protocol::units::Slot;
 
 use super::SimulationViolation;
-use crate::simulation::drop_in::rollup::START;
+use crate::simulation::drop_in::rollup::{SLOW, START};
 use crate::simulation::fault::SimulatedFault;
 use crate::simulation::payload::ROLLUP;
 use crate::simulation::trace::{HostId, SimulationEvent, SimulationTrace};
@@ -75,11 +75,15 @@ pub fn no_stuck_duty(story: &SimulationTrace) -> Vec<SimulationViolation> {
 
 /// Checks whether a run in drop-in mode has lost data only in one restore of all hosts, from which no operator has to help it.
 fn is_one_restore(story: &SimulationTrace) -> bool {
-    use SimulatedFault::{AllRolledBack, Cloned, Members, RolledBack, Wiped};
+    use SimulatedFault::{AllRestoredWithMemory, AllRolledBack, Cloned, Members, RolledBack, Wiped};
     let mut faults = story.faults().filter(|(_, fault)| {
-        matches!(fault, AllRolledBack { .. } | RolledBack { .. } | Wiped { .. } | Cloned { .. } | Members(_))
+        matches!(
+            fault,
+            AllRestoredWithMemory { .. } | AllRolledBack { .. } | RolledBack { .. } | Wiped { .. } | Cloned { .. } | Members(_)
+        )
     });
-    story.mode == SimulatedMode::DropIn && matches!((faults.next(), faults.next()), (Some((_, AllRolledBack { .. })), None))
+    story.mode == SimulatedMode::DropIn
+        && matches!((faults.next(), faults.next()), (Some((_, AllRolledBack { .. } | AllRestoredWithMemory { .. })), None))
 }
 
 /// Checks whether the undamaged replicas can make progress without an operator, although the machine in `forgetful` has lost
@@ -120,7 +124,7 @@ fn stuck_slots(story: &SimulationTrace) -> Vec<SimulationViolation> {
     });
     // Skip the slots that were closed because a claim may have been lost. Not signing in them is correct (safety rule R7).
     let limits = story.final_limits(ROLLUP);
-    let (from, to) = (healed + story.mode.recovery_timeout() + story.slept, story.mode.ends_at() + story.slept);
+    let (from, to) = (recovered_at(story, healed) + story.slept, story.mode.ends_at() + story.slept);
     let slots: Vec<Slot> = match story.mode {
         SimulatedMode::Native => whole_slots_between(from, to).collect(),
         SimulatedMode::DropIn => {
@@ -135,8 +139,19 @@ fn stuck_slots(story: &SimulationTrace) -> Vec<SimulationViolation> {
     unworked.chain(unlanded).collect()
 }
 
+/// Returns the time from which the cluster must sign again. After a closing, that is no earlier than the end of the wait of a
+/// machine that has booted (safety rule R39).
+fn recovered_at(story: &SimulationTrace, healed: Duration) -> Duration {
+    let may_wait = story.mode == SimulatedMode::DropIn && story.final_limits(ROLLUP).closed.is_some();
+    let last_boot = story.events.iter().rfind(|told| may_wait && matches!(told.event, SimulationEvent::Booted { .. }));
+    let slowest = if story.final_limits(SLOW).floor.is_some() { SLOW } else { ROLLUP };
+    // A node may need another slot to find the leader.
+    let wait_end = last_boot.map(|boot| boot.at + story.rollups.wait_after_boot(slowest) + story.rollups.slot());
+    wait_end.unwrap_or_default().max(healed + story.mode.recovery_timeout())
+}
+
 fn duties_not_taken_over(story: &SimulationTrace) -> Vec<SimulationViolation> {
-    let Some(from) = healed(story).map(|healed| healed + story.mode.recovery_timeout()) else { return Vec::new() };
+    let Some(from) = healed(story).map(|healed| recovered_at(story, healed)) else { return Vec::new() };
     let closed = story.final_limits(ROLLUP).closed;
     let violations = story.events.iter().filter_map(|told| match told.event {
         SimulationEvent::NotTakenOver { duty, asked_at } if asked_at >= from && Some(duty.slot) > closed => {

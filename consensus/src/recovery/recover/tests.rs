@@ -37,6 +37,14 @@ impl Anchor for TestAnchor {
     fn write_limits(&self, _limits: &RecentLimits) -> io::Result<()> {
         Ok(())
     }
+
+    fn read_boot_record(&self) -> Option<BootRecord> {
+        None
+    }
+
+    fn write_boot_record(&self, _record: &BootRecord) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// An anchor that can be neither written nor removed.
@@ -61,6 +69,14 @@ impl Anchor for ReadOnlyAnchor {
     }
 
     fn write_limits(&self, _limits: &RecentLimits) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn read_boot_record(&self) -> Option<BootRecord> {
+        None
+    }
+
+    fn write_boot_record(&self, _record: &BootRecord) -> io::Result<()> {
         Err(io::ErrorKind::ReadOnlyFilesystem.into())
     }
 }

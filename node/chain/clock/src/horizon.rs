@@ -5,14 +5,15 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{LimitError, SigningLog, Usage, runtime};
+use ollin_consensus::{LimitError, SigningLog, SlotDoubt, Usage, runtime};
 use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
+use crate::clock_jump::{JumpCheck, exchange_jumps};
 use crate::comparison::{ReportedDuration, TimeComparison, compare_times};
-use crate::lagging_limit::LimitCheck;
+use crate::lagging_limit::{LimitCheck, longest_slot};
 use crate::lending::{TimeResponse, exchange_time};
 use crate::limit_exchange::exchange_limits;
 use crate::time_sources::TimeSources;
@@ -22,17 +23,22 @@ use crate::verified_clock::{ClockReading, TimeSource, TimeSupport, VerifiedClock
 const UPDATE_INTERVAL_MS: u32 = 250;
 /// The interval at which the clock is read again while the time is unknown.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// The number of slots after a claim for which its duty may still be requested: one of look-ahead, its own, and one for a late
+/// request. The horizon adds an L1 slot.
+const CLAIM_LIFETIME_SLOTS: u32 = 3;
 
 /// A task that tracks the verified time and sets the signing log's horizon from it. Clones share the same clock state.
 #[derive(Clone)]
 pub struct HorizonUpdater {
     pub(crate) log: SigningLog,
-    sources: Arc<dyn TimeSources>,
+    pub(crate) sources: Arc<dyn TimeSources>,
     /// The verified clock. The lock is held while the time is read and the horizon is set, so that an older reading never
     /// overwrites a newer one.
     clock: Arc<Mutex<VerifiedClock>>,
     /// The state of the check of recent limits. Whoever needs both locks takes that of `clock` first.
     limit_check: Arc<Mutex<LimitCheck>>,
+    /// The state of the check of a clock jump. Whoever needs both locks takes that of `clock` first.
+    pub(crate) jump_check: Arc<Mutex<JumpCheck>>,
 }
 
 impl HorizonUpdater {
@@ -41,6 +47,7 @@ impl HorizonUpdater {
         Self {
             log,
             clock: Arc::new(Mutex::new(VerifiedClock::new(sources.schedule()))),
+            jump_check: Arc::default(),
             limit_check: Arc::default(),
             sources: Arc::new(sources),
         }
@@ -52,6 +59,7 @@ impl HorizonUpdater {
         Self {
             log,
             clock: Arc::new(Mutex::new(VerifiedClock::with_stored_schedule(sources.schedule()))),
+            jump_check: Arc::default(),
             limit_check: Arc::default(),
             sources: Arc::new(sources),
         }
@@ -75,6 +83,7 @@ impl HorizonUpdater {
     /// leader may need the horizon to close the slots that have begun.
     pub async fn run(self, shutdown: CancellationToken) {
         let lacks_confirmation = Notify::new();
+        let has_jumped = Notify::new();
         let updating = async {
             let mut before = ClockReading::default();
             while !shutdown.is_cancelled() {
@@ -82,6 +91,9 @@ impl HorizonUpdater {
                 self.log_changes(&before, &reading);
                 if reading.support != TimeSupport::L1 {
                     lacks_confirmation.notify_one();
+                }
+                if reading.doubt == Some(SlotDoubt::ClockJump) {
+                    has_jumped.notify_one();
                 }
                 runtime::sleep(reading.time.map_or(RETRY_INTERVAL, time_until_update)).await;
                 before = reading;
@@ -93,6 +105,7 @@ impl HorizonUpdater {
             () = updating => {}
             never = exchange_limits(&self, &schedule) => match never {},
             never = exchange_time(&self, &lacks_confirmation) => match never {},
+            never = exchange_jumps(&self, &has_jumped) => match never {},
         }
     }
 
@@ -106,15 +119,20 @@ impl HorizonUpdater {
     pub fn read(&self) -> ClockReading {
         let schedule = self.sources.schedule();
         let mut clock = self.clock.lock();
-        let mut reading = clock.read(self.sources.wall_clock(), runtime::now(), &self.sources.head_times());
+        let wall = self.sources.wall_clock();
+        let mut reading = clock.read(wall, runtime::now(), &self.sources.head_times());
         if let Some(next_block) = reading.next_block(&schedule).filter(|_| reading.support == TimeSupport::L1) {
             self.log.confirm_begun_slot(next_block.slot);
         }
-        let has_suspect_limit = !self.limit_check.lock().check_and_demand(&self.log, &schedule, &reading);
-        self.log.set_has_suspect_limit(has_suspect_limit);
-        if has_suspect_limit {
+        let has_open_jump = !self.jump_check.lock().check_and_demand(&self.log, &schedule, (wall, reading.time));
+        let has_low_limit = !self.limit_check.lock().check_and_demand(&self.log, &schedule, &reading);
+        reading.doubt = has_open_jump.then_some(SlotDoubt::ClockJump).or(has_low_limit.then_some(SlotDoubt::LowLimit));
+        self.log.set_slot_doubt(reading.doubt);
+        if reading.doubt.is_some() {
             reading.withheld_time = reading.time.take();
         }
+        let claim_lifetime = longest_slot(&self.log, &schedule).saturating_mul(CLAIM_LIFETIME_SLOTS);
+        self.log.set_wait_after_boot(claim_lifetime.saturating_add(Duration::from_secs(schedule.ethereum_slot_duration)));
         reading.set_horizon(&self.log, &schedule);
         self.sources.pass_over(if reading.time.is_some() { &reading.endpoints_ahead } else { &[] });
         reading
@@ -172,6 +190,9 @@ impl HorizonUpdater {
             unchanged if unchanged == source(before) => {}
             None if now.is_outvoted => {
                 tracing::warn!("this host's clock is more than a slot from a quorum's: no claims until it is set")
+            }
+            None if now.doubt == Some(SlotDoubt::ClockJump) => {
+                tracing::warn!("this host's clock has jumped ahead by more than a slot: no claims until that is checked")
             }
             None if now.withheld_time.is_some() => {
                 tracing::warn!("a recent closing or floor seems too low: no claims until that is checked")

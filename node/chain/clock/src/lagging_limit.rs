@@ -9,7 +9,7 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{MemberKind, MemberView, RecentLimit, SigningLog, runtime};
+use ollin_consensus::{MemberKind, MemberView, RecentLimit, SigningLog, SlotDoubt, runtime};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
@@ -61,7 +61,7 @@ impl LimitCheck {
         let Some((slot, _)) = by_confirmed.max(by_reading.filter(|(_, support)| *support > TimeSupport::Unsupported)) else {
             return false;
         };
-        log.demand_closing_of(slot);
+        log.demand_closing_of(slot, SlotDoubt::LowLimit);
         slot == needed
     }
 
@@ -93,8 +93,13 @@ pub(crate) fn recent_limits(log: &SigningLog, schedule: &Schedule) -> Vec<Recent
 
 /// Returns the age up to which a limit is checked.
 pub(crate) fn max_limit_age(log: &SigningLog, schedule: &Schedule) -> Duration {
+    longest_slot(log, schedule).saturating_mul(CHECKED_SLOTS)
+}
+
+/// Returns the length of a slot on the slowest rollup. `schedule` is that of the cluster's first rollup.
+pub(crate) fn longest_slot(log: &SigningLog, schedule: &Schedule) -> Duration {
     let of_rollups = log.rollups().into_iter().filter_map(|rollup| Some(rollup.parameters?.slot_duration.get()));
-    Duration::from_secs(of_rollups.fold(schedule.slot_duration, u64::max)).saturating_mul(CHECKED_SLOTS)
+    Duration::from_secs(of_rollups.fold(schedule.slot_duration, u64::max))
 }
 
 /// Returns the slot that `limit` should have had, or `None` if its time lagged by at most the one slot that every limit adds.

@@ -7,9 +7,11 @@
 //! 2. [`HorizonUpdater`] compares every endpoint's head with the wall clock, through a `VerifiedClock`. If they agree, it updates
 //!    the horizon, the latest slot for which the log admits claims (rule R7). Without L1 it borrows another replica's time.
 //!    If the time shows that a recent closing or floor was too low, it first demands a closing (rule R36).
-//!    It gives up a time that L1 no longer confirms if a quorum agrees on another.
+//!    It gives up a time that L1 no longer confirms if a quorum agrees on another. After a jump of the wall clock, it admits no
+//!    claim until the jump is explained (rule R38).
 //! 3. [`Retention`] raises the watermark, below which the log drops its records, once old slots are final on L1.
 
+mod clock_jump;
 mod comparison;
 mod head;
 mod horizon;
@@ -25,6 +27,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 
+pub use clock_jump::report_clock_jumps;
 pub use head::HeadFeed;
 pub use horizon::HorizonUpdater;
 pub use retention::Retention;

@@ -15,7 +15,7 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{NextL1Block, SigningLog};
+use ollin_consensus::{NextL1Block, SigningLog, SlotDoubt};
 use ollin_l1::HeadTime;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
@@ -78,7 +78,9 @@ pub struct ClockReading {
     pub endpoints_ahead: Vec<usize>,
     /// True if the time is unknown because a quorum agrees on another.
     pub is_outvoted: bool,
-    /// The clock's time while it admits no claims, because a recent limit seems too low and no closing has been demanded yet.
+    /// The reason why open slots may have to be closed, while no closing has been demanded yet.
+    pub doubt: Option<SlotDoubt>,
+    /// The clock's time while it admits no claims because of `doubt`.
     pub(crate) withheld_time: Option<Duration>,
     pub(crate) support: TimeSupport,
 }
@@ -160,6 +162,7 @@ impl VerifiedClock {
             source,
             endpoints_ahead,
             is_outvoted: self.is_outvoted,
+            doubt: None,
             withheld_time: None,
             support: self.support(),
         }
@@ -268,7 +271,11 @@ impl ClockReading {
 
     /// Checks whether a leader with this reading could grant claims. While a closing is pending, it must close the slots first.
     pub fn allows_grants(&self, log: &SigningLog) -> bool {
-        if log.awaits_closing() { self.undisputed_time().is_some() } else { self.time.is_some() }
+        if log.awaits_closing() {
+            self.undisputed_time().is_some()
+        } else {
+            self.time.is_some() && log.remaining_wait_after_boot().is_none()
+        }
     }
 
     /// Returns the time if it may also be used for a closing, a floor or a release. That needs a time that this process has

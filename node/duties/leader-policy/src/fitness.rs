@@ -147,8 +147,8 @@ impl fmt::Display for FitnessClass {
 /// A problem that lowers a replica's fitness to lead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FitnessProblem {
-    /// The replica cannot issue grants. It is halted or recovering, it lacks the verified time that it needs, or every
-    /// attester is frozen.
+    /// The replica cannot issue grants. It is halted or recovering, it lacks the verified time that it needs, it waits
+    /// after its host's boot, or every attester is frozen.
     #[error("it does not grant")]
     NoGrants,
     /// None of the replica's signers responds, or its keystore belongs to another cluster.

@@ -1,6 +1,7 @@
 //! The warnings about the source of this replica's time (safety rule R7).
 
 use ollin_clock::TimeSource;
+use ollin_consensus::SlotDoubt;
 use ollin_leader_policy::ChainHandles;
 use ollin_schema::view::{StatusWarning, WarningCode};
 use ollin_text::comma_separated;
@@ -22,6 +23,10 @@ pub(crate) fn warnings(chain: &ChainHandles) -> Vec<StatusWarning> {
             WarningCode::L1Missing,
             format!("L1 has not been usable since the start: this replica {effect}. See the log for the reason"),
         );
+    } else if reading.doubt == Some(SlotDoubt::ClockJump) {
+        let message = "this host's clock has jumped ahead by more than a slot, as after a restore from a snapshot. This replica grants \
+                       nothing until the other replicas confirm its time, or eight slots have passed. Check all hosts' clocks";
+        warn(WarningCode::ClockSkew, message.to_owned());
     } else if reading.is_outvoted {
         let message = "this host's clock is more than a slot from the time on which the other replicas agree, so this replica grants \
                        nothing. Set the clock, and check NTP";

@@ -50,6 +50,13 @@ impl StatusFeed {
                 WarningCode::Doubtful,
                 "the cluster may have forgotten something: the slots that have begun are being closed. If this lasts, check the clock".to_owned(),
             );
+        } else if let Some(left) = self.sources.log.remaining_wait_after_boot().filter(|_| view.leader == Some(view.replica)) {
+            let message = format!(
+                "the cluster may have forgotten claims from before this host's boot, so it outwaits their slots: signing resumes \
+                 within {} s",
+                left.as_secs().saturating_add(1)
+            );
+            warn(WarningCode::Doubtful, message);
         }
         for replica in &view.diverged {
             let message = format!(

@@ -100,10 +100,10 @@ warning_codes! {
     /// This replica is [waiting for other voters](#after-a-power-cut) after a restart. Start those voters.
     Recovering = "recovering":
         Unready, CanSign, DoctorFails, HoldsRestart, Public, BothModes, ["OllinWarning"];
-    /// The cluster may have lost claims, so it is closing the slots that have begun, and signs nothing in them. If the warning
-    /// persists, check the clock.
+    /// The cluster may have lost claims, so it is closing the slots that have begun, or [outwaits](clocks.md#restored-hosts)
+    /// them after a reboot. If the warning persists, check the clock.
     Doubtful = "doubtful":
-        Ready, CannotSign("the slots that have begun are being closed"), DoctorWarns,
+        Ready, CannotSign("the slots that have begun are being closed or outwaited"), DoctorWarns,
         HoldsRestart, Public, BothModes, ["OllinWarning"];
     /// The signing logs of two replicas differ. The replica in the minority stops, and the majority closes the slots that have
     /// begun and continues. [Heal](#heal-a-replica) the stopped replica now. If all replicas have stopped, the
