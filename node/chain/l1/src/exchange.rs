@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use alloy::rpc::json_rpc::{ErrorPayload, Id, RequestPacket, Response, ResponsePacket, ResponsePayload};
+use alloy::rpc::json_rpc::{ErrorPayload, Id, RequestPacket, Response, ResponsePacket, ResponsePayload, SerializedRequest};
 use ollin_http::{redact_message, server_message};
 use reqwest::StatusCode;
 use serde_json::Value;
@@ -21,6 +21,8 @@ const REVERTED: i64 = 3;
 const LIMIT_EXCEEDED: i64 = -32005;
 /// The JSON-RPC error code for a fault inside the server.
 const INTERNAL_ERROR: i64 = -32603;
+/// The JSON-RPC error code with which Geth says that it lacks a block or a state.
+const UNAVAILABLE: i64 = -32000;
 const LOGS_METHOD: &str = "eth_getLogs";
 /// The methods for which Infura and Besu use "limit exceeded" to mean a limit on blocks, results or gas instead of a rate limit.
 const WITH_OWN_LIMITS: [&str; 2] = [LOGS_METHOD, SEND_METHOD];
@@ -86,7 +88,22 @@ impl Exchange<'_> {
                 return Err(HttpError::RateLimited { code: error.code, said: error.message.to_string(), rest });
             }
         }
+        match &mut answer {
+            ResponsePacket::Single(response) => self.refuse_null(response),
+            ResponsePacket::Batch(responses) => responses.iter_mut().for_each(|response| self.refuse_null(response)),
+        }
         Ok(answer)
+    }
+
+    /// Turns the result `null` into an error unless it is a valid answer, so that the next endpoint is asked. Besu and ethrex give
+    /// that result for a block that they lack.
+    fn refuse_null(&self, response: &mut Response) {
+        let is_null = response.payload.as_success().is_some_and(|result| result.get() == "null");
+        let request = self.packet.requests().iter().find(|request| *request.id() == response.id);
+        if let Some(request) = request.filter(|request| is_null && !may_find_nothing(request)) {
+            let message = format!("the result of {} is null, so the endpoint may lack that block", request.method()).into();
+            response.payload = ResponsePayload::Failure(ErrorPayload { code: UNAVAILABLE, message, data: None });
+        }
     }
 
     /// Recognises a limit on the rate of requests. For logs the provider's words are enough, because any other error narrows the
@@ -116,6 +133,20 @@ impl Exchange<'_> {
 /// Counts a request to an endpoint. Each retry counts, because providers bill it.
 pub(crate) fn count_request(method: &str) {
     metrics::counter!("ollin_l1_requests_total", "method" => method.to_owned()).increment(1);
+}
+
+/// Checks whether a request looks up a block, a transaction, a receipt or a blob that may not exist.
+fn may_find_nothing(request: &SerializedRequest) -> bool {
+    match request.method() {
+        // A block with a tag such as `latest` or `finalized` always exists.
+        "eth_getBlockByNumber" => request.params().is_some_and(|params| params.get().starts_with(r#"["0x"#)),
+        "eth_getBlockByHash"
+        | "eth_getTransactionByHash"
+        | "eth_getTransactionByBlockHashAndIndex"
+        | "eth_getTransactionReceipt" => true,
+        "anvil_getBlobByHash" => true,
+        _ => false,
+    }
 }
 
 /// Checks whether a failure may be a random one, which the same request would not meet again.

@@ -3,8 +3,9 @@
 //! A request goes to one endpoint at a time, in the configured order. Endpoints that are down or lagging come last. The pool
 //! tries the next endpoint if the current endpoint is unreachable, times out, is overloaded or sends an invalid response. A
 //! contract revert is a final response. Any other JSON-RPC error (such as an unknown method or missing state) is returned only if
-//! no other endpoint succeeds. If no endpoint responds and one has only limited the rate of requests, the request waits a second
-//! and is tried again. Providers also fail a few requests at random, so the last endpoint that is up gets several tries.
+//! no other endpoint succeeds. The result `null` counts as such an error, unless it means that a block or a transaction does not
+//! exist. If no endpoint responds and one has only limited the rate of requests, the request waits a second and is tried again.
+//! Providers also fail a few requests at random, so the last endpoint that is up gets several tries.
 //!
 //! Alloy's own fallback layer does not fit. It queries several endpoints at once and takes the first response even if that is an
 //! error, and with one active endpoint it never fails over.

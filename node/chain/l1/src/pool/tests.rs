@@ -468,3 +468,33 @@ async fn every_form_of_a_refused_range_of_logs_is_an_error_of_the_request_and_no
         assert_eq!(pool.status()[0].last_error, None, "HTTP {status}");
     }
 }
+
+#[tokio::test]
+async fn a_null_result_makes_the_next_endpoint_answer_unless_it_means_that_nothing_was_found() {
+    let body = r#"{"jsonrpc":"2.0","id":ID,"result": null }"#;
+    let behind = Server::start(ServerBehavior::FailsAtFirst { times: u64::MAX, status: 200, body }).await;
+    let good = Server::start(ServerBehavior::Answers { head: 1 }).await;
+    let (_, provider) = pool(vec![behind.url.clone(), good.url.clone()]);
+    for (method, parameter, is_null_valid) in [
+        ("eth_call", "0x5", false),
+        ("eth_getBalance", "0x5", false),
+        ("eth_getCode", "0x5", false),
+        ("eth_getStorageAt", "0x5", false),
+        ("eth_getTransactionCount", "0x5", false),
+        ("eth_getLogs", "0x5", false),
+        ("eth_simulateV1", "0x5", false),
+        ("eth_feeHistory", "0x5", false),
+        ("eth_getBlockByNumber", "latest", false),
+        ("eth_getBlockByNumber", "finalized", false),
+        ("eth_getBlockByNumber", "0x5", true),
+        ("eth_getBlockByHash", "0x5", true),
+        ("eth_getTransactionByHash", "0x5", true),
+        ("eth_getTransactionReceipt", "0x5", true),
+        ("anvil_getBlobByHash", "0x5", true),
+    ] {
+        let result: serde_json::Value = provider.raw_request(method.into(), (parameter,)).await.unwrap();
+        assert_eq!(result.is_null(), is_null_valid, "{method} {parameter}");
+    }
+    let (_, alone) = pool(vec![behind.url.clone()]);
+    assert!(matches!(alone.get_balance(Address::ZERO).await, Err(RpcError::ErrorResp(_))));
+}
