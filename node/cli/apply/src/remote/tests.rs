@@ -150,6 +150,27 @@ fn the_script_hides_keys_and_passwords_and_leaves_the_rest_readable() {
 }
 
 #[test]
+fn the_script_hides_a_whole_mnemonic_however_it_is_named_and_folded() {
+    let half = ["abandon"; 12].join(" ");
+    for value in [
+        "MNEMONIC: WORDS\n    WORDS",
+        "SEED: WORDS WORDS",
+        "PHRASE: 'WORDS\n    WORDS'",
+        "PHRASE: \"WORDS\\\n    \\ WORDS\"",
+        "PHRASE: >-\n    WORDS\n    WORDS",
+        "command:\n    - --mnemonic\n    - WORDS\n      WORDS",
+        "command: start --mnemonic \"WORDS\n    WORDS\" --node",
+    ] {
+        let text = format!("service:\n  {}\n  networks: kept\n", value.replace("WORDS", &half));
+        let masked = output_of("mask < text", &[("text", &text)]);
+        assert!(!masked.contains("abandon"), "{masked}");
+        assert_eq!(ollin_folder::source::parse_yaml(&masked).unwrap()["service"]["networks"], "kept", "{masked}");
+    }
+    let arguments = format!("--mnemonic\0{half}\0--node\0");
+    assert_eq!(output_of("mask --null-data < list", &[("list", &arguments)]), "--mnemonic\0hidden\0--node\0");
+}
+
+#[test]
 fn a_file_of_signing_variables_that_a_nodes_wrapper_loads_is_an_obstacle() {
     let files =
         [("start", "#!/bin/sh\n. /other; source /signing\n"), ("other", "A=1"), ("signing", "export KEY_STORE_DIRECTORY=k")];
