@@ -1,7 +1,6 @@
 //! Connects to the official nodes' PostgreSQL database. A URL and an environment that work for the nodes' own client,
 //! node-postgres, work here too.
 
-mod certificate;
 mod password_file;
 mod settings;
 mod tls;

@@ -8,10 +8,11 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use ollin_console::errln;
+use ollin_http::Verification;
 use tokio_postgres::Config;
 use tokio_postgres::config::{Host, SslMode, SslNegotiation};
 
-use super::tls::{TlsSettings, Verification};
+use super::tls::TlsSettings;
 use super::{password_file, url_parameters};
 
 const DEFAULT_PORT: u16 = 5432;

@@ -6,22 +6,10 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use ollin_consensus::certificates::{PemError, PemFile};
 use ollin_console::path::sought_in;
+use ollin_http::{ServerVerifier, Verification};
 use rustls::ClientConfig;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_postgres_rustls::MakeRustlsConnect;
-
-use super::certificate::ServerVerifier;
-
-/// The extent to which the server's certificate is verified.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Verification {
-    None,
-    /// A trusted authority must have issued the certificate, for any name.
-    Authority,
-    /// A trusted authority must have issued the certificate for the host in the URL.
-    #[default]
-    Full,
-}
 
 #[derive(Debug, Default)]
 pub(super) struct TlsSettings {
@@ -89,3 +77,6 @@ fn read<T>(parameter: &str, path: &Path, parse: impl FnOnce(&PemFile) -> Result<
     let item = PemFile::read(path).and_then(|file| parse(&file));
     item.with_context(|| format!("{parameter} {}{} cannot be used", path.display(), sought_in(path)))
 }
+
+#[cfg(test)]
+mod tests;

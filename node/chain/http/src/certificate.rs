@@ -1,8 +1,8 @@
-//! Verifies the certificate of a PostgreSQL server.
+//! Verifies the certificate of a server that the official nodes use too, which is PostgreSQL or a remote signer.
 //!
-//! The recipes in PostgreSQL's manual give certificates that OpenSSL accepts, and with it the official nodes, but that rustls
-//! refuses. They have X.509 version 1, or are their own authority, or name the host only in the common name. The first two kinds
-//! are accepted here only from an authority that the operator named.
+//! The usual recipes give certificates that OpenSSL accepts, and with it the official nodes, but that rustls refuses. They have
+//! X.509 version 1, or are their own authority, or name the host only in the common name. The first two kinds are accepted here
+//! only from an authority that the operator named.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -17,13 +17,22 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, KeyUsage, NameConstraints, SubjectAltName};
 use x509_cert::{Certificate, Version};
 
-use super::tls::Verification;
-
 /// The maximum number of intermediate authorities above a certificate of version 1.
 const MAX_INTERMEDIATES: usize = 4;
 
+/// The extent to which the server's certificate is verified.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Verification {
+    None,
+    /// A trusted authority must have issued the certificate, for any name.
+    Authority,
+    /// A trusted authority must have issued the certificate for the host in the URL.
+    #[default]
+    Full,
+}
+
 #[derive(Debug)]
-pub(super) struct ServerVerifier {
+pub struct ServerVerifier {
     verification: Verification,
     /// All trusted authorities.
     roots: RootCertStore,
@@ -34,11 +43,7 @@ pub(super) struct ServerVerifier {
 
 impl ServerVerifier {
     /// Creates a verifier that trusts the authorities that the operator named (`own`), and those of the `system`.
-    pub(super) fn new(
-        verification: Verification,
-        own: Vec<CertificateDer<'static>>,
-        system: Vec<CertificateDer<'static>>,
-    ) -> Self {
+    pub fn new(verification: Verification, own: Vec<CertificateDer<'static>>, system: Vec<CertificateDer<'static>>) -> Self {
         let own_roots = own.iter().filter_map(|root| Certificate::from_der(root).ok()).collect();
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(own.into_iter().chain(system));
@@ -201,6 +206,3 @@ fn is_signature(
     let Ok(key) = RawPublicKeyEntity::try_from(key) else { return false };
     algorithms.iter().any(|algorithm| key.verify_signature(*algorithm, message, signature).is_ok())
 }
-
-#[cfg(test)]
-mod tests;
