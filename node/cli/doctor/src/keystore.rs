@@ -15,6 +15,10 @@ use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
 use crate::settings::DoctorSettings;
 
+/// The remedy for a remote signer that runs, and whose certificate is refused.
+const TRUST_REMEDY: &str = "give the signer a valid certificate for the name in its URL; put that certificate or its authority \
+    into a PEM file that the replica can read, name the file in NODE_EXTRA_CA_CERTS, and restart the replica";
+
 /// Checks the keystore and appends the results to `lines`. Returns its attesters, or an empty list if there is no usable
 /// keystore.
 pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResult>) -> Vec<AttesterEntry> {
@@ -88,7 +92,8 @@ async fn signers(keystore: &Keystore, attesters: &[AttesterEntry]) -> Vec<CheckR
     keystore.poll_signers().await;
     let silent = |address: &Address| {
         let message = format!("attester {address}: {}", keystore.signer_fault(address)?);
-        Some(Diagnosis::SignerSilent.with_message(message).concerning([*address]))
+        let result = Diagnosis::SignerSilent.with_message(message).concerning([*address]);
+        Some(if keystore.distrusts_signer(address) { CheckResult { cure: Some(TRUST_REMEDY), ..result } } else { result })
     };
     attesters.iter().filter_map(|attester| silent(&attester.address)).collect()
 }

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use ollin_config::SettingNature;
+use ollin_keystore::EXTRA_AUTHORITIES;
 
 use crate::arguments::Host;
 use crate::runtime::Runtime;
@@ -61,6 +62,9 @@ impl Assignment {
 
     /// Returns the declared nature of the value. Of the variables that only Compose knows, one names a folder.
     pub(crate) fn nature(&self) -> SettingNature {
+        if self.variable == EXTRA_AUTHORITIES && !self.value.is_empty() {
+            return SettingNature::InputFile;
+        }
         let variable = if self.variable == CONTAINER_KEYSTORE { "KEY_STORE_DIRECTORY" } else { &self.variable };
         SettingNature::of(variable, &self.value).unwrap_or(SettingNature::Portable)
     }

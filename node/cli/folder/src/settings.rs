@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use ollin_config::{LIST_REMEDY, SettingNature, is_bracketed_list};
+use ollin_keystore::EXTRA_AUTHORITIES;
 
 use crate::assignment::Assignment;
 use crate::runtime::Runtime;
@@ -32,7 +33,7 @@ pub(crate) fn is_known(variable: &str, runtime: Runtime) -> bool {
     if COMPOSE_VARIABLES.contains(&variable) {
         return runtime == Runtime::Compose;
     }
-    ollin_config::is_read_by_replica(variable) || variable == CONTAINER_KEYSTORE
+    ollin_config::is_read_by_replica(variable) || [CONTAINER_KEYSTORE, EXTRA_AUTHORITIES].contains(&variable)
 }
 
 /// Checks that a value suits the hosts that it is given to.

@@ -115,6 +115,7 @@ fn sign_error(address: Address, error: DeviceError) -> SignError {
         RemoteError::Vote | RemoteError::Form(_) | RemoteError::Signer(_) => SignError::Signer { address, reason },
         RemoteError::Timeout
         | RemoteError::Transport { .. }
+        | RemoteError::Untrusted(_)
         | RemoteError::NoJsonRpc { .. }
         | RemoteError::TooLarge { .. }
         | RemoteError::Refused { .. } => SignError::NoAnswer { address, reason },

@@ -34,6 +34,7 @@ use crate::queue::{DeviceQueue, Requester, RequesterKind, Urgency};
 use crate::reload::ReloadStatus;
 use crate::remote::RemoteMessage;
 use crate::signer::{SenderKey, Signer};
+use crate::signer_health::SignerFailure;
 use crate::transaction::{
     self, CallParts, SignedTransaction, TargetRollup, TransactionError, TransactionParts, UnsignedTransaction,
 };
@@ -54,7 +55,7 @@ pub struct Keystore {
     pub(crate) client: OnceLock<reqwest::Client>,
     /// The attesters whose remote signer failed its latest health check, each with the number of consecutive failures and the
     /// latest reason.
-    pub(crate) unreachable: Mutex<BTreeMap<Address, (u32, String)>>,
+    pub(crate) unreachable: Mutex<BTreeMap<Address, SignerFailure>>,
     /// The queue of each remote signer that has been used.
     pub(crate) remote_queues: Mutex<BTreeMap<reqwest::Url, DeviceQueue>>,
     pub(crate) module: Option<ModuleKeys>,

@@ -49,6 +49,7 @@ mod reload;
 mod remote;
 mod signer;
 mod signer_health;
+mod signer_trust;
 mod transaction;
 mod typed_data;
 
@@ -62,6 +63,7 @@ pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};
 pub use queue::{Requester, RequesterKind};
 pub use reload::{KeystoreReloader, ReloadStatus};
+pub use signer_trust::EXTRA_AUTHORITIES;
 pub use transaction::official::{
     NodeBlobs, NodeTransaction, NodeTransactionError, SpendingLedger, SpendingLimits, SpendingRefusal, TransactionContext,
     highest_needed_nonce,

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use ollin_consensus::SignerError;
-use ollin_http::{redact_message, server_message};
+use ollin_http::{Verification, redact_message, server_message};
 use ollin_protocol::signature::{Signature, SignatureError, eip191, recover};
 use ollin_protocol::units::SigningRoot;
 use reqwest::redirect::Policy;
@@ -20,6 +20,8 @@ use reqwest::{Client, ClientBuilder, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+
+use crate::signer_trust::{Distrust, trusting};
 
 /// The maximum size of a response to a signing request. A valid response is much smaller.
 const SIGN_RESPONSE_BYTES_MAX: usize = 4096;
@@ -61,6 +63,8 @@ pub(crate) enum RemoteError {
     Timeout,
     #[error("{reason}")]
     Transport { reason: String },
+    #[error("its certificate is not trusted, because {0}")]
+    Untrusted(Distrust),
     #[error("HTTP {status} without a JSON-RPC answer{}{said}", if said.is_empty() { "" } else { ": " })]
     NoJsonRpc { status: u16, said: String },
     #[error("an answer of more than {longest} bytes")]
@@ -99,7 +103,11 @@ impl RemoteSigner {
     pub(crate) fn client<'a>(&'a self, shared: &'a OnceLock<Client>) -> &'a Client {
         match &self.certified {
             Some(certified) => &certified.client,
-            None => shared.get_or_init(|| client_builder().build().expect("a TLS provider is installed")),
+            None => shared.get_or_init(|| {
+                let mut tls = trusting(Vec::new(), Verification::Full).with_no_client_auth();
+                tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+                client_builder().tls_backend_preconfigured(tls).build().expect("the TLS settings are those of rustls")
+            }),
         }
     }
 
@@ -195,6 +203,9 @@ impl From<reqwest::Error> for RemoteError {
     /// Converts an HTTP error, keeping only its innermost cause. That cause describes the failure without the URL, which may
     /// contain credentials.
     fn from(error: reqwest::Error) -> Self {
+        if let Some(distrust) = Distrust::causing(&error) {
+            return Self::Untrusted(distrust);
+        }
         let error = error.without_url();
         let mut cause: &dyn Error = &error;
         while let Some(inner) = cause.source() {

@@ -16,6 +16,15 @@ use crate::outlet::OutletRecord;
 use crate::remote::{self, RemoteError, RemoteSigner};
 use crate::signer::Signer;
 
+/// The fault of an attester's remote signer.
+#[derive(Debug)]
+pub(crate) struct SignerFailure {
+    /// The number of health checks that have failed in a row.
+    checks: u32,
+    reason: String,
+    is_untrusted: bool,
+}
+
 impl Keystore {
     /// Requests the account list of every remote signer, and records the attesters whose signer is unreachable, refuses
     /// requests or lacks their key. A signer that declines only to list its accounts counts as healthy. Also retries the outlet
@@ -31,7 +40,7 @@ impl Keystore {
             (endpoint, remote::accounts(remote.client(&self.client), &remote.url).await)
         });
         let answers: BTreeMap<_, _> = join_all(asked).await.into_iter().collect();
-        let fault = |remote| match answers.get(&endpoint(remote))? {
+        let fault = |remote: &RemoteSigner| match answers.get(&endpoint(remote))? {
             Ok(Some(accounts)) if !accounts.contains(&remote.address) => {
                 Some("the remote signer does not hold its key".to_owned())
             }
@@ -39,13 +48,22 @@ impl Keystore {
             Err(error @ (RemoteError::Refused { .. } | RemoteError::NoJsonRpc { .. })) => {
                 Some(format!("the remote signer refuses requests: {error}"))
             }
+            Err(error @ RemoteError::Untrusted(_)) => Some(format!("the remote signer cannot be used: {error}")),
             Err(error) => Some(format!("the remote signer does not answer: {error}")),
         };
         let mut unreachable = self.unreachable.lock();
-        let looks = |attester| unreachable.get(attester).map_or(0, |(looks, _): &(u32, String)| *looks);
-        let faults =
-            remotes.into_iter().filter_map(|remote| Some((remote.address, (looks(&remote.address) + 1, fault(remote)?))));
-        *unreachable = faults.collect();
+        let failure = |remote: &RemoteSigner| {
+            let reason = fault(remote)?;
+            let checks = unreachable.get(&remote.address).map_or(0, |earlier| earlier.checks).saturating_add(1);
+            let is_untrusted = matches!(answers.get(&endpoint(remote)), Some(Err(RemoteError::Untrusted(_))));
+            Some((remote.address, SignerFailure { checks, reason, is_untrusted }))
+        };
+        *unreachable = remotes.into_iter().filter_map(failure).collect();
+    }
+
+    /// Checks whether the last health check of an attester's remote signer has failed at the signer's certificate.
+    pub fn distrusts_signer(&self, attester: &Address) -> bool {
+        self.unreachable.lock().get(attester).is_some_and(|failure| failure.is_untrusted)
     }
 
     /// Returns the period in which all certificates for remote signers are valid, or `None` if there is no such certificate.
@@ -68,7 +86,7 @@ impl Keystore {
         if let Some(fault) = self.attester_module_fault(attester) {
             return Some(fault);
         }
-        self.unreachable.lock().get(attester).filter(|(looks, _)| *looks > 1).map(|(_, reason)| reason.clone())
+        self.unreachable.lock().get(attester).filter(|failure| failure.checks > 1).map(|failure| failure.reason.clone())
     }
 }
 

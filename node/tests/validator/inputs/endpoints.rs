@@ -3,7 +3,9 @@
 use std::sync::{Arc, Mutex};
 
 use axum::http::{StatusCode, Uri};
-use serde_json::json;
+use serde_json::{Value, json};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::{TlsAcceptor, rustls};
 
 use super::replica_shell;
 use crate::host::{OperatorShell, RECIPIENT};
@@ -21,7 +23,7 @@ struct MockServer {
 impl MockServer {
     /// Starts a server that responds with the status and the body that `answer` returns for the request's body.
     async fn start(answer: impl Fn(&str) -> (u16, &'static str) + Clone + Send + Sync + 'static) -> Self {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = Self { url: format!("http://{}", listener.local_addr().unwrap()), targets: Arc::default() };
         let targets = Arc::clone(&server.targets);
         let handler = move |target: Uri, body: String| {
@@ -142,6 +144,65 @@ async fn the_doctor_command_reports_the_error_message_of_a_remote_signer_that_re
             None => ran.assert_contains("1 attester").assert_omits("signer_silent"),
         };
     }
+}
+
+/// Starts a remote signer that lists the account 1 over TLS. Returns its URL, and its certificate, which is its own authority.
+async fn self_signed_signer(name: &str) -> (String, String) {
+    let signer = MockServer::start(|_| (200, r#"{"result": ["0x0000000000000000000000000000000000000001"]}"#)).await;
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut parameters = rcgen::CertificateParams::new([name.to_owned()]).unwrap();
+    parameters.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let certificate = parameters.self_signed(&key).unwrap();
+    let tls = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+    let tls = tls.with_single_cert(vec![certificate.der().clone()], key.serialize_der().try_into().unwrap()).unwrap();
+    let acceptor = TlsAcceptor::from(Arc::new(tls));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("https://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let accepted = acceptor.accept(stream);
+            let mut behind = TcpStream::connect(signer.url.replace("http://", "")).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut accepted.await?, &mut behind).await });
+        }
+    });
+    (url, certificate.pem())
+}
+
+fn remote_account(number: u8, url: &str) -> Value {
+    json!({"address": format!("0x{number:040}"), "remoteSignerUrl": url})
+}
+
+#[tokio::test]
+async fn a_replica_trusts_a_self_signed_remote_signer_only_by_its_file_and_for_its_name() {
+    for (name, file, fault) in [
+        ("127.0.0.1", "signer.pem", None),
+        ("127.0.0.1", "missing.pem", Some("neither in the file")),
+        ("signer.test", "signer.pem", Some("for another name")),
+    ] {
+        let (url, certificate) = self_signed_signer(name).await;
+        let validator =
+            json!({"attester": remote_account(1, &url), "publisher": format!("0x{:064}", 1), "feeRecipient": RECIPIENT});
+        let host = replica_shell().with("NODE_EXTRA_CA_CERTS", file);
+        host.write("signer.pem", certificate);
+        host.write("keys/keystore.json", json!({"schemaVersion": 1, "validators": [validator]}));
+        let ran = host.run("doctor --json").await;
+        match fault {
+            Some(fault) => ran.assert_contains(fault).assert_contains("name the file in NODE_EXTRA_CA_CERTS"),
+            None => ran.assert_contains("1 attester").assert_omits("signer_silent"),
+        };
+    }
+}
+
+#[tokio::test]
+async fn cluster_init_copies_the_file_by_which_the_replicas_trust_a_remote_signer() {
+    let l1 = MockServer::start(|_| (200, r#"{"jsonrpc": "2.0", "id": 0, "result": "0x7a69"}"#)).await;
+    let shell = OperatorShell::new();
+    shell.write("signer.pem", "certificate");
+    let flags = format!("--registry-contract-address 0x{:040} --set NODE_EXTRA_CA_CERTS=signer.pem", 1);
+    shell.run(&format!("{INIT} {} {flags}", l1.url)).await.assert_exit(0);
+    assert_eq!(shell.read("host-2/cluster/node-extra-ca-certs"), "certificate");
+    assert!(shell.read("host-2/.env").contains("NODE_EXTRA_CA_CERTS=/var/lib/cluster/node-extra-ca-certs\n"));
 }
 
 #[tokio::test]

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use alloy_primitives::{Address, B256, keccak256};
 use ollin_consensus::certificates::{PemError, PemFile};
+use ollin_http::Verification;
 use p12_keystore::error::Error as Pkcs12Error;
 use p12_keystore::{KeyStore, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, RootCertStore};
 use zeroize::Zeroizing;
 
 use super::diagnostics::LoadDiagnostics;
@@ -20,6 +20,7 @@ use super::remote_signer::SignerSettings;
 use super::value;
 use crate::fault::{FieldLocation, KeystoreFault};
 use crate::remote::{self, CertifiedClient, RemoteSigner};
+use crate::signer_trust::trusting;
 use crate::{CertificateValidity, KeystoreWarningCode};
 
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -38,8 +39,6 @@ enum CertificateError {
     Pkcs12(Pkcs12Error),
     #[error("it holds no certificate with its key: export both with `openssl pkcs12 -export -in CERTIFICATE -inkey KEY`")]
     NoKey,
-    #[error(transparent)]
-    Tls(#[from] rustls::Error),
     #[error(transparent)]
     Client(#[from] reqwest::Error),
 }
@@ -134,17 +133,12 @@ fn pkcs12_identity(bytes: &[u8], password: &str) -> Result<Identity, Certificate
     Ok((chain, PrivateKeyDer::Pkcs8(entry.key().as_der().to_vec().into())))
 }
 
-/// Builds the HTTP client. It trusts the system's authorities and the certificate's issuers, because a signer's own certificate
-/// usually comes from the same private authority.
+/// Builds the HTTP client. It also trusts the certificate's issuers, because a signer's own certificate usually comes from the same
+/// private authority.
 fn client((chain, key): Identity) -> Result<reqwest::Client, CertificateError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(chain.iter().skip(1).cloned().chain(rustls_native_certs::load_native_certs().certs));
     // The TLS library is not asked to parse the certificate, because it refuses X.509 version 1, which signers accept.
-    let key = provider.key_provider.load_private_key(key).map_err(|_| PemError::KeyType)?;
-    let tls = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
+    let key = rustls::crypto::ring::sign::any_supported_type(&key).map_err(|_| PemError::KeyType)?;
+    let tls = trusting(chain.iter().skip(1).cloned().collect(), Verification::Full)
         .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key))));
     Ok(remote::client_builder().tls_backend_preconfigured(tls).build()?)
 }
