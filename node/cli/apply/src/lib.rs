@@ -56,5 +56,5 @@ pub use logs::{LogsArgs, read_log};
 pub use migrate::back::{WayBackArgs, WayBackProgress, WayBackReport, migrate_back};
 pub use migrate::forward::{MoveArgs, MoveReport, create_cluster, migrate, raise_rules};
 pub use migrate::order::{MoveSteps, WayBackSteps};
-pub use probe::{OwnKeys, ProbeReply, ProbeRequest, TableView};
+pub use probe::{OwnKeys, ProbeReply, ProbeRequest, SignerView, TableView};
 pub use report::ApplyReport;

@@ -2,6 +2,7 @@
 
 mod access;
 mod keys;
+mod remote_signers;
 mod signers;
 
 use futures::future::join_all;

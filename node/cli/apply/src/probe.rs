@@ -28,6 +28,9 @@ pub enum ProbeRequest {
     Lock,
     /// The probe replies with the node's [`OwnKeys`].
     OwnKeys { signer_url: Option<String> },
+    /// The probe makes the node's own check at each remote signer of its keystore, except at the companion's `signer_url`. It
+    /// replies with a list of [`SignerView`].
+    RemoteSigners { signer_url: Option<String> },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -52,6 +55,15 @@ pub struct OwnKeys {
     /// a cluster of Ollin, which would guard them.
     pub sources: BTreeMap<String, BTreeSet<Address>>,
     pub has_database: bool,
+}
+
+/// The result of a node's check of one remote signer.
+#[derive(Serialize, Deserialize)]
+pub struct SignerView {
+    /// The scheme, host and port of the signer's URL. The rest may hold a secret.
+    pub origin: String,
+    /// The reason why the node would not start, or `None` if the signer lists all its accounts.
+    pub fault: Option<String>,
 }
 
 /// The state of a node that a probe imitates.

@@ -50,6 +50,7 @@ mod remote;
 mod signer;
 mod signer_health;
 mod signer_trust;
+mod start_check;
 mod transaction;
 mod typed_data;
 
@@ -64,6 +65,7 @@ pub use outlet::{OutletError, OutletRecord};
 pub use queue::{Requester, RequesterKind};
 pub use reload::{KeystoreReloader, ReloadStatus};
 pub use signer_trust::EXTRA_AUTHORITIES;
+pub use start_check::{StartCheckError, check_signer_as_node};
 pub use transaction::official::{
     NodeBlobs, NodeTransaction, NodeTransactionError, SpendingLedger, SpendingLimits, SpendingRefusal, TransactionContext,
     highest_needed_nonce,

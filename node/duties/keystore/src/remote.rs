@@ -163,7 +163,7 @@ async fn call_without_parameters<T: DeserializeOwned>(client: &Client, url: &Url
     tokio::time::timeout(HEALTH_CHECK_TIMEOUT, asked).await.unwrap_or(Err(RemoteError::Timeout))
 }
 
-async fn call<T: DeserializeOwned>(
+pub(crate) async fn call<T: DeserializeOwned>(
     client: &Client,
     url: &Url,
     method: &str,

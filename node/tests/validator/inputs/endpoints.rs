@@ -206,6 +206,35 @@ async fn cluster_init_copies_the_file_by_which_the_replicas_trust_a_remote_signe
 }
 
 #[tokio::test]
+async fn the_probe_makes_a_nodes_own_check_at_each_remote_signer_of_its_keystore() {
+    let (url, certificate) = self_signed_signer("127.0.0.1").await;
+    let refusing = MockServer::start(|_| (403, "Host not authorized.")).await.url;
+    let companion = MockServer::start(|_| (500, "")).await.url;
+    let probe = async |variable: (&'static str, &str), mut keystore: Value| {
+        keystore["schemaVersion"] = json!(2);
+        keystore["validators"] = json!([{"attester": remote_account(9, &companion), "feeRecipient": RECIPIENT}]);
+        let node = OperatorShell::new().with("KEY_STORE_DIRECTORY", "keys").with(variable.0, variable.1);
+        node.write("signer.pem", &certificate);
+        node.write("keys/keystore.json", keystore);
+        node.run_with_input("node probe", &json!({"remote_signers": {"signer_url": companion}}).to_string()).await
+    };
+    let trusting = ("NODE_EXTRA_CA_CERTS", "signer.pem");
+    for variable in [trusting, ("NODE_TLS_REJECT_UNAUTHORIZED", "0")] {
+        let reply = probe(variable, json!({"publisher": remote_account(1, &url)})).await.json();
+        assert_eq!(reply, json!({"seen": [{"origin": url, "fault": null}]}));
+    }
+    for (variable, keystore, fault) in [
+        (("NODE_EXTRA_CA_CERTS", ""), json!({"publisher": remote_account(1, &url)}), "not trusted"),
+        (trusting, json!({"publisher": remote_account(2, &url)}), "does not list"),
+        (trusting, json!({"publisher": remote_account(1, &url.replace("//", "//a:SwordFish@"))}), "a password"),
+        (trusting, json!({"slasher": remote_account(1, &format!("{refusing}/SwordFish"))}), "Host not authorized"),
+        (trusting, json!({"prover": {"id": format!("0x{:040}", 3), "publisher": remote_account(1, &refusing)}}), "HTTP 403"),
+    ] {
+        probe(variable, keystore).await.assert_contains(fault).assert_omits("SwordFish");
+    }
+}
+
+#[tokio::test]
 async fn a_staking_command_explains_endpoints_that_are_written_as_a_json_list() {
     let host = replica_shell().with("ETHEREUM_HOSTS", r#"["http://127.0.0.1:1/SwordFish"]"#);
     host.refused("sequencer status", "setting").await.assert_contains("a JSON list").assert_omits("SwordFish");

@@ -9,12 +9,14 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use anyhow::{Context, Result, anyhow, bail};
-use ollin_apply::{OwnKeys, ProbeReply, ProbeRequest, TableView};
+use futures::future::try_join_all;
+use ollin_apply::{OwnKeys, ProbeReply, ProbeRequest, SignerView, TableView};
 use ollin_console::{outln, secret};
 use ollin_folder::source::env_file::EnvVariables;
 use ollin_folder::source::{AccountList, NodeKeys, NodeVariables};
-use ollin_keystore::KeystoreError;
+use ollin_http::Verification;
 use ollin_keystore::document::{KeystoreFolder, TableAccount};
+use ollin_keystore::{KeystoreError, check_signer_as_node};
 use ollin_node_table::{DatabaseSession, is_locked, sees_mark};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -45,6 +47,7 @@ async fn answer(request: ProbeRequest) -> Result<Value> {
     Ok(match request {
         ProbeRequest::Keys { signer_url } => json!(read_keys(signer_url.as_deref(), variables)?),
         ProbeRequest::OwnKeys { signer_url } => json!(read_own_keys(signer_url.as_deref(), variables)?),
+        ProbeRequest::RemoteSigners { signer_url } => json!(check_signers(signer_url.as_deref(), variables).await?),
         ProbeRequest::Table(mark) => {
             let url = database_url()?;
             let mut database = DatabaseSession::open(url).await?;
@@ -87,6 +90,21 @@ fn read_keys(signer_url: Option<&str>, variables: NodeVariables<'_>) -> Result<N
     keys.coinbases.extend(table.attesters().map(|(key, entry)| (key.address, entry.coinbase_of(key))));
     keys.publishers = table.publishers().map(|key| key.address).collect();
     Ok(keys)
+}
+
+/// Checks each remote signer of the node's keystore as the node does at its start, except for the companion at `signer_url`.
+async fn check_signers(signer_url: Option<&str>, variables: NodeVariables<'_>) -> Result<Vec<SignerView>> {
+    let Some(directory) = variables.keystore_path() else { return Ok(Vec::new()) };
+    let table = KeystoreFolder::read(Path::new(directory))?.table()?;
+    let verification =
+        if variables.get("NODE_TLS_REJECT_UNAUTHORIZED") == Some("0") { Verification::None } else { Verification::Full };
+    let signers = table.remote_accounts().into_iter().filter(|(url, _)| Some(*url) != signer_url);
+    try_join_all(signers.map(|(url, accounts)| async move {
+        let url = Url::parse(url).context("a remote signer of the keystore has no valid URL")?;
+        let fault = check_signer_as_node(&url, &accounts, verification).await.err().map(|error| error.to_string());
+        anyhow::Ok(SignerView { origin: url.origin().ascii_serialization(), fault })
+    }))
+    .await
 }
 
 fn is_at_signer(key: &TableAccount, signer_url: Option<&str>) -> bool {

@@ -75,7 +75,8 @@ impl NodeChecks<'_> {
         }
         let attesters = keys.coinbases.keys().copied().filter(|key| keys.at_companion.contains(key)).collect();
         let keystore = topic.ok(format!("it can read {}", counted(keys.coinbases.len(), "attester")));
-        vec![keystore, self.login(name, wanted, &attesters).await]
+        let login = self.login(name, wanted, &attesters).await;
+        [vec![keystore, login], self.remote_signers(name, &wanted.signing_files).await].concat()
     }
 
     async fn login(self, name: &str, wanted: &RenderedNode, attesters: &BTreeSet<Address>) -> Finding {

@@ -1,6 +1,6 @@
 //! The meaning of a folder of keystores: each attester's coinbase, fee recipient, publishers and signer, and the other accounts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use alloy_primitives::{Address, B256};
@@ -118,6 +118,23 @@ impl KeystoreTable {
     /// Returns the funding accounts of all files and entries.
     pub fn funders(&self) -> impl Iterator<Item = &TableAccount> {
         self.files.values().flat_map(|file| &file.funders).chain(self.entries.iter().flat_map(|entry| &entry.funders))
+    }
+
+    /// Returns the publishers, the funding accounts, the slashers and the provers. An account may be repeated.
+    pub fn senders(&self) -> impl Iterator<Item = &TableAccount> {
+        let others = self.files.values().flat_map(|file| file.slashers.iter().chain(&file.provers));
+        self.publishers().chain(self.funders()).chain(others)
+    }
+
+    /// Returns the accounts at each remote signer, by the signer's URL.
+    pub fn remote_accounts(&self) -> BTreeMap<&str, BTreeSet<Address>> {
+        let mut by_url = BTreeMap::<_, BTreeSet<_>>::new();
+        for key in self.attesters().map(|(key, _)| key).chain(self.senders()) {
+            if let Some(signer) = key.account.signer() {
+                by_url.entry(signer.remote_signer_url.as_str()).or_default().insert(key.address);
+            }
+        }
+        by_url
     }
 
     /// Returns the account from which an official node tops up its publishers. Its loader drops that field if it merges files.
