@@ -19,6 +19,7 @@ use compose::ComposeProject;
 pub(crate) use facts::RawFacts;
 pub(crate) use file_list::ListChange;
 pub(crate) use obstacle::Obstacle;
+use ollin_folder::SeenCeilings;
 use ollin_folder::source::env_file::{self, EnvVariables};
 use ollin_folder::source::{FlagEffect, NodeFlag, NodeLayout, NodeVariables, has_way_back_notice};
 use unit::NodeUnit;
@@ -85,7 +86,20 @@ impl<'a> NodeSetup<'a> {
             NodeRunner::Compose(project) => project.network(),
             NodeRunner::Systemd(_) => None,
         };
-        NodeLayout { network, port: self.port() }
+        let delivered = match &self.runner {
+            NodeRunner::Compose(project) => project.delivered.variables.clone(),
+            NodeRunner::Systemd(_) => env_file::parse(self.facts.text("settings")),
+        };
+        let ceilings = SeenCeilings::of(self.own_variables().as_ref(), self.facts.variables("variables").as_ref(), &delivered);
+        NodeLayout { network, port: self.port(), ceilings }
+    }
+
+    /// Returns the variables that the node's own files give it, or `None` if they are unknown.
+    fn own_variables(&self) -> Option<EnvVariables> {
+        match &self.runner {
+            NodeRunner::Compose(project) => project.own_variables(),
+            NodeRunner::Systemd(_) => self.facts.variables("unit-variables"),
+        }
     }
 
     /// Returns the running node's public port. A node with an invalid one does not start, which must not hold up the other hosts.

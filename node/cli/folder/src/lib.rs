@@ -29,6 +29,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 pub use arguments::{ClusterUse, InitArgs};
 pub use extend::{ExtendArgs, ExtendReport, extend};
+pub use fee_ceilings::SeenCeilings;
 pub use found_node::{FoundNode, FoundNodes};
 pub use report::InitReport;
 pub use runtime::Runtime;

@@ -145,8 +145,8 @@ fn the_script_hides_keys_and_passwords_and_leaves_the_rest_readable() {
     );
     let masked = "A: '0xhidden'\nB: postgresql://user:hidden@db/c\nMNEMONIC: \"hidden\"\nAPI_KEY=hidden docker compose\nKEY_STORE_DIRECTORY: /k";
     assert_eq!(output_of("mask < text", &[("text", &text)]), masked);
-    let variables = [("list", "ANY=a\nb\0EMPTY=\0AZTEC_PORT=1\0")];
-    assert_eq!(output_of("mask_variables < list", &variables), "ANY=hidden\0EMPTY=\0AZTEC_PORT=1\0");
+    let variables = [("list", "ANY=a\nb\0EMPTY=\0AZTEC_PORT=1\0L1_GAS_PRICE_MAX=2\0")];
+    assert_eq!(output_of("mask_variables < list", &variables), "ANY=hidden\0EMPTY=\0AZTEC_PORT=1\0L1_GAS_PRICE_MAX=2\0");
 }
 
 #[test]

@@ -17,7 +17,7 @@ pub(super) struct ComposeProject<'a> {
     /// The configuration without Ollin's file, or null if Compose cannot read the node's files.
     config: Value,
     /// Ollin's file, which is empty if the host has none.
-    delivered: NodeOverride,
+    pub(super) delivered: NodeOverride,
 }
 
 impl<'a> ComposeProject<'a> {
@@ -63,10 +63,14 @@ impl<'a> ComposeProject<'a> {
         self.service()["volumes"].as_array().into_iter().flatten().filter_map(mount).collect()
     }
 
+    /// Returns the variables of the node's own files, or `None` if Compose cannot read them.
+    pub(super) fn own_variables(&self) -> Option<EnvVariables> {
+        Some(self.service()).filter(|service| service.is_object()).map(environment_of)
+    }
+
     /// Returns the variables of the node's next start, or `None` if Compose cannot read its files.
     pub(super) fn configured_variables(&self) -> Option<EnvVariables> {
-        let service = Some(self.service()).filter(|service| service.is_object())?;
-        Some(environment_of(service).into_iter().chain(self.delivered.variables.clone()).collect())
+        Some(self.own_variables()?.into_iter().chain(self.delivered.variables.clone()).collect())
     }
 
     /// Checks whether the node's container lacks one of Ollin's signing variables. A boot would start it as it is.

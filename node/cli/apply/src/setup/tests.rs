@@ -59,7 +59,7 @@ fn each_network_and_port_is_recognised() {
         ("no-network", None, Some(8080)),
         ("moved-and-killed", Some(NodeNetwork::Aztec), None),
     ] {
-        assert_eq!(verdict(layout, &[], |setup| setup.layout()), NodeLayout { network, port }, "{layout}");
+        assert_eq!(verdict(layout, &[], |setup| (setup.layout().network, setup.layout().port)), (network, port), "{layout}");
     }
 }
 
@@ -160,6 +160,18 @@ fn a_start_from_a_subfolder_would_skip_the_list_unless_that_folder_is_another_pr
 fn a_list_whose_variables_are_empty_is_left_to_the_operator() {
     assert_eq!(change("guide", &[("list-line", "COMPOSE_FILE=${FILES}")]), None);
     assert_eq!(new_list("guide", &[("list-line", "COMPOSE_FILE=")]), "docker-compose.yml:ollin.override.yml");
+}
+
+#[test]
+fn the_fee_ceiling_in_a_stopped_nodes_own_files_is_seen_below_ollins() {
+    let [own, ollins] = ["L1_GAS_PRICE_MAX=20", "L1_GAS_PRICE_MAX=110"];
+    let expected = SeenCeilings::of(Some(&env_file::parse(own)), None, &env_file::parse(ollins));
+    let config = "services: {node: {environment: {L1_GAS_PRICE_MAX: '20'}}}";
+    let settings = config.replace("20", "110");
+    let in_compose = [("variables", ""), ("service", "node"), ("config", config), ("settings", &settings)];
+    assert_eq!(verdict("moved", &in_compose, |setup| setup.layout().ceilings), expected);
+    let unit = RawFacts([("unit-variables", own), ("settings", ollins)].map(|(name, text)| (name.into(), text.into())).into());
+    assert_eq!(NodeSetup::of(&unit).layout().ceilings, expected);
 }
 
 #[test]

@@ -17,7 +17,9 @@ pub(super) fn for_new_node(folder: &SourceFolder, name: &str) -> Vec<String> {
         ),
         format!("If the replicas have OLLIN_PORTS_LOGIN_KEYS_FILE, give {name} its keys in that file."),
         format!("Copy the files in {name} to the node's host, and run `start-companion` there."),
-        "Start the node with the settings in node.env, and with publishers that no other node uses.".to_owned(),
+        "Start the node with the settings in node.env, and with publishers that no other node uses. Keep any lower fee ceiling \
+         that it has."
+            .to_owned(),
     ]
 }
 

@@ -90,6 +90,9 @@ pub struct NodeDescription {
     /// True if the operator writes this node's keystore.
     #[serde(default)]
     pub own_keystore: bool,
+    /// The fee ceilings that the node has without Ollin's file, as last seen.
+    #[serde(default, deserialize_with = "variables")]
+    pub own_ceilings: EnvVariables,
     #[serde(default, deserialize_with = "variables")]
     pub settings: EnvVariables,
     #[serde(default, deserialize_with = "variables")]

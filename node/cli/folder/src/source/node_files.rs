@@ -6,12 +6,13 @@ use alloy_primitives::Address;
 use anyhow::{Context, Result, bail};
 use ollin_drop_in::{CompanionConfig, database_name, signer_token};
 
+use super::description::write_variables;
 use super::env_file::{self, EnvVariables};
 use super::keys::{FolderKeys, missing_file_message};
 use super::node_keystore::{KeyHolder, KeystoreRecipient, distribute_funders, distribute_publishers};
 use super::render::GENERATED_NOTICE;
 use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
-use crate::fee_ceilings::fee_ceilings_gwei;
+use crate::fee_ceilings::{FeeCeiling, as_gwei, generated_ceilings};
 use crate::runtime::Runtime;
 
 /// The name of Ollin's Compose file in the folder and in the hosts' records. Compose reads a file of this name by default.
@@ -53,6 +54,7 @@ impl SourceFolder {
         let host = &rendered.replicas[&self.first_host()?];
         let secrets = logins::secrets(host);
         let login_keys = logins::login_keys(host);
+        self.keep_inherited_ceilings(transaction_fee_wei)?;
         let nodes = self.description.nodes.clone();
         let mut recipients = Vec::new();
         for (name, described) in &nodes {
@@ -80,8 +82,7 @@ impl SourceFolder {
                 node.environment.insert("KEY_STORE_DIRECTORY".to_owned(), described.keys_directory(self.description.runtime));
             }
             if !keys.senders.is_empty() {
-                let names = ["L1_GAS_PRICE_MAX", "L1_BLOB_FEE_PER_GAS_MAX"].map(str::to_owned);
-                node.environment.extend(names.into_iter().zip(fee_ceilings_gwei(transaction_fee_wei)));
+                node.environment.extend(generated_ceilings(transaction_fee_wei, &described.own_ceilings, &described.settings));
             }
             node.environment.extend(described.settings.clone());
             node.environment.retain(|_, value| !value.is_empty());
@@ -89,6 +90,23 @@ impl SourceFolder {
             rendered.nodes.insert(name.clone(), node);
         }
         if recipients.is_empty() { Ok(()) } else { self.add_keystores(keys, &recipients, rendered) }
+    }
+
+    /// Takes the lower fee ceilings of an earlier way back's file into the nodes' settings, because the move replaces that file.
+    fn keep_inherited_ceilings(&mut self, transaction_fee_wei: u128) -> Result<()> {
+        for (name, inherited) in self.inherited_variables.clone() {
+            let Some(described) = self.description.nodes.get(&name) else { continue };
+            let mut settings = described.settings.clone();
+            for ceiling in FeeCeiling::ALL {
+                let is_described = settings.contains_key(ceiling.variable()) || ceiling.wei_in(&settings).is_some();
+                let lower = ceiling.wei_in(&inherited).filter(|wei| *wei < ceiling.wei_for_cap(transaction_fee_wei));
+                settings.extend(lower.filter(|_| !is_described).map(|wei| (ceiling.variable().to_owned(), as_gwei(wei))));
+            }
+            if settings != described.settings {
+                self.edit(|document| write_variables(&mut document["nodes"][&name]["settings"], &settings))?;
+            }
+        }
+        Ok(())
     }
 
     fn add_keystores(

@@ -8,9 +8,10 @@ use ollin_drop_in::CompanionConfig;
 use serde::Deserialize;
 use toml_edit::value;
 
-use super::description::{GUIDE_NAME, GUIDE_PORT, node_url};
+use super::description::{GUIDE_NAME, GUIDE_PORT, node_url, write_variables};
 use super::env_file::EnvVariables;
 use super::{Description, NODE_KEYS, NodeDescription, SourceFolder};
+use crate::fee_ceilings::SeenCeilings;
 use crate::runtime::Runtime;
 
 const LOOPBACK: &str = "127.0.0.1";
@@ -54,6 +55,7 @@ pub(super) enum CompanionLink {
 pub struct NodeLayout {
     pub network: Option<NodeNetwork>,
     pub port: Option<u16>,
+    pub ceilings: SeenCeilings,
 }
 
 impl SourceFolder {
@@ -69,6 +71,10 @@ impl SourceFolder {
             if !is_implied && node.network != Some(observed) {
                 self.set_field(["nodes", name, "network"], value(observed.name()))?;
             }
+        }
+        let ceilings = layout.ceilings.update(&node.own_ceilings);
+        if ceilings != node.own_ceilings {
+            self.edit(|document| write_variables(&mut document["nodes"][name]["own_ceilings"], &ceilings))?;
         }
         match layout.port {
             Some(port) if port != node.port => self.set_field(["nodes", name, "port"], value(i64::from(port))),

@@ -1,12 +1,15 @@
+use alloy_primitives::Address;
 use serde_json::json;
 
 use super::*;
+use crate::source::env_file::parse;
 use crate::source::keys::FolderKeys;
 use crate::source::{
     CLUSTER_FILE, DESCRIPTION_FILE, OVERRIDE_FILE, RenderedCluster, RenderedNode, disk, node_variables, text_of,
 };
 
 const URL: &str = "VALIDATOR_HA_DATABASE_URL";
+const DEFAULT_CAP_WEI: u128 = 250_000_000_000_000_000;
 
 /// A folder whose nodes are all on one host.
 struct Site {
@@ -35,15 +38,14 @@ impl Site {
         self.folder.note_node_layout(name, layout).unwrap();
         let mut rendered =
             RenderedCluster { replicas: [(1, self.folder.host_files(1).unwrap())].into(), ..RenderedCluster::default() };
-        self.folder.render_nodes(&FolderKeys::default(), 0, &mut rendered).unwrap();
+        let keys = FolderKeys { senders: [Address::ZERO].into(), ..FolderKeys::default() };
+        self.folder.render_nodes(&keys, DEFAULT_CAP_WEI, &mut rendered).unwrap();
         rendered.nodes.remove(name).unwrap()
     }
 }
 
-const UNKNOWN: NodeLayout = NodeLayout { network: None, port: None };
-
-const fn on(network: NodeNetwork, port: u16) -> NodeLayout {
-    NodeLayout { network: Some(network), port: Some(port) }
+fn on(network: NodeNetwork, port: u16) -> NodeLayout {
+    NodeLayout { network: Some(network), port: Some(port), ..NodeLayout::default() }
 }
 
 fn returned_variables(url: &str) -> EnvVariables {
@@ -63,7 +65,7 @@ fn the_guides_layout_changes_neither_the_description_nor_the_companions_name() {
 #[test]
 fn on_the_hosts_network_a_companion_stays_on_loopback_even_while_the_layout_is_unknown() {
     let mut site = Site::new("compose", &["a"]);
-    for layout in [on(NodeNetwork::Host, 8081), UNKNOWN] {
+    for layout in [on(NodeNetwork::Host, 8081), NodeLayout::default()] {
         let node = site.render("a", layout);
         let text = text_of(&node.signing_files, OVERRIDE_FILE);
         assert!(text.contains("network_mode: host") && !text.contains("0.0.0.0") && !text.contains("networks"), "{text}");
@@ -91,7 +93,7 @@ fn the_companions_of_one_host_share_no_network_and_no_name() {
 #[test]
 fn under_systemd_a_second_companion_has_other_ports_and_files() {
     let mut site = Site::new("systemd", &["a", "b"]);
-    assert!(site.render("b", UNKNOWN).environment[URL].contains("@127.0.0.1:15433/"));
+    assert!(site.render("b", NodeLayout::default()).environment[URL].contains("@127.0.0.1:15433/"));
     assert_eq!(["a", "b"].map(|name| site.folder.description.node_place(name)), ["/etc/ollin", "/etc/ollin-2"]);
 }
 
@@ -111,8 +113,32 @@ fn a_node_that_came_back_keeps_its_variables_and_keys_beside_a_new_companion() {
         let mut site = Site::new("compose", &["a"]);
         let variables = returned_variables(url);
         site.folder.note_node_files("a", &site.folder.files_without_companion("a", &variables).unwrap());
-        let files = site.render("a", UNKNOWN).companion_files;
+        let files = site.render("a", NodeLayout::default()).companion_files;
         assert_eq!(node_variables(&files), variables);
         assert!(text_of(&files, OVERRIDE_FILE).contains("./ollin-keys:/keys:ro"));
+    }
+}
+
+#[test]
+fn a_lower_ceiling_that_was_seen_once_is_not_overridden_by_a_run_that_sees_no_host() {
+    let mut site = Site::new("systemd", &["a"]);
+    let ceilings = SeenCeilings::of(None, Some(&parse("L1_GAS_PRICE_MAX=20")), &EnvVariables::new());
+    site.render("a", NodeLayout { ceilings, ..NodeLayout::default() });
+    site.folder.save().unwrap();
+    site.folder = SourceFolder::open(site.folder.root()).unwrap();
+    let variables = node_variables(&site.render("a", NodeLayout::default()).signing_files);
+    assert_eq!((variables.get("L1_GAS_PRICE_MAX"), variables["L1_BLOB_FEE_PER_GAS_MAX"].as_str()), (None, "7.9"));
+}
+
+#[test]
+fn a_lower_ceiling_in_the_file_of_a_way_back_outlasts_the_next_move() {
+    for runtime in ["compose", "systemd"] {
+        let mut site = Site::new(runtime, &["a"]);
+        let edited = parse("L1_GAS_PRICE_MAX=20\nL1_BLOB_FEE_PER_GAS_MAX=50");
+        site.folder.note_node_files("a", &site.folder.files_after_leaving("a", &edited).unwrap());
+        let moved = site.render("a", NodeLayout::default()).signing_files;
+        site.folder.note_node_files("a", &moved);
+        let variables = site.render("a", NodeLayout::default()).environment;
+        assert_eq!([&variables["L1_GAS_PRICE_MAX"], &variables["L1_BLOB_FEE_PER_GAS_MAX"]], ["20", "7.9"], "{runtime}");
     }
 }
