@@ -180,6 +180,8 @@ impl<'a> NodeSetup<'a> {
         });
         let lacks_keystore = variables.is_some_and(|variables| NodeVariables(&variables).keystore_path().is_none());
         let mut flags = NodeFlag::all_in(&format!("{} {command}", self.facts.text("arguments")));
+        let environments = [self.facts.variables("variables"), self.own_variables()];
+        flags.extend(environments.iter().flatten().filter_map(|variables| NodeFlag::among(NodeVariables(variables))));
         flags.retain(|flag| flag.effect == FlagEffect::SelectsSigning || lacks_keystore);
         flags
     }

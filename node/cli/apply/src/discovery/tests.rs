@@ -58,6 +58,15 @@ fn a_flag_for_the_rewards_or_the_publishers_is_refused_unless_a_keystore_overrid
 }
 
 #[test]
+fn the_variable_that_starts_a_prover_is_refused_like_its_flag() {
+    let refusal = |variables: &str| refusal_of(&[("1/variables", &format!("VALIDATOR_PRIVATE_KEYS=k\0{variables}"))]);
+    assert!(refusal("ENABLE_PROVER_NODE=true").unwrap().contains("ENABLE_PROVER_NODE"));
+    assert!(refusal("ENABLE_PROVER_NODE=1").is_some());
+    assert_eq!(refusal("ENABLE_PROVER_NODE=false"), None);
+    assert_eq!(refusal("ENABLE_PROVER_NODE=true\0KEY_STORE_DIRECTORY=/keys"), None);
+}
+
+#[test]
 fn a_node_whose_compose_files_are_not_on_its_host_is_sent_to_the_way_by_hand() {
     let facts = |own_files| [("1/variables", ""), ("1/project-folder", "/usr/src/app"), ("1/own-files", own_files)];
     assert!(refusal_of(&facts("\n")).unwrap().contains("by-hand.md"));

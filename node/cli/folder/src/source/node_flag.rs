@@ -7,6 +7,11 @@ use std::fmt;
 
 use FlagEffect::{BuildsKeystore, SelectsSigning, StartsProver};
 
+use super::NodeVariables;
+
+/// The variable that has the effect of `--prover-node`.
+const PROVER_VARIABLE: &str = "ENABLE_PROVER_NODE";
+
 /// Each option, with its variable.
 const OPTIONS: [(&str, &str, FlagEffect); 15] = [
     ("haSigningEnabled", "VALIDATOR_HA_SIGNING_ENABLED", SelectsSigning),
@@ -26,7 +31,7 @@ const OPTIONS: [(&str, &str, FlagEffect); 15] = [
     ("publisherAddresses", "SEQ_PUBLISHER_ADDRESSES", BuildsKeystore),
 ];
 
-/// A flag on a node's command line. `Display` writes the fault and its remedy.
+/// A flag on a node's command line, or a variable in the place of one. `Display` writes the fault and its remedy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NodeFlag {
     flag: String,
@@ -50,9 +55,18 @@ impl NodeFlag {
         command.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-.".contains(letter)).filter_map(Self::parse).collect()
     }
 
+    /// Finds the variable that starts a prover.
+    pub fn among(variables: NodeVariables<'_>) -> Option<Self> {
+        variables.is_on(PROVER_VARIABLE).then(|| Self::starting_prover(PROVER_VARIABLE))
+    }
+
+    fn starting_prover(flag: &str) -> Self {
+        Self { flag: flag.to_owned(), variable: "KEY_STORE_DIRECTORY", effect: StartsProver }
+    }
+
     fn parse(word: &str) -> Option<Self> {
         if word == "--prover-node" {
-            return Some(Self { flag: word.to_owned(), variable: "KEY_STORE_DIRECTORY", effect: StartsProver });
+            return Some(Self::starting_prover(word));
         }
         let option =
             if word == "--key-store-directory" { "keyStoreDirectory" } else { word.strip_prefix("--")?.split_once('.')?.1 };
@@ -71,7 +85,8 @@ impl fmt::Display for NodeFlag {
                 ("whose keys the move would lose", format!("put its attesters and its prover into a keystore in {variable}"))
             }
         };
-        write!(f, "the node's command line has {flag}, {fault}: {remedy}, and restart the node")
+        let place = if flag == PROVER_VARIABLE { "environment" } else { "command line" };
+        write!(f, "the node's {place} has {flag}, {fault}: {remedy}, and restart the node")
     }
 }
 

@@ -24,6 +24,10 @@ impl<'a> NodeVariables<'a> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
+    pub fn is_on(self, name: &str) -> bool {
+        self.get(name).is_some_and(|value| ["true", "TRUE", "1"].contains(&value))
+    }
+
     pub fn node_id(self) -> Option<&'a str> {
         self.get("VALIDATOR_HA_NODE_ID")
     }
@@ -35,8 +39,7 @@ impl<'a> NodeVariables<'a> {
 
     /// Returns the URL of the database through which the node signs. A URL has no effect while HA is off, as it is with `True`.
     pub fn database_in_use(self) -> Option<&'a str> {
-        self.get("VALIDATOR_HA_SIGNING_ENABLED").filter(|value| ["true", "TRUE", "1"].contains(value))?;
-        self.database_url()
+        self.database_url().filter(|_| self.is_on("VALIDATOR_HA_SIGNING_ENABLED"))
     }
 
     /// Checks whether the database's URL leads to any cluster of Ollin.
