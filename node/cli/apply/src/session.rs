@@ -101,6 +101,8 @@ impl FolderSession {
     fn note_hosts(&mut self) -> Result<()> {
         let Self { folder, observed, .. } = self;
         observed.replicas.iter().for_each(|(id, replica)| folder.note_replica_files(*id, &replica.host.files));
+        let applied = observed.replicas.values().filter_map(|replica| replica.host.record.folder.as_ref());
+        applied.for_each(|applied| folder.note_applied_accounts(applied));
         for (name, node) in &observed.nodes {
             // The node does not have the variables of a file that it does not read, so it must not inherit them.
             let mut files = node.host.files.clone();

@@ -15,6 +15,7 @@ mod hand_edits;
 mod keys;
 mod layout;
 pub mod logins;
+mod lost_lines;
 pub(crate) mod members;
 pub(crate) mod monitoring;
 mod new_cluster;
@@ -89,6 +90,8 @@ pub struct SourceFolder {
     applied_settings: BTreeMap<String, String>,
     /// The variables that each node has from an earlier cluster's files. It keeps them until it is moved to this one.
     inherited_variables: BTreeMap<String, env_file::EnvVariables>,
+    /// The lines of `publishers.txt` that the hosts were seen to have got.
+    applied_owners: publishers::AccountOwners,
 }
 
 /// The facts that `ollin cluster apply` keeps in the folder.
@@ -180,6 +183,7 @@ impl SourceFolder {
             copied_from: BTreeMap::new(),
             applied_settings: BTreeMap::new(),
             inherited_variables: BTreeMap::new(),
+            applied_owners: BTreeMap::new(),
         })
     }
 

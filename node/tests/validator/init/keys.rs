@@ -146,6 +146,30 @@ async fn an_unknown_node_in_the_file_of_publishers_is_refused() {
 }
 
 #[tokio::test]
+async fn each_account_stays_with_its_node_when_its_line_is_lost() {
+    let shell = with_old_keys(|node| {
+        keystore(key(1), key(20 + node), json!({ "fundingAccount": key(30 + node), "slasher": key(50 + node) }))
+    });
+    init(&shell, "").await.assert_exit(0);
+    // The accounts change their nodes, so that the lines differ from what a new assignment would give.
+    let lines = shell.read("publishers.txt").replace("node-1", "other").replace("node-2", "node-1").replace("other", "node-2");
+    let first_only = lines.lines().take(2).collect::<Vec<_>>().join("\n");
+    for text in [lines.replace('\n', "\r"), String::new(), first_only, lines.replace('\n', " "), lines.replace("node", "# node")]
+    {
+        shell.write("publishers.txt", &text);
+        shell.run(APPLY).await.assert_exit(0);
+        assert_eq!(at_each_node(&shell, "/validators/0/publisher"), [22, 21].map(address), "{text}");
+        assert_eq!(at_each_node(&shell, "/fundingAccount"), [32, 31].map(address), "{text}");
+        assert_eq!(at_each_node(&shell, "/slasher"), [52, 51].map(key), "{text}");
+    }
+    shell.write("publishers.txt", format!("* {}", address(51)));
+    shell.run(APPLY).await.assert_exit(0);
+    assert!(at_each_node(&shell, "/slasher").iter().all(|slashers| slashers.to_string().contains(&key(51))));
+    shell.write("publishers.txt", format!("* {}", address(21)));
+    shell.refused(APPLY, "folder").await.assert_contains("needs one node");
+}
+
+#[tokio::test]
 async fn a_range_of_publishers_that_release_0_6_listed_by_its_first_address_stays_with_its_node() {
     let range = json!({ "mnemonic": PHRASE, "addressCount": 2 });
     let shell = with_old_keys(|node| keystore(key(node), if node == 1 { range.clone() } else { json!(key(22)) }, json!({})));

@@ -118,16 +118,14 @@ impl SourceFolder {
         if let Some(message) = self.description.keys.as_ref().and_then(|name| missing_file_message(&keys.keystores, name)) {
             bail!(message);
         }
-        let known = self.account_owners()?;
-        let mut owners = known.clone();
+        rendered.warnings.extend(self.restore_lost_lines(&keys.table)?);
+        let mut owners = self.account_owners()?;
         // A node without a generated keystore may be using any of the publishers.
         if recipients.len() == self.description.nodes.len() {
             distribute_publishers(keys, recipients, &mut owners);
             distribute_funders(keys, recipients, &mut owners);
         }
-        for (address, node) in owners.iter().filter(|(address, _)| !known.contains_key(*address)) {
-            self.assign_account(node, *address);
-        }
+        self.add_account_lines(&owners)?;
         for recipient in recipients {
             recipient.write(&owners, rendered.nodes.entry(recipient.name.to_owned()).or_default());
         }

@@ -14,6 +14,9 @@ use super::{AppliedFolder, PUBLISHERS_FILE, RenderedCluster, SourceFolder, UNFUN
 const HEADER: &str =
     "# The node that pays with each account. Two nodes must not share a publisher, because each chooses its own nonces.";
 
+/// The name in a line whose account all nodes share.
+const ALL_NODES: &str = "*";
+
 /// The node that uses each account.
 pub(super) type AccountOwners = BTreeMap<Address, String>;
 
@@ -88,9 +91,31 @@ impl SourceFolder {
         file.extend(format!("\n{node} {address}\n").bytes());
     }
 
+    /// Returns the accounts that belong to one node.
     pub(super) fn account_owners(&self) -> Result<AccountOwners> {
+        Ok(self.account_lines()?.into_iter().filter(|(_, node)| node != ALL_NODES).collect())
+    }
+
+    /// Writes a line for each of `owners` that has none.
+    pub(super) fn add_account_lines(&mut self, owners: &AccountOwners) -> Result<()> {
+        let lines = self.account_lines()?;
+        for (address, node) in owners {
+            match lines.get(address) {
+                Some(name) => ensure!(
+                    name != ALL_NODES,
+                    "{PUBLISHERS_FILE} gives {address} to all nodes, but a publisher or one of several funding accounts needs one \
+                     node: write a node's name in place of `{ALL_NODES}`"
+                ),
+                None => self.assign_account(node, *address),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the name in each account's line.
+    pub(super) fn account_lines(&self) -> Result<AccountOwners> {
         let mut owners = AccountOwners::new();
-        for (number, line) in (1..).zip(self.text(PUBLISHERS_FILE).lines().map(str::trim)) {
+        for (number, line) in (1..).zip(lines_of(&self.text(PUBLISHERS_FILE))) {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -99,14 +124,14 @@ impl SourceFolder {
             // A node that was taken out of cluster.toml may still run, so its accounts stay reserved.
             let was_listed = self.has_login(node) || self.root.join(node).join("companion").is_dir();
             ensure!(
-                self.description.nodes.contains_key(node) || was_listed,
+                self.description.nodes.contains_key(node) || node == ALL_NODES || was_listed,
                 "line {number} of {PUBLISHERS_FILE} names {}, expected one of {}: correct the name, or delete the line if that node \
                  is gone",
                 ollin_console::secret::hide(node),
                 comma_separated(self.description.nodes.keys())
             );
             ensure!(
-                owners.insert(address, node.to_owned()).is_none(),
+                owners.insert(address, node.to_owned()).is_none_or(|other| other == node),
                 "{PUBLISHERS_FILE} lists {address} twice: remove one line"
             );
         }
@@ -127,9 +152,18 @@ impl RenderedCluster {
 impl AppliedFolder {
     /// Returns the node that has got each account.
     pub fn account_owners(&self) -> BTreeMap<Address, String> {
-        let lines = self.texts.get(PUBLISHERS_FILE).into_iter().flat_map(|text| text.lines());
-        lines.filter_map(parse_line).map(|(node, address)| (address, node.to_owned())).collect()
+        let lines = self.texts.get(PUBLISHERS_FILE).into_iter().flat_map(|text| lines_of(text));
+        lines
+            .filter(|line| !line.starts_with('#'))
+            .filter_map(parse_line)
+            .map(|(node, address)| (address, node.to_owned()))
+            .collect()
     }
+}
+
+/// Returns the trimmed lines of a text. A lone carriage return ends a line too.
+fn lines_of(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().flat_map(|line| line.split('\r')).map(str::trim)
 }
 
 fn parse_line(line: &str) -> Option<(&str, Address)> {
