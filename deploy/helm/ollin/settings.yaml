@@ -94,6 +94,7 @@ OLLIN_PORTS_SCHEMA_FILE: {key: ports.schema_file, nature: InputFile, form: Text,
 OLLIN_PORTS_LOGIN_KEYS_FILE: {key: ports.login_keys_file, nature: InputFile, form: Text, takesNumber: false, default: ""}
 OLLIN_PORTS_CERTIFICATE: {key: ports.certificate, nature: InputFile, form: Text, takesNumber: false, default: ""}
 OLLIN_PORTS_KEY: {key: ports.key, nature: InputFile, form: Text, takesNumber: false, default: ""}
+OLLIN_ALLOW_ETH_SIGN: {key: ports.allow_eth_sign, nature: Portable, form: Switch, takesNumber: true, default: "false"}
 OLLIN_MAX_TRANSACTION_FEE_ETH: {key: ports.max_transaction_fee_ether, nature: Portable, form: Text, takesNumber: true, default: "0.25"}
 OLLIN_MAX_DAILY_FEES_ETH: {key: ports.max_daily_fees_ether, nature: Portable, form: Text, takesNumber: true, default: "10"}
 OLLIN_MAX_DAILY_FEES_WITHOUT_DUTY_ETH: {key: ports.max_daily_fees_without_duty_ether, nature: Portable, form: Text, takesNumber: true, default: "0.03"}

@@ -36,6 +36,7 @@ impl Engines<'_> {
             spending: SpendingLedger::new(self.config.spending),
             l1: Arc::new(ConnectedL1 { client: chain.rollup.clone(), rollups }),
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
+            allows_eth_sign: self.config.allows_eth_sign,
             data_directory: self.config.data_directory.clone(),
         };
         let context = ClaimContext {

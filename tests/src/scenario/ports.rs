@@ -43,6 +43,9 @@ pub(super) async fn run_scenario(site: &TestChain, earlier_release: Option<PathB
     // Only one member supports the test-only rules version, so the cluster must begin at the version before it.
     earlier.replica_mut(1).set_env("OLLIN_NEXT_RULES", "true");
     PROTECTION_SETTINGS.into_iter().for_each(|name| later.replica_mut(connections::UNSECURED_REPLICA).unset_env(name));
+    for cluster in [&mut earlier, &mut later] {
+        cluster.replica_mut(calls::ETH_SIGN_REPLICA).set_env("OLLIN_ALLOW_ETH_SIGN", "true");
+    }
     tokio::try_join!(earlier.start(), later.start())?;
     before_creation(site, &earlier, &mut outcome).await?;
     // Attester 2 has a key but is not bound to the cluster. Attester 3 is bound but has no key.

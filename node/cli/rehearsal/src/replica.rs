@@ -75,6 +75,7 @@ impl ThrowAwayReplica {
             spending: SpendingLedger::new(SPENDING_LIMITS),
             l1: Arc::new(l1),
             keystore: Some(Arc::clone(&keystore)),
+            allows_eth_sign: false,
             data_directory: directory.to_owned(),
         };
         let activity = ports.activity();

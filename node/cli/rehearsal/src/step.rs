@@ -92,16 +92,13 @@ impl RehearsalStep {
             return row(Unknown, &format!("this machine may be overloaded: {}", refusal.last));
         }
         let expects_refusal =
-            matches!(self, Self::AttachedTransactions | Self::PeerChallenge) && !family.allows_unclaimed_messages();
+            self == Self::PeerChallenge || (self == Self::AttachedTransactions && !family.allows_unclaimed_messages());
         // A node ignores some refusals, such as that of a cleanup, so they count even without an exception.
         if let Some(refusal) = seen.refusals.iter().find(|refusal| !expects_refusal || refusal.reason != UNCLAIMED) {
             return row(Failed, &refusal.last);
         }
         if !seen.refusals.is_empty() {
-            return row(
-                Expected,
-                &format!("refused for all nodes of {family}, which do not need it with their default settings"),
-            );
+            return row(Expected, &format!("refused, and nodes of {family} do not need it with their default settings"));
         }
         match (self, &seen.exception) {
             (Self::Start | Self::Stop, None) => StepRow::passed(self.name()),
@@ -134,7 +131,7 @@ impl RehearsalStep {
 mod tests {
     use std::time::Duration;
 
-    use super::RehearsalStep::{GiveBack, LostClaim, PeerChallenge, Start};
+    use super::RehearsalStep::{AttachedTransactions, GiveBack, LostClaim, PeerChallenge, Start};
     use super::*;
     use crate::report::StepResult::Passed;
 
@@ -192,7 +189,8 @@ mod tests {
     #[test]
     fn only_the_documented_refusal_is_expected() {
         assert_eq!(PeerChallenge.judge(Family::V4, &refused(UNCLAIMED)).result, Expected);
-        assert_eq!(PeerChallenge.judge(Family::V5, &refused(UNCLAIMED)).result, Failed);
+        assert_eq!(PeerChallenge.judge(Family::V5, &refused(UNCLAIMED)).result, Expected);
+        assert_eq!(AttachedTransactions.judge(Family::V5, &refused(UNCLAIMED)).result, Failed);
         assert_eq!(PeerChallenge.judge(Family::V4, &refused("login")).result, Failed);
         assert_eq!(ATTESTATION.judge(Family::V4, &refused(UNCLAIMED)).result, Failed);
         assert_eq!(Start.judge(Family::V4, &refused(UNAVAILABLE)).result, Unknown);

@@ -27,6 +27,8 @@ pub struct PortsContext {
     pub l1: Arc<dyn PortsL1>,
     /// This replica's keystore, or `None` if the keys stay on the official nodes.
     pub keystore: Option<Arc<Keystore>>,
+    /// True if nodes of versions 5 and 6 may have any hash signed with `eth_sign` (`OLLIN_ALLOW_ETH_SIGN`).
+    pub allows_eth_sign: bool,
     pub data_directory: PathBuf,
 }
 

@@ -1,6 +1,6 @@
 //! Determines the family of official nodes that a cluster signs for. The family is never guessed, because a wrong guess is
-//! unsafe. For versions 5 and 6 the cluster signs a plain `eth_sign` request, but in 4.x the result would be a valid block
-//! signature.
+//! unsafe. For versions 5 and 6 a setting lets the cluster sign a plain `eth_sign` request, but in 4.x the result would be a
+//! valid block signature.
 
 use ollin_consensus::{DropInRefusal, RulesVersion};
 use ollin_doppelganger::check::DEVELOPMENT_CHAIN;

@@ -83,6 +83,8 @@ pub struct NodeConfig {
     pub ports: Option<ollin_drop_in::PortsConfig>,
     /// The caps on the L1 transactions that the signer port signs.
     pub spending: ollin_drop_in::SpendingLimits,
+    /// True if the signer port signs any hash with `eth_sign` for nodes of versions 5 and 6.
+    pub allows_eth_sign: bool,
     pub log: LogConfig,
     pub rpc: RpcConfig,
     /// The L1 endpoints and contracts. `None` on a witness without L1 settings, which votes and stores the log but never reads
@@ -181,6 +183,7 @@ impl NodeConfig {
         let hardware_module = hardware_module::read(&mut reader);
         let ports = ports::read(&mut reader, rpc.as_ref(), cluster.as_ref());
         let spending = ports::read_spending(&mut reader);
+        let allows_eth_sign = reader.optional("ports.allow_eth_sign", parse::switch).unwrap_or_default();
         if !modules.sequencer && !is_witness && ports.is_none() {
             notes.push(
                 "neither --sequencer nor OLLIN_DATABASE_PORT is given: this replica keeps the log, and serves no duty".to_owned(),
@@ -232,6 +235,7 @@ impl NodeConfig {
             auto_admit,
             ports,
             spending,
+            allows_eth_sign,
             log,
             rpc,
             l1,

@@ -469,6 +469,12 @@ fn a_replica_that_only_signs_runs_on_mainnet_without_keys_and_blobs() {
 }
 
 #[test]
+fn eth_sign_is_refused_unless_the_setting_allows_it() {
+    let allows = |value| signing_only(&[("OLLIN_ALLOW_ETH_SIGN", value)]).map(|config| config.allows_eth_sign).ok();
+    assert_eq!(["", "false", "true", "peers"].map(allows), [Some(false), Some(false), Some(true), None]);
+}
+
+#[test]
 fn automatic_admission_is_off_by_default_and_refused_for_a_sequencer() {
     let on = [("OLLIN_AUTO_ADMIT", "true")];
     assert!(signing_only(&on).unwrap().auto_admit && !signing_only(&[]).unwrap().auto_admit);

@@ -9,8 +9,11 @@ use serde_json::{Value, json};
 
 use super::probe::PortProbe;
 use crate::drop_in::{
-    SignerRpcError, SigningOutcome, TestDuty, TestDutyKind, attester, digest, new_lock_token, signer_of, statement,
+    SignerClient, SignerRpcError, SigningOutcome, TestDuty, TestDutyKind, attester, digest, new_lock_token, signer_of, statement,
 };
+
+/// The replica that has the setting `OLLIN_ALLOW_ETH_SIGN`.
+pub(super) const ETH_SIGN_REPLICA: u64 = 1;
 
 pub(super) async fn run_scenario(probe: &mut PortProbe<'_>) -> Result<()> {
     accounts(probe).await?;
@@ -48,18 +51,25 @@ async fn duties(probe: &mut PortProbe<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Checks the two messages that the signer port signs without a claim for nodes of versions 5 and 6. They are a bare hash, and
-/// the EIP-712 message `SignedTxs`. A cluster for 4.x must refuse both, because in that format they cannot be distinguished from
-/// a duty.
+/// Checks the two messages that the signer port signs without a claim for nodes of versions 5 and 6. They are a bare hash,
+/// which needs a setting, and the EIP-712 message `SignedTxs`. A cluster for 4.x must refuse both even with that setting, because
+/// in that format they cannot be distinguished from a duty.
 async fn without_a_claim(probe: &mut PortProbe<'_>) -> Result<()> {
     let block = probe.duty(0, TestDutyKind::Block(0)).conflicting();
     let (address, hash) = (block.attester.address, block.hash(probe.node.family, &probe.site.rollup));
     let transactions = probe.site.rollup.typed_hash("SignedTxs", B256::repeat_byte(7));
-    for (what, method, asked, root) in [
-        ("a bare hash", "eth_sign", hash.to_string(), eip191_hash_message(hash)),
-        ("SignedTxs", "eth_signTypedData", transactions.to_string(), digest(&transactions)),
+    for client in [probe.client("")?, probe.companion()?] {
+        let answer = client.call("eth_sign", json!([address, hash])).await;
+        let remedy = if probe.node.family == Family::V4 { "no duty" } else { "OLLIN_ALLOW_ETH_SIGN" };
+        probe.check_refused("a bare hash without the setting", &answer, &["-32000", remedy]);
+    }
+    let allowed = SignerClient::new(probe.cluster.access("node-1", &[ETH_SIGN_REPLICA]), probe.node.family, probe.site.rollup)?;
+    let by_default = probe.client("")?;
+    for (what, client, method, asked, root) in [
+        ("a bare hash", &allowed, "eth_sign", hash.to_string(), eip191_hash_message(hash)),
+        ("SignedTxs", &by_default, "eth_signTypedData", transactions.to_string(), digest(&transactions)),
     ] {
-        let answer = probe.node.call(method, json!([address, asked])).await;
+        let answer = client.call(method, json!([address, asked])).await;
         if probe.node.family == Family::V4 {
             check_denied(probe, what, &answer);
         } else {
@@ -69,7 +79,7 @@ async fn without_a_claim(probe: &mut PortProbe<'_>) -> Result<()> {
                 signer == Some(address) && root != probe.node.root(&block),
             );
         }
-        let unbound = probe.node.call(method, json!([attester(2).address, asked])).await;
+        let unbound = client.call(method, json!([attester(2).address, asked])).await;
         check_denied(probe, &format!("{what} for a key that is not bound"), &unbound);
     }
     Ok(())

@@ -150,7 +150,7 @@ impl SignerCallError {
         let Self::NotSigned(not_signed) = self else { return "call" };
         match not_signed {
             SignRequestError::Unavailable(_) | SignRequestError::DropIn(_) | SignRequestError::Log(_) => "unavailable",
-            SignRequestError::NoDuty(_) | SignRequestError::OtherDuty(_) => "no_duty",
+            SignRequestError::NoDuty(_) | SignRequestError::EthSign | SignRequestError::OtherDuty(_) => "no_duty",
             SignRequestError::NoKey(_) | SignRequestError::KeyMissing(_) | SignRequestError::Keystore(_) => "keystore",
             SignRequestError::Withdrawn(_) => "closed",
             SignRequestError::Refused(refusal) => refusal.reason,
@@ -284,6 +284,7 @@ mod tests {
         let duty = Duty { slot: Slot::new(7), kind: DutyKind::Attestation, attester: account };
         let frozen = SignRequestError::Log(HoldRefusal::from(Refusal::Frozen { attester: account }).into());
         assert_eq!([frozen, SignRequestError::Withdrawn(duty), SignRequestError::NoDuty(account)].map(is_local), [false; 3]);
+        assert!(!is_local(SignRequestError::EthSign));
         assert!(!is_local(SignerCallError::NoMethod) && !is_local(TypedDataError::Field("slot")));
         let cap = SpendingRefusal::Amount { account, what: "the fee", setting: "the cap", wei: 2, limit_wei: 1 };
         let nonces = SpendingRefusal::Nonces { account, count: 999 };

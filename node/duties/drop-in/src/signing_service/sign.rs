@@ -42,6 +42,11 @@ pub(crate) enum SignRequestError {
          attester that is bound as drop-in"
     )]
     NoDuty(Address),
+    #[error(
+        "eth_sign is refused, because nodes of 4.x sign their duties with it. Nodes of 5 and 6 need it only for a peer that accepts \
+         only validators: if you have such a peer, set OLLIN_ALLOW_ETH_SIGN=true on every replica"
+    )]
+    EthSign,
     #[error("that hash is bound under {0}, but the message does not match that duty")]
     OtherDuty(Duty),
     #[error("{0} is no longer granted: its slot is being closed, or its attester is frozen")]
@@ -59,6 +64,8 @@ impl SignRequestError {
     pub(crate) fn is_verdict(&self) -> bool {
         match self {
             Self::DropIn(_) | Self::NoDuty(_) | Self::OtherDuty(_) | Self::Withdrawn(_) | Self::Refused(_) => true,
+            // One replica that allows the call must not overrule those that refuse it.
+            Self::EthSign => true,
             Self::Log(error) => !is_unavailability(error),
             Self::Unavailable(_) | Self::NoKey(_) | Self::KeyMissing(_) | Self::Keystore(_) => false,
         }
@@ -79,9 +86,13 @@ impl SignRequestError {
                         | SignError::Outlet(_)
                 )
             }
-            Self::DropIn(_) | Self::NoKey(_) | Self::NoDuty(_) | Self::OtherDuty(_) | Self::Withdrawn(_) | Self::Refused(_) => {
-                false
-            }
+            Self::DropIn(_)
+            | Self::NoKey(_)
+            | Self::NoDuty(_)
+            | Self::EthSign
+            | Self::OtherDuty(_)
+            | Self::Withdrawn(_)
+            | Self::Refused(_) => false,
         }
     }
 }
@@ -136,6 +147,10 @@ impl SigningService {
         self.claims.can_finish()?;
         let keystore = self.keystore(attester)?;
         if let Some(non_duty_grant) = message.no_duty().and_then(|no_duty| rollup.log.grant_non_duty(attester, no_duty)) {
+            // The hash may be a duty of a 4.x rollup on which the same key is staked.
+            if matches!(message, MessageToSign::Prefixed(_)) && !self.parts.allows_eth_sign {
+                return Err(SignRequestError::EthSign);
+            }
             return Ok(keystore.sign_non_duty(non_duty_grant, typed_data, requester, deadline).await.map_err(Box::new)?);
         }
         let grant = self.grant(rollup, attester, message, deadline).await?;

@@ -651,6 +651,15 @@ pub(crate) static SETTINGS: SettingsTable = &[
     .when_unset("no TLS"),
     text("ports.key", "OLLIN_PORTS_KEY", InputFile, "The private key for `OLLIN_PORTS_CERTIFICATE`, `ports-key.pem`."),
     text(
+        "ports.allow_eth_sign",
+        "OLLIN_ALLOW_ETH_SIGN",
+        Portable,
+        "Lets nodes of 5 and 6 have any hash signed with `eth_sign`. They need that only for \
+         [a peer that accepts only validators](rollups.md#peers-that-accept-only-validators).",
+    )
+    .switch()
+    .default("false"),
+    text(
         "ports.max_transaction_fee_ether",
         "OLLIN_MAX_TRANSACTION_FEE_ETH",
         Portable,
