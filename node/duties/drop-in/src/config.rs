@@ -29,7 +29,8 @@ pub struct PortsConfig {
     pub database_port: Option<u16>,
     /// The signer port (`OLLIN_SIGNER_PORT`). `None` disables it.
     pub signer_port: Option<u16>,
-    /// The file with the nodes' secrets (`OLLIN_PORTS_SECRET_FILE`). If `None`, any client may log in.
+    /// The file with the nodes' secrets (`OLLIN_PORTS_SECRET_FILE`). If `None`, which only the development chain allows, any
+    /// client may log in.
     pub secret_file: Option<PathBuf>,
     /// The file with the nodes' schema versions (`OLLIN_PORTS_SCHEMA_FILE`). If `None`, it is the file `schemas` beside the
     /// secrets file, which need not exist.

@@ -6,12 +6,13 @@ use ollin_drop_in::{PortsConfig, SpendingLimits};
 use crate::fault::ExpectedValue;
 use crate::parse;
 use crate::reader::SettingsReader;
-use crate::section::{ClusterConfig, RpcConfig};
+use crate::section::{ClusterConfig, DEVELOPMENT_CHAIN_ID, RpcConfig};
 
 const DATABASE: &str = "ports.database_port";
 const SIGNER: &str = "ports.signer_port";
 const LOGIN_KEYS: &str = "ports.login_keys_file";
-const FILES: [&str; 3] = ["ports.secret_file", "ports.certificate", "ports.key"];
+const SECRETS: &str = "ports.secret_file";
+const FILES: [&str; 3] = [SECRETS, "ports.certificate", "ports.key"];
 
 /// Reads the settings of the database port and the signer port. Returns `None` if both ports are off.
 pub(crate) fn read(
@@ -41,7 +42,13 @@ pub(crate) fn read(
         taken.push((setting, port));
     }
     database_port.or(signer_port)?;
-    if login_keys_file.is_some() && !reader.is_set("ports.secret_file") {
+    // Loopback is no protection, because every user of the host can connect to it.
+    let chain_id: Option<u64> = reader.if_valid("l1.chain_id", parse::number(1, u64::MAX));
+    if chain_id.is_some_and(|id| id != DEVELOPMENT_CHAIN_ID) && !reader.is_set(SECRETS) {
+        let rule =
+            ExpectedValue::rule("a secrets file, because without one anybody who reaches the ports can have duties signed");
+        reader.refuse(SECRETS, rule.remedy("set OLLIN_PORTS_SECRET_FILE to a file with a line `NAME SECRET` for each node"));
+    } else if login_keys_file.is_some() && !reader.is_set(SECRETS) {
         reader.refuse(
             LOGIN_KEYS,
             ExpectedValue::rule("this setting only together with a secrets file").remedy("set OLLIN_PORTS_SECRET_FILE"),

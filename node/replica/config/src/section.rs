@@ -26,7 +26,7 @@ use crate::{log_filter, network, parse};
 
 /// The chain id of the development L1. That chain mines a transaction within a second, so the default time reserved for
 /// publishing is shorter there.
-const DEVELOPMENT_CHAIN_ID: u64 = 31337;
+pub(crate) const DEVELOPMENT_CHAIN_ID: u64 = 31337;
 /// The minimum election timeout, in heartbeat intervals. With a shorter timeout, ordinary jitter would trigger elections.
 const HEARTBEATS_PER_ELECTION_MIN: u32 = 3;
 /// The upper limit for settings that hold a duration, which is one day in seconds. A longer value is assumed to be a typing

@@ -461,11 +461,24 @@ fn signing_only(changes: &[(&str, &str)]) -> Result<NodeConfig, ConfigError> {
 
 #[test]
 fn a_replica_that_only_signs_runs_on_mainnet_without_keys_and_blobs() {
-    let config = signing_only(&[("NETWORK", "mainnet"), ("L1_CHAIN_ID", "1"), ("OLLIN_DATABASE_PORT", "5432")]).unwrap();
+    let secrets = ("OLLIN_PORTS_SECRET_FILE", "secrets");
+    let config = signing_only(&[("NETWORK", "mainnet"), ("L1_CHAIN_ID", "1"), ("OLLIN_DATABASE_PORT", "5432"), secrets]).unwrap();
     let ports = config.ports.unwrap();
     assert!(config.signs_only && config.keystore_path.is_none() && ports.listen.is_loopback());
     assert_eq!((ports.database_port, ports.signer_port), (Some(5432), None));
     assert!(signing_only(&[]).unwrap().notes.iter().any(|note| note.contains("serves no duty")), "--sequencer may be forgotten");
+}
+
+#[test]
+fn each_port_for_official_nodes_needs_a_secrets_file_except_on_the_development_chain() {
+    for port in ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT"] {
+        let on_chain = |id| signing_only(&[(port, "5432"), ("KEY_STORE_DIRECTORY", "keys"), ("L1_CHAIN_ID", id)]);
+        on_chain("31337").unwrap();
+        for id in ["1", "11155111", "1337"] {
+            let refused = on_chain(id).unwrap_err().to_string();
+            assert!(refused.contains("set OLLIN_PORTS_SECRET_FILE"), "{refused}");
+        }
+    }
 }
 
 #[test]

@@ -625,7 +625,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "A file with a line `NAME SECRET` for each official node. Both use the characters `A-Za-z0-9_-`, and a secret has 32 to \
          128 of them. The file is read again when it changes.",
     )
-    .when_unset("any log-in is accepted"),
+    .when_unset("required, except on the development chain"),
     text(
         "ports.schema_file",
         "OLLIN_PORTS_SCHEMA_FILE",
