@@ -20,7 +20,7 @@ services:
       options: {max-size: 50m, max-file: "5"}
     ports:
       # Like the three folders, the address is the host's: in the container the replica listens on all.
-      - ${OLLIN_LISTEN_ADDRESS:-0.0.0.0}:${AZTEC_PORT:-8080}:${AZTEC_PORT:-8080}
+      - ${OLLIN_LISTEN_ADDRESS:-127.0.0.1}:${AZTEC_PORT:-8080}:${AZTEC_PORT:-8080}
       # The guide publishes the admin port to everybody. Here it is for this host.
       - 127.0.0.1:${AZTEC_ADMIN_PORT:-8880}:${AZTEC_ADMIN_PORT:-8880}
       # For peers, once P2P_ENABLED is true (docs/native/peers.md). A router forwards its P2P_BROADCAST_PORT to this port.
@@ -47,6 +47,7 @@ services:
       DATA_DIRECTORY: /var/lib/data
       OLLIN_CLUSTER_DIRECTORY: /var/lib/cluster
       OLLIN_LISTEN_ADDRESS: ""
+      OLLIN_ADMIN_LISTEN_ADDRESS: 0.0.0.0
       # Only this file reads these. An empty variable counts as unset.
       OLLIN_CONTAINER_KEYSTORE: ""
       OLLIN_CLUSTER_PORT: ""

@@ -17,7 +17,7 @@ x-environment: &environment
   SEQ_MIN_TX_PER_BLOCK: "0"
   AZTEC_PORT: "8080"
   AZTEC_ADMIN_PORT: "8880"
-  # The admin ports are not published: they are reached from this machine only.
+  # The admin ports listen on loopback, so they are reached only from inside their containers.
   AZTEC_DISABLE_ADMIN_API_KEY: "true"
   OLLIN_CLUSTER_DIRECTORY: /var/lib/cluster
   # A line for every signature and transaction that leaves the replica: ./deploy/demo kill-leader reads them.

@@ -209,6 +209,8 @@ impl TestCluster {
         }
         if let Some(network) = self.placement.network() {
             replica.set_env("OLLIN_OUTLET_RECORD", path("outlets.jsonl"));
+            // The test reaches the admin port from outside the replica's namespace.
+            replica.set_env("OLLIN_ADMIN_LISTEN_ADDRESS", "0.0.0.0");
             replica.extend_prefix(network.prefix(id)?);
         }
         // The other native replicas use the default directory, so that tests cover it too.

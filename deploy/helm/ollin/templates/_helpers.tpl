@@ -65,6 +65,10 @@ OLLIN_SIGNER_PORT: {{ if .Values.signing.holdsKeys }}"9000"{{ else }}""{{ end }}
 {{- range $name, $value := $fixed }}
 - {name: {{ $name }}, value: {{ $value | quote }}}
 {{- end }}
+{{- /* Without this, a value of OLLIN_LISTEN_ADDRESS would open the admin port to all pods. */}}
+{{- if not (hasKey (.Values.settings | default dict) "OLLIN_ADMIN_LISTEN_ADDRESS") }}
+- {name: OLLIN_ADMIN_LISTEN_ADDRESS, value: "127.0.0.1"}
+{{- end }}
 {{- range $name, $value := .Values.settings }}
 {{- if or (hasKey $fixed $name) (eq $name "OLLIN_REPLICA_ID") }}
 {{- fail (printf "settings.%s is set by the chart: remove it, and see values.yaml for what can be changed" $name) }}

@@ -1,6 +1,6 @@
 //! The sections of [`crate::NodeConfig`]. Each section reads its own settings and checks the rules between them.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -71,7 +71,9 @@ pub struct RpcConfig {
 impl RpcConfig {
     pub(crate) fn read(reader: &mut SettingsReader<'_>, data_directory: Option<&Path>) -> Option<Self> {
         let ip = reader.required("rpc.listen_address", parse::ip);
-        let admin_ip = reader.optional("rpc.admin_listen_address", parse::ip).or(ip);
+        // The admin port has no TLS, so only an address that the operator has chosen opens it to other hosts.
+        let chosen_ip = ip.filter(|_| reader.is_set_by_operator("rpc.listen_address"));
+        let admin_ip = reader.optional("rpc.admin_listen_address", parse::ip).or(chosen_ip).unwrap_or(Ipv4Addr::LOCALHOST.into());
         let port = reader.required("rpc.port", parse::port);
         let admin_port = reader.required("rpc.admin_port", parse::port);
         if port.is_some() && port == admin_port {
@@ -101,7 +103,7 @@ impl RpcConfig {
         };
         Some(Self {
             public: SocketAddr::new(ip?, port?),
-            admin: SocketAddr::new(admin_ip?, admin_port?),
+            admin: SocketAddr::new(admin_ip, admin_port?),
             admin_key,
             metrics_key,
             limits,

@@ -52,13 +52,16 @@ fn faults(environment: &Environment) -> Vec<String> {
 }
 
 #[test]
-fn the_admin_port_listens_on_the_public_ports_address_unless_it_has_its_own() {
+fn the_admin_port_listens_on_loopback_unless_the_operator_sets_an_address() {
     let addresses = |changes| {
         let rpc = NodeConfig::load(&request(), &with(changes)).unwrap().rpc;
         [rpc.public, rpc.admin].map(|address| address.ip().to_string())
     };
     assert_eq!(addresses(&[("OLLIN_LISTEN_ADDRESS", "10.0.0.2")]), ["10.0.0.2"; 2]);
-    assert_eq!(addresses(&[("OLLIN_ADMIN_LISTEN_ADDRESS", "127.0.0.1")]), ["0.0.0.0", "127.0.0.1"]);
+    assert_eq!(addresses(&[]), ["0.0.0.0", "127.0.0.1"]);
+    assert_eq!(addresses(&[("OLLIN_LISTEN_ADDRESS", "")]), ["0.0.0.0", "127.0.0.1"]);
+    assert_eq!(addresses(&[("OLLIN_ADMIN_LISTEN_ADDRESS", "0.0.0.0")]), ["0.0.0.0"; 2]);
+    assert_eq!(addresses(&[("OLLIN_LISTEN_ADDRESS", "::"), ("OLLIN_ADMIN_LISTEN_ADDRESS", "127.0.0.1")]), ["::", "127.0.0.1"]);
     assert_eq!(faults(&with(&[("OLLIN_ADMIN_LISTEN_ADDRESS", "nowhere")])).len(), 1);
 }
 
@@ -124,7 +127,7 @@ fn only_fault(changes: &[(&str, &str)]) -> String {
 fn the_environment_from_the_official_sequencer_guide_loads_unchanged() {
     let config = NodeConfig::load(&request(), &guide_environment()).unwrap();
     assert_eq!(config.rpc.public, "0.0.0.0:8080".parse().unwrap());
-    assert_eq!(config.rpc.admin, "0.0.0.0:8880".parse().unwrap());
+    assert_eq!(config.rpc.admin, "127.0.0.1:8880".parse().unwrap());
     assert_eq!(config.rpc.admin_key, AdminKeySource::Stored { data_directory: "./data".into(), reset: false });
     assert_eq!(config.rpc.limits, ollin_rpc::Limits::default());
     let l1 = config.l1.as_ref().unwrap();

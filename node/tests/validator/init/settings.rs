@@ -138,6 +138,16 @@ async fn opening_the_public_port_of_a_new_cluster_keeps_the_admin_port_on_loopba
     assert_eq!(value_on(&shell, 1, "OLLIN_ADMIN_LISTEN_ADDRESS").as_deref(), Some("127.0.0.1"));
 }
 
+#[tokio::test]
+async fn an_operators_own_compose_file_keeps_its_way_to_the_admin_port() {
+    let shell = shell_with_keystore();
+    shell.run(&sequencer("--set LOG_LEVEL=info")).await.assert_exit(0);
+    let own = shell.read("host-1/docker-compose.yml").replace("      OLLIN_ADMIN_LISTEN_ADDRESS: 0.0.0.0\n", "");
+    shell.write("only-host-1/docker-compose.yml", own);
+    shell.run(APPLY).await.assert_exit(0);
+    assert_eq!([1, 2].map(|host| value_on(&shell, host, "OLLIN_ADMIN_LISTEN_ADDRESS")), [Some("0.0.0.0".to_owned()), None]);
+}
+
 /// Writes a setting into `cluster.toml`, for one host or for all.
 fn describe(shell: &OperatorShell, host: Option<u8>, variable: &str, value: &str) {
     let mut description: toml::Table = shell.read("cluster.toml").parse().unwrap();

@@ -19,6 +19,7 @@ pub(super) const GENERATED_NOTICE: &str =
     "# This file is generated from cluster.toml. Edit that file, and run `ollin cluster apply`.\n";
 /// The files that define the replica's service. A file of such a name in the operator's folder replaces the built-in one.
 pub(super) const SERVICE_FILES: [&str; 3] = ["docker-compose.yml", OVERRIDE_FILE, "signing.conf"];
+const ADMIN_ADDRESS: &str = "OLLIN_ADMIN_LISTEN_ADDRESS";
 
 /// The files of all hosts, with the facts about the keys in them.
 #[derive(Clone, Default)]
@@ -121,7 +122,12 @@ impl SourceFolder {
         {
             files.insert(path.to_owned(), self.files[source].clone());
         }
-        files.insert(".env".to_owned(), [GENERATED_NOTICE, &env_file::format(&self.host_variables(id)?)?].concat().into_bytes());
+        let mut variables = self.host_variables(id)?;
+        // The operator's own Compose file may not open the admin port, and Docker forwards no port to a container's loopback.
+        if files.get("docker-compose.yml").is_some_and(|file| !String::from_utf8_lossy(file).contains(ADMIN_ADDRESS)) {
+            variables.entry(ADMIN_ADDRESS.to_owned()).or_insert_with(|| "0.0.0.0".to_owned());
+        }
+        files.insert(".env".to_owned(), [GENERATED_NOTICE, &env_file::format(&variables)?].concat().into_bytes());
         Ok(files)
     }
 

@@ -75,10 +75,11 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "rpc.listen_address",
         "OLLIN_LISTEN_ADDRESS",
         PublishedAddress,
-        "The address on which the public port and the admin port listen. Use `::` to add IPv6.",
+        "The address on which the public port listens. Use `::` to add IPv6.",
     )
     .default("0.0.0.0"),
-    text("rpc.admin_listen_address", "OLLIN_ADMIN_LISTEN_ADDRESS", ListenAddress, "The address on which the admin port listens, in place of `OLLIN_LISTEN_ADDRESS`. Leave it unset in a container."),
+    text("rpc.admin_listen_address", "OLLIN_ADMIN_LISTEN_ADDRESS", ListenAddress, "The address on which the admin port listens. That port has no TLS.")
+        .when_unset("`OLLIN_LISTEN_ADDRESS` if you set it, or else `127.0.0.1`"),
     text("rpc.port", "AZTEC_PORT", Portable, "The public HTTP port.").number().flag("port").default("8080"),
     text("rpc.admin_port", "AZTEC_ADMIN_PORT", Portable, "The admin HTTP port.").number().flag("admin-port").default("8880"),
     text("rpc.max_batch_size", "RPC_MAX_BATCH_SIZE", Portable, "The maximum number of requests in a JSON-RPC batch.")

@@ -103,6 +103,14 @@ fn the_operators_compose_file_overrides_every_variable_that_it_uses_for_the_host
 }
 
 #[test]
+fn the_operators_compose_file_publishes_both_http_ports_on_loopback_and_reaches_the_admin_port() {
+    let file = include_str!("../../../../../deploy/compose.operator.yml");
+    assert!(file.contains("- ${OLLIN_LISTEN_ADDRESS:-127.0.0.1}:${AZTEC_PORT"));
+    assert!(file.contains("- 127.0.0.1:${AZTEC_ADMIN_PORT"));
+    assert!(file.contains(" OLLIN_ADMIN_LISTEN_ADDRESS: 0.0.0.0\n"), "Docker forwards no port to a container's loopback");
+}
+
+#[test]
 fn the_help_shows_the_first_sentence_and_the_default_and_no_setting_of_test_builds() {
     static TABLE: SettingsTable = &[
         text("a", "A", Portable, "The path of [`bb` 4.1.2](install.md). Omitted detail.").flag("a").default("/bb"),
