@@ -7,7 +7,6 @@ use std::time::Duration;
 use anyhow::Context;
 use metrics_exporter_prometheus::PrometheusHandle;
 use ollin_config::NodeConfig;
-use ollin_console::output;
 use ollin_l1::{L1, RelatedContracts};
 use ollin_rpc::{AdminKey, AdminViews, NodeDescription, P2pView, ReaderKeys, Views, serve_admin, serve_public};
 use ollin_schema::AdminCommand;
@@ -44,10 +43,8 @@ impl HttpPorts {
         let metrics = metric::install_recorder(metric::REPLICA).context("metrics")?;
         ollin_telemetry::register_alert_metrics(config);
         let key = AdminKey::resolve(config.rpc.admin_key.clone())?;
-        // Print a new admin key at once. Its hash is already stored, so the operator must get the key even if the next step
-        // fails.
-        if let Some(fresh) = key.fresh() {
-            print_admin_key(fresh)?;
+        if let Some(file) = key.new_key_file() {
+            tracing::info!(file = %file.display(), "a new admin key was written to a private file: give it with --api-key-file");
         }
         let bind = async |address: SocketAddr, setting: &str| {
             let bound = TcpListener::bind(address).await;
@@ -165,13 +162,6 @@ fn admin_config(config: &NodeConfig, votes: Option<Votes>) -> Arc<dyn Fn() -> Ad
             ..fixed.clone()
         }
     })
-}
-
-/// Prints a newly generated admin key on standard output. The key is shown only this once, and is never logged.
-fn print_admin_key(key: &secrecy::SecretString) -> anyhow::Result<()> {
-    use secrecy::ExposeSecret;
-    output::try_print(format_args!("admin API key (shown this once): {}\n", key.expose_secret()))
-        .context("the new admin key cannot be shown on standard output: start once with --reset-admin-api-key to get another")
 }
 
 /// Drains the metrics recorder's samples periodically until `shutdown`. Without this they would pile up if the metrics were never

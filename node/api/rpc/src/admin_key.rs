@@ -1,4 +1,5 @@
-//! The API key of the admin port. It is shown once, and only its hash is stored.
+//! The API key of the admin port. A generated key is written to a private file for the operator, and the replica reads
+//! only its hash.
 //!
 //! The official node generates a new key if the hash file is damaged. Here that is an error, because the operator's key would
 //! otherwise stop working without notice.
@@ -23,6 +24,8 @@ use subtle::ConstantTimeEq;
 const DIRECTORY: &str = "admin";
 /// The name of the file that holds the admin key's hash as 64 hex digits.
 const FILE: &str = "api_key_hash";
+/// The name of the file that holds a generated admin key.
+const KEY_FILE: &str = "api_key";
 /// The size limit of the hash file. A valid file is much shorter.
 const MAX_FILE_BYTES: usize = 1 << 16;
 
@@ -65,7 +68,7 @@ pub enum AdminKeySource {
     Disabled,
     /// The operator generated the key and supplied its hash (`AZTEC_ADMIN_API_KEY_HASH`).
     Given(KeyHash),
-    /// The key is generated at the first start, and its hash is stored in `<data>/admin/api_key_hash`.
+    /// The key is generated at the first start, and is stored with its hash in `<data>/admin`.
     Stored {
         data_directory: PathBuf,
         /// True to replace the stored key with a new one (`AZTEC_RESET_ADMIN_API_KEY`).
@@ -77,7 +80,7 @@ pub enum AdminKeySource {
 #[derive(Debug)]
 pub struct AdminKey {
     hash: Option<KeyHash>,
-    fresh: Option<SecretString>,
+    new_key_file: Option<PathBuf>,
 }
 
 impl AdminKey {
@@ -87,24 +90,28 @@ impl AdminKey {
     /// [`AdminKeyError`] when the stored hash cannot be read, written or understood.
     pub fn resolve(source: AdminKeySource) -> Result<Self, AdminKeyError> {
         match source {
-            AdminKeySource::Disabled => Ok(Self { hash: None, fresh: None }),
-            AdminKeySource::Given(hash) => Ok(Self { hash: Some(hash), fresh: None }),
+            AdminKeySource::Disabled => Ok(Self { hash: None, new_key_file: None }),
+            AdminKeySource::Given(hash) => Ok(Self { hash: Some(hash), new_key_file: None }),
             AdminKeySource::Stored { data_directory, reset } => {
                 let file = data_directory.join(DIRECTORY).join(FILE);
                 if !reset && let Some(hash) = read(&file)? {
-                    return Ok(Self { hash: Some(hash), fresh: None });
+                    return Ok(Self { hash: Some(hash), new_key_file: None });
                 }
                 let key = generate()?;
                 let hash = KeyHash::of(key.expose_secret());
-                write(&file, &hash).map_err(|source| AdminKeyError::Write { file, source })?;
-                Ok(Self { hash: Some(hash), fresh: Some(key) })
+                let key_file = file.with_file_name(KEY_FILE);
+                // The key comes first, so that no crash leaves a hash whose key nobody has.
+                for (file, text) in [(&key_file, key.expose_secret()), (&file, hex::encode(hash.0).as_str())] {
+                    write(file, text).map_err(|source| AdminKeyError::Write { file: file.clone(), source })?;
+                }
+                Ok(Self { hash: Some(hash), new_key_file: Some(key_file) })
             }
         }
     }
 
-    /// Returns the key if it was just generated. The caller must show it to the operator, because only its hash is stored.
-    pub fn fresh(&self) -> Option<&SecretString> {
-        self.fresh.as_ref()
+    /// Returns the file that holds the key, if the key was just generated.
+    pub fn new_key_file(&self) -> Option<&Path> {
+        self.new_key_file.as_deref()
     }
 
     /// Returns the key's hash, or `None` if authentication is disabled.
@@ -144,8 +151,8 @@ pub enum AdminKeyError {
         file.display()
     )]
     Damaged { file: PathBuf, found: String },
-    /// The hash file cannot be written.
-    #[error("cannot write the admin key's hash {}", file.display())]
+    /// The key or its hash cannot be written.
+    #[error("cannot write the admin key's file {}", file.display())]
     Write { file: PathBuf, source: io::Error },
     /// The operating system's random number generator failed.
     #[error("cannot get random bytes for an admin key")]
@@ -170,8 +177,8 @@ fn read(file: &Path) -> Result<Option<KeyHash>, AdminKeyError> {
     hash.map(Some).ok_or_else(|| AdminKeyError::Damaged { file: file.to_owned(), found: ollin_text::key::describe(text) })
 }
 
-/// Writes the hash file atomically. The file is readable only by its owner from the moment it is created.
-fn write(file: &Path, hash: &KeyHash) -> io::Result<()> {
+/// Writes a file atomically. The file is readable only by its owner from the moment it is created.
+fn write(file: &Path, text: &str) -> io::Result<()> {
     let directory = file.parent().unwrap_or(Path::new("."));
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
     let fresh = file.with_extension("new");
@@ -180,7 +187,7 @@ fn write(file: &Path, hash: &KeyHash) -> io::Result<()> {
         Ok(()) | Err(_) => {}
     }
     let mut handle = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&fresh)?;
-    handle.write_all(hex::encode(hash.0).as_bytes())?;
+    handle.write_all(text.as_bytes())?;
     handle.sync_all()?;
     fs::rename(&fresh, file)?;
     File::open(directory)?.sync_all()
@@ -198,15 +205,22 @@ mod tests {
         AdminKeySource::Stored { data_directory: directory.to_owned(), reset }
     }
 
+    fn new_key(key: &AdminKey) -> String {
+        fs::read_to_string(key.new_key_file().expect("this start has made a key")).unwrap()
+    }
+
     fn headers(name: &'static str, value: &str) -> HeaderMap {
         HeaderMap::from_iter([(axum::http::HeaderName::from_static(name), HeaderValue::from_str(value).unwrap())])
     }
 
     #[test]
-    fn the_admin_key_is_shown_only_at_first_start_and_stored_as_an_owner_only_hash() {
+    fn the_first_start_writes_the_admin_key_and_its_hash_to_private_files() {
         let directory = tempfile::tempdir().unwrap();
         let first = AdminKey::resolve(stored(directory.path(), false)).unwrap();
-        let key = first.fresh().expect("a first start makes a key").expose_secret().to_owned();
+        let key = new_key(&first);
+        let key_file = directory.path().join("admin/api_key");
+        assert_eq!(fs::metadata(&key_file).unwrap().permissions().mode() & 0o777, 0o600);
+        fs::remove_file(key_file).unwrap();
         assert_eq!(key.len(), 64);
 
         let file = directory.path().join("admin/api_key_hash");
@@ -215,7 +229,7 @@ mod tests {
         assert!(!fs::read_to_string(&file).unwrap().contains(&key));
 
         let second = AdminKey::resolve(stored(directory.path(), false)).unwrap();
-        assert!(second.fresh().is_none());
+        assert!(second.new_key_file().is_none());
         assert!(second.admits(&headers("x-api-key", &key)));
         assert!(second.admits(&headers("authorization", &format!("Bearer {key}"))));
         assert!(second.admits(&headers("authorization", &format!("bearer \t{key}"))));
@@ -228,10 +242,10 @@ mod tests {
     #[test]
     fn resetting_the_admin_key_accepts_the_new_key_and_rejects_the_old() {
         let directory = tempfile::tempdir().unwrap();
-        let old = AdminKey::resolve(stored(directory.path(), false)).unwrap();
+        let old = new_key(&AdminKey::resolve(stored(directory.path(), false)).unwrap());
         let new = AdminKey::resolve(stored(directory.path(), true)).unwrap();
-        assert!(new.admits(&headers("x-api-key", new.fresh().unwrap().expose_secret())));
-        assert!(!new.admits(&headers("x-api-key", old.fresh().unwrap().expose_secret())));
+        assert!(new.admits(&headers("x-api-key", &new_key(&new))));
+        assert!(!new.admits(&headers("x-api-key", &old)));
     }
 
     #[test]

@@ -101,7 +101,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "AZTEC_ADMIN_API_KEY_HASH",
         Portable,
         "The SHA-256 hash of the admin key, as 64 lower-case hexadecimal digits. If it is unset, the first start generates a \
-         key and logs it once.",
+         key, and writes it to `admin/api_key` in the data directory.",
     )
     .hidden()
     .flag("admin-api-key-hash"),
