@@ -50,7 +50,7 @@ use verify::verify;
 
 /// The advice that is shown when the file given for an import is not an interchange file.
 const NO_FILE: &str = "Write an interchange file with `ollin duties export --out FILE`, or take the official nodes' table over with \
-    `ollin duties import --from-postgres URL`. That command also says what to do if the table is empty";
+    `ollin duties import` and its URL in OLLIN_FROM_POSTGRES or --from-postgres. That also says what to do if the table is empty";
 
 pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
     match command {

@@ -160,6 +160,7 @@ fn print_companion(companion: &CompanionSetup) {
         outln!("# In its keystore: \"remoteSigner\": \"{url}\"");
     }
     if companion.signer_token_url.is_some() {
-        outln!("# This command prints the node's TOKEN: printf 'ollin-signer-token:%s' SECRET | sha256sum | cut -c 1-64");
+        let command = r#"awk '{ printf "ollin-signer-token:%s", $2; exit }' secret | sha256sum | cut -c 1-64"#;
+        outln!("# In the companion's directory, this command prints the node's TOKEN: {command}");
     }
 }

@@ -157,7 +157,7 @@ impl DoppelgangerCheck<'_> {
         };
         let message = format!(
             "it is not known who has signed for attester {attester} so far, and two signers of one key cost its stake. Take the official \
-             nodes' table over with `ollin duties import --from-postgres URL --drop-in`: before `cluster create`, or with `--out FILE` for \
+             nodes' table over with `ollin duties import --drop-in` and OLLIN_FROM_POSTGRES: before `cluster create`, or with `--out FILE` for \
              `attester add --after FILE`. If nobody signs with the key on this rollup, give the command again with `--accept unheard`"
         );
         Err(CommandRefused::new(RefusalCode::Unheard, message))

@@ -42,7 +42,8 @@ pub(crate) async fn run_back(arguments: &WayBackArgs) -> Result<ExitCode, CliErr
 async fn move_by_hand(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     let MigrateArgs { order, admin } = arguments;
     if order.from_postgres.is_none() {
-        let message = "run this command in the cluster's folder after `ollin cluster apply`, or give --from-postgres <URL>\n";
+        let message = "run this command in the cluster's folder after `ollin cluster apply`, or give the database's URL \
+                       in OLLIN_FROM_POSTGRES or --from-postgres\n";
         clap::Error::raw(ErrorKind::MissingRequiredArgument, message).exit()
     }
     errln!("warning: no node is examined, because this command does not run in a folder of `ollin cluster apply`");

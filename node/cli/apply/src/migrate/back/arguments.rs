@@ -72,7 +72,9 @@ impl WayBackArgs {
             (None, None) => match Vec::from_iter(before.into_keys()).as_slice() {
                 [only] => Destination::Node(only.clone()),
                 _ => {
-                    bail!(refusal("the folder does not say where the nodes came from: give --to-postgres URL, or --to-node NODE"))
+                    bail!(refusal(
+                        "the folder does not say where the nodes came from: set OLLIN_TO_POSTGRES, or give --to-postgres or --to-node"
+                    ))
                 }
             },
         };
@@ -86,7 +88,11 @@ impl WayBackArgs {
     pub(super) fn database_url(&self, folder: &SourceFolder) -> Result<String> {
         let BeforeMove { databases, operator_url, .. } = folder.before_move()?;
         let before = operator_url.or_else(|| databases.into_values().flatten().next());
-        Ok(self.to_postgres.clone().or(before).ok_or_else(|| refusal("name the nodes' database with --to-postgres URL"))?)
+        Ok(self
+            .to_postgres
+            .clone()
+            .or(before)
+            .ok_or_else(|| refusal("name the nodes' database in OLLIN_TO_POSTGRES, or with --to-postgres"))?)
     }
 
     pub(super) const fn mode(&self) -> RunMode {
