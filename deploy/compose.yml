@@ -53,7 +53,8 @@ services:
     mem_limit: 2g
     ports: ["127.0.0.1:${DEMO_L1_PORT:-8545}:8545"]
 
-  # Runs once: one volume for each replica; the authority's key is in a volume that no replica sees.
+  # Runs once: one volume for each replica; the authority's key is in a volume that no replica sees. It also gives the replicas a
+  # keystore that only they can read, which ./deploy/demo cannot do without root rights.
   certificates:
     <<: *limits
     image: ollin:${DEMO_NAME:-demo}
@@ -66,7 +67,9 @@ services:
       - -euc
       - |
         [ ! -f /made/3/cluster.json ] || exit 0
-        rm -rf /made/authority/new
+        rm -rf /made/authority/new /made/keys/keystore.json
+        install -m 600 /given/keystore.json /made/keys/
+        chown 10001:10001 /made/keys/keystore.json
         ollin cluster certificates --out /made/authority/new \
           --replica 1=replica-1:7000 --replica 2=replica-2:7000 --replica 3=replica-3:7000
         for id in 1 2 3; do
@@ -74,6 +77,8 @@ services:
           chown 10001:10001 /made/$$id/*
         done
     volumes:
+      - ${DEMO_KEYS:?start this with ./deploy/demo}:/given:ro
+      - keys:/made/keys
       - authority:/made/authority
       - cluster-1:/made/1
       - cluster-2:/made/2
@@ -86,7 +91,7 @@ services:
     volumes:
       - data-1:/var/lib/data
       - cluster-1:/var/lib/cluster:ro
-      - ${DEMO_KEYS:?start this with ./deploy/demo}:/var/lib/keystore:ro
+      - keys:/var/lib/keystore:ro
 
   replica-2:
     <<: *replica
@@ -95,7 +100,7 @@ services:
     volumes:
       - data-2:/var/lib/data
       - cluster-2:/var/lib/cluster:ro
-      - ${DEMO_KEYS:?start this with ./deploy/demo}:/var/lib/keystore:ro
+      - keys:/var/lib/keystore:ro
 
   replica-3:
     <<: *replica
@@ -104,12 +109,13 @@ services:
     volumes:
       - data-3:/var/lib/data
       - cluster-3:/var/lib/cluster:ro
-      - ${DEMO_KEYS:?start this with ./deploy/demo}:/var/lib/keystore:ro
+      - keys:/var/lib/keystore:ro
 
 networks:
   ollin:
 
 volumes:
+  keys:
   authority:
   cluster-1:
   cluster-2:
