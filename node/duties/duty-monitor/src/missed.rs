@@ -302,7 +302,7 @@ impl MissedDutyRecorder {
 
     fn count(&self, review: SlotReview) {
         if Some(review.slot) > self.started_in {
-            self.reviews.send(review);
+            self.reviews.send(review, self.sources.chain.rollup.schedule().epoch_duration);
         }
     }
 

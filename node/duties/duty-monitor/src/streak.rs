@@ -3,6 +3,8 @@
 //! Every replica reviews each finished slot by itself. Only the slot's leader knows why a duty was missed, or that the slot was
 //! left empty on purpose, so the other replicas ask for that leader's tally. All replicas therefore show the same warning, and a
 //! failover does not reset the count. The count is kept in memory only, and starts from zero in each process.
+//!
+//! The next duty may be days away, so a count is no longer shown an epoch after its last miss. A further miss continues it.
 
 mod by_attester;
 mod tally;
@@ -46,7 +48,7 @@ const EXPLANATIONS: [(MissReason, &str); 16] = [
 ];
 
 /// A watch channel with the longest current [`MissStreak`] of any rollup, or `None` if no duty was missed since the last success or
-/// the start. Each rollup has its own count, so that the duties done on one cannot hide those missed on another.
+/// the start, or for an epoch. Each rollup has its own count, so that the duties done on one cannot hide those missed on another.
 pub type StreakFeed = watch::Receiver<Option<MissStreak>>;
 
 /// A watch channel with the latest slots in which the cluster owed a duty, oldest first.
@@ -76,6 +78,11 @@ impl MissStreak {
         let Some(reason) = tally.reason() else { return before.filter(|_| *tally == SlotTally::default()) };
         let slots = before.map_or(0, |streak| streak.slots).saturating_add(1);
         Some(Self { slots, later_rollup: None, latest_slot: slot, is_proposal: tally.proposals.missed > 0, reason, recorded_by })
+    }
+
+    /// Checks whether less than an epoch of `epoch_slots` has passed between the latest miss and the end of slot `finished`.
+    fn is_recent(&self, finished: Slot, epoch_slots: u64) -> bool {
+        finished.get().saturating_sub(self.latest_slot.get()) < epoch_slots
     }
 
     /// Returns the code of the latest miss's reason, as the manual lists it.
@@ -124,6 +131,14 @@ mod tests {
             "duties were missed in 3 slots in a row, last a proposal in slot 3 with the reason signer_failed (a key or a remote \
              signer gave no signature): run `ollin duties missed` at replica 2, and see docs/trouble.md#missed-duties"
         );
+    }
+
+    #[test]
+    fn a_miss_streak_is_recent_until_an_epoch_after_its_latest_miss() {
+        let missed = SlotTally::missed_proposal(MissReason::NotAsked);
+        let after = |before, slot| MissStreak::after(before, Slot::new(slot), &missed, ReplicaId::new(1));
+        let streak = after(after(None, 90), 100).unwrap();
+        assert_eq!([100, 131, 132].map(|slot| streak.is_recent(Slot::new(slot), 32)), [true, true, false]);
     }
 
     #[test]

@@ -62,9 +62,8 @@ async fn check_warnings(site: &TestChain) -> Result<ScenarioOutcome> {
     check_missed(&cluster.replicas, "not_signed", &mut outcome).await?;
     dashboard::check_queries(&prometheus, ScrapedReplicas::OnlySigning, &mut outcome).await?;
 
-    cluster.restart_gracefully(1).await?;
-    check_healthy(&cluster.replicas[..1], "a restart ends the warning", &mut outcome).await?;
-    outcome.check("the other replicas still warn", missed_in_a_row(cluster.replica(3)).await? >= 3.0);
+    check_healthy(&cluster.replicas, "an epoch without a duty ends the warning", &mut outcome).await?;
+    outcome.check("and its alert", missed_in_a_row(cluster.replica(3)).await? == 0.0);
     Ok(outcome)
 }
 

@@ -55,7 +55,10 @@ pub(crate) struct ReviewSender {
 }
 
 enum StreakEvent {
-    Reviewed(SlotReview),
+    Reviewed {
+        review: SlotReview,
+        epoch_slots: u64,
+    },
     /// The cluster has no duties on the rollup any more.
     Retired,
 }
@@ -104,9 +107,11 @@ impl StreakTracker {
             // Create the series at once. Prometheus cannot see the first increase of a counter that it has never seen at zero.
             add_to_metrics(&SlotTally::default());
             let mut streaks = BTreeMap::new();
+            let mut recent = BTreeMap::new();
             while let Some((later_rollup, event)) = reviews.recv().await {
                 let before = streaks.remove(&later_rollup);
-                if let StreakEvent::Reviewed(review) = event {
+                recent.remove(&later_rollup);
+                if let StreakEvent::Reviewed { review, epoch_slots } = event {
                     let opinions = gather_opinions(&link, replica, later_rollup, &review).await;
                     let (tally, recorded_by) = review.conclude(replica, &opinions);
                     add_to_metrics(&tally);
@@ -119,9 +124,11 @@ impl StreakTracker {
                     by_attester.send_modify(|counts| review.attesters.add_to(counts, &tally));
                     last_duties.send_modify(|list| append_slot(list, later_rollup, review.slot, &tally));
                     let after = MissStreak::after(before, review.slot, &tally, recorded_by);
-                    streaks.extend(after.map(|streak| (later_rollup, MissStreak { later_rollup, ..streak })));
+                    let after = after.map(|streak| (later_rollup, MissStreak { later_rollup, ..streak }));
+                    streaks.extend(after);
+                    recent.extend(after.filter(|(_, streak)| streak.is_recent(review.slot, epoch_slots)));
                 }
-                streak.send_replace(streaks.values().copied().max_by_key(|streak| streak.slots));
+                streak.send_replace(recent.values().copied().max_by_key(|streak| streak.slots));
             }
         };
         join(serve, count).await;
@@ -139,7 +146,7 @@ impl ReviewSender {
     }
 
     /// Makes the review's tally available to the other replicas at once, and queues the review to be counted.
-    pub(crate) fn send(&self, review: SlotReview) {
+    pub(crate) fn send(&self, review: SlotReview, epoch_slots: u64) {
         self.tallies.send_modify(|tallies| {
             let tallies = tallies.entry(self.rollup).or_default();
             tallies.entry(review.slot).or_insert(review.tally);
@@ -147,7 +154,7 @@ impl ReviewSender {
                 tallies.pop_first();
             }
         });
-        if let Err(error) = self.reviews.try_send((self.rollup, StreakEvent::Reviewed(review))) {
+        if let Err(error) = self.reviews.try_send((self.rollup, StreakEvent::Reviewed { review, epoch_slots })) {
             tracing::debug!(%error, "a slot is left out of the count of duties missed in a row");
         }
     }
