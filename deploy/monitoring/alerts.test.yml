@@ -92,6 +92,8 @@ tests:
       - {series: 'ollin_health{instance="one"}', values: 1x11}
       - {series: 'ollin_health{instance="two"}', values: 1x11}
       - {series: 'ollin_health{instance="three"}', values: 1x11}
+      - {series: 'ollin_health{cluster="without-node", instance="four"}', values: 1x11}
+      - {series: 'ollin_attesters_without_node{cluster="without-node", instance="four"}', values: 1x11}
     alert_rule_test:
       - alertname: OllinOtherSigner
         eval_time: 0m

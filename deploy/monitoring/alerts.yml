@@ -249,7 +249,9 @@ groups:
 
       # This covers the causes that have no warning, such as a halted replica.
       - alert: OllinUnhealthy
-        expr: ollin_health > 0 unless on (instance) ollin_warning unless on (cluster) up{job="ollin"} == 0
+        expr: |
+          ollin_health > 0 unless on (instance) ollin_warning unless on (cluster) up{job="ollin"} == 0
+            unless on (cluster) min by (cluster) (ollin_attesters_without_node) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -231,6 +231,7 @@ impl ReplicaRuntime {
             other_signers,
             admission_warnings,
             cluster_file: config.cluster.directory.join("cluster.json"),
+            data_directory: config.data_directory.clone(),
             certificates: ollin_status::read_certificate_dates(config),
             streak,
             by_attester,

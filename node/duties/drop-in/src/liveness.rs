@@ -73,6 +73,12 @@ pub struct UnservedAttesters {
     pub by_rollup: BTreeMap<Address, BTreeSet<Address>>,
 }
 
+impl UnservedAttesters {
+    fn is_empty(&self) -> bool {
+        self.on_all_rollups.is_empty() && self.by_rollup.values().all(BTreeSet::is_empty)
+    }
+}
+
 impl HeardNodes {
     /// Records a request at the time `now`. Only the periodic statement has a `period`.
     pub(crate) fn record(&mut self, NodeIdentity { id, login }: NodeIdentity, now: Duration, period: Option<Duration>) {

@@ -156,6 +156,9 @@ impl Ports {
                 Some(unavailable.to_string())
             }
         };
+        if closed.is_none() && self.activity.are_ports_closed() {
+            service.ports_opened.notify_one();
+        }
         self.activity.set_closed(closed);
     }
 }

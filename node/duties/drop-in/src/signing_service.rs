@@ -40,6 +40,8 @@ pub(crate) struct SigningService {
     pub(crate) activity: PortActivity,
     /// A signal on which the signer port closes its connections. It fires repeatedly for as long as this replica cannot sign.
     pub(crate) cannot_sign: Notify,
+    /// A signal on which the nodes are judged at once, so that the status never shows open ports without that judgement.
+    pub(crate) ports_opened: Notify,
     /// The time at which a client other than a companion last used the database port. It determines how long shutdown waits.
     pub(crate) last_use: LastUse,
     pub(crate) stop: CancellationToken,
@@ -61,6 +63,7 @@ impl SigningService {
             parts,
             activity,
             cannot_sign: Notify::new(),
+            ports_opened: Notify::new(),
             last_use: LastUse::default(),
             stop,
             l1_readings: L1Readings::default(),

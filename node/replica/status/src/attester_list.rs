@@ -23,8 +23,8 @@ pub(crate) struct AttesterFacts {
     pub(crate) stakes: Stakes,
     pub(crate) keys: KeyComparison,
     pub(crate) with_other_signer: BTreeSet<Address>,
-    /// The attesters whose signer fails at this replica, or whose key has left its keystore.
-    pub(crate) with_signer_fault: BTreeSet<Address>,
+    /// The attesters whose keys the replicas have held, so that they are not known to be on the official nodes.
+    pub(crate) needs_replica: BTreeSet<Address>,
 }
 
 impl AttesterFacts {
@@ -87,7 +87,7 @@ impl AttesterFacts {
             Some(_) if !missing_at.is_empty() => (Active, Some(format!("{} cannot sign for it", name_replicas(&missing_at)))),
             Some(state)
                 if self.keys.held_by(&key).is_empty()
-                    && (state.usage == Usage::Native || self.with_signer_fault.contains(&address)) =>
+                    && (state.usage == Usage::Native || self.needs_replica.contains(&address)) =>
             {
                 (Active, Some("no replica is known to sign for it".to_owned()))
             }
@@ -137,7 +137,7 @@ mod tests {
     fn attesters_with_problems_come_first_and_a_released_one_or_a_key_on_the_nodes_has_none() {
         let [on_nodes, released, native, idle, faulty] = [1, 2, 3, 4, 5].map(Address::repeat_byte);
         let drop_in = AttesterState { usage: Usage::DropIn, ..AttesterState::default() };
-        let mut facts = AttesterFacts { with_signer_fault: [faulty].into(), ..AttesterFacts::default() };
+        let mut facts = AttesterFacts { needs_replica: [faulty].into(), ..AttesterFacts::default() };
         facts.states.extend([on_nodes, idle, faulty].map(|address| (address, drop_in)));
         facts.states.insert(released, AttesterState { released: Some(Slot::new(9)), ..drop_in });
         facts.states.insert(native, AttesterState { usage: Usage::Native, ..drop_in });

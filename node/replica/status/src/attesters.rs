@@ -1,6 +1,5 @@
 //! Serves the figures of each attester. They are computed for each request, because there may be 1,500 attesters.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ollin_consensus::SigningLog;
@@ -12,6 +11,7 @@ use tokio::sync::watch;
 
 use crate::attester_list::AttesterFacts;
 use crate::attester_metrics::render_attester_metrics;
+use crate::held_keys::HeldKeys;
 use crate::key_comparison::KeyComparison;
 use crate::stake::Stakes;
 
@@ -23,6 +23,7 @@ pub struct AttesterFeeds {
     pub(crate) counts: AttesterCountsFeed,
     pub(crate) stakes: watch::Receiver<Stakes>,
     pub(crate) keys: watch::Receiver<KeyComparison>,
+    pub(crate) held_keys: watch::Receiver<HeldKeys>,
     pub(crate) other_signers: OtherSigners,
     pub(crate) keystore: Option<Arc<Keystore>>,
 }
@@ -39,12 +40,12 @@ impl AttesterFeeds {
         let now = ollin_clock::now().as_secs();
         let with_other_signer =
             status.attesters.iter().copied().filter(|attester| self.other_signers.has_recent_finding(attester, now)).collect();
-        let mut with_signer_fault = BTreeSet::new();
+        let mut needs_replica = self.held_keys.borrow().attesters.clone();
         if let Some(keystore) = &self.keystore {
-            with_signer_fault.extend(status.attesters.iter().filter(|attester| keystore.signer_fault(attester).is_some()));
-            with_signer_fault.extend(keystore.reload_status().removed);
+            needs_replica.extend(status.attesters.iter().filter(|attester| keystore.signer_fault(attester).is_some()));
+            needs_replica.extend(keystore.reload_status().removed);
         }
-        AttesterFacts { status, states, counts, stakes, keys, with_other_signer, with_signer_fault }.list()
+        AttesterFacts { status, states, counts, stakes, keys, with_other_signer, needs_replica }.list()
     }
 
     /// Returns the response of `/metrics/attesters`.

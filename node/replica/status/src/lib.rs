@@ -17,6 +17,7 @@ mod committee;
 mod dns;
 mod failover;
 mod gauges;
+mod held_keys;
 mod key_comparison;
 mod key_exchange;
 mod keys;
@@ -24,6 +25,7 @@ mod members;
 mod next_duties;
 mod nodes;
 mod official;
+mod opinion_exchange;
 mod p2p;
 mod readiness;
 mod rewards;
@@ -34,7 +36,7 @@ mod stake;
 mod transactions;
 mod warnings;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -52,9 +54,9 @@ use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_rollup_connector::CanonicalRollup;
 use ollin_schema::view::{
-    ClusterHealth, ClusterPhase, ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips,
-    LeadershipSection, LogPosition, MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection,
-    RoleName, RulesSection, StatusWarning,
+    ClusterPhase, ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection,
+    LogPosition, MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection,
+    StatusWarning, WarningCode,
 };
 use ollin_sequencer::{DraftSender, Protection};
 use ollin_tcp::NameCache;
@@ -76,6 +78,8 @@ const GATHER_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of most recently finished slots whose duties are reread each time the status is gathered. A follower may still be
 /// applying the log entries of those slots.
 const SETTLING_SLOTS: u64 = 2;
+/// The time after its start within which a replica has heard what the others know of the official nodes and of the keys.
+const START_GRACE: Duration = Duration::from_secs(8);
 
 /// The parts of the replica from which the status is read.
 pub struct StatusSources {
@@ -104,6 +108,7 @@ pub struct StatusSources {
     pub other_signers: OtherSigners,
     pub admission_warnings: watch::Receiver<Vec<StatusWarning>>,
     pub cluster_file: PathBuf,
+    pub data_directory: PathBuf,
     pub certificates: Vec<CertificateValidity>,
     pub streak: StreakFeed,
     pub by_attester: AttesterCountsFeed,
@@ -114,6 +119,14 @@ pub struct StatusSources {
     /// True if the settings enable p2p, even if the network has not started yet.
     pub wants_p2p: bool,
     pub leadership: watch::Receiver<LeadershipSection>,
+}
+
+impl StatusSources {
+    /// Returns the file of the keys that the replicas have held. Without a signer port, all keys are on the nodes on purpose. A
+    /// replica that has started without L1 has not opened its keystore, and cannot tell which keys it lacks.
+    fn held_keys_file(&self) -> Option<PathBuf> {
+        (self.has_signer_port && self.chain.is_some()).then(|| self.data_directory.join(held_keys::FILE))
+    }
 }
 
 /// The channels from which the HTTP servers read the latest tips, status, readiness and metrics.
@@ -134,6 +147,7 @@ pub struct StartedStatusFeed {
 /// The task that gathers the status at a fixed interval and publishes it to the HTTP servers.
 pub struct StatusFeed {
     sources: StatusSources,
+    started: Instant,
     started_ms: u64,
     l2_tips: watch::Sender<L2Tips>,
     cluster: watch::Sender<ClusterStatus>,
@@ -152,6 +166,9 @@ pub struct StatusFeed {
     stake: watch::Sender<stake::Stakes>,
     wrong_coinbases: watch::Sender<Vec<ollin_schema::view::CheckpointReward>>,
     keys: watch::Sender<key_comparison::KeyComparison>,
+    held_keys: watch::Sender<held_keys::HeldKeys>,
+    own_opinion: watch::Sender<opinion_exchange::SigningOpinion>,
+    other_opinions: watch::Sender<opinion_exchange::SigningOpinions>,
 }
 
 impl StatusFeed {
@@ -167,8 +184,10 @@ impl StatusFeed {
             keystore: sources.chain.as_ref().map(|chain| chain.keystore.clone()),
             reads_l1_since: (sources.chain.is_some() || sources.started_without_l1).then(Instant::now),
         };
+        let held_keys = sources.held_keys_file().map(|path| held_keys::HeldKeys::load(&path)).unwrap_or_default();
         let mut feed = Self {
             sources,
+            started: Instant::now(),
             started_ms: now_ms(),
             l2_tips,
             cluster,
@@ -187,6 +206,9 @@ impl StatusFeed {
             stake: watch::Sender::default(),
             wrong_coinbases: watch::Sender::default(),
             keys: watch::Sender::default(),
+            held_keys: watch::Sender::new(held_keys),
+            own_opinion: watch::Sender::default(),
+            other_opinions: watch::Sender::default(),
         };
         feed.gather();
         let attesters = AttesterFeeds {
@@ -195,6 +217,7 @@ impl StatusFeed {
             counts: feed.sources.by_attester.clone(),
             stakes: feed.stake.subscribe(),
             keys: feed.keys.subscribe(),
+            held_keys: feed.held_keys.subscribe(),
             other_signers: feed.sources.other_signers.clone(),
             keystore: gauges.keystore.clone(),
         };
@@ -217,6 +240,13 @@ impl StatusFeed {
         let stake = stake::watch(chain.clone(), log.clone(), self.stake.clone());
         let rewards = rewards::watch(chain.clone(), log.clone(), self.wrong_coinbases.clone());
         let keys = key_exchange::run(log.clone(), chain.as_ref().map(|chain| chain.keystore.clone()), self.keys.clone());
+        let held_keys = held_keys::watch(
+            (log.clone(), chain.clone()),
+            self.keys.subscribe(),
+            self.sources.held_keys_file(),
+            self.held_keys.clone(),
+        );
+        let opinions = opinion_exchange::run(log.clone(), self.own_opinion.subscribe(), self.other_opinions.clone());
         // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
@@ -228,6 +258,8 @@ impl StatusFeed {
             () = stake => {}
             () = rewards => {}
             () = keys => {}
+            () = held_keys => {}
+            () = opinions => {}
             () = self.gather_until(shutdown) => {}
         }
     }
@@ -306,8 +338,18 @@ impl StatusFeed {
             section.advice.append(&mut status.advice);
             status.advice.clone_from(&section.advice);
         }
-        status.signing = Some(signing::ability(&status));
-        status.health = Some(ClusterHealth::from_status(&status));
+        let keyless = self.keyless_attesters(&status);
+        let lost_keys = keyless.intersection(&self.held_keys.borrow().attesters).copied().collect();
+        let facts = signing::SigningFacts {
+            has_just_started: self.started.elapsed() < START_GRACE,
+            waits_after_boot: self.sources.log.remaining_wait_after_boot().is_some(),
+            keyless,
+            lost_keys,
+            others: self.other_opinions.borrow().clone(),
+        };
+        // The record of the nodes may be as old as this replica's last run.
+        status.warnings.retain(|warning| !facts.has_just_started || warning.code != WarningCode::NodeSilent);
+        self.own_opinion.send_replace(signing::conclude(&mut status, facts));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
@@ -315,6 +357,17 @@ impl StatusFeed {
         self.l2_tips.send_replace(status.l2_tips);
         self.ready.send_replace(ready);
         self.cluster.send_replace(status);
+    }
+
+    /// Returns the attesters in use with whose keys no replica is known to sign.
+    fn keyless_attesters(&self, status: &ClusterStatus) -> BTreeSet<Address> {
+        let listed = BTreeSet::from_iter(self.keys.borrow().attesters());
+        // The lists are up to two seconds old, and empty at the start.
+        let signs_here = |attester: &Address| {
+            let keystore = self.sources.chain.as_ref().map(|chain| &chain.keystore);
+            keystore.is_some_and(|keystore| keystore.holds(attester) && keystore.signer_fault(attester).is_none())
+        };
+        status.attesters.iter().filter(|attester| !listed.contains(*attester) && !signs_here(attester)).copied().collect()
     }
 
     fn archiver(&self) -> Option<&ArchiverHandle> {

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use alloy::primitives::Address;
 use anyhow::{Result, ensure};
+use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 
 use super::{LONG_PERIOD, delete_stuck_duties};
@@ -22,6 +23,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     cluster.replica_mut(1).set_env("KEY_STORE_DIRECTORY", complete.display().to_string());
     cluster.start().await?;
     cluster.create(Family::V4, &keys).await?;
+    wait_for_output(&cluster, 1, "status", (1, "the cluster cannot sign: 1500 attesters have no live node")).await?;
     let mut node = SignerClient::new(cluster.access("node-1", &[1, 2, 3]), Family::V4, site.rollup)?;
     delete_stuck_duties(&mut node, LONG_PERIOD).await?;
 
@@ -48,7 +50,24 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     wait_for_output(&cluster, 1, "status --wait --timeout 0", (0, "you may stop any one host now")).await?;
     let status = wait_for_output(&cluster, 2, "status", (0, "attesters       1500")).await?;
     outcome.check(format!("a healthy status has at most 20 lines:\n{status}"), status.lines().count() <= 20);
+    lose_key(&mut cluster, &keys).await?;
     Ok(outcome)
+}
+
+/// Restarts all replicas without the first of `keys`, and puts that key back.
+async fn lose_key(cluster: &mut TestCluster, keys: &[DevAccount]) -> Result<()> {
+    cluster.kill_all()?;
+    cluster.write_keystore(&keystore(&keys[1..]))?;
+    let path = cluster.keystore_path().display().to_string();
+    cluster.replica_mut(1).set_env("KEY_STORE_DIRECTORY", path);
+    cluster.start().await?;
+    for replica in cluster.ids() {
+        wait_for_output(cluster, replica, "status", (1, "no: no running replica has an attester's key")).await?;
+        wait_for_output(cluster, replica, "status --wait --timeout 0", (0, "you may stop")).await?;
+    }
+    wait_for_output(cluster, 2, "attester list --attention", (0, &keys[0].address.to_string())).await?;
+    cluster.write_keystore(&keystore(keys))?;
+    cluster.wait_for_end_of_warning("key_lost").await
 }
 
 async fn check_whole_list(cluster: &TestCluster, outcome: &mut ScenarioOutcome) -> Result<()> {

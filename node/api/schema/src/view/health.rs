@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ollin_text::comma_separated;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterPhase, ClusterStatus, MemberStatus, ReadinessEffect, StatusWarning, WarningCode};
+use super::{ClusterPhase, ClusterStatus, MemberStatus, ReadinessEffect, SigningEffect, StatusWarning, WarningCode};
 
 /// The reason why a cluster does not sign once all of its attesters are released.
 pub const NO_ATTESTER: &str = "the cluster has no attester that may sign";
@@ -34,7 +34,7 @@ pub enum HealthVerdict {
 
 impl ClusterHealth {
     /// Derives the cluster's health from the other fields of a status. The verdict rests only on fields that are public, so it is
-    /// the same for every reader.
+    /// the same for every reader. It is never `healthy` if the field `signing` says that the cluster cannot sign.
     pub fn from_status(status: &ClusterStatus) -> Self {
         let warnings = status.warnings.iter().filter(|warning| !is_consequence(&warning.code, status)).map(reason_of);
         let and_warnings = |verdict, first| Self { verdict, reasons: [first].into_iter().chain(warnings.clone()).collect() };
@@ -52,7 +52,10 @@ impl ClusterHealth {
         let no_attester = status
             .no_attester_reason()
             .map(|reason| format!("{reason}: add one with `ollin attester add`, or retire the cluster"));
-        let reasons: Vec<_> = halted.chain(members).chain(no_attester).chain(warnings).collect();
+        let mut reasons: Vec<_> = halted.chain(members).chain(no_attester).chain(warnings).collect();
+        if let Some(obstacle) = status.signing_obstacle().filter(|_| reasons.is_empty() || !is_obstacle_explained(status)) {
+            reasons.insert(0, format!("the cluster cannot sign: {obstacle}. Run `ollin doctor`"));
+        }
         Self { verdict: if reasons.is_empty() { HealthVerdict::Healthy } else { HealthVerdict::Degraded }, reasons }
     }
 }
@@ -69,9 +72,23 @@ impl HealthVerdict {
 }
 
 impl ClusterStatus {
-    /// Returns the health that the replica has served, or derives it if the replica's release serves none.
+    /// Returns the health that the replica has served, or derives it if the replica's release serves none. Releases up to 0.8.0
+    /// may serve `healthy` although they cannot sign, and that verdict is derived anew too.
     pub fn health(&self) -> ClusterHealth {
-        self.health.clone().unwrap_or_else(|| ClusterHealth::from_status(self))
+        let is_credible = |health: &&ClusterHealth| health.verdict != HealthVerdict::Healthy || self.signing_obstacle().is_none();
+        if let Some(served) = self.health.as_ref().filter(is_credible) {
+            return served.clone();
+        }
+        // Those releases also deny that the cluster can sign if they merely cannot judge the nodes, as on a witness.
+        if self.signing_obstacle().is_some() && self.official_nodes.as_ref().is_some_and(|section| section.are_nodes_unjudged()) {
+            return ClusterHealth::from_status(&Self { signing: None, ..self.clone() });
+        }
+        ClusterHealth::from_status(self)
+    }
+
+    fn signing_obstacle(&self) -> Option<&str> {
+        let unable = self.signing.as_ref().filter(|signing| !signing.can_sign)?;
+        Some(unable.reason.as_deref().unwrap_or("the replica gives no reason"))
     }
 
     /// Checks whether the cluster exists, but every attester is released and past its last slot. A halted replica cannot tell.
@@ -95,6 +112,20 @@ impl ClusterStatus {
         self.health = Some(health);
         self.warnings.push(warning);
     }
+}
+
+/// Checks whether the reason why the cluster cannot sign already has a line of its own among the reasons.
+fn is_obstacle_explained(status: &ClusterStatus) -> bool {
+    let serves_nodes = status.replica.signs_only && status.official_nodes.as_ref().is_some_and(|section| section.ports_open);
+    let stops_signing = |warning: &StatusWarning| match warning.code.meaning().signing {
+        SigningEffect::CanSign => false,
+        SigningEffect::CannotSign(_) => true,
+        SigningEffect::CannotSignUnlessDrained(_) => !status.leadership.draining,
+    };
+    status.halted.is_some()
+        || status.lacks_attesters()
+        || status.warnings.iter().any(stops_signing)
+        || (!serves_nodes && status.unable_members().any(|member| Some(member.id) == status.leader))
 }
 
 fn reason_of(warning: &StatusWarning) -> String {
@@ -125,6 +156,7 @@ pub fn is_consequence(code: &WarningCode, status: &ClusterStatus) -> bool {
         || (*code == PortsClosed && (is_out_of_service || warns(Drained)))
         || (matches!(code, SignerSearch | SlashingUnreadable) && is_l1_down)
         || (*code == ClockSkew && is_l1_down && skew_warnings == 1)
+        || (*code == WarningCode::KeyRemoved && warns(WarningCode::KeyLost))
         || (*code == WarningCode::KeysDiffer && is_own_key_fault)
 }
 

@@ -50,6 +50,13 @@ pub struct OfficialNodesSection {
     pub advice: Vec<StatusWarning>,
 }
 
+impl OfficialNodesSection {
+    /// Checks whether some attester may lack a live node although this replica counts none, as on a witness.
+    pub fn are_nodes_unjudged(&self) -> bool {
+        !self.attesters.is_empty() && self.without_node.is_none()
+    }
+}
+
 /// An official node that has sent a request to this replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OfficialNode {

@@ -269,6 +269,12 @@ warning_codes! {
     /// `ollin attester release`. If the key has moved to the official nodes, remove it on all hosts, and then restart them.
     KeyRemoved = "key_removed":
         Ready, CanSign, DoctorWarns, HoldsRestart, Public, BothModes, ["OllinWarning"];
+    /// The replicas have held an attester's key, and no running replica can sign with it now. Put the key back, or run
+    /// `ollin attester release`. If the key has moved to the official nodes, the warning ends with the first duty that a node signs
+    /// with it. To end it sooner, delete `held-keys` in each replica's data directory, and restart that replica.
+    KeyLost = "key_lost":
+        Ready, CannotSign("no running replica has an attester's key"), DoctorFails,
+        AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// For 75 s, a running replica has been unable to sign for an attester or a publisher whose key another replica has. The
     /// message names the key and the replica. Give all replicas the same keystore, or repair that replica's signer.
     /// A publisher in native mode has 30 minutes.

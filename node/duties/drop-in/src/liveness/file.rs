@@ -13,18 +13,22 @@ use crate::exchange::SharedRecord;
 const MAX_FILE_BYTES: usize = 4 << 20;
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Merges the file at `path` into `nodes`, and then saves each change. A fault of the file is only logged, because the other
-/// replicas have the same record.
-pub(super) async fn load_and_keep_saving<R: SharedRecord + Clone + Send + 'static>(
+/// Merges the file at `path` into `nodes`, and returns the task that saves each change. A fault of the file is only logged,
+/// because the other replicas have the same record.
+pub(super) async fn restore<R: SharedRecord + Clone + Send + 'static>(
     path: PathBuf,
     nodes: &Mutex<R>,
-) -> Infallible {
+) -> impl Future<Output = Infallible> {
     let source = path.clone();
-    let mut saved = on_blocking_thread(move || load(&source)).await.unwrap_or_else(|error| {
+    let saved = on_blocking_thread(move || load(&source)).await.unwrap_or_else(|error| {
         tracing::warn!(path = %path.display(), %error, "the list of official nodes cannot be read, and will be written anew");
         R::default()
     });
     nodes.lock().merge(saved.clone());
+    keep_saving(path, nodes, saved)
+}
+
+async fn keep_saving<R: SharedRecord + Clone + Send + 'static>(path: PathBuf, nodes: &Mutex<R>, mut saved: R) -> Infallible {
     loop {
         tokio::time::sleep(SAVE_INTERVAL).await;
         let current = nodes.lock().clone();

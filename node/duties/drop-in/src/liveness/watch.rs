@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use ollin_consensus::LoginName;
 
-use super::file::load_and_keep_saving;
+use super::file::restore;
 use super::{NodeLiveness, UnservedAttesters};
 use crate::exchange::exchange;
 use crate::listener::AccessControl;
@@ -22,7 +22,10 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
         let mut outage = PortOutage { began: None, ended: Instant::now() };
         let mut were_closed = true;
         loop {
-            tokio::time::sleep(JUDGE_INTERVAL).await;
+            tokio::select! {
+                () = tokio::time::sleep(JUDGE_INTERVAL) => {}
+                () = service.ports_opened.notified() => {}
+            }
             let are_closed = service.activity.are_ports_closed();
             if are_closed {
                 outage =
@@ -31,18 +34,21 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
             were_closed = are_closed;
             let (nodes, without_node) = judge(service, access).unzip();
             let nodes = nodes.unwrap_or_default();
-            let without_node = without_node.filter(|_| !nodes.iter().any(|node| outage.may_explain(node, Instant::now())));
+            let may_be_outage = nodes.iter().any(|node| outage.may_explain(node, Instant::now()));
+            let without_node = without_node.filter(|unserved| !may_be_outage || unserved.is_empty());
             service.activity.set_liveness(nodes, without_node);
         }
     };
     let nodes = &service.activity.heard;
     let directory = &service.parts.data_directory;
+    let saving_nodes = restore(directory.join("official-nodes.json"), nodes).await;
+    let saving_abilities = restore(directory.join("node-abilities.json"), &service.activity.abilities).await;
     tokio::select! {
         never = judging => never,
         never = exchange(&service.log, &service.activity.abilities) => never,
         never = exchange(&service.log, nodes) => never,
-        never = load_and_keep_saving(directory.join("official-nodes.json"), nodes) => never,
-        never = load_and_keep_saving(directory.join("node-abilities.json"), &service.activity.abilities) => never,
+        never = saving_nodes => never,
+        never = saving_abilities => never,
     }
 }
 

@@ -2,7 +2,7 @@ use ollin_protocol::units::ReplicaId;
 
 use super::*;
 use crate::view::sample::{well, with_full_disk};
-use crate::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, ReplicaFitness, RoleName};
+use crate::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, OfficialNodesSection, ReplicaFitness, RoleName, SigningAbility};
 
 #[test]
 fn a_cluster_with_an_active_leader_and_all_members_reachable_is_healthy() {
@@ -146,6 +146,35 @@ fn a_served_verdict_is_kept_and_a_missing_one_is_derived() {
     assert_eq!(ClusterStatus::deserialize(&json).unwrap().health().verdict, HealthVerdict::Healthy);
     json["health"] = serde_json::json!({ "verdict": "no_quorum", "reasons": ["a later release knows why"] });
     assert_eq!(ClusterStatus::deserialize(&json).unwrap().health().verdict, HealthVerdict::NoQuorum);
+}
+
+fn unable_to_sign(reason: &str) -> ClusterStatus {
+    ClusterStatus { signing: Some(SigningAbility { can_sign: false, reason: Some(reason.to_owned()) }), ..well() }
+}
+
+#[test]
+fn a_cluster_that_cannot_sign_is_degraded_for_every_reader_and_gives_the_cause_once() {
+    let mut status = unable_to_sign("1 attester has no live node");
+    status.health = Some(ClusterHealth::from_status(&status));
+    for shown in [status.clone(), status.summary()] {
+        let health = shown.health.unwrap();
+        assert_eq!(health.verdict, HealthVerdict::Degraded);
+        assert_eq!(health.reasons, ["the cluster cannot sign: 1 attester has no live node. Run `ollin doctor`"]);
+    }
+    let reasons_with = |code| {
+        let warnings = vec![StatusWarning { code, message: String::new() }];
+        ClusterHealth::from_status(&ClusterStatus { warnings, ..status.clone() }).reasons
+    };
+    assert_eq!(reasons_with(WarningCode::Dns).len(), 2, "another warning does not hide the cause");
+    assert_eq!(reasons_with(WarningCode::Frozen), ["frozen: "]);
+}
+
+#[test]
+fn an_earlier_release_that_cannot_sign_is_not_healthy_unless_it_merely_cannot_judge_the_nodes() {
+    let mut status = ClusterStatus { health: Some(well().health()), ..unable_to_sign("") };
+    assert_eq!(status.health().verdict, HealthVerdict::Degraded);
+    status.official_nodes = Some(OfficialNodesSection { attesters: status.attesters.clone(), ..Default::default() });
+    assert_eq!(status.health().verdict, HealthVerdict::Healthy);
 }
 
 #[test]

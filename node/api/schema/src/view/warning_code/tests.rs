@@ -71,10 +71,10 @@ fn the_warnings_keep_their_released_verdicts() {
         "not_reached recovering certificate archiver catching_up signer ports_closed"
     );
     assert_eq!(codes_where(|row| row.readiness == UnreadyIfL1IsNeeded), "clock_skew l1_missing");
-    assert_eq!(codes_where(|row| row.signing != CanSign), "doubtful frozen signer ports_closed");
+    assert_eq!(codes_where(|row| row.signing != CanSign), "doubtful frozen signer ports_closed key_lost");
     assert_eq!(
         codes_where(|row| row.doctor == DoctorFails),
-        "missed_duties not_reached recovering frozen l1_missing certificate secrets_revoked archiver signer ports_closed"
+        "missed_duties not_reached recovering frozen l1_missing certificate secrets_revoked archiver signer ports_closed key_lost"
     );
     assert_eq!(
         codes_where(|row| row.doctor == DoctorHasOwnCheck),
