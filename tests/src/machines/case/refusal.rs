@@ -24,14 +24,13 @@ pub(super) async fn further_keystore(site: &OperatorSite) -> Result<()> {
     node.restart().await.map(drop)
 }
 
-/// Changes a coinbase on a node, after the folder has got its copy.
+/// Changes a coinbase on a node, while the move waits for its answer.
 pub(super) async fn changed_coinbase(site: &OperatorSite) -> Result<()> {
     let node = &site.nodes[0];
     let coinbase = Address::repeat_byte(0x77);
     let mut changed = old_keystore(&site.attester, 1);
     changed["validators"][0]["coinbase"] = json!(coinbase);
-    node.write_keystore("key1.json", &changed)?;
-    let refused = site.folder.is_refused(&format!("{MIGRATE} --dry-run"), "node_keys").await?;
+    let refused = site.folder.is_refused_after_question(MIGRATE, async { node.write_keystore("key1.json", &changed) }).await?;
     refused.ensure_mentions(&[&coinbase.to_string(), "--accept coinbases"])?;
     node.write_keystore("key1.json", &old_keystore(&site.attester, 1))
 }

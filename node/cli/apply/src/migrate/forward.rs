@@ -11,6 +11,7 @@ mod stopped_nodes;
 mod table;
 
 use std::collections::BTreeSet;
+use std::io::{IsTerminal, stdin};
 use std::ops::Deref;
 use std::path::Path;
 
@@ -34,7 +35,7 @@ use super::stage::{ForwardStage, LockOwner, LogState, MoveFacts, MoveStage, move
 use crate::arguments::ApplyArgs;
 use crate::node_check::NodeChecks;
 use crate::report::ApplyReport;
-use crate::session::FolderSession;
+use crate::session::{FolderSession, confirm};
 
 /// The state of one run, which both ways of moving share.
 struct NodeMove<'a> {
@@ -43,6 +44,7 @@ struct NodeMove<'a> {
     client: &'a AdminClient,
     session: FolderSession,
     rendered: RenderedCluster,
+    pass: CheckPass,
     /// True if the replicas are too old to try the creation.
     is_creation_untried: bool,
     /// The cluster, if this run has created it.
@@ -50,6 +52,18 @@ struct NodeMove<'a> {
     /// The steps at the hosts, and the operator's tasks.
     report: ApplyReport,
 }
+
+/// The occasion of the checks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CheckPass {
+    First,
+    /// The checks have just passed, and nobody was asked.
+    Repeated,
+    AfterQuestion,
+}
+
+/// The proof that the operator agrees to the move.
+struct MoveAgreed(());
 
 /// Runs the command in the current folder. `connection` is awaited only if the folder allows a move.
 ///
@@ -81,6 +95,7 @@ pub async fn migrate(
         client: &client,
         session,
         rendered,
+        pass: CheckPass::First,
         is_creation_untried: false,
         created: None,
         report: ApplyReport::default(),
@@ -145,6 +160,23 @@ impl NodeMove<'_> {
         let mut own = self.session.folder.before_move()?.keys;
         own.retain(|name, _| self.rendered.nodes.get(name).is_some_and(|node| !node.has_generated_keystore()));
         Ok(own.into_values().flat_map(|keys| keys.coinbases.into_keys()).chain(self.rendered.attesters.iter().copied()).collect())
+    }
+
+    /// Asks the operator at a terminal, and then observes the hosts again.
+    async fn ask(&mut self) -> Result<MoveAgreed> {
+        self.pass = CheckPass::Repeated;
+        if stdin().is_terminal() && !self.arguments.yes {
+            confirm("--yes").await?;
+            self.pass = CheckPass::AfterQuestion;
+        }
+        errln!("Repeating the checks.");
+        self.session.observe_again().await;
+        self.rendered = self.session.render().await?;
+        Ok(MoveAgreed(()))
+    }
+
+    async fn raise_rules(&self, _: MoveAgreed) -> Result<(), CliError> {
+        raise_rules(self.client).await.map_err(|error| error.with_advice("Run this command again when all replicas answer"))
     }
 
     /// Creates the cluster. `attesters` is empty if an import has named them.

@@ -49,7 +49,9 @@ pub(crate) enum MoveOutcome {
 pub trait MoveSteps {
     /// The proof that all checks have passed.
     type Checked;
-    /// The proof that the operator agrees, and that the checks which may have become outdated have passed again.
+    /// The proof that the operator agrees.
+    type Agreed;
+    /// The proof that all checks have passed again after the operator's answer, and that the rules are raised.
     type Confirmed;
     /// The proof that no node can sign in its old way.
     type Closed;
@@ -57,10 +59,12 @@ pub trait MoveSteps {
     /// The end of each error after which nothing signs.
     const ADVICE_WHILE_CLOSED: &'static str;
 
-    /// Checks everything that the later steps need, and changes nothing.
+    /// Checks everything that the later steps need, and changes nothing. It runs before and after the question.
     async fn check(&mut self) -> Result<Self::Checked, CliError>;
     /// Gets the operator's word. Returns `None` if the operator must act first.
-    async fn confirm(&mut self, checked: Self::Checked) -> Result<Option<Self::Confirmed>, CliError>;
+    async fn ask(&mut self, checked: Self::Checked) -> Result<Option<Self::Agreed>, CliError>;
+    /// Raises the rules, which needs all replicas, and so cannot wait until nothing signs.
+    async fn confirm(&mut self, agreed: Self::Agreed, checked: Self::Checked) -> Result<Self::Confirmed, CliError>;
     /// Locks the table, or gives the stopped nodes their files. This is the first step that stops the signing.
     async fn close(&mut self, confirmed: Self::Confirmed) -> Result<Self::Closed, CliError>;
     /// Checks that no node bypasses what an earlier run has closed. It checks nothing else, because nothing signs meanwhile.
@@ -120,7 +124,10 @@ pub(crate) async fn move_nodes<S: MoveSteps>(steps: &mut S, stage: ForwardStage,
             if mode == RunMode::DryRun {
                 return Ok(MoveOutcome::Checked);
             }
-            let Some(confirmed) = steps.confirm(checked).await? else { return Ok(MoveOutcome::AwaitsStop) };
+            let Some(agreed) = steps.ask(checked).await? else { return Ok(MoveOutcome::AwaitsStop) };
+            // The question may have been open for long.
+            let checked = steps.check().await?;
+            let confirmed = steps.confirm(agreed, checked).await?;
             Some(steps.close(confirmed).await?)
         }
         ForwardStage::Closed | ForwardStage::Imported => Some(steps.check_still_closed().await.map_err(while_closed)?),

@@ -6,7 +6,7 @@ use std::path::Path;
 use alloy_primitives::Address;
 use anyhow::Result;
 use futures::future::join_all;
-use ollin_folder::source::{BeforeMove, Files, NODE_KEYS, NodeKeys, RenderedNode};
+use ollin_folder::source::{BeforeMove, Files, NODE_KEYS, NodeKeys, RenderedNode, node_variables};
 use ollin_keystore::document::KeystoreFolder;
 use ollin_text::counted;
 
@@ -58,12 +58,20 @@ impl NodeChecks<'_> {
     }
 
     pub(crate) async fn keys_in_use(self, name: &str, node: &ObservedNode, record: &BeforeMove) -> Result<NodeKeys> {
-        let state = match record.keys.get(name) {
-            _ if node.variables.is_some() => NodeState::Running,
-            Some(last_seen) => return Ok(last_seen.clone()),
-            None => NodeState::Staged(&Files::new()),
+        let read = async |state: NodeState<'_>| {
+            self.session.fleet.probe::<NodeKeys>(name, state, &ProbeRequest::Keys { signer_url: None }).await?.into_result()
         };
-        self.session.fleet.probe(name, state, &ProbeRequest::Keys { signer_url: None }).await?.into_result()
+        if node.variables.is_some() {
+            return read(NodeState::Running).await;
+        }
+        let Some(mut keys) = record.keys.get(name).cloned() else { return read(NodeState::Staged(&Files::new())).await };
+        // A stopped node's files may have changed since it was last seen. The operator may also have taken them away.
+        let has_own_keystore = !node_variables(&node.host.files).contains_key("KEY_STORE_DIRECTORY");
+        if has_own_keystore && let Ok(present) = read(NodeState::Staged(&Files::new())).await {
+            keys.coinbases.extend(present.coinbases);
+            keys.publishers.extend(present.publishers);
+        }
+        Ok(keys)
     }
 }
 

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use alloy_primitives::Address;
 use anyhow::{Result, bail, ensure};
 use ollin_client::Trial;
 use ollin_console::errln;
-use ollin_node_table::TableMark;
-use ollin_protocol::official::Family;
+use ollin_node_table::{MarkedTable, TableMark};
 use ollin_schema::{CommandRefused, RefusalCode};
 
-use super::{NodeMove, replicas};
+use super::{CheckPass, NodeMove, replicas};
 use crate::arguments::ApplyArgs;
 use crate::finding::{Finding, FindingVerdict};
 use crate::node_release::rehearse_nodes;
@@ -23,14 +21,22 @@ pub(super) struct NodesReady(());
 pub(super) struct MoveChecked(());
 
 impl NodeMove<'_> {
-    /// Checks that the nodes can sign through the cluster as soon as it is created.
-    pub(super) async fn require_ready(&mut self, family: Option<Family>, of_table: &BTreeSet<Address>) -> Result<NodesReady> {
+    /// Checks that no node can sign beside the cluster, and that all can sign through it as soon as it is created. `table` is the one
+    /// to be locked.
+    pub(super) async fn require_ready(&mut self, table: Option<&MarkedTable<'_>>) -> Result<NodesReady> {
+        let family = table.map(|table| table.schema.family).or(self.arguments.family);
+        let mark = table.map(|table| table.mark);
+        let of_table = &table.map_or_else(BTreeSet::new, |table| table.attesters.clone());
+        if table.is_some() {
+            self.announce("Checking that each node is stopped, or signs through this table.");
+            self.require_safe(mark).await?;
+        }
         let report = self.session.apply(&ApplyArgs::for_move().as_dry_run()).await?;
         if report.has_steps() || report.exit_code() != 0 {
             errln!("{report}");
             bail!(CommandRefused::new(RefusalCode::NotApplied, "the hosts are not ready: run `ollin cluster apply` first"));
         }
-        errln!("Comparing the nodes' keys with the folder's.");
+        self.announce("Comparing the nodes' keys with the folder's.");
         let keys = self.checks().compare_keys().await?;
         let mut findings = [keys.unread.clone(), keys.lost_attesters(of_table, &self.consent.given_up_attesters)].concat();
         findings.extend(keys.lost_publishers());
@@ -38,24 +44,35 @@ impl NodeMove<'_> {
             findings.extend(keys.changed_coinbases());
         }
         self.require(RefusalCode::NodeKeys, findings)?;
-        errln!("Trying each node's connection to each replica.");
+        self.announce("Trying each node's connection to each replica.");
         self.require(RefusalCode::NodeAccess, [self.checks().unobserved(), self.checks().access().await].concat())?;
-        errln!("Asking each replica's doctor.");
+        self.announce("Asking each replica's doctor.");
         self.require(RefusalCode::NodeAccess, replicas::examine(self.checks()).await)?;
         // While all nodes are stopped, each second costs duties. A run that has recorded their keys has also rehearsed them.
         let are_all_stopped = self.session.observed.nodes.values().all(|node| node.variables.is_none());
-        if !are_all_stopped || self.session.folder.before_move()?.keys.is_empty() {
+        let is_rehearsed = are_all_stopped && !self.session.folder.before_move()?.keys.is_empty();
+        if !is_rehearsed && self.pass != CheckPass::Repeated {
             rehearse_nodes(&self.session.folder, family, &self.consent).await?;
         }
         self.session.folder.edit_before_move(|record| record.keys.extend(keys.in_use))?;
+        if table.is_none() && self.stop_tasks().is_empty() {
+            self.require_safe(None).await?;
+        }
         Ok(NodesReady(()))
+    }
+
+    /// Prints a line of the checks' progress, unless their first pass has printed it.
+    pub(super) fn announce(&self, line: &str) {
+        if self.pass == CheckPass::First {
+            errln!("{line}");
+        }
     }
 
     /// Completes the checks with the replica's trial of the creation.
     pub(super) fn with_trial(&mut self, _: NodesReady, trial: &Trial<()>) -> MoveChecked {
         if let Trial::Unsupported = trial {
             self.is_creation_untried = true;
-            errln!(
+            self.announce(
                 "warning: the replicas run an earlier release, which cannot try the creation. The move may still be refused for the \
                  family, the clock or another signer: give them this release with `ollin cluster apply`"
             );
@@ -83,7 +100,9 @@ impl NodeMove<'_> {
     }
 
     fn require(&self, code: RefusalCode, findings: Vec<Finding>) -> Result<()> {
-        for finding in findings.iter().filter(|finding| finding.verdict == FindingVerdict::Warn) {
+        for finding in
+            findings.iter().filter(|finding| finding.verdict == FindingVerdict::Warn && self.pass != CheckPass::Repeated)
+        {
             errln!("warning: {finding}");
         }
         let faults = Vec::from_iter(findings.into_iter().filter_map(|finding| self.consent.objection(&finding)));

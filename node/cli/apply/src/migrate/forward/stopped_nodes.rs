@@ -1,14 +1,12 @@
 //! The move of nodes that have no table to lock. The first run checks them while they sign, and the second finds them stopped.
 
-use std::collections::BTreeSet;
-
 use anyhow::Result;
 use ollin_client::CliError;
 use ollin_console::errln;
 use ollin_schema::{AcceptedRisk, RefusalCode};
 
-use super::NodeMove;
 use super::checks::MoveChecked;
+use super::{MoveAgreed, NodeMove};
 use crate::arguments::ApplyArgs;
 use crate::execute::StepExecutor;
 use crate::migrate::order::MoveSteps;
@@ -28,6 +26,7 @@ pub(super) struct NodesStopped(());
 
 impl MoveSteps for StoppedNodesMove<'_, '_> {
     type Checked = MoveChecked;
+    type Agreed = MoveAgreed;
     type Confirmed = StopConfirmed;
     type Closed = NodesStopped;
 
@@ -36,23 +35,27 @@ impl MoveSteps for StoppedNodesMove<'_, '_> {
 
     async fn check(&mut self) -> Result<MoveChecked, CliError> {
         let run = &mut *self.0;
-        errln!("The nodes have no database, so nothing is locked or imported.");
-        let ready = run.require_ready(run.arguments.family, &BTreeSet::new()).await?;
+        run.announce("The nodes have no database, so nothing is locked or imported.");
+        let ready = run.require_ready(None).await?;
         if run.client.status().await?.l1.head.is_none() {
             return Err(CliError::new(RefusalCode::L1, "the replicas have not reached L1: run `ollin doctor`"));
         }
         // Until the operator has given their word, the trial assumes the words of the command that this run prints.
         let arguments = if run.awaits_operator() { &run.arguments.after_stop() } else { run.arguments };
         let trial = run.client.try_creation(arguments.create_request(&run.attesters_after_move()?), None, None).await?;
-        if run.stop_tasks().is_empty() {
-            run.require_safe(None).await?;
-        }
         Ok(run.with_trial(ready, &trial))
     }
 
-    async fn confirm(&mut self, _: MoveChecked) -> Result<Option<StopConfirmed>, CliError> {
+    async fn ask(&mut self, _: MoveChecked) -> Result<Option<MoveAgreed>, CliError> {
         self.0.session.folder.save()?;
-        Ok((!self.0.awaits_operator()).then_some(StopConfirmed(())))
+        Ok(if self.0.awaits_operator() { None } else { Some(self.0.ask().await?) })
+    }
+
+    async fn confirm(&mut self, agreed: MoveAgreed, _: MoveChecked) -> Result<StopConfirmed, CliError> {
+        // The checks let a node run, because the first run needs that.
+        self.0.require_safe(None).await?;
+        self.0.raise_rules(agreed).await?;
+        Ok(StopConfirmed(()))
     }
 
     async fn close(&mut self, _: StopConfirmed) -> Result<NodesStopped, CliError> {

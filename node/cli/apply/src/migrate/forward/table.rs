@@ -1,7 +1,6 @@
 //! The move of nodes that share a table. The lock on that table ends their old way of signing.
 
 use std::collections::BTreeSet;
-use std::io::{IsTerminal, stdin};
 
 use alloy_primitives::Address;
 use anyhow::{Context, anyhow};
@@ -10,16 +9,16 @@ use ollin_console::address::AddressArgument;
 use ollin_console::errln;
 use ollin_keystore::KeystoreError;
 use ollin_node_table::{
-    CheckedTable, DryRunReport, LockedTable, MarkedTable, ProvenTable, ReplayRequest, TableImport, TableLock, replay,
+    CheckedTable, DatabaseSession, DryRunReport, LockedTable, MarkedTable, ProvenTable, ReplayRequest, TableImport, TableLock,
+    replay,
 };
 use ollin_schema::RefusalCode;
 use ollin_text::{comma_separated, counted};
 
 use super::checks::MoveChecked;
-use super::{NodeMove, raise_rules};
+use super::{CheckPass, MoveAgreed, NodeMove};
 use crate::migrate::order::MoveSteps;
 use crate::migrate::text::database_name;
-use crate::session::confirm;
 
 pub(super) struct TableMove<'a, 'b> {
     pub(super) run: &'a mut NodeMove<'b>,
@@ -36,6 +35,7 @@ pub(super) struct TableClosed(Option<LockedTable>);
 
 impl MoveSteps for TableMove<'_, '_> {
     type Checked = MoveChecked;
+    type Agreed = MoveAgreed;
     type Confirmed = LockConfirmed;
     type Closed = TableClosed;
 
@@ -44,15 +44,20 @@ impl MoveSteps for TableMove<'_, '_> {
 
     async fn check(&mut self) -> Result<MoveChecked, CliError> {
         let checked = self.check_all().await.map_err(|error| self.with_state(error))?;
-        errln!("{}", self.announcement()?);
+        self.run.announce(&self.announcement()?);
         Ok(checked)
     }
 
-    async fn confirm(&mut self, _: MoveChecked) -> Result<Option<LockConfirmed>, CliError> {
-        if stdin().is_terminal() && !self.run.arguments.yes {
-            confirm("--yes").await?;
-        }
-        self.check_again().await.map(|table| Some(LockConfirmed(table))).map_err(|error| self.with_state(error))
+    async fn ask(&mut self, _: MoveChecked) -> Result<Option<MoveAgreed>, CliError> {
+        Ok(Some(self.run.ask().await?))
+    }
+
+    async fn confirm(&mut self, agreed: MoveAgreed, _: MoveChecked) -> Result<LockConfirmed, CliError> {
+        let tried = async {
+            self.run.raise_rules(agreed).await?;
+            self.import()?.preview().await?.try_import(self.run.client).await
+        };
+        tried.await.map(LockConfirmed).map_err(|error| self.with_state(error))
     }
 
     async fn close(&mut self, LockConfirmed(table): LockConfirmed) -> Result<TableClosed, CliError> {
@@ -115,24 +120,23 @@ impl<'a> TableMove<'a, '_> {
     }
 
     async fn check_all(&mut self) -> Result<MoveChecked, CliError> {
-        let MarkedTable { mark, schema, attesters, .. } = self.table.as_ref().context("the table has not been examined")?;
-        errln!("Checking that each node is stopped, or signs through this table.");
-        self.run.require_safe(Some(*mark)).await?;
-        let ready = self.run.require_ready(Some(schema.family), attesters).await?;
-        errln!("Trying the lock, the import and the creation.");
+        let table = self.table.as_mut().context("the table has not been examined")?;
+        if self.run.pass != CheckPass::First {
+            let mut database = DatabaseSession::open(&self.url).await?;
+            let present = MarkedTable::open(&mut database.client).await?;
+            if present.lock != table.lock {
+                return Err(CliError::new(
+                    RefusalCode::Postgres,
+                    "the table's lock has changed meanwhile: run this command again",
+                ));
+            }
+            table.attesters = present.attesters;
+            table.schema = present.schema;
+        }
+        let ready = self.run.require_ready(Some(table)).await?;
+        self.run.announce("Trying the lock, the import and the creation.");
         let trial = self.import()?.preview().await?.try_creation(self.run.client).await?;
         Ok(self.run.with_trial(ready, &trial))
-    }
-
-    /// Raises the rules, and repeats the checks whose results may have changed during the others or during the question.
-    async fn check_again(&mut self) -> Result<CheckedTable, CliError> {
-        raise_rules(self.run.client)
-            .await
-            .map_err(|error| error.with_advice("Run this command again when all replicas answer"))?;
-        let checked = self.import()?.preview().await?.try_import(self.run.client).await?;
-        self.run.session.observe_again().await;
-        self.run.require_safe(Some(self.marked()?.mark)).await?;
-        Ok(checked)
     }
 
     /// Records the move in the folder, locks the table, and returns its duties.

@@ -87,3 +87,14 @@ fn a_dry_run_has_no_effect_and_passes_only_if_the_real_run_can_finish() {
         }
     }
 }
+
+#[test]
+fn a_fault_that_arises_during_the_question_stops_each_kind_of_move_before_its_first_step() {
+    for has_table in [true, false] {
+        let mut site = SiteModel::new(has_table);
+        site.run(Command::StopNodes, usize::MAX);
+        assert!(site.clone().run(Command::Migrate, usize::MAX));
+        site.loses_l1_during_question = true;
+        assert!(!site.run(Command::Migrate, usize::MAX) && site.has_not_begun());
+    }
+}

@@ -81,6 +81,7 @@ pub(super) struct SiteModel {
     awaits_creation: bool,
     record: Option<RecordModel>,
     has_l1: bool,
+    pub(super) loses_l1_during_question: bool,
     has_quorum: bool,
     has_database: bool,
     has_node_hosts: bool,
@@ -114,6 +115,7 @@ impl SiteModel {
             awaits_creation: false,
             record: None,
             has_l1: true,
+            loses_l1_during_question: false,
             has_quorum: true,
             has_database: true,
             has_node_hosts: true,
@@ -285,6 +287,7 @@ impl ModelRun<'_> {
 
 impl MoveSteps for ModelRun<'_> {
     type Checked = ();
+    type Agreed = ();
     type Confirmed = ();
     type Closed = ();
 
@@ -294,8 +297,13 @@ impl MoveSteps for ModelRun<'_> {
         require(self.site.has_l1 && self.site.has_node_hosts && self.site.can_use_table())
     }
 
-    async fn confirm(&mut self, (): ()) -> Result<Option<()>, CliError> {
+    async fn ask(&mut self, (): ()) -> Result<Option<()>, CliError> {
+        self.site.has_l1 &= !self.site.loses_l1_during_question;
         Ok((self.site.has_table || self.site.is_stopped()).then_some(()))
+    }
+
+    async fn confirm(&mut self, (): (), (): ()) -> Result<(), CliError> {
+        Ok(())
     }
 
     async fn close(&mut self, (): ()) -> Result<(), CliError> {
