@@ -12,6 +12,7 @@ mod earlier_release;
 pub mod env_file;
 mod generated;
 mod hand_edits;
+mod held_key;
 mod keys;
 mod layout;
 pub mod logins;

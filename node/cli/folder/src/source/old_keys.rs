@@ -1,4 +1,9 @@
 //! Takes the keystores that `ollin cluster init` is given into the folder, and notes which node has which accounts.
+//!
+//! `proof` and `held_back` deal with the copies of those keys that the nodes still have.
+
+mod held_back;
+mod proof;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -3,25 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow};
-use ollin_keystore::document::{Account, KeystoreFolder};
+use ollin_keystore::document::KeystoreFolder;
 use ollin_text::comma_separated;
 
+use crate::source::held_key::HeldKey;
 use crate::source::{Files, SourceFolder, sha256};
-
-/// One thing that a folder of keystores holds.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum HeldKey {
-    /// An account, wherever its key is.
-    Listed(Address),
-    /// An account whose key is in the folder.
-    Secret(Address),
-    /// An attester's BLS key, with its text unless it is encrypted.
-    Bls(Address, Option<String>),
-    /// The hash of a file that is no keystore, such as an encrypted key.
-    File(String),
-}
 
 impl SourceFolder {
     /// Checks that the unsaved changes leave every key in the folder of keys.
@@ -49,30 +36,15 @@ impl SourceFolder {
 }
 
 fn require_kept(directory: &Path, before: &Files, after: &Files) -> Result<()> {
-    let lost = held_keys(directory, before)?.difference(&held_keys(directory, after)?).next().map(|key| match key {
-        HeldKey::Listed(address) | HeldKey::Secret(address) => format!("the key of {address}"),
-        HeldKey::Bls(address, _) => format!("the BLS key of {address}"),
-        HeldKey::File(hash) => format!("the file with SHA-256 {hash:.8}"),
-    });
-    lost.map_or(Ok(()), |key| Err(anyhow!("the hosts lack {key}")))
+    let [before, after] = [before, after].map(|files| held_keys(directory, files));
+    before?.difference(&after?).next().map_or(Ok(()), |key| Err(anyhow!("the hosts lack {key}")))
 }
 
 fn held_keys(directory: &Path, files: &Files) -> Result<BTreeSet<HeldKey>> {
     let keystores = KeystoreFolder::parse(directory, files)?;
-    let table = keystores.table()?;
     let others = files.iter().filter(|(name, _)| !keystores.documents.contains_key(&directory.join(name)));
-    let mut held = BTreeSet::from_iter(others.map(|(_, file)| HeldKey::File(sha256(file))));
-    let top_level = table.files.values().flat_map(|file| [&file.default_publishers, &file.slashers, &file.provers]).flatten();
-    for key in table.attesters().map(|(attester, _)| attester).chain(table.publishers()).chain(table.funders()).chain(top_level) {
-        held.insert(HeldKey::Listed(key.address));
-        if !matches!(key.account.eth(), Account::Address(_) | Account::Remote { .. }) {
-            held.insert(HeldKey::Secret(key.address));
-        }
-        if let Account::WithBls { bls: Some(bls), .. } = &key.account {
-            let text = if let Account::PrivateKey(text) = &**bls { Some(text.to_lowercase()) } else { None };
-            held.insert(HeldKey::Bls(key.address, text));
-        }
-    }
+    let mut held = HeldKey::all_of(&keystores.table()?);
+    held.extend(others.map(|(_, file)| HeldKey::File(sha256(file))));
     Ok(held)
 }
 
