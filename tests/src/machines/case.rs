@@ -13,6 +13,7 @@ mod lost_settings;
 mod native;
 mod node_release;
 mod official;
+mod old_keys;
 mod question;
 mod recovery;
 mod refusal;
@@ -50,6 +51,7 @@ pub const CASES: &[MachineCase] = &[
     MachineCase { name: "eighth-release", start: OnPostgresWithEighthRelease, body: |site| Box::pin(eighth_release::upgrade_and_downgrade(site)) },
     MachineCase { name: "eighth-begun", start: OnPostgresWithEighthRelease, body: |site| Box::pin(eighth_release::finish_what_was_begun(site)) },
     MachineCase { name: "single-node", start: WithoutNodes, body: |site| Box::pin(single_node::there_and_back(site)) },
+    MachineCase { name: "old-keys", start: WithoutNodes, body: |site| Box::pin(old_keys::aside_and_back(site)) },
     MachineCase { name: "interruptions", start: OnPostgres, body: |site| Box::pin(interruption::at_each_step(site)) },
     MachineCase { name: "abandoned-move", start: OnPostgres, body: |site| Box::pin(interruption::abandoned_move(site)) },
     MachineCase { name: "resumed-move", start: OnPostgres, body: |site| Box::pin(interruption::resumed_move(site)) },

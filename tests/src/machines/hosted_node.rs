@@ -9,7 +9,7 @@ use ollin_dev_l1::DevAccount;
 use serde_json::{Value, json};
 
 use super::machine::Machine;
-use super::node_keystore::LoadedKeystore;
+use super::node_keystore::{KeystoreFiles, LoadedKeystore};
 use crate::child::tail;
 use crate::clock::SlotClock;
 use crate::drop_in::TestDutyKind::{Attestation, GovernanceVote, SlashingVote};
@@ -81,6 +81,13 @@ impl HostedNode {
     /// Writes a file into the folder of keystores that the node has before the move.
     pub fn write_keystore(&self, name: &str, keystore: &Value) -> Result<()> {
         self.machine.write(&format!("{OWN_KEYS}/{name}"), keystore)
+    }
+
+    /// Fails if the node would find a keystore without Ollin's settings.
+    pub fn ensure_has_no_own_keystore(&self) -> Result<()> {
+        let is_empty = KeystoreFiles::read(&self.machine.path(OWN_KEYS))?.is_empty();
+        ensure!(is_empty, "the node on {} still has its old keystore", self.machine.name);
+        Ok(())
     }
 
     /// Starts or restarts the node, and returns what it has loaded.

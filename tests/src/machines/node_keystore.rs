@@ -61,9 +61,13 @@ impl KeystoreFiles {
         Ok(Self(files))
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Merges the files. Fails if there is none, if one is invalid, or if an attester stands twice.
     pub fn load(&self) -> Result<LoadedKeystore> {
-        ensure!(!self.0.is_empty(), "the folder has no keystore");
+        ensure!(!self.is_empty(), "the folder has no keystore");
         let documents = self.0.values().map(|text| serde_json::from_str(text)).collect::<Result<Vec<Value>, _>>()?;
         let default = |name: &str| documents.iter().rev().find_map(|document| document.get(name));
         let mut loaded = LoadedKeystore::default();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use ollin_console::path::PathArgument;
 
-use crate::plan::Consent;
+use crate::plan::{AcceptWord, Consent};
 
 const DEFAULT_TIMEOUT_S: u32 = 180;
 
@@ -50,6 +50,11 @@ impl ApplyArgs {
     /// Makes the run ask before any step other than giving a node its first files.
     pub(crate) fn asking_beyond_the_move(self) -> Self {
         Self { yes: false, ..self }
+    }
+
+    pub(crate) fn accepting(mut self, word: Option<AcceptWord>) -> Self {
+        self.consent.accept.extend(word);
+        self
     }
 
     pub(crate) const fn only_fetches(&self) -> bool {

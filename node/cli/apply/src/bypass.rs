@@ -1,14 +1,14 @@
 //! Finds the nodes that may sign beside the cluster. A node that then starts with Ollin's settings would be a second signer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use anyhow::Result;
 use futures::future::join_all;
-use ollin_folder::source::{Files, RenderedCluster, text_of};
+use ollin_folder::source::{RenderedCluster, text_of};
 
 use crate::companion_files::COMPANION_SECRET;
-use crate::fallback::Fallback;
+use crate::fallback::Examination;
 use crate::observed::{NodePresence, ObservedNode};
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
 use crate::session::FolderSession;
@@ -35,7 +35,7 @@ struct ProbedNode {
     state: ProbedState,
     /// The way in which the running node bypasses the cluster.
     bypass: Option<Bypass>,
-    fallback: Fallback,
+    examination: Examination,
 }
 
 /// The facts of a node on which the results of the probes depend.
@@ -43,6 +43,7 @@ struct ProbedNode {
 struct ProbedState {
     database: Option<String>,
     runs_without_cluster: bool,
+    needs_examination: bool,
     has_been_moved: bool,
     /// The release that would run the probe. A host without Ollin's files runs none.
     release: Option<String>,
@@ -54,19 +55,26 @@ impl FolderSession {
         if self.observed.cluster.is_none() {
             return;
         }
-        let states = self.observed.nodes.iter().map(|(name, node)| (name, self.probed_state(node)));
+        // The record says which nodes the move has just seen to be harmless.
+        self.note_own_keys(BTreeMap::new());
+        let states = self.observed.nodes.iter().map(|(name, node)| (name, self.probed_state(name, node)));
         let due = states.filter(|(name, state)| self.bypasses.0.get(*name).is_none_or(|known| known.state != *state));
         let results = join_all(due.map(async |(name, state)| (name.clone(), self.probe_node(name, state, rendered).await))).await;
         self.bypasses.0.extend(results);
+        let examinations =
+            self.observed.nodes.keys().map(|name| (name.clone(), self.bypasses.0[name].examination.clone())).collect();
+        self.note_examinations(examinations);
         let cluster_ids = Vec::from_iter(self.own_cluster_ids().map(str::to_owned));
         for (name, node) in &mut self.observed.nodes {
             let probed = &self.bypasses.0[name];
-            node.fallback = probed.fallback.clone();
+            let has_old_keys = node.fallback.has_old_keys(self.observed.recorded_own_keys.get(name));
+            let idle = (probed.state.has_been_moved && has_old_keys && is_stopped_without_settings(node, &cluster_ids))
+                .then_some(Bypass::OwnKeys);
             node.bypass = if self.has_created_cluster {
                 // The move has just proven every node safe, so only what is seen counts.
                 probed.bypass.clone().filter(|bypass| [Bypass::OpenTable, Bypass::OwnKeys].contains(bypass))
             } else {
-                node.has_left_by_hand().then_some(Bypass::HasLeft).or(probed.bypass.clone()).or(idle_bypass(node, &cluster_ids))
+                node.has_left_by_hand().then_some(Bypass::HasLeft).or(probed.bypass.clone()).or(idle)
             };
         }
     }
@@ -79,23 +87,22 @@ impl FolderSession {
         has_connected || node.has_files_of(self.cluster_id()) || !node.host.record.accounts.is_empty()
     }
 
-    fn probed_state(&self, node: &ObservedNode) -> ProbedState {
+    fn probed_state(&self, name: &str, node: &ObservedNode) -> ProbedState {
+        // During the move nothing signs, so it does not repeat what it has seen a moment ago.
+        let is_proven = self.has_created_cluster && self.observed.recorded_own_keys.get(name).is_some_and(BTreeSet::is_empty);
         ProbedState {
             database: node.database_in_use().map(str::to_owned),
             runs_without_cluster: self.runs_without_ollin(node),
-            // During the move, the nodes wait for their files, and their table has just been locked.
-            has_been_moved: self.has_been_moved(node) && !(self.has_created_cluster && node.database_in_use().is_some()),
+            needs_examination: !is_proven && !node.host.record.files.is_empty(),
+            has_been_moved: self.has_been_moved(node),
             release: node.host.installed_release.clone().filter(|_| !node.host.record.files.is_empty()),
         }
     }
 
     async fn probe_node(&self, name: &str, state: ProbedState, rendered: &RenderedCluster) -> ProbedNode {
         let bypass = if state.runs_without_cluster { self.running_bypass(name, rendered).await } else { None };
-        let mut fallback = Fallback::Harmless;
-        if state.has_been_moved {
-            fallback = self.fallback_of(name, NodeState::Staged(&Files::new()), rendered).await;
-        }
-        ProbedNode { state, bypass, fallback }
+        let examination = if state.needs_examination { self.examine(name, rendered, None).await } else { Examination::default() };
+        ProbedNode { state, bypass, examination }
     }
 
     async fn running_bypass(&self, name: &str, rendered: &RenderedCluster) -> Option<Bypass> {
@@ -106,10 +113,9 @@ impl FolderSession {
                 Err(error) => Some(Bypass::UnknownTable(format!("{error:#}"))),
             },
             None if node.runs_without_keys => None,
-            None => match self.fallback_of(name, NodeState::Running, rendered).await {
-                Fallback::Harmless => None,
-                Fallback::Signs(_) => Some(Bypass::OwnKeys),
-                Fallback::Unknown(reason) => Some(Bypass::UnknownKeys(reason)),
+            None => match self.runs_with_own_keys(name, rendered).await {
+                Ok(has_keys) => has_keys.then_some(Bypass::OwnKeys),
+                Err(error) => Some(Bypass::UnknownKeys(format!("{error:#}"))),
             },
         }
     }
@@ -125,11 +131,11 @@ impl FolderSession {
     }
 }
 
-/// Returns the bypass of a node that does not run now, and that would start with its own keys. It may have signed a moment ago.
-fn idle_bypass(node: &ObservedNode, cluster_ids: &[String]) -> Option<Bypass> {
+/// Checks whether a node does not run now, and would start with only its own files. It may have signed a moment ago.
+fn is_stopped_without_settings(node: &ObservedNode, cluster_ids: &[String]) -> bool {
     let has_file = cluster_ids.iter().any(|id| node.has_files_of(id));
     let lacks_settings = !has_file || node.settings_file.is_unread || node.presence == NodePresence::Outdated;
-    (node.variables.is_none() && lacks_settings && matches!(node.fallback, Fallback::Signs(_))).then_some(Bypass::OwnKeys)
+    node.variables.is_none() && lacks_settings
 }
 
 impl fmt::Display for Bypass {

@@ -119,9 +119,11 @@ impl Comparison<'_> {
                 [self.file_changes(&name, FileScope::All, files).await, release].concat()
             }
             ApplyStep::SendRelease { .. } | ApplyStep::StartCompanion { .. } | ApplyStep::RestartCompanion { .. } => release,
-            ApplyStep::ListFiles { .. } | ApplyStep::Confirm { .. } | ApplyStep::Bind { .. } | ApplyStep::EndDrain { .. } => {
-                Vec::new()
-            }
+            ApplyStep::ListFiles { .. }
+            | ApplyStep::SetKeysAside { .. }
+            | ApplyStep::Confirm { .. }
+            | ApplyStep::Bind { .. }
+            | ApplyStep::EndDrain { .. } => Vec::new(),
         }
     }
 

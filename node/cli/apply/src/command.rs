@@ -9,6 +9,7 @@ use ollin_folder::source::{DESCRIPTION_FILE, RenderedCluster, SourceFolder, Stan
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;
+use crate::bypass::BypassCache;
 use crate::changes::Comparison;
 use crate::execute::{AccessLost, StepExecutor};
 use crate::fetch::{Fetch, FetchScope};
@@ -147,7 +148,7 @@ impl ApplyRun<'_> {
 
     async fn apply(&mut self) -> Result<()> {
         self.report.findings.warnings.extend(self.session.folder.funding_requests());
-        let rendered = self.session.render().await?;
+        let mut rendered = self.session.render().await?;
         let release = LocalRelease::find(&self.session.folder).await.map_err(invalid_folder)?;
         if release.is_none() && self.session.folder.description().release.is_some() {
             let image = self.session.folder.description().image();
@@ -156,16 +157,16 @@ impl ApplyRun<'_> {
                 .warnings
                 .push(format!("Docker on this machine has no image {image}, so the hosts must have or pull it"));
         }
-        let mut wanted =
-            Wanted::new(&self.session.folder, rendered.clone(), release.as_ref().map(|release| release.hash.clone()));
-        wanted.purpose = self.purpose;
-        wanted.folder.history.runs.insert(self.id.clone());
-        wanted.history.runs.insert(self.id.clone());
-        if (Planner { wanted: &wanted, observed: &self.session.observed, consent: &self.arguments.consent }).has_untried_change()
-        {
+        self.session.find_bypasses(&rendered).await;
+        let mut wanted = self.wanted(&rendered, release.as_ref());
+        let held_back = self.planner(&wanted).partly_held_back();
+        for (name, (attesters, _)) in &held_back {
+            self.session.folder.hold_back(&mut rendered, name, attesters)?;
+            wanted = self.wanted(&rendered, release.as_ref());
+        }
+        if self.planner(&wanted).has_untried_change() {
             self.session.fleet.find_cut_off_nodes(&mut self.session.observed).await;
         }
-        self.session.find_bypasses(&rendered).await;
         let mut plan = self.first_plan(&wanted).await?;
         let filter = SecretFilter::of(&rendered);
         if wanted.only_repairs() && plan.steps.iter().all(ApplyStep::only_records) {
@@ -186,6 +187,10 @@ impl ApplyRun<'_> {
         } else {
             if !plan.steps.is_empty() {
                 self.ask(&plan, &rendered, &filter).await?;
+                if !self.arguments.yes {
+                    // A node's own files may have changed while the question was open.
+                    self.session.bypasses = BypassCache::default();
+                }
                 let starts_replica = plan.steps.iter().any(|step| matches!(step, ApplyStep::Start { .. }));
                 if wanted.only_repairs() && starts_replica && self.session.observed.cluster.is_none() {
                     self.session.forget_release();
@@ -203,15 +208,29 @@ impl ApplyRun<'_> {
             });
         }
         self.report.findings.errors = plan.findings.errors.iter().map(|error| filter.hide(error)).collect();
-        let planner = Planner { wanted: &wanted, observed: &self.session.observed, consent: &self.arguments.consent };
-        self.report.findings.remaining = [plan.findings.remaining, planner.own_keystore_tasks(&self.report.steps)].concat();
+        let keystore_tasks = self.planner(&wanted).own_keystore_tasks(&self.report.steps);
+        let held_back_tasks = held_back.into_values().map(|(_, task)| task).collect();
+        self.report.findings.remaining = [plan.findings.remaining, held_back_tasks, keystore_tasks].concat();
         self.report.findings.warnings.extend(plan.findings.warnings.iter().map(|warning| filter.hide(warning)));
         if !self.arguments.dry_run {
             self.note_applied(&wanted)?;
             self.session.folder.clear_funding_requests();
             self.session.folder.save()?;
+            self.report.findings.warnings.extend(self.session.share_own_keys_record().await);
         }
         Ok(())
+    }
+
+    fn wanted(&self, rendered: &RenderedCluster, release: Option<&LocalRelease>) -> Wanted {
+        let mut wanted = Wanted::new(&self.session.folder, rendered.clone(), release.map(|release| release.hash.clone()));
+        wanted.purpose = self.purpose;
+        wanted.folder.history.runs.insert(self.id.clone());
+        wanted.history.runs.insert(self.id.clone());
+        wanted
+    }
+
+    fn planner<'a>(&'a self, wanted: &'a Wanted) -> Planner<'a> {
+        Planner { wanted, observed: &self.session.observed, consent: &self.arguments.consent }
     }
 
     /// Counts the folder's changes as applied once a host's record has them. Until then, a fetch takes them for this copy's own.
@@ -225,7 +244,7 @@ impl ApplyRun<'_> {
     }
 
     fn plan(&self, wanted: &Wanted) -> Result<ApplyPlan, CommandRefused> {
-        Planner { wanted, observed: &self.session.observed, consent: &self.arguments.consent }.plan()
+        self.planner(wanted).plan()
     }
 
     /// Returns the plan that the operator approves. It waits a while for a restart that is held back for a reason that may pass,
@@ -259,7 +278,7 @@ impl ApplyRun<'_> {
             errln!("warning: if `cluster recover` has given these hosts up, starting them can get your stake slashed.");
         }
         let moves_node = |step: &ApplyStep| {
-            matches!(step, ApplyStep::Deliver { host: HostName::Node(name), .. }
+            matches!(step, ApplyStep::Deliver { host: HostName::Node(name), .. } | ApplyStep::SetKeysAside { node: name, .. }
                 if self.arguments.finishes_move && !self.session.observed.nodes[name].has_files_of(self.session.cluster_id()))
         };
         if self.arguments.yes || plan.steps.iter().all(|step| step.only_records() || moves_node(step)) {
@@ -285,7 +304,7 @@ impl ApplyRun<'_> {
             // Even the first step needs a new observation, because the operator's answer or a slow host may have taken long.
             let mut plan = self.plan_again(wanted, &approved, timeout).await?;
             let Some(step) = plan.steps.first().cloned() else { return Ok(plan) };
-            let Some(position) = approved.iter().position(|known| *known == step) else {
+            let Some(position) = approved.iter().position(|known| known.covers(&step)) else {
                 plan.findings.remaining = vec![format!("apply again, because another step has become due ({step})")];
                 return Ok(plan);
             };
@@ -296,19 +315,28 @@ impl ApplyRun<'_> {
                 wanted,
                 rendered,
                 observed: &self.session.observed,
+                guard: self.planner(wanted).key_guard(),
                 release,
                 run: &self.id,
                 finished: &self.report.steps,
                 timeout,
             };
-            let Err(error) = executor.execute(&step).await else {
+            let outcome = executor.execute(&step).await;
+            if matches!(step, ApplyStep::SetKeysAside { .. }) {
+                self.session.bypasses = BypassCache::default();
+            }
+            let Err(error) = outcome else {
                 self.report.steps.push(step);
                 continue;
             };
             // One host's full disk must neither keep a revoked secret alive at the others, nor keep them from starting.
-            let concerns_one_host =
-                matches!(step, ApplyStep::Deliver { .. } | ApplyStep::ListFiles { .. } | ApplyStep::StartCompanion { .. })
-                    && !error.is::<AccessLost>();
+            let concerns_one_host = matches!(
+                step,
+                ApplyStep::Deliver { .. }
+                    | ApplyStep::ListFiles { .. }
+                    | ApplyStep::SetKeysAside { .. }
+                    | ApplyStep::StartCompanion { .. }
+            ) && !error.is::<AccessLost>();
             match step.host().filter(|host| concerns_one_host || !self.session.observed.host(host).is_running) {
                 Some(host) => self.session.fleet.give_up(host, format!("{error:#}")),
                 None => return Err(error.context(format!("the step \"{step}\" failed"))),

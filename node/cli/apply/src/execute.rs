@@ -17,6 +17,7 @@ use ollin_schema::{AcceptedRisk, AddAttestersRequest, DropInRequest, DutiesReque
 use crate::companion_files::COMPANION_HOSTS;
 use crate::fleet::{Fleet, POLL_INTERVAL};
 use crate::health::{ReplicaHealth, fault};
+use crate::key_guard::{KeyGuard, KeysCleared};
 use crate::observed::{HostName, Observed};
 use crate::plan::{ApplyStep, records_for};
 use crate::record::{AppliedRecord, ReachedHosts};
@@ -36,6 +37,7 @@ pub(crate) struct StepExecutor<'a> {
     /// The hosts' files with their real keys.
     pub(crate) rendered: &'a RenderedCluster,
     pub(crate) observed: &'a Observed,
+    pub(crate) guard: KeyGuard<'a>,
     pub(crate) release: Option<&'a LocalRelease>,
     pub(crate) run: &'a str,
     /// The steps that this run has performed.
@@ -48,12 +50,24 @@ impl StepExecutor<'_> {
         match step {
             ApplyStep::SendRelease { host } => self.release.context("there is no release")?.send_to(self.fleet.host(host)?).await,
             ApplyStep::Deliver { host: host @ HostName::Replica(_), files, scope } => {
-                self.send(HostAction::Deliver { node_service: None }, (host, *scope), files).await
+                self.send(HostAction::DeliverToReplica, (host, *scope), files).await
             }
             ApplyStep::Deliver { host: host @ HostName::Node(name), files, scope } => {
-                let node_service = Some(self.wanted.description.nodes[name].service.as_str());
-                let delivery = self.send(HostAction::Deliver { node_service }, (host, *scope), files);
+                let cleared = match scope {
+                    FileScope::All => {
+                        let new = self.wanted.new_attesters(name, &self.observed.nodes[name]);
+                        self.guard.clear(name, &new).map_err(|held| anyhow!("{name} {held}"))?
+                    }
+                    FileScope::CompanionOnly => {
+                        KeysCleared::without_keystore(&self.wanted.description, name, &self.changes((host, *scope), files))?
+                    }
+                };
+                let delivery = self.send(HostAction::DeliverToNode(&cleared), (host, *scope), files);
                 if files.contains(COMPANION_HOSTS) { self.try_hosts_list(name, delivery).await } else { delivery.await }
+            }
+            ApplyStep::SetKeysAside { node, .. } => {
+                let keys = self.observed.nodes[node].fallback.movable_keys().context("its old keys are unknown")?;
+                self.fleet.set_aside(node, keys, &self.wanted.cluster_id).await
             }
             ApplyStep::ListFiles { node, change } => self.list_files(node, change).await,
             ApplyStep::Start { replica, files } | ApplyStep::Restart { replica, files, .. } => {
@@ -67,9 +81,13 @@ impl StepExecutor<'_> {
         }
     }
 
-    async fn send(&self, action: HostAction<'_>, (name, scope): (&HostName, FileScope), paths: &BTreeSet<String>) -> Result<()> {
+    fn changes(&self, (name, scope): (&HostName, FileScope), paths: &BTreeSet<String>) -> FileChanges {
         let mut files = files_for(self.rendered, name, scope);
-        let changes = paths.iter().map(|path| (path.clone(), files.remove(path))).collect();
+        paths.iter().map(|path| (path.clone(), files.remove(path))).collect()
+    }
+
+    async fn send(&self, action: HostAction<'_>, (name, scope): (&HostName, FileScope), paths: &BTreeSet<String>) -> Result<()> {
+        let changes = self.changes((name, scope), paths);
         let [mut during, mut after] = records_for(self.wanted, (name, scope), paths, self.observed.host(name));
         if let (HostAction::Restart { .. }, HostName::Replica(id)) = (action, name)
             && self.observed.replicas[id].pending.is_none()

@@ -246,7 +246,7 @@ impl Fleet {
             settings_file: setup.settings_file_use(),
             is_cut_off: false,
             bypass: None,
-            fallback: Fallback::default(),
+            fallback: Fallback::Unexamined,
             runs_without_keys: setup.runs_without_keys(),
             mounts: setup.mounts(),
             variables: report.fact(HostFact::NodeVariables).map(env_file::parse),
@@ -297,6 +297,8 @@ fn replica_of(mut report: HostReport) -> Result<ObservedReplica> {
         has_data: report.has(HostFlag::Data),
         cluster_ids: cluster_file.iter().filter_map(|file| file["cluster_id"].as_str()).map(str::to_owned).collect(),
         pending,
+        // A damaged record is no proof of anything, and the next run replaces it.
+        own_keys: report.fact(HostFact::OwnKeys).and_then(|text| serde_json::from_str(text).ok()),
         host: installation_of(&report)?,
         ..ObservedReplica::default()
     })

@@ -7,6 +7,9 @@
 //! 4. `changes` works out what those steps mean, for the question to the operator.
 //! 5. `execute` performs one step. The hosts are then observed again, so each step rests on their present state.
 //!
+//! `fallback` finds the keys with which a node could sign by itself, `old_keys` sets them aside, and `key_guard` keeps each such key
+//! from all other nodes, in every command.
+//!
 //! All progress is kept on the hosts, so a run may be interrupted at any point, and the next one continues.
 //!
 //! The other commands that work on the folder's hosts share its `session`: `migrate` for `cluster migrate` and `cluster migrate-back`,
@@ -30,11 +33,13 @@ mod fetch;
 mod finding;
 mod fleet;
 mod health;
+mod key_guard;
 mod logs;
 mod migrate;
 mod node_check;
 mod node_release;
 mod observed;
+mod old_keys;
 mod plan;
 mod probe;
 mod record;

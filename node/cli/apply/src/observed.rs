@@ -8,8 +8,8 @@ use alloy_primitives::Address;
 use ollin_client::NeededKey;
 use ollin_folder::source::env_file::{self, EnvVariables};
 use ollin_folder::source::{
-    ApplyHistory, Description, FetchedEdits, Files, HOST_OVERRIDE_FILE, NodeLayout, NodeVariables, OVERRIDE_FILE, WayBackStage,
-    has_way_back_notice, node_variables, text_of,
+    ApplyHistory, Description, FetchedEdits, Files, HOST_OVERRIDE_FILE, NodeLayout, NodeVariables, OVERRIDE_FILE, RenderedNode,
+    WayBackStage, has_way_back_notice, node_variables, text_of,
 };
 use ollin_protocol::official::Family;
 use serde::{Deserialize, Serialize};
@@ -18,6 +18,7 @@ use crate::bypass::Bypass;
 use crate::companion_files::COMPANION_SETTINGS;
 use crate::fallback::Fallback;
 use crate::health::ReplicaHealth;
+use crate::old_keys::OwnKeysRecord;
 use crate::record::{AppliedRecord, is_keystore};
 use crate::setup::{NodeCommands, SettingsFileUse};
 
@@ -37,6 +38,8 @@ pub(crate) struct Observed {
     pub(crate) unreachable: BTreeMap<HostName, String>,
     /// The cluster as a running majority sees it, or `None` if there is none or the cluster is not created.
     pub(crate) cluster: Option<ObservedCluster>,
+    /// The attesters for which each node was last known to be able to sign by itself. A node that is not listed may have any.
+    pub(crate) recorded_own_keys: BTreeMap<String, BTreeSet<Address>>,
 }
 
 /// The files and the service of a replica or a companion.
@@ -71,6 +74,7 @@ pub(crate) struct ObservedReplica {
     /// The cluster's attesters whose keys the replica has loaded.
     pub(crate) loaded_keys: BTreeSet<Address>,
     pub(crate) pending: Option<PendingRestart>,
+    pub(crate) own_keys: Option<OwnKeysRecord>,
 }
 
 /// The state of a halted replica's log.
@@ -305,6 +309,13 @@ impl ObservedNode {
         let delivered = node_variables(&self.host.files);
         let differs = |name: &str| delivered.get(name).is_some_and(|value| value != running.get(name).map_or("", String::as_str));
         differs("VALIDATOR_HA_DATABASE_URL") || differs("KEY_STORE_DIRECTORY")
+    }
+
+    /// Checks whether the node signs with the keys in its own files, or can come back with them, although it is to have `wanted`.
+    pub(crate) fn relies_on_own_keys(&self, wanted: &RenderedNode) -> bool {
+        let generated = NodeVariables(&wanted.environment).keystore_path();
+        let runs_with_others = self.variables.as_ref().is_some_and(|running| NodeVariables(running).keystore_path() != generated);
+        !wanted.has_generated_keystore() || runs_with_others || self.presence == NodePresence::Outdated
     }
 
     /// Returns the place on the node's host of a path that the node sees.

@@ -3,6 +3,7 @@
 mod bypasses;
 mod companions;
 mod nodes;
+mod old_keys;
 mod refusals;
 mod replicas;
 mod step;
@@ -41,8 +42,7 @@ pub(crate) enum AcceptWord {
     Unheard,
     /// No official node signs without Ollin any more, so give the nodes Ollin's database
     OldNodesStopped,
-    /// A moved node's own files still have keys, with which it would sign twice if it lost Ollin's settings. Give them to a further
-    /// node anyway
+    /// A node that may still have old keys never signs with them, because its host is lost. Give them to other nodes anyway
     OldKeys,
     /// With a fetch: this copy has all hosts, nodes, publishers and keys, so use it although the hosts cannot complete it
     FolderComplete,
@@ -80,14 +80,20 @@ impl Planner<'_> {
     /// Returns the steps, on the assumption that each one succeeds.
     pub(crate) fn plan(self) -> Result<ApplyPlan, CommandRefused> {
         self.check()?;
+        let (steps, expected) = self.predict();
+        let afterwards = Planner { observed: &expected, ..self };
+        Ok(ApplyPlan { steps, findings: afterwards.findings(), temporary_obstacle: afterwards.temporary_obstacle() })
+    }
+
+    /// Returns the steps, and the state after them.
+    fn predict(self) -> (Vec<ApplyStep>, Observed) {
         let mut expected = self.observed.clone();
         let mut steps = Vec::new();
         while let Some(step) = (Planner { observed: &expected, ..self }).next_step().filter(|step| !steps.contains(step)) {
             step.predict(self.wanted, &mut expected);
             steps.push(step);
         }
-        let afterwards = Planner { observed: &expected, ..self };
-        Ok(ApplyPlan { steps, findings: afterwards.findings(), temporary_obstacle: afterwards.temporary_obstacle() })
+        (steps, expected)
     }
 
     /// Returns the most urgent step. Files that need no restart come first, because one of them may revoke a secret.
@@ -99,6 +105,7 @@ impl Planner<'_> {
             .or_else(|| self.restart_replica())
             .or_else(|| self.record_folder())
             .or_else(|| self.bind_attesters())
+            .or_else(|| self.set_keys_aside())
             .or_else(|| self.list_files())
             .or_else(|| self.finish_companion())
             .or_else(|| self.upgrade_companion())
@@ -125,6 +132,7 @@ impl Planner<'_> {
             findings.remaining.push("finish the way back with `ollin cluster migrate-back`".to_owned());
         } else {
             self.cluster_findings(&mut findings);
+            self.old_key_findings(&mut findings);
             self.bypass_findings(&mut findings);
             self.node_findings(&mut findings);
         }

@@ -27,6 +27,7 @@ const SCRIPT: &str = concat!(
     include_str!("../../../../deploy/init/host/node-systemd"),
     include_str!("../../../../deploy/init/host/file-list"),
     include_str!("../../../../deploy/init/host/retire"),
+    include_str!("../../../../deploy/init/host/old-keys"),
     include_str!("../../../../deploy/init/apply-host"),
 );
 /// A command that runs its arguments as root.

@@ -7,6 +7,7 @@ use ollin_folder::source::{
     AppliedFolder, ApplyHistory, Description, Files, OVERRIDE_FILE, RenderedCluster, SourceFolder, Standing,
 };
 
+use crate::key_guard::Attesters;
 use crate::observed::{HostName, Observed, ObservedNode};
 use crate::record::{AppliedRecord, differing, is_keystore, with_hashed_keys};
 
@@ -26,6 +27,8 @@ pub(crate) struct Wanted {
     pub(crate) purpose: RunPurpose,
     /// True if the folder has the files for a way back by hand.
     pub(crate) has_way_back_files: bool,
+    /// The attesters with which the move has seen each node.
+    pub(crate) attesters_before_move: BTreeMap<String, BTreeSet<Address>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +49,9 @@ impl Wanted {
         for files in rendered.replicas.values_mut().chain(rendered.nodes.values_mut().map(|node| &mut node.signing_files)) {
             *files = with_hashed_keys(files);
         }
+        let seen = folder.before_move().unwrap_or_default().keys;
         Self {
+            attesters_before_move: seen.into_iter().map(|(name, keys)| (name, keys.coinbases.into_keys().collect())).collect(),
             cluster_id: folder.cluster().cluster_id.clone(),
             description: folder.description().clone(),
             addresses: folder.cluster().replicas.iter().map(|replica| (replica.id.get(), replica.address.clone())).collect(),
@@ -77,6 +82,19 @@ impl Wanted {
     /// Checks whether a node's host has the files that give the node this cluster's database, also from before a recovery.
     pub(crate) fn has_moved(&self, node: &ObservedNode) -> bool {
         self.own_ids().into_iter().any(|id| node.has_files_of(id))
+    }
+
+    /// Returns the attesters for which a node can sign through the cluster only once it has all its files.
+    pub(crate) fn new_attesters(&self, name: &str, node: &ObservedNode) -> Attesters {
+        let wanted = &self.rendered.nodes[name];
+        if wanted.has_generated_keystore() {
+            Attesters::These(&wanted.attesters - &node.host.record.accounts)
+        } else if self.has_moved(node) || node.login_at(&self.cluster_id).is_some() {
+            Attesters::These(BTreeSet::new())
+        } else {
+            // A keystore that the operator writes may have any attester, unless the move has read it.
+            self.attesters_before_move.get(name).cloned().map_or(Attesters::Unknown, Attesters::These)
+        }
     }
 
     /// Returns the paths at which a node's host differs from the folder.

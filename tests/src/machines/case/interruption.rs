@@ -145,12 +145,16 @@ pub(super) async fn resumed_move(site: &OperatorSite) -> Result<()> {
 pub(super) async fn kill_after_the_lock(site: &OperatorSite) -> Result<()> {
     start_replicas(site).await?;
     site.wait_for_block(site.chain.clock.slot_now()).await?;
-    let migrate = site.folder.spawn(MIGRATE)?;
-    let imports = || async { fs::read_to_string(migrate.log()).ok().filter(|output| output.contains("Step: importing")) };
-    until_every(POLL_INTERVAL, "the step after the lock", STEP_TIMEOUT, imports).await.with_context(|| migrate.tail(5))?;
-    drop(migrate);
+    kill_at(site, MIGRATE, "Step: importing").await?;
     ensure!(site.is_table_locked().await?, "the table is imported before its lock");
     Ok(())
+}
+
+/// Kills a command as soon as it has printed `step`, and returns its output.
+pub(super) async fn kill_at(site: &OperatorSite, command: &str, step: &str) -> Result<String> {
+    let child = site.folder.spawn(command)?;
+    let has_printed = || async { fs::read_to_string(child.log()).ok().filter(|output| output.contains(step)) };
+    until_every(POLL_INTERVAL, step, STEP_TIMEOUT, has_printed).await.with_context(|| child.tail(5))
 }
 
 async fn start_replicas(site: &OperatorSite) -> Result<()> {

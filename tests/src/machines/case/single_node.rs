@@ -36,6 +36,7 @@ async fn move_to_ollin(site: &OperatorSite, node: &HostedNode) -> Result<()> {
 
     node.machine.run(printed_command(&first_run, "systemctl")?).await?;
     let second_run = site.folder.run_with_code(second_command, WORK_REMAINS).await?;
+    node.ensure_has_no_own_keystore()?;
     node.machine.run(printed_command(&second_run, "systemctl")?).await?;
     node.wait_for_start().await?;
     node.machine.run("systemctl is-enabled aztec").await.context("the node would not start at the next boot")?;

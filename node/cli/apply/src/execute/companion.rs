@@ -7,6 +7,7 @@ use ollin_folder::source::Files;
 
 use super::{StepExecutor, record_files};
 use crate::companion_files::reverted_files;
+use crate::key_guard::KeysCleared;
 use crate::observed::HostName;
 use crate::plan::ApplyStep;
 use crate::record::AppliedRecord;
@@ -72,8 +73,8 @@ impl StepExecutor<'_> {
         }
         let records = record_files([during, after], self.run)?;
         let changes = files.into_iter().map(|(path, file)| (path, Some(file))).collect();
-        let action = HostAction::Deliver { node_service: Some(&self.wanted.description.nodes[node].service) };
-        self.fleet.host(&name)?.send(action, &changes, &records).await.map(drop)
+        let cleared = KeysCleared::without_keystore(&self.wanted.description, node, &changes)?;
+        self.fleet.host(&name)?.send(HostAction::DeliverToNode(&cleared), &changes, &records).await.map(drop)
     }
 
     /// Takes the release from the other companions that have not started with it, and returns the end of the error message.

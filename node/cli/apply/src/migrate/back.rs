@@ -17,6 +17,7 @@ mod databases;
 mod decision;
 mod files_only;
 mod limit;
+mod old_keys;
 mod progress;
 mod question;
 mod release;
@@ -26,9 +27,10 @@ mod retirement;
 mod steps;
 mod trial;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use alloy_primitives::Address;
 use anyhow::{Context, Result};
 pub use arguments::WayBackArgs;
 use checks::WayBackChecked;
@@ -66,6 +68,8 @@ struct WayBack<'a> {
     table: Option<MarkedTable<'a>>,
     /// The keystore of each node that will sign. It is empty for a node that keeps its own.
     keystores: BTreeMap<String, Files>,
+    /// The attesters in each of those keystores that Ollin writes.
+    returned_keys: BTreeMap<String, BTreeSet<Address>>,
     /// The URL and the role with which each node has reached the table.
     databases: BTreeMap<String, TableView>,
     findings: ApplyFindings,
@@ -131,6 +135,7 @@ impl WayBackSteps for WayBack<'_> {
     }
 
     async fn end_signing(&mut self, checked: WayBackChecked) -> Result<SigningEnded, CliError> {
+        self.set_old_keys_aside().await?;
         Ok(self.release_or_retire(checked).await?)
     }
 
@@ -202,6 +207,7 @@ fn is_recipient(destination: &Destination, node: &str) -> bool {
     match destination {
         Destination::Postgres => true,
         Destination::Node(only) => only == node,
+        Destination::AsBefore(nodes) => nodes.contains_key(node),
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod arguments;
 mod checks;
+mod old_keys;
 mod replicas;
 mod report;
 mod stopped_nodes;
@@ -34,6 +35,7 @@ use super::order::{MoveOutcome, move_nodes};
 use super::stage::{ForwardStage, LockOwner, LogState, MoveFacts, MoveStage, moved_back};
 use crate::arguments::ApplyArgs;
 use crate::node_check::NodeChecks;
+use crate::plan::AcceptWord;
 use crate::report::ApplyReport;
 use crate::session::{FolderSession, confirm};
 
@@ -157,9 +159,7 @@ impl NodeMove<'_> {
 
     /// Returns the attesters that the nodes will have, including those in keystores that the operator writes.
     fn attesters_after_move(&self) -> Result<BTreeSet<Address>> {
-        let mut own = self.session.folder.before_move()?.keys;
-        own.retain(|name, _| self.rendered.nodes.get(name).is_some_and(|node| !node.has_generated_keystore()));
-        Ok(own.into_values().flat_map(|keys| keys.coinbases.into_keys()).chain(self.rendered.attesters.iter().copied()).collect())
+        self.session.attesters_after_move(&self.rendered)
     }
 
     /// Asks the operator at a terminal, and then observes the hosts again.
@@ -197,6 +197,7 @@ impl NodeMove<'_> {
             // In a cluster that has been signing, the folder may have gained other changes, which need the operator's approval.
             ApplyArgs::for_move().asking_beyond_the_move()
         };
+        let arguments = arguments.accepting(self.consent.accepts_old_keys.then_some(AcceptWord::OldKeys));
         let early_steps = std::mem::take(&mut self.report.steps);
         self.report = self.session.apply(&arguments).await?;
         self.report.steps.splice(..0, early_steps);

@@ -31,17 +31,14 @@ impl<'a> Planner<'a> {
         let node = &self.observed.nodes[name];
         let Some(cluster) = &self.observed.cluster else { return Some("the cluster is created and has a quorum") };
         let is_moved = self.wanted.has_moved(node) || self.uses_cluster(node);
-        let is_closed = self.wanted.history.is_old_database_closed || self.has_word_for_old_nodes();
         let has_new_keys = !self.wanted.accounts(&HostName::Node(name.clone())).is_subset(&node.host.record.accounts);
         let logins = self.wanted.rendered.replicas.values().next().map(secrets).unwrap_or_default();
         let leaves_valid_login =
             node.login_at(&self.wanted.cluster_id).is_some_and(|old| old != wanted.login && logins.contains_key(&old));
-        if (!is_closed && !is_moved) || self.is_held_back(node) {
+        if self.awaits_old_nodes(node) {
             Some("no node can sign without Ollin. If that is so, apply with `--accept old-nodes-stopped`")
-        } else if self.would_share_old_keys(name) {
-            Some(
-                "no other node's own files have those keys. Move them offline as the warning says, or apply with `--accept old-keys`",
-            )
+        } else if self.held_back(name).is_some() {
+            Some("no other node can sign with those keys by itself")
         } else if !is_moved && node.settings_file.obstacle.as_ref().is_some_and(|obstacle| !obstacle.is_warning()) {
             Some("they would take effect")
         } else if leaves_valid_login && !self.all_replicas_have(|path| path == "cluster/secrets") {
@@ -56,6 +53,13 @@ impl<'a> Planner<'a> {
         } else {
             None
         }
+    }
+
+    /// Checks whether a node must wait for its settings, because a node may still sign without Ollin.
+    fn awaits_old_nodes(self, node: &ObservedNode) -> bool {
+        let is_moved = self.wanted.has_moved(node) || self.uses_cluster(node);
+        let is_closed = self.wanted.history.is_old_database_closed || self.has_word_for_old_nodes();
+        (!is_closed && !is_moved) || self.is_held_back(node)
     }
 
     /// Returns the paths at which a node's host differs from the folder.
@@ -153,7 +157,7 @@ impl<'a> Planner<'a> {
             if self.observed.cluster.is_some() && has_raw_keys && are_spare {
                 findings.warnings.push(format!(
                     "{name} still has keys that the cluster holds too: move them to offline storage once it signs through Ollin. They \
-                     are in its `keys`, in its `.env`, or in a copy of that file in `.ollin-node/replaced`"
+                     are below its `keys`, in its `.env`, or in a copy of that file in `.ollin-node/replaced`"
                 ));
             }
         }
@@ -219,7 +223,12 @@ impl<'a> Planner<'a> {
             return Some(publisher_task(name));
         }
         if let Some(obstacle) = self.unmet_condition(name).filter(|_| !self.node_differences(name, FileScope::All).is_empty()) {
-            return Some(format!("{name} gets its settings and its keystore only when {obstacle}"));
+            return Some(
+                match self.held_back(name).filter(|_| self.observed.cluster.is_some() && !self.awaits_old_nodes(node)) {
+                    Some(held) => format!("{name} {held}"),
+                    None => format!("{name} gets its settings and its keystore only when {obstacle}"),
+                },
+            );
         }
         if self.is_held_back(node) {
             return Some(format!("{name} must not start with Ollin's settings while a node can sign without them"));

@@ -8,8 +8,10 @@ use ollin_text::{comma_separated, counted};
 use serde::Serialize;
 
 use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS};
+use crate::fallback::Fallback;
 use crate::health::ReplicaHealth;
 use crate::observed::{HostName, Installation, Observed, PendingRestart};
+use crate::old_keys::OldKeys;
 use crate::record::{AppliedRecord, differing, is_keystore};
 use crate::setup::ListChange;
 use crate::wanted::{FileScope, Wanted, files_for};
@@ -30,6 +32,12 @@ pub(crate) enum ApplyStep {
     ListFiles {
         node: String,
         change: ListChange,
+    },
+    /// The step renames a node's old keystores, and comments out the keys among its variables. `places` is empty if the host can
+    /// show those only after an earlier step.
+    SetKeysAside {
+        node: String,
+        places: BTreeSet<String>,
     },
     Start {
         replica: u64,
@@ -69,9 +77,23 @@ impl ApplyStep {
                 let neighbours = state.hosts().map(|(name, _)| name).filter(|name| wanted.share_machine(state, [name, host]));
                 for name in Vec::from_iter(neighbours) {
                     state.host_mut(&name).installed_release.clone_from(&wanted.release);
+                    // The previous release may have been too old for the examination.
+                    if let HostName::Node(name) = &name
+                        && let Some(node) = state.nodes.get_mut(name).filter(|node| matches!(node.fallback, Fallback::Unknown(_)))
+                    {
+                        node.fallback = Fallback::Unexamined;
+                    }
                 }
             }
             Self::Deliver { host, files, scope } => {
+                // A new node can be examined once its host has some files, and is expected to have no keys.
+                if let HostName::Node(name) = host
+                    && let Some(node) = state.nodes.get_mut(name)
+                    && node.fallback == Fallback::Unexamined
+                    && !wanted.has_moved(node)
+                {
+                    node.fallback = Fallback::Harmless;
+                }
                 write_files(wanted, (host, *scope), files, state.host_mut(host));
                 if let HostName::Replica(id) = host
                     && files.contains("cluster/cluster.json")
@@ -90,6 +112,10 @@ impl ApplyStep {
                 let file = &mut state.nodes.entry(node.clone()).or_default().settings_file;
                 file.change = None;
                 file.is_unread &= !matches!(change, ListChange::Write { .. });
+            }
+            Self::SetKeysAside { node, .. } => {
+                let fallback = &mut state.nodes.entry(node.clone()).or_default().fallback;
+                *fallback = fallback.old_keys().map_or(Fallback::Harmless, OldKeys::remainder);
             }
             Self::Start { replica: id, files } | Self::Restart { replica: id, files, .. } => {
                 let is_new = state.is_new();
@@ -128,6 +154,14 @@ impl ApplyStep {
         }
     }
 
+    /// Checks whether the operator's approval of this step includes the step that is `due`.
+    pub(crate) fn covers(&self, due: &Self) -> bool {
+        match (self, due) {
+            (Self::SetKeysAside { node, places }, Self::SetKeysAside { node: other, .. }) if places.is_empty() => node == other,
+            _ => self == due,
+        }
+    }
+
     /// Checks whether the step changes nothing but a host's record.
     pub(crate) fn only_records(&self) -> bool {
         matches!(self, Self::Deliver { files, .. } if files.is_empty())
@@ -152,6 +186,7 @@ impl ApplyStep {
             Self::StartCompanion { node }
             | Self::RestartCompanion { node }
             | Self::EndDrain { node }
+            | Self::SetKeysAside { node, .. }
             | Self::ListFiles { node, .. } => Some(HostName::Node(node.clone())),
             Self::Bind { .. } => None,
         }
@@ -202,6 +237,12 @@ impl fmt::Display for ApplyStep {
                 write!(f, "{host}: update {}", first_few(&files.iter().map(|path| host.shown_path(path)).collect()))
             }
             Self::ListFiles { node, change } => write!(f, "{node}: {change}"),
+            Self::SetKeysAside { node, places } if places.is_empty() => {
+                write!(f, "{node}: set aside any old keys with which it could sign by itself, and delete none")
+            }
+            Self::SetKeysAside { node, places } => {
+                write!(f, "{node}: set its old keys aside, and delete none: {}", first_few(places))
+            }
             Self::Start { replica, .. } => write!(f, "replica {replica}: deliver its files and start it"),
             Self::Restart { replica, files, .. } if files.is_empty() => {
                 write!(f, "replica {replica}: restart it with the installed release")

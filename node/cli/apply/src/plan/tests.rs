@@ -3,6 +3,7 @@
 mod bypasses;
 mod companions;
 mod model;
+mod old_keys;
 mod recovery;
 mod repair;
 

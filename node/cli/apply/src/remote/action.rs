@@ -7,6 +7,7 @@ use ollin_folder::ClusterUse;
 use serde_json::json;
 
 use crate::health::ReplicaHealth;
+use crate::key_guard::KeysCleared;
 
 /// A call of the script that runs on a host. The script's function of the same name describes it.
 #[derive(Clone, Copy)]
@@ -24,7 +25,12 @@ pub(crate) enum HostAction<'a> {
     ProbeStaged { service: &'a str, name: &'a str },
     Retire { cluster_id: &'a str, data_directory: Option<&'a str> },
     Load,
-    Deliver { node_service: Option<&'a str> },
+    DeliverToReplica,
+    DeliverToNode(&'a KeysCleared),
+    ProbeOldKeys { service: &'a str, name: &'a str },
+    SetAside { cluster_id: &'a str, service: &'a str, name: &'a str },
+    PutBack { cluster_id: &'a str },
+    KeepOwnKeys,
     LinkOverride,
     ListOverride { service: &'a str },
     Restart { health_before: ReplicaHealth, usage: ClusterUse },
@@ -60,8 +66,12 @@ impl HostAction<'_> {
             Self::LinkOverride => &["link_override"],
             Self::ListOverride { service } => &["list_override", service],
             Self::Load => &["load"],
-            Self::Deliver { node_service: None } => &["deliver"],
-            Self::Deliver { node_service: Some(service) } => &["deliver", service],
+            Self::DeliverToReplica => &["deliver"],
+            Self::DeliverToNode(cleared) => &["deliver", cleared.service()],
+            Self::ProbeOldKeys { service, name } => &["probe_old_keys", service, name],
+            Self::SetAside { cluster_id, service, name } => &["set_aside", &format!("{cluster_id:.8}"), service, name],
+            Self::PutBack { cluster_id } => &["put_back", &format!("{cluster_id:.8}")],
+            Self::KeepOwnKeys => &["keep_own_keys"],
             Self::Restart { health_before, usage: ClusterUse::Signing } => {
                 &["restart", &json!(health_before).to_string(), "--node"]
             }

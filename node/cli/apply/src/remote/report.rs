@@ -23,6 +23,8 @@ pub(crate) struct HostReport {
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum HostFact {
     Record,
+    /// The record of the attesters in the nodes' own files.
+    OwnKeys,
     /// A text that tells this machine from all others until it reboots.
     Machine,
     /// The progress of a restart that is not confirmed, and the replica's health before it.

@@ -1,12 +1,16 @@
 //! Checks the script's input and output, and runs its delivery on a node's folder.
 
 use std::fs;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Component, Path};
 use std::process::Command;
 
+use ollin_folder::source::sha256;
 use ollin_fuzz::Fuzz;
 
 use super::*;
+use crate::key_guard::KeysCleared;
+use crate::old_keys::{KeyPart, OldKeyFile, OldKeys};
 use crate::setup::{NodeSetup, Obstacle};
 
 #[test]
@@ -72,7 +76,10 @@ fn a_node_finds_either_all_old_keystores_or_only_the_new_one_wherever_a_delivery
     let keystore = |entry: &str| serde_json::json!({ "validators": [entry] }).to_string().into_bytes();
     let new = Files::from(["keystore.json", "encrypted/a.p12"].map(|name| (format!("ollin-keys/{name}"), keystore("new"))));
     let records = Files::from(["record-during", "record-after"].map(|name| (name.to_owned(), Vec::new())));
-    let deliver = HostAction::Deliver { node_service: Some("node") };
+    let description =
+        serde_json::json!({ "use": "signing", "runtime": "compose", "hosts": {}, "nodes": { "a": { "service": "node" } } });
+    let cleared = KeysCleared::without_keystore(&serde_json::from_value(description).unwrap(), "a", &FileChanges::new()).unwrap();
+    let deliver = HostAction::DeliverToNode(&cleared);
     for old in [&["a.json"][..], &["-a $(b).json", "c.json"], &["a.json", "keystore.json"]] {
         let mut changes = FileChanges::from_iter(old.iter().map(|name| (format!("ollin-keys/{name}"), None)));
         changes.extend(new.clone().into_iter().map(|(path, file)| (path, Some(file))));
@@ -115,6 +122,48 @@ fn compose_finds_ollins_settings_wherever_the_rename_of_their_file_is_killed() {
         assert_eq!(read(if is_listed { "ollin.override.yml" } else { "docker-compose.override.yml" }).unwrap(), SETTINGS);
         assert_eq!(read("docker-compose.override.yml").is_none(), is_finished);
         assert!(!is_listed || fs::read_dir(folder.path().join(".ollin-node/replaced")).unwrap().count() == 1, "a copy is kept");
+        is_finished
+    };
+    assert!((0..20).find(is_finished_with).unwrap() >= 3);
+}
+
+/// Returns the contents, the mode and the owner of each of these files that exists in `folder`.
+fn state_of(folder: &Path, names: &[&str]) -> Vec<Option<(Vec<u8>, u32, u32)>> {
+    let state = |path: &Path| fs::metadata(path).ok().map(|facts| (fs::read(path).unwrap(), facts.mode(), facts.uid()));
+    names.iter().map(|name| state(&folder.join(name))).collect()
+}
+
+#[test]
+fn old_keys_are_set_aside_whole_and_come_back_as_they_were_wherever_that_is_killed() {
+    const NAMES: [&str; 3] = [".env", "keys/-a $(b).json", "keys/c.json"];
+    const TEXTS: [&str; 3] = ["A=1\r\nVALIDATOR_PRIVATE_KEYS=\"k,\nl\"\nB=2", "first", "second"];
+    let set_aside = HostAction::SetAside { cluster_id: "0123abcdef", service: "node", name: "a" };
+    let is_finished_with = |renames: &usize| {
+        let temporary = tempfile::tempdir().unwrap();
+        let folder = temporary.path();
+        fs::create_dir(folder.join("keys")).unwrap();
+        let mut keys = OldKeys::default();
+        for (name, text) in NAMES.into_iter().zip(TEXTS) {
+            fs::write(folder.join(name), text).unwrap();
+            fs::set_permissions(folder.join(name), PermissionsExt::from_mode(0o640)).unwrap();
+            let part = if name == ".env" { KeyPart::Lines([2, 3].into()) } else { KeyPart::Keystore };
+            keys.files.insert(folder.join(name).display().to_string(), OldKeyFile { hash: sha256(text), part });
+        }
+        let before = state_of(folder, &NAMES);
+
+        let input = encode(&FileChanges::new(), &[("old-keys".to_owned(), keys.host_list().into_bytes())].into());
+        let is_finished = run_script(folder, set_aside, &input, *renames).is_some();
+        if is_finished {
+            let variables = ollin_folder::source::env_file::parse(&fs::read_to_string(folder.join(".env")).unwrap());
+            assert!(variables.keys().eq(["A", "B"]) && loaded_entries(&folder.join("keys")).is_empty());
+            assert_eq!(state_of(&folder.join("keys/.ollin-set-aside"), &["-a $(b).json", "c.json"]), before[1..]);
+            run_script(folder, HostAction::PutBack { cluster_id: "another0" }, "", 100).unwrap();
+            assert!(!folder.join(NAMES[2]).exists(), "another cluster's folder has put a key back");
+        }
+
+        run_script(folder, HostAction::PutBack { cluster_id: "0123abcdef" }, "", 100).unwrap();
+        assert_eq!(state_of(folder, &NAMES), before, "after {renames} renames");
+        assert_eq!(fs::read_dir(folder.join("keys")).unwrap().count(), 2, "nothing else is left");
         is_finished
     };
     assert!((0..20).find(is_finished_with).unwrap() >= 3);

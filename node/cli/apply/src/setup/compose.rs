@@ -140,7 +140,11 @@ impl<'a> ComposeProject<'a> {
         let mut configured = environment_of(self.service());
         configured.retain(|_, value| value.contains(char::is_alphanumeric));
         configured.extend(self.delivered.variables.clone());
-        let is_from_shell = |name: &&str| NodeVariables(&of_container).get(name).is_some() && !configured.contains_key(*name);
+        // A container keeps a variable that Ollin has set aside until it is created anew.
+        let set_aside = self.facts.lines("variables-set-aside");
+        let is_from_shell = |name: &&str| {
+            NodeVariables(&of_container).get(name).is_some() && !configured.contains_key(*name) && !set_aside.contains(name)
+        };
         let from_shell = unset_variables(self.facts.text("config-warnings")).filter(is_from_shell);
         let file = self.facts.text("env-file");
         let mut obstacles =

@@ -25,6 +25,10 @@ pub struct BeforeMove {
     pub keys: BTreeMap<String, NodeKeys>,
     /// True from the delivery of a stopped node's files until the cluster is seen to be created.
     pub awaits_creation: bool,
+    /// The attesters for which each node was last seen to be able to sign by itself. A node without any has no old keys.
+    pub own_attesters: BTreeMap<String, BTreeSet<Address>>,
+    /// The number of changes of `own_attesters`, by which the newest among this copy and the hosts' is found.
+    pub own_attesters_version: u64,
 }
 
 /// The accounts in a node's keystores and variables.

@@ -64,6 +64,8 @@ pub enum Destination {
     Postgres,
     /// This node alone gets the keys, and has no database.
     Node(String),
+    /// The move of several nodes without a database is given up, and each gets the attesters that only it had.
+    AsBefore(BTreeMap<String, BTreeSet<Address>>),
 }
 
 /// The end of the cluster's signing for the released attesters.

@@ -34,9 +34,9 @@ pub struct WayBackArgs {
     /// Do not ask. Releasing the attesters then needs `--accept release`
     #[arg(long)]
     pub(super) yes: bool,
-    /// Give your word for the step that cannot be undone
+    /// Give your word for a step that cannot be undone. Repeatable
     #[arg(long, value_name = "WORD")]
-    pub(super) accept: Option<WayBackWord>,
+    pub(super) accept: Vec<WayBackWord>,
     /// Only write the nodes' files into the folder way-back, without SSH. This is for a cluster that has lost its quorum
     #[arg(long, conflicts_with = "dry_run")]
     pub(super) files_only: bool,
@@ -49,6 +49,8 @@ pub struct WayBackArgs {
 pub(super) enum WayBackWord {
     /// This cluster is never to sign for the attesters again
     Release,
+    /// A node that may still have old keys never signs with them, because its host is lost. Give them to other nodes anyway
+    OldKeys,
 }
 
 impl WayBackArgs {
@@ -63,6 +65,7 @@ impl WayBackArgs {
         let destination = match (recorded, named) {
             // By hand, the operator stops all nodes first, and may have to replace a lost destination.
             (_, Some(named)) if self.files_only => named,
+            (Some(recorded @ Destination::AsBefore(_)), Some(Destination::Node(_))) => return Ok(recorded.clone()),
             (Some(recorded), Some(named)) if *recorded != named => {
                 bail!(refusal("an earlier run has chosen another destination: leave out --to-node and --to-postgres"))
             }

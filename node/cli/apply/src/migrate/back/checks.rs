@@ -6,7 +6,7 @@ use alloy_primitives::Address;
 use anyhow::{Result, bail, ensure};
 use ollin_client::CliError;
 use ollin_console::errln;
-use ollin_folder::source::{Destination, Files, NodeKeys, OVERRIDE_FILE, WayBackStage};
+use ollin_folder::source::{Destination, Files, NodeKeys, OVERRIDE_FILE, RenderedNode, WayBackStage};
 use ollin_node_table::MarkedTable;
 use ollin_schema::{CommandRefused, RefusalCode};
 
@@ -42,6 +42,7 @@ impl WayBack<'_> {
         if !self.record.keeps_settings {
             self.choose_keys().await?;
             self.check_nodes().await?;
+            self.check_old_keys().await?;
         }
         let signing_would_end_at = self.try_release().await?;
         if let Some(MarkedTable { mark, schema, .. }) = self.table {
@@ -99,6 +100,7 @@ impl WayBack<'_> {
         let announced = std::mem::take(&mut self.databases);
         let warning_count = self.findings.warnings.len();
         self.keystores.clear();
+        self.returned_keys.clear();
         let checked = self.check_all().await?;
         if !announced.values().map(|view| &view.url).eq(self.databases.values().map(|view| &view.url)) {
             return Err(changed("a node's connection to the table has changed").into());
@@ -110,8 +112,7 @@ impl WayBack<'_> {
     }
 
     async fn choose_keys(&mut self) -> Result<()> {
-        let generated = self.session.folder.keystores_with_keys(&self.rendered, &self.record.returned_attesters());
-        let mut generated = generated.map_err(|error| refusal(format!("{error:#}")))?;
+        let mut generated = self.generated_keystores().map_err(|error| refusal(format!("{error:#}")))?;
         let mut served = BTreeSet::new();
         for name in self.session.observed.nodes.keys() {
             let Some(present) = self.rendered.nodes.get(name) else { continue };
@@ -119,7 +120,10 @@ impl WayBack<'_> {
                 continue;
             }
             let (attesters, keystore) = match generated.remove(name) {
-                Some(new) => (new.attesters, new.signing_files),
+                Some(new) => {
+                    self.returned_keys.insert(name.clone(), new.attesters.clone());
+                    (new.attesters, new.signing_files)
+                }
                 None if present.has_generated_keystore() => continue,
                 None => (self.own_attesters(name).await?, Files::new()),
             };
@@ -129,6 +133,18 @@ impl WayBack<'_> {
             }
         }
         if self.was_created() && self.checks().unobserved().is_empty() { self.check_attesters(&served) } else { Ok(()) }
+    }
+
+    fn generated_keystores(&mut self) -> Result<BTreeMap<String, RenderedNode>> {
+        let returned = self.record.returned_attesters();
+        let Destination::AsBefore(nodes) = &self.record.destination else {
+            return self.session.folder.keystores_with_keys(&self.rendered, &returned);
+        };
+        let mut generated = BTreeMap::new();
+        for (name, own) in nodes {
+            generated.extend(self.session.folder.keystores_with_keys(&self.rendered, &(own & &returned))?.remove_entry(name));
+        }
+        Ok(generated)
     }
 
     /// Returns the attesters of a node whose keystore the operator writes.

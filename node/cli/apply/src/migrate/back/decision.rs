@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use anyhow::{Context, Result, ensure};
-use ollin_folder::source::{Destination, WayBackRecord, WayBackStage};
+use ollin_folder::source::{BeforeMove, Destination, WayBackRecord, WayBackStage};
 
 use super::{WayBack, WayBackArgs, refusal};
 use crate::migrate::order::BackWork;
@@ -25,7 +25,15 @@ impl<'a> WayBack<'a> {
         forget_retired_hosts(&mut session);
         session.observed.require_cluster(session.cluster_id(), &session.folder.history)?;
         let rendered = session.render().await?;
-        let destination = match arguments.destination(&session.folder, earlier.as_ref().map(|record| &record.destination)) {
+        let as_before = if earlier.is_none() && session.observed.cluster.is_none() {
+            // The attesters of a node that has left cluster.toml would sign nowhere.
+            let before = session.folder.before_move()?;
+            as_before(&before).filter(|_| before.keys.keys().all(|name| session.folder.description().nodes.contains_key(name)))
+        } else {
+            None
+        };
+        let chosen = earlier.as_ref().map(|record| &record.destination).or(as_before.as_ref());
+        let destination = match arguments.destination(&session.folder, chosen) {
             // The operator has chosen the destination by hand, and no step depends on it.
             Err(_) if BackWork::at(stage) == BackWork::ReleaseOnly => Destination::Postgres,
             destination => destination?,
@@ -57,11 +65,23 @@ impl<'a> WayBack<'a> {
             knows_databases,
             table: None,
             keystores: BTreeMap::new(),
+            returned_keys: BTreeMap::new(),
             databases: BTreeMap::new(),
             findings: ApplyFindings::default(),
             shown_warnings: 0,
         })
     }
+}
+
+/// Returns the destination for giving up the move of several nodes without a database. Nodes that had a key in common cannot both
+/// get it back, so the operator must name one.
+fn as_before(before: &BeforeMove) -> Option<Destination> {
+    let nodes = BTreeMap::from_iter(
+        before.keys.iter().map(|(name, keys)| (name.clone(), BTreeSet::from_iter(keys.coinbases.keys().copied()))),
+    );
+    let distinct = BTreeSet::from_iter(nodes.values().flatten()).len();
+    let are_disjoint = distinct == nodes.values().map(BTreeSet::len).sum::<usize>();
+    (before.awaits_creation && nodes.len() > 1 && are_disjoint).then_some(Destination::AsBefore(nodes))
 }
 
 /// Checks that no node's files name another database than the one that this copy of the folder has recorded for it.
@@ -108,4 +128,25 @@ pub(super) fn forget_retired_hosts(session: &mut FolderSession) {
     observed.replicas.retain(|_, replica| session.stage_on(&replica.host) != Some(WayBackStage::Retired));
     observed.nodes.retain(|_, node| session.stage_on(&node.host) != Some(WayBackStage::Retired));
     session.observed = observed;
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_folder::source::NodeKeys;
+
+    use super::*;
+
+    #[test]
+    fn giving_up_returns_each_node_to_its_own_keys_unless_two_had_the_same() {
+        let destination = |bytes: [u8; 2]| {
+            let keys = bytes
+                .map(|byte| NodeKeys { coinbases: [(Address::repeat_byte(byte), Address::ZERO)].into(), ..NodeKeys::default() });
+            let keys = ["a", "b"].map(str::to_owned).into_iter().zip(keys).collect();
+            as_before(&BeforeMove { keys, awaits_creation: true, ..BeforeMove::default() })
+        };
+        assert!(
+            matches!(destination([1, 2]), Some(Destination::AsBefore(nodes)) if nodes["b"] == [Address::repeat_byte(2)].into())
+        );
+        assert_eq!(destination([1, 1]), None);
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use ollin_folder::source::{Destination, HOST_OVERRIDE_FILE, OVERRIDE_FILE, SourceFolder, WAY_BACK_FOLDER, WayBackRecord};
 
 use super::report::{WayBackReport, WayBackState};
@@ -20,6 +20,10 @@ pub(super) async fn write_way_back_files(mut folder: SourceFolder, arguments: &W
     let rendered = folder.render().await.map_err(invalid_folder)?;
     let recorded = folder.history.way_back.clone();
     let destination = arguments.destination(&folder, recorded.as_ref().map(|record| &record.destination))?;
+    // These files would give each of those nodes every key.
+    let remedy =
+        "the move of several nodes is being given up: repeat `ollin cluster migrate-back`, or name one node with --to-node";
+    ensure!(!matches!(destination, Destination::AsBefore(_)), refusal(remedy));
     let of_record = recorded.iter().flat_map(|record| &record.attesters);
     let given_up = arguments.removed_attesters(&rendered.attesters.iter().chain(of_record).copied().collect())?;
     let attesters = &recorded.as_ref().map_or_else(|| rendered.attesters.clone(), WayBackRecord::returned_attesters) - &given_up;
@@ -31,7 +35,7 @@ pub(super) async fn write_way_back_files(mut folder: SourceFolder, arguments: &W
         let known = arguments.url_of(name).or(arguments.to_postgres.as_deref()).or_else(|| before.get(name)?.as_deref());
         let url = match destination {
             Destination::Postgres => Some(known.map_or_else(|| arguments.database_url(&folder), |url| Ok(url.to_owned()))?),
-            Destination::Node(_) => None,
+            Destination::Node(_) | Destination::AsBefore(_) => None,
         };
         let mut files = folder.settings_without_ollin(name, present, url.as_deref())?;
         files.extend(keystores.remove(name).unwrap_or_default().signing_files);

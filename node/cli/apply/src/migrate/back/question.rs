@@ -28,13 +28,24 @@ impl WayBack<'_> {
             errln!("An earlier run has ended the cluster's signing.");
         }
         self.session.observed.nodes.keys().for_each(|name| errln!("  {name} {}", self.fate_of(name)));
+        if matches!(self.record.destination, Destination::AsBefore(_)) {
+            errln!("  Each node gets only the attesters that it had before the move, even with --to-node.");
+        }
+        if !self.was_created() && !self.returned_keys.is_empty() {
+            errln!("  The old keys that the move has set aside are put back.");
+        }
+        for (name, keys) in self.keys_in_the_way() {
+            errln!("  The old keys of {name} are set aside, and none is deleted: {}.", first_few(&keys.places()));
+        }
         if !self.is_resumed() && !self.record.keeps_settings {
             self.announce_coinbases().await?;
         }
         if let Some(end) = checked.signing_would_end_at() {
             let restart = match self.record.destination {
                 Destination::Postgres => "unless you have restarted the nodes by then",
-                Destination::Node(_) => "and resumes only when you restart the node, which gets its keys one slot later",
+                Destination::Node(_) | Destination::AsBefore(_) => {
+                    "and resumes only when you restart the node, which gets its keys one slot later"
+                }
             };
             errln!("If you go on now, all signing stops at about {}, {restart}.", time_of_day(end));
         }
@@ -45,7 +56,7 @@ impl WayBack<'_> {
     pub(super) async fn require_word(&mut self, releases: bool) -> Result<()> {
         if self.arguments.yes {
             ensure!(
-                self.arguments.accept == Some(WayBackWord::Release) || !releases,
+                self.arguments.accept.contains(&WayBackWord::Release) || !releases,
                 CommandRefused::new(RefusalCode::Unconfirmed, "a release cannot be undone, so --yes needs `--accept release`")
             );
             return Ok(());

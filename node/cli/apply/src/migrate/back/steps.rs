@@ -1,6 +1,6 @@
 //! The steps of the way back that write to the folder and the hosts.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use futures::future::join_all;
 use ollin_console::errln;
 use ollin_folder::source::{Destination, FileChanges, Files, OVERRIDE_FILE, WayBackRecord, WayBackStage, node_variables};
@@ -8,6 +8,7 @@ use ollin_folder::source::{Destination, FileChanges, Files, OVERRIDE_FILE, WayBa
 use super::WayBack;
 use super::limit::SlotsCleared;
 use crate::execute::record_files;
+use crate::key_guard::KeysCleared;
 use crate::observed::{HostName, Installation};
 use crate::record::{AppliedRecord, WAY_BACK_RUN, is_keystore, with_hashed_keys};
 use crate::remote::HostAction;
@@ -87,7 +88,7 @@ impl WayBack<'_> {
         };
         let url = match self.record.destination {
             Destination::Postgres => Some(self.databases.get(name).context("a node's database is not proven")?.url.as_str()),
-            Destination::Node(_) => None,
+            Destination::Node(_) | Destination::AsBefore(_) => None,
         };
         let replaced = host.files.keys().filter(|path| is_keystore(path) && !keystore.is_empty());
         let new = written(keystore.clone().into_iter().chain(self.settings_file(name, url)?).collect());
@@ -126,16 +127,25 @@ impl WayBack<'_> {
             during.allow(&host.files, path);
             host.record.expect(&host.files, path);
         }
-        let node_service = if let HostName::Node(node) = name { Some(self.session.fleet.service_of(node)) } else { None };
+        let cleared = match name {
+            HostName::Node(node) if stage == WayBackStage::Delivered => {
+                let cleared = self.clear_keys(node, &self.session.observed).map_err(|held| anyhow!("it {held}"))?;
+                self.put_old_keys_back(node).await?;
+                Some(cleared)
+            }
+            HostName::Node(node) => Some(KeysCleared::without_keystore(self.session.folder.description(), node, changes)?),
+            HostName::Replica(_) => None,
+        };
         // A retired host looks new to the next cluster's folder, apart from the files that its node still uses.
         let is_retired = stage == WayBackStage::Retired;
         if is_retired {
-            host.record.files.retain(|path, _| node_service.is_some() && !path.starts_with("companion/"));
+            host.record.files.retain(|path, _| cleared.is_some() && !path.starts_with("companion/"));
             host.record =
                 AppliedRecord { files: host.record.files, ways_back: host.record.ways_back, ..AppliedRecord::default() };
         }
         let records = record_files([during, host.record.clone()], if is_retired { "" } else { WAY_BACK_RUN })?;
-        self.session.fleet.host(name)?.send(HostAction::Deliver { node_service }, changes, &records).await?;
+        let action = cleared.as_ref().map_or(HostAction::DeliverToReplica, HostAction::DeliverToNode);
+        self.session.fleet.host(name)?.send(action, changes, &records).await?;
         Ok(host)
     }
 }

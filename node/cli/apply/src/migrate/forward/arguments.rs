@@ -46,11 +46,11 @@ pub struct MoveArgs {
     #[arg(long)]
     pub family: Option<Family>,
     /// Override a refusal: `unheard` (the recent signing history is unknown), `at_work` (a key has recently signed elsewhere),
-    /// `coinbases` (the folder's coinbases are right, although a node has others) or `rehearsal` (the nodes' releases work with
-    /// Ollin, although a rehearsal has failed). Repeatable
+    /// `coinbases` (the folder's coinbases are right, although a node has others), `rehearsal` (the nodes' releases work with
+    /// Ollin, although a rehearsal has failed) or `old-keys` (a node that may keep its old keys never signs with them). Repeatable
     #[arg(long, value_name = "WORD")]
     accept: Vec<MoveWord>,
-    /// Do not ask before the lock. The command asks only at a terminal, and only in the cluster's folder
+    /// Do not ask before the lock, or before the stopped nodes' files change. The command asks only at a terminal, and only in the cluster's folder
     #[arg(long)]
     pub(super) yes: bool,
 }
@@ -62,6 +62,8 @@ enum MoveWord {
     AtWork,
     Coinbases,
     Rehearsal,
+    #[value(name = "old-keys", alias = "old_keys")]
+    OldKeys,
 }
 
 /// The operator's words for one move.
@@ -71,6 +73,7 @@ pub(crate) struct MoveConsent {
     pub(crate) given_up_attesters: BTreeSet<Address>,
     pub(crate) accepts_coinbases: bool,
     pub(crate) accepts_failed_rehearsal: bool,
+    pub(crate) accepts_old_keys: bool,
 }
 
 impl MoveArgs {
@@ -79,7 +82,7 @@ impl MoveArgs {
         let risk = |word: &MoveWord| match word {
             MoveWord::Unheard => Some(AcceptedRisk::Unheard),
             MoveWord::AtWork => Some(AcceptedRisk::AtWork),
-            MoveWord::Coinbases | MoveWord::Rehearsal => None,
+            MoveWord::Coinbases | MoveWord::Rehearsal | MoveWord::OldKeys => None,
         };
         self.accept.iter().filter_map(risk).collect()
     }
@@ -90,6 +93,7 @@ impl MoveArgs {
             given_up_attesters: AddressList::join(&self.remove)?.into_iter().collect(),
             accepts_coinbases: self.accept.contains(&MoveWord::Coinbases),
             accepts_failed_rehearsal: self.accept.contains(&MoveWord::Rehearsal),
+            accepts_old_keys: self.accept.contains(&MoveWord::OldKeys),
         })
     }
 
@@ -177,6 +181,7 @@ mod tests {
             given_up_attesters: BTreeSet::new(),
             accepts_coinbases: false,
             accepts_failed_rehearsal: false,
+            accepts_old_keys: false,
         };
         let [vouched, other] = ["a", "b"].map(|host| CheckTopic { host, subject: "signing" });
         assert_eq!(consent.objection(&vouched.unknown("why", "remedy")), None);

@@ -58,6 +58,7 @@ impl NodeMove<'_> {
         if table.is_none() && self.stop_tasks().is_empty() {
             self.require_safe(None).await?;
         }
+        self.require_old_keys_closed(mark).await?;
         Ok(NodesReady(()))
     }
 

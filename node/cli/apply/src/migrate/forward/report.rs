@@ -58,7 +58,7 @@ impl NodeMove<'_> {
 
     /// Returns the operator's tasks between the two runs that move nodes without a database.
     fn tasks_before_creation(&self) -> Result<Vec<String>, CliError> {
-        let mut tasks = self.stop_tasks();
+        let mut tasks = [self.stop_tasks(), self.old_key_tasks()].concat();
         tasks.push(format!(
             "if nothing else signs with these keys, then run `{}`. The word at_work is there because the search for other signers \
              will often find this node's own recent signatures",

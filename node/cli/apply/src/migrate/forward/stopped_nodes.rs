@@ -43,6 +43,7 @@ impl MoveSteps for StoppedNodesMove<'_, '_> {
         // Until the operator has given their word, the trial assumes the words of the command that this run prints.
         let arguments = if run.awaits_operator() { &run.arguments.after_stop() } else { run.arguments };
         let trial = run.client.try_creation(arguments.create_request(&run.attesters_after_move()?), None, None).await?;
+        run.old_key_notices().iter().for_each(|notice| run.announce(notice));
         Ok(run.with_trial(ready, &trial))
     }
 
@@ -78,9 +79,10 @@ impl MoveSteps for StoppedNodesMove<'_, '_> {
         Ok(NodesStopped(()))
     }
 
-    /// Gives the nodes their files before the creation, so that none can come back with its old keys after the first floor.
+    /// Takes the nodes' old keys, and gives them their files. None can thus come back with those keys after the first floor.
     async fn hand_over(&mut self, stopped: NodesStopped) -> Result<NodesStopped, CliError> {
         let run = &mut *self.0;
+        run.set_old_keys_aside().await?;
         if run.session.observed.nodes.values().any(|node| !run.session.has_ollins_files(node)) {
             errln!("Step: giving the stopped nodes their files.");
         }
@@ -120,14 +122,25 @@ impl NodeMove<'_> {
         let FolderSession { folder, fleet, observed, .. } = &self.session;
         let wanted = &Wanted::new(folder, self.rendered.clone(), None);
         let timeout = ApplyArgs::for_move().timeout();
-        let executor =
-            StepExecutor { fleet, wanted, rendered: &self.rendered, observed, release: None, run: &run, finished: &[], timeout };
+        let executor = StepExecutor {
+            fleet,
+            wanted,
+            rendered: &self.rendered,
+            observed,
+            guard: self.key_guard(observed),
+            release: None,
+            run: &run,
+            finished: &[],
+            timeout,
+        };
+        let mut steps = Vec::new();
         for name in observed.nodes.keys().filter(|name| self.rendered.nodes.contains_key(*name)) {
             let files = wanted.node_differences(name, FileScope::All, &observed.nodes[name]);
             let step = ApplyStep::Deliver { host: HostName::Node(name.clone()), files, scope: FileScope::All };
             executor.execute(&step).await?;
-            self.report.steps.push(step);
+            steps.push(step);
         }
+        self.report.steps.extend(steps);
         Ok(())
     }
 }

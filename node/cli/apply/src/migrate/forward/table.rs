@@ -168,6 +168,7 @@ impl<'a> TableMove<'a, '_> {
                 comma_separated(self.run.session.folder.description().nodes.keys())
             ),
         ];
+        lines.extend(self.run.old_key_notices());
         lines.extend(self.run.rendered.remote_signer_notices());
         Ok(lines.join("\n"))
     }

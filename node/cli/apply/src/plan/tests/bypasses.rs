@@ -1,11 +1,9 @@
 //! Checks that no node is brought onto Ollin beside one that may sign without it.
 
-use alloy_primitives::Address;
 use ollin_folder::source::{COMPANION_SETTINGS, OVERRIDE_FILE};
 
 use super::model::{HostsModel, NODES};
 use crate::bypass::Bypass;
-use crate::fallback::Fallback;
 use crate::observed::{HostName, ObservedNode};
 use crate::plan::{AcceptWord, ApplyStep, Planner};
 
@@ -108,30 +106,6 @@ fn a_unit_that_no_longer_reads_the_settings_gets_them_again() {
 }
 
 #[test]
-fn a_further_node_gets_a_key_that_another_nodes_own_files_have_only_at_the_operators_word() {
-    let with_old_key = |byte| {
-        let mut model = HostsModel::signing();
-        node(&mut model, "a").fallback =
-            Fallback::Signs([("/keys/a.json".to_owned(), [Address::repeat_byte(byte)].into())].into());
-        let findings = model.plan().unwrap().findings;
-        assert!(findings.remaining.is_empty() && findings.warnings.len() == 1, "an existing pair only gets a warning");
-        *node(&mut model, "b") = ObservedNode::default();
-        model
-    };
-    let gets_keys = |model: &mut HostsModel| {
-        model.run().unwrap();
-        node(model, "b").host.files.contains_key("ollin-keys/k.json")
-    };
-    assert!(gets_keys(&mut with_old_key(9)), "another key");
-    let mut model = with_old_key(1);
-    assert!(!gets_keys(&mut model));
-    model.consent.accept.extend([AcceptWord::OldNodesStopped, AcceptWord::Unheard]);
-    assert!(!gets_keys(&mut model), "another word");
-    model.consent.accept.push(AcceptWord::OldKeys);
-    assert!(gets_keys(&mut model));
-}
-
-#[test]
 fn a_moved_node_that_has_lost_its_compose_file_gets_none_with_only_the_companion() {
     let mut model = HostsModel::signing();
     let database = format!("ollin-{:.8}", model.folder.wanted().cluster_id);
@@ -153,19 +127,4 @@ fn a_moved_node_that_has_lost_its_compose_file_gets_none_with_only_the_companion
     assert!(!gets_file(&model));
     model.consent.accept.push(AcceptWord::OldNodesStopped);
     assert!(gets_file(&model));
-}
-
-#[test]
-fn a_start_beside_a_node_that_cannot_be_seen_comes_with_a_warning() {
-    let warns = |model: &HostsModel| {
-        let mut observed = model.observe();
-        observed.nodes.remove("b");
-        observed.unreachable.insert(HostName::Node("b".to_owned()), "no route".to_owned());
-        let plan = Planner { wanted: &model.folder.wanted(), observed: &observed, consent: &model.consent }.plan().unwrap();
-        plan.findings.warnings.iter().any(|warning| warning.starts_with("before you start a, make sure that b"))
-    };
-    let mut model = HostsModel::signing();
-    assert!(!warns(&model));
-    node(&mut model, "a").variables = None;
-    assert!(warns(&model) && brings_a_node_back(&model));
 }

@@ -89,6 +89,7 @@ impl ModelFolder {
             release: Some(self.release.to_string()),
             purpose: self.purpose,
             has_way_back_files: self.has_way_back_files,
+            attesters_before_move: BTreeMap::new(),
         }
     }
 }
@@ -164,6 +165,7 @@ impl HostsModel {
     pub(super) fn observe(&self) -> Observed {
         let mut observed = self.hosts.clone();
         observed.replicas.retain(|id, _| !self.hosts.unreachable.contains_key(&HostName::Replica(*id)));
+        observed.nodes.retain(|name, _| !self.hosts.unreachable.contains_key(&HostName::Node(name.clone())));
         observed.cluster = self.log.clone().filter(|_| self.working() >= 2 && observed.replicas.keys().any(|id| self.works(*id)));
         for (id, member) in observed.cluster.iter_mut().flat_map(|cluster| &mut cluster.members) {
             member.is_heard = self.hosts.replicas.contains_key(id) && self.works(*id);
@@ -240,7 +242,12 @@ impl HostsModel {
             ApplyStep::Start { .. } => assert!(self.working() >= 2 || self.consent.start_stopped, "a start without a majority"),
             ApplyStep::Restart { replica, .. } => assert!(self.working() != 2 || !self.works(*replica), "the quorum is stopped"),
             ApplyStep::Bind { .. } => assert!(all_have_keys && self.consent.accept.contains(&AcceptWord::Unheard)),
-            ApplyStep::Deliver { host: HostName::Node(_), files, .. } => {
+            ApplyStep::Deliver { host: HostName::Node(name), files, .. } => {
+                let new = &self.folder.wanted().rendered.attesters - &self.hosts.nodes[name].host.record.accounts;
+                let mut others = self.hosts.nodes.iter().filter(|(other, _)| *other != name);
+                let is_shared = others.any(|(_, other)| !other.fallback.attesters().is_disjoint(&new));
+                let has_word = self.consent.accept.contains(&AcceptWord::OldKeys);
+                assert!(!is_shared || has_word || !files.contains("ollin-keys/k.json"), "another node can sign with that key");
                 let is_closed = self.folder.is_imported || self.consent.accept.contains(&AcceptWord::OldNodesStopped);
                 assert!(is_closed || !files.contains("node.env"), "two databases are in use");
                 let is_bound = log.bound.contains(&Address::repeat_byte(self.folder.keys));
@@ -260,6 +267,7 @@ impl HostsModel {
             ApplyStep::SendRelease { .. }
             | ApplyStep::Deliver { .. }
             | ApplyStep::ListFiles { .. }
+            | ApplyStep::SetKeysAside { .. }
             | ApplyStep::Confirm { .. }
             | ApplyStep::EndDrain { .. } => {}
         }

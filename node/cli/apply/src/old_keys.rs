@@ -1,0 +1,100 @@
+//! The keys in a node's own files with which it could sign beside the cluster, and the way in which they are set aside.
+//!
+//! `search` finds their files on the host, `variables` the lines that hold them, and `record` keeps what was seen of each node.
+
+mod record;
+mod search;
+mod variables;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::Address;
+use anyhow::{Context, Result};
+use ollin_folder::source::FileChanges;
+use ollin_text::comma_separated;
+pub(crate) use record::OwnKeysRecord;
+
+use crate::fallback::Fallback;
+use crate::fleet::Fleet;
+use crate::observed::{HostName, ObservedNode};
+use crate::plan::first_few;
+use crate::remote::HostAction;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct OldKeys {
+    /// The cluster's attesters in each keystore, by the path that the node sees, and in each variable, by its name.
+    pub(crate) sources: BTreeMap<String, BTreeSet<Address>>,
+    /// The files that Ollin may change, by their paths on the host. The cluster's folder has every key that this takes away.
+    pub(crate) files: BTreeMap<String, OldKeyFile>,
+    /// The sources that only the operator can take away, each with the reason.
+    pub(crate) obstacles: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct OldKeyFile {
+    /// The hash of the contents for which the proof was made.
+    pub(crate) hash: String,
+    pub(crate) part: KeyPart,
+}
+
+/// The part of a file that is set aside.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum KeyPart {
+    Keystore,
+    /// The lines with these numbers, counted from 1.
+    Lines(BTreeSet<usize>),
+}
+
+impl OldKeys {
+    /// Returns what is left once Ollin has set aside all that it can.
+    pub(crate) fn remainder(&self) -> Fallback {
+        let mut left = Self { files: BTreeMap::new(), ..self.clone() };
+        left.sources.retain(|source, _| self.obstacles.contains_key(source));
+        if left.sources.is_empty() { Fallback::Harmless } else { Fallback::Signs(left) }
+    }
+
+    /// Names what Ollin sets aside.
+    pub(crate) fn places(&self) -> BTreeSet<String> {
+        let place = |(path, file): (&String, &OldKeyFile)| match file.part {
+            KeyPart::Keystore => path.clone(),
+            KeyPart::Lines(_) => format!("the keys in {path}"),
+        };
+        self.files.iter().map(place).collect()
+    }
+
+    /// Says what the operator must take away, if there is anything.
+    pub(crate) fn operator_task(&self, node: &ObservedNode) -> Option<String> {
+        let reason = self.obstacles.values().next()?;
+        let place =
+            |source: &String| if is_variable(source) { format!("the variable {source}") } else { node.path_on_host(source) };
+        let places = first_few(&self.obstacles.keys().map(place).collect());
+        Some(
+            format!("move {places} from its host to offline storage, which Ollin cannot do ({reason})")
+                .replace(char::is_control, " "),
+        )
+    }
+
+    /// Returns the input of the script's function `set_aside`.
+    pub(crate) fn host_list(&self) -> String {
+        let line = |(path, OldKeyFile { hash, part }): (&String, &OldKeyFile)| match part {
+            KeyPart::Keystore => format!("{hash} all {path}\n"),
+            KeyPart::Lines(numbers) => format!("{hash} {} {path}\n", comma_separated(numbers).replace(' ', "")),
+        };
+        self.files.iter().map(line).collect()
+    }
+}
+
+impl Fleet {
+    /// Renames a node's old keystores, and comments out the keys among its variables. The host notes that under `cluster_id`.
+    pub(crate) async fn set_aside(&self, name: &str, keys: &OldKeys, cluster_id: &str) -> Result<()> {
+        let action = HostAction::SetAside { cluster_id, service: self.service_of(name), name };
+        let facts = [("old-keys".to_owned(), keys.host_list().into_bytes())].into();
+        let sent = self.host(&HostName::Node(name.to_owned()))?.send(action, &FileChanges::new(), &facts).await;
+        sent.map(drop)
+            .with_context(|| format!("{name} must lose {}, and Ollin could not set that aside", first_few(&keys.places())))
+    }
+}
+
+fn is_variable(source: &str) -> bool {
+    !source.starts_with('/')
+}
