@@ -110,6 +110,7 @@ async fn examine_nodes(checks: NodeChecks<'_>) -> Result<Vec<Finding>> {
     }
     if let Some(cluster) = &observed.cluster {
         findings.extend(observed.nodes.iter().map(|(name, node)| connection(name, node, cluster, checks.session.cluster_id())));
+        findings.extend(cluster.family.into_iter().flat_map(|family| checks.private_peers(Some(family))));
         let moved =
             observed.nodes.iter().filter(|(_, node)| checks.session.has_been_moved(node) || node.fallback.old_keys().is_some());
         findings.extend(moved.filter_map(|(name, node)| Some(fallback_finding(name, node, checks.rendered.nodes.get(name)?))));

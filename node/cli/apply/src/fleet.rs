@@ -248,6 +248,7 @@ impl Fleet {
             bypass: None,
             fallback: Fallback::Unexamined,
             runs_without_keys: setup.runs_without_keys(),
+            has_preferred_peers: setup.has_preferred_peers(),
             mounts: setup.mounts(),
             variables: report.fact(HostFact::NodeVariables).map(env_file::parse),
             has_outdated_settings: report.has(HostFlag::NodeOutdated),

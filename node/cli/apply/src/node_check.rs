@@ -2,6 +2,7 @@
 
 mod access;
 mod keys;
+mod private_peers;
 mod remote_signers;
 mod signers;
 

@@ -109,6 +109,7 @@ pub(crate) struct ObservedNode {
     pub(crate) fallback: Fallback,
     /// True if the node runs, and has neither a keystore nor an attester in its variables.
     pub(crate) runs_without_keys: bool,
+    pub(crate) has_preferred_peers: bool,
     /// The source on the host of each folder that the node's own files mount in its container.
     pub(crate) mounts: BTreeMap<String, String>,
     pub(crate) has_outdated_settings: bool,

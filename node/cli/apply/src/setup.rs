@@ -118,6 +118,14 @@ impl<'a> NodeSetup<'a> {
         })
     }
 
+    pub(crate) fn has_preferred_peers(&self) -> bool {
+        let variables = self.facts.variables("variables").or_else(|| match &self.runner {
+            NodeRunner::Compose(project) => project.configured_variables(),
+            NodeRunner::Systemd(_) => None,
+        });
+        variables.is_some_and(|variables| NodeVariables(&variables).get("P2P_PREFERRED_PEERS").is_some())
+    }
+
     pub(crate) fn mounts(&self) -> BTreeMap<String, String> {
         match &self.runner {
             NodeRunner::Compose(project) => project.mounts(),

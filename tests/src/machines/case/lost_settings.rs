@@ -34,7 +34,11 @@ async fn node_without_a_key(site: &OperatorSite, node: &HostedNode) -> Result<()
 
 async fn node_of_an_earlier_release(site: &OperatorSite, node: &HostedNode) -> Result<()> {
     bring_key_back(node).await?;
-    site.folder.run_with_code("ollin doctor", FAILS).await?.ensure_mentions(&["beside the cluster", "sets those keys aside"])?;
+    site.folder.run_with_code("ollin doctor", FAILS).await?.ensure_mentions(&[
+        "beside the cluster",
+        "sets those keys aside",
+        "OLLIN_ALLOW_ETH_SIGN",
+    ])?;
     let process = node.machine.process_of("aztec").await?;
     site.folder.run_with_code(APPLY, 0).await?.ensure_mentions(&[&format!("delete none: {OWN_KEYS}/key1.json")])?;
     ensure!(node.machine.process_of("aztec").await? == process, "the node was restarted");

@@ -14,6 +14,7 @@ pub(super) async fn there_and_back(site: &mut OperatorSite) -> Result<()> {
     site.nodes.push(HostedNode::install(site.hosts[0].clone(), &site.chain).await?);
     let node = &site.nodes[0];
     node.use_own_keys(&old_keystore(&site.attester, 1))?;
+    node.set_variable("P2P_PREFERRED_PEERS", "enr:-peer")?;
     let before = node.restart().await?;
     site.init("--read-nodes").await?;
     site.folder.apply("").await?.ensure_mentions(&["ollin cluster migrate"])?;
@@ -26,6 +27,7 @@ pub(super) async fn there_and_back(site: &mut OperatorSite) -> Result<()> {
 
 async fn move_to_ollin(site: &OperatorSite, node: &HostedNode) -> Result<()> {
     let first_run = site.folder.run_with_code(&format!("{MIGRATE} --accept rehearsal"), WORK_REMAINS).await?;
+    first_run.ensure_mentions(&["OLLIN_ALLOW_ETH_SIGN"])?;
     let second_command = printed_command(&first_run, "--accept unheard")?;
     ensure!(second_command.contains("--accept rehearsal"), "`{second_command}` lacks a word of the first run");
     let last = node.wait_for_signature(&site.attester).await?;

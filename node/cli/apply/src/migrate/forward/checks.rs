@@ -45,7 +45,10 @@ impl NodeMove<'_> {
         }
         self.require(RefusalCode::NodeKeys, findings)?;
         self.announce("Trying each node's connection to each replica.");
-        self.require(RefusalCode::NodeAccess, [self.checks().unobserved(), self.checks().access().await].concat())?;
+        self.require(
+            RefusalCode::NodeAccess,
+            [self.checks().unobserved(), self.checks().access().await, self.checks().private_peers(family)].concat(),
+        )?;
         self.announce("Asking each replica's doctor.");
         self.require(RefusalCode::NodeAccess, replicas::examine(self.checks()).await)?;
         // While all nodes are stopped, each second costs duties. A run that has recorded their keys has also rehearsed them.
