@@ -56,7 +56,7 @@ fn seventh_release() -> Result<PathBuf> {
 }
 
 pub(super) fn previous_release() -> Result<PathBuf> {
-    earlier_program("OLLIN_PREVIOUS_RELEASE", "c5992f58")
+    earlier_program("OLLIN_PREVIOUS_RELEASE", "4031da07")
 }
 
 /// Upgrades a cluster of the first release.
