@@ -1,4 +1,4 @@
-//! What a replica has seen since its machine booted that hints at a restore from a snapshot (safety rules R38 and R39). This module
+//! The signs of a restore from a snapshot that a replica has seen since its machine booted (safety rules R38 and R39). This module
 //! does no IO.
 //!
 //! The record is kept beside the anchor, so that restarting the process hides nothing.

@@ -17,7 +17,7 @@ const CHECKPOINT_GAS: u128 = 1_750_000;
 /// The blob gas of a checkpoint with six blobs, times the factor of three speed-ups. A node's speed-ups ignore its blob ceiling.
 const CHECKPOINT_BLOB_GAS: u128 = 6 * 131_072 * 8;
 
-/// One of a node's two limits on the price that it offers to L1.
+/// A limit on the price that a node offers to L1. Each node has two.
 #[derive(Clone, Copy)]
 pub(crate) enum FeeCeiling {
     Gas,

@@ -17,7 +17,7 @@ const OPINION_SERVICE: Service = Service { number: 23, version: 1, audience: Aud
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// One replica's own judgement of whether the cluster can sign. Replicas send it to each other, so its fields never change.
+/// A replica's own judgement of whether the cluster can sign. Replicas send it to each other, so its fields never change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SigningOpinion {
     /// The reason why the cluster cannot sign. Every reader may see it.

@@ -21,7 +21,7 @@ pub(crate) struct SigningFacts {
     pub(crate) waits_after_boot: bool,
     /// The attesters in use whose keys this replica finds at no replica.
     pub(crate) keyless: BTreeSet<Address>,
-    /// Those of them whose keys the replicas have held, as far as this replica remembers.
+    /// The keyless attesters whose keys the replicas have held, as far as this replica remembers.
     pub(crate) lost_keys: Vec<Address>,
     pub(crate) others: SigningOpinions,
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use alloy_primitives::Address;
 use ollin_keystore::document::{Account, KeystoreTable};
 
-/// One thing that a folder of keystores holds.
+/// An entry in a folder of keystores.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum HeldKey {
     /// An account, wherever its key is.

@@ -11,7 +11,7 @@ use super::FindingKey;
 /// The number of replicas, and of endpoints, that must show a finding if the cluster has that many.
 pub(super) const SOURCES_NEEDED: usize = 2;
 
-/// What one replica knows of other signers. An endpoint is named by its scheme, host and port, so the L1 nodes that two hosts both
+/// A replica's findings of other signers. An endpoint is named by its scheme, host and port, so the L1 nodes that two hosts both
 /// reach at `localhost` count as one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct ReplicaFindings {
