@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join, join_all};
+use futures::future::join_all;
 use ollin_consensus::runtime;
-use ollin_drop_in::{AnswerKind, ForwardFailure, PROBE_INTERVAL, RESPONSE_TIMEOUT, ReplicaRating, RequestError, RequestRouter};
+use ollin_drop_in::{
+    AnswerKind, ForwardFailure, LONGEST_WAIT, ProbeOutcome, ReplicaRating, RequestError, RequestRouter, keep_probing,
+};
 use parking_lot::Mutex;
 
 use super::replica::{SigningReplica, SigningReplicas};
 use crate::simulation::fault::FrameKind;
 use crate::simulation::network::{CLIENT_HOST, SimulatedNetwork, world};
-use crate::simulation::process::pause;
 use crate::simulation::trace::HostId;
 
 /// A health probe is small, and uses an old connection.
@@ -42,12 +43,9 @@ impl SimulatedCompanion {
 
     /// Probes each replica once a second. This never returns.
     pub(super) async fn keep_probing(self) {
-        let probe_forever = async |host: HostId, rating: &Mutex<ReplicaRating>| {
-            loop {
-                join(self.probe(host, rating), pause(PROBE_INTERVAL)).await;
-            }
-        };
-        let probes: Vec<_> = self.hosts.iter().map(|(host, rating)| probe_forever(*host, rating)).collect();
+        let companion = &self;
+        let probes: Vec<_> =
+            self.hosts.iter().map(|(host, rating)| keep_probing(rating, move || companion.probe(*host), |_| ())).collect();
         join_all(probes).await;
     }
 
@@ -69,12 +67,11 @@ impl SimulatedCompanion {
         routed.result.ok().flatten()
     }
 
-    async fn probe(&self, host: HostId, rating: &Mutex<ReplicaRating>) {
+    async fn probe(&self, host: HostId) -> ProbeOutcome {
         let sent = runtime::now();
-        match self.clone().exchange(host, PROBE, |replica| async move { replica.claims.availability() }).await {
-            Ok(Ok(())) => rating.lock().record_passed_probe(runtime::elapsed(sent)),
-            Ok(Err(_)) | Err(_) => rating.lock().record_failed_probe(),
-        }
+        let availability = self.clone().exchange(host, PROBE, |replica| async move { replica.claims.availability() }).await?;
+        availability.map_err(|unavailable| ForwardFailure::AskElsewhere(unavailable.to_string()))?;
+        Ok(runtime::elapsed(sent))
     }
 
     /// Carries a request to the replica on `host`, runs `handle` in that replica's process, and carries the result back.
@@ -96,7 +93,7 @@ impl SimulatedCompanion {
             self.network.carry_for_client(host, CLIENT_HOST, FrameKind { bytes: request.bytes, ..FrameKind::default() }).await;
             Some(result)
         };
-        let result = runtime::timeout(RESPONSE_TIMEOUT, exchange).await;
+        let result = runtime::timeout(LONGEST_WAIT, exchange).await;
         result.ok().flatten().ok_or_else(|| ForwardFailure::Connection("no response".to_owned()))
     }
 }

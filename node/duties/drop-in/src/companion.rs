@@ -7,7 +7,7 @@
 //!
 //! 1. `database_port` or `signer_port` checks the node's secret and reads one complete request. Only blobs are left out.
 //! 2. `router` sends the request to the nearest healthy replica, which `ranking` determines. `dispatch` decides when a copy
-//!    goes to the next replica.
+//!    goes to the next replica. A response that is late still counts, and `pace` stretches the timeouts for slow replicas.
 //! 3. `replica` takes an idle connection from its `pool`, or opens a `database_connection` or a `signer_connection`.
 //! 4. The first final response goes to the node unchanged. A response is not final if the replica is unavailable, or if it rests on
 //!    that replica's own files or L1 endpoints. `signed_nonces` delays an error for a speed-up or a cancellation of an L1
@@ -38,8 +38,10 @@ mod fuzz;
 mod hosts_file;
 mod latency;
 mod node_watch;
+mod pace;
 mod path_check;
 mod pool;
+mod probing;
 mod ranking;
 mod replica;
 mod router;
@@ -72,9 +74,11 @@ use database_connection::DatabaseConnection;
 pub use failure::ForwardFailure;
 use forwarder::Forwarder;
 use hosts_file::HostsFile;
+pub use pace::LONGEST_WAIT;
 use pool::ReplicaConnection;
+pub use probing::{ProbeOutcome, keep_probing};
 pub use ranking::ReplicaRating;
-pub use router::{PROBE_INTERVAL, RESPONSE_TIMEOUT, ReplicaFailure, RequestRouter, RoutedRequest};
+pub use router::{ReplicaFailure, RequestRouter, RoutedRequest};
 use signed_nonces::SignedNonces;
 use signer_connection::SignerConnection;
 

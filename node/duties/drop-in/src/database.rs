@@ -80,6 +80,7 @@ pub(crate) async fn admit(
     activity: &PortActivity,
 ) -> Option<(PgConnection, DatabaseClient)> {
     let AcceptedConnection { stream, peer, login_permit: mut guest } = arrival;
+    guest.await_first_byte(&stream).await?;
     let mut wire = guest.run_step(login::negotiate(stream, access.tls.as_ref())).await??;
     let admission = async {
         let LoggedIn { login, kind, names } =

@@ -56,8 +56,8 @@ pub use claim_service::{
     RequestError, SignatureRecorder, UnknownRollup,
 };
 pub use companion::{
-    AnswerKind, Companion, CompanionConfig, CompanionError, ForwardFailure, InvalidReplicaHost, PROBE_INTERVAL, RESPONSE_TIMEOUT,
-    RenderMetrics, ReplicaFailure, ReplicaHost, ReplicaRating, RequestRouter, RoutedRequest,
+    AnswerKind, Companion, CompanionConfig, CompanionError, ForwardFailure, InvalidReplicaHost, LONGEST_WAIT, ProbeOutcome,
+    RenderMetrics, ReplicaFailure, ReplicaHost, ReplicaRating, RequestRouter, RoutedRequest, keep_probing,
 };
 pub use config::{PortsConfig, PortsError};
 pub use database::{CheckedStatement, ReleaseCheck, SchemaFileError, StatementMeaning, database_name, is_known_column};

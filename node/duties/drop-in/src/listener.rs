@@ -26,7 +26,10 @@ pub(crate) const MAX_CONNECTIONS: usize = 256;
 /// The maximum number of connections of one login per port, which replaces [`MAX_CONNECTIONS`] if there is a login keys file. A
 /// companion uses up to 48 for its node's requests.
 pub(crate) const MAX_CONNECTIONS_PER_LOGIN: usize = 64;
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time after which a new connection is closed if its client has sent nothing.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for a whole login, which takes five round trips after the connection is accepted.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The TCP keep-alive settings. Idle connections are never closed otherwise, so keep-alive is what frees the connections of a
 /// host that has vanished.
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new().with_time(Duration::from_secs(30)).with_interval(Duration::from_secs(10));
@@ -62,7 +65,7 @@ pub(crate) struct AcceptedConnection {
 /// A permit for an unauthenticated connection. It expires at the login timeout, or earlier if newer connections displace it.
 pub(crate) struct LoginPermit {
     waiting: WaitingConnection,
-    deadline: Instant,
+    accepted: Instant,
     connection_permits: Arc<ConnectionPermits>,
 }
 
@@ -126,7 +129,7 @@ impl PortListener {
     fn issue_login_permit(&self, client: IpAddr) -> LoginPermit {
         LoginPermit {
             waiting: self.pending_logins.admit(client, self.max_pending_logins),
-            deadline: Instant::now() + LOGIN_TIMEOUT,
+            accepted: Instant::now(),
             connection_permits: Arc::clone(&self.connection_permits),
         }
     }
@@ -164,11 +167,18 @@ impl AccessControl {
 }
 
 impl LoginPermit {
+    /// Waits until the client has sent something. Returns `None` if it stays silent, or newer connections displace this one first.
+    pub(crate) async fn await_first_byte(&mut self, stream: &TcpStream) -> Option<()> {
+        let mut byte = [0];
+        let deadline = self.accepted + SILENCE_TIMEOUT;
+        self.run_step(timeout_at(deadline, stream.peek(&mut byte))).await?.ok()?.ok().map(drop)
+    }
+
     /// Runs one step of the login. Returns `None` if the login times out, or newer connections displace this one first.
     pub(crate) async fn run_step<T>(&mut self, step: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
-            done = timeout_at(self.deadline, step) => done.ok(),
+            done = timeout_at(self.accepted + LOGIN_TIMEOUT, step) => done.ok(),
             () = self.waiting.evicted() => None,
         }
     }

@@ -1,6 +1,7 @@
 //! Classifies the ways in which a companion's request to one replica can fail.
 
 use std::io;
+use std::time::Duration;
 
 use super::dispatch::CopyOutcome;
 use crate::activity::one_line;
@@ -27,6 +28,10 @@ impl ForwardFailure {
     /// Creates a `Connection` failure from an IO error, a timeout or a protocol violation.
     pub(super) fn broken(reason: impl ToString) -> Self {
         Self::Connection(one_line(&reason.to_string(), MAX_MESSAGE_CHARS))
+    }
+
+    pub(super) fn late(waited: Duration) -> Self {
+        Self::Connection(format!("no answer within {} s", waited.as_secs()))
     }
 
     pub(super) fn ask_elsewhere(message: &str) -> Self {

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -12,7 +13,6 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::dispatch::FORWARD_TIMEOUT;
 use super::failure::ForwardFailure;
 use super::latency::upload_time;
 use super::pool::ReplicaConnection;
@@ -36,6 +36,7 @@ pub(super) struct Forwarder {
 pub(super) struct NoFinalResponse {
     /// Each replica's host and latest failure. The failure is `None` if the replica did not respond.
     failures: Vec<(String, Option<ForwardFailure>)>,
+    waited: Duration,
 }
 
 impl Forwarder {
@@ -69,6 +70,7 @@ impl Forwarder {
     ) -> Result<C::Answer, NoFinalResponse> {
         let replicas = self.replicas();
         let ratings: Vec<_> = replicas.iter().map(|replica| &replica.rating).collect();
+        let started = Instant::now();
         let mut is_first = true;
         let send = |index: usize, answered: CancellationToken| {
             let replica = Arc::clone(&replicas[index]);
@@ -95,7 +97,7 @@ impl Forwarder {
         result.map(|answer| C::combine(answer, other_answers)).map_err(|failures| {
             metrics::counter!("ollin_companion_unanswered_total", "port" => C::PORT).increment(1);
             let failures = failures.into_iter().map(|tried| (replicas[tried.replica].endpoint.host.to_string(), tried.failure));
-            NoFinalResponse { failures: failures.collect() }
+            NoFinalResponse { failures: failures.collect(), waited: started.elapsed() }
         })
     }
 
@@ -138,7 +140,7 @@ impl fmt::Display for NoFinalResponse {
         if self.is_misconfigured() {
             f.write_str("no replica accepts this companion's settings")?;
         } else {
-            write!(f, "no replica has answered within {} s, see `ollin status`", FORWARD_TIMEOUT.as_secs())?;
+            write!(f, "no replica has answered within {} s, see `ollin status`", self.waited.as_secs())?;
         }
         self.failures.iter().try_for_each(|(host, failure)| match failure {
             Some(failure) => write!(f, "; {host}: {failure}"),

@@ -71,8 +71,11 @@ async fn send(report: NodeReport, shared: &CompanionState) {
     let never_cancelled = CancellationToken::new();
     for login in shared.secrets().logins() {
         let serving = replicas.iter().filter(|replica| replica.rating.lock().serves() == Some(true));
-        let sends = serving.map(|replica| replica.exchange::<DatabaseConnection>(&login, query.clone(), &never_cancelled));
-        drop(timeout(REQUEST_TIMEOUT, join_all(sends)).await);
+        let sends = serving.map(|replica| {
+            let wait = replica.rating.lock().pace().response_timeout();
+            timeout(wait, replica.exchange::<DatabaseConnection>(&login, query.clone(), &never_cancelled))
+        });
+        drop(join_all(sends).await);
     }
 }
 

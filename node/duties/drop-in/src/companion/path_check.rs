@@ -13,7 +13,6 @@ use super::database_connection::DatabaseConnection;
 use super::failure::ForwardFailure;
 use super::pool::ReplicaConnection;
 use super::replica::ReplicaClient;
-use super::router::RESPONSE_TIMEOUT;
 use super::signer_connection::SignerConnection;
 use crate::secrets::{Login, Secrets};
 
@@ -69,10 +68,11 @@ impl ReplicaClient {
 
     async fn try_port<C: ReplicaConnection>(&self, port: u16, login: &Login, request: Bytes) -> Option<ForwardFailure> {
         let exchange = async { C::open(&self.endpoint, login).await?.exchange(request).await };
-        match timeout(RESPONSE_TIMEOUT, exchange).await {
+        let wait = self.rating.lock().pace().response_timeout();
+        match timeout(wait, exchange).await {
             Ok(Ok(_) | Err(ForwardFailure::AskElsewhere(_))) => None,
             Ok(Err(failure)) => Some(failure),
-            Err(_) => Some(ForwardFailure::broken(format!("no answer within {} s at port {port}", RESPONSE_TIMEOUT.as_secs()))),
+            Err(_) => Some(ForwardFailure::broken(format!("no answer within {} s at port {port}", wait.as_secs()))),
         }
     }
 }

@@ -71,6 +71,12 @@ impl<C: ReplicaConnection> ConnectionPool<C> {
         }
     }
 
+    /// Checks whether `login` has one idle connection, and no request of the node is using another.
+    pub(super) fn has_single_connection(&self, login: &Login) -> bool {
+        let idle_count = self.idle.lock().iter().filter(|(owner, _)| owner == login).count();
+        idle_count == 1 && self.in_use.available_permits() == MAX_CONNECTIONS
+    }
+
     /// Returns a connection to the pool. The connection must have no response outstanding.
     pub(super) fn keep(&self, login: &Login, connection: C) {
         let mut idle = self.idle.lock();

@@ -5,7 +5,9 @@
 //! requests are not used, because they include elections and the wait of a node on standby.
 
 use std::collections::VecDeque;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use super::pace::{CompanionPace, ProbeTimes};
 
 /// The number of recent probes that determine a replica's distance. The fastest counts, because load only ever adds time.
 const MAX_SAMPLES: usize = 8;
@@ -15,7 +17,7 @@ const DISTANCE_MARGIN: Duration = Duration::from_millis(2);
 /// passes its probes but fails requests thus delays a request only once in that many seconds.
 pub(super) const PROBES_TO_RECOVER: u8 = 3;
 
-/// The measurements that decide one replica's place in the order.
+/// The measurements that decide one replica's place in the order, and how long the companion waits for it.
 #[derive(Clone, Debug, Default)]
 pub struct ReplicaRating {
     /// True if the latest health probe succeeded. `None` until the first probe has finished.
@@ -23,6 +25,8 @@ pub struct ReplicaRating {
     /// The number of probes that the replica must still pass to count as healthy.
     probes_to_pass: u8,
     round_trips: VecDeque<Duration>,
+    probe_times: ProbeTimes,
+    last_response: Option<Instant>,
 }
 
 impl ReplicaRating {
@@ -35,14 +39,37 @@ impl ReplicaRating {
         self.round_trips.iter().min().copied().filter(|_| self.serves == Some(true))
     }
 
-    pub fn record_passed_probe(&mut self, round_trip: Duration) {
+    pub(super) fn pace(&self) -> CompanionPace {
+        self.probe_times.pace()
+    }
+
+    /// Checks whether the replica has lately responded to anything, even if only to say that it is unavailable.
+    pub(super) fn is_alive(&self, now: Instant) -> bool {
+        self.last_response.is_some_and(|last| now < last + self.pace().response_timeout())
+    }
+
+    pub(super) fn has_responded_since(&self, since: Instant) -> bool {
+        self.last_response >= Some(since)
+    }
+
+    pub(super) fn record_response(&mut self, now: Instant) {
+        self.last_response = Some(now);
+    }
+
+    /// Records the time that the replica took to respond to a probe, whether or not it passed.
+    pub(super) fn record_probe_time(&mut self, took: Duration, now: Instant) {
+        self.probe_times.record(took);
+        self.record_response(now);
+    }
+
+    pub(super) fn record_passed_probe(&mut self, round_trip: Duration) {
         self.serves = Some(true);
         self.probes_to_pass = self.probes_to_pass.saturating_sub(1);
         self.round_trips.push_front(round_trip);
         self.round_trips.truncate(MAX_SAMPLES);
     }
 
-    pub fn record_failed_probe(&mut self) {
+    pub(super) fn record_failed_probe(&mut self) {
         self.serves = Some(false);
         self.record_fault();
     }

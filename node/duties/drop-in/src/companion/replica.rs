@@ -10,7 +10,9 @@ use ollin_planted::{Fault, planted};
 use ollin_tcp::NameCache;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::sync::Notify;
+use tokio::task::yield_now;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 
@@ -18,9 +20,10 @@ use super::config::ReplicaHost;
 use super::database_connection::DatabaseConnection;
 use super::failure::ForwardFailure;
 use super::latency::upload_time;
+use super::pace::LONGEST_WAIT;
 use super::pool::{ConnectionPool, ReplicaConnection};
+use super::probing::{PROBE_INTERVAL, ProbeOutcome, keep_probing};
 use super::ranking::ReplicaRating;
-use super::router::{PROBE_INTERVAL, RESPONSE_TIMEOUT};
 use super::signer_connection::SignerConnection;
 use crate::listener::set_socket_options;
 use crate::secrets::{Login, Secrets};
@@ -81,9 +84,9 @@ impl ReplicaClient {
     ) -> Option<Result<C::Answer, ForwardFailure>> {
         let copy = async {
             if C::PORT != DatabaseConnection::PORT {
-                self.require_accepted_name(login).await?;
+                self.require_accepted_name(login, answered).await?;
             }
-            self.exchange::<C>(login, request, answered).await
+            self.exchange_in_turn::<C>(login, request, answered).await
         };
         let outcome = copy.await.transpose()?;
         if let Err(failure) = &outcome {
@@ -97,17 +100,65 @@ impl ReplicaClient {
     /// Probes the replica once a second, with each secret in the companion's secrets file. A wrong port, certificate or secret is
     /// thus noticed before a duty depends on it.
     pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
-        let mut ticks = interval(PROBE_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            ticks.tick().await;
-            let logins = secrets.logins();
-            self.database.retain(&logins);
-            self.signer.retain(&logins);
-            let outcomes = join_all(logins.iter().map(|login| self.probe(login))).await;
-            // One successful probe is enough. During a secret rotation, a replica may know only one of the two secrets.
-            let revoked = || Err(ForwardFailure::misconfigured("this companion's OLLIN_PORTS_SECRET_FILE names no node"));
-            self.note_probe(outcomes.into_iter().reduce(Result::or).unwrap_or_else(revoked));
+        let passed = Notify::new();
+        let probing = keep_probing(
+            &self.rating,
+            || self.probe_logins(secrets),
+            |outcome| {
+                self.report_probe(outcome);
+                if outcome.is_ok() {
+                    passed.notify_one();
+                }
+            },
+        );
+        let opening = async {
+            loop {
+                passed.notified().await;
+                self.open_spare_connections(secrets).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            never = probing => never,
+            never = opening => never,
+        }
+    }
+
+    async fn probe_logins(&self, secrets: &Secrets) -> ProbeOutcome {
+        // Slow probes follow each other without a pause. The pools are examined for spare connections here, while none is in use.
+        yield_now().await;
+        let logins = secrets.logins();
+        self.database.retain(&logins);
+        self.signer.retain(&logins);
+        let outcomes = join_all(logins.iter().map(|login| self.probe(login))).await;
+        // One successful probe is enough. During a secret rotation, a replica may know only one of the two secrets.
+        let revoked = || Err(ForwardFailure::misconfigured("this companion's OLLIN_PORTS_SECRET_FILE names no node"));
+        outcomes.into_iter().reduce(Result::or).unwrap_or_else(revoked)
+    }
+
+    /// Opens a second connection to each port, so that a request finds one while a probe uses the other. A login takes six round trips.
+    async fn open_spare_connections(&self, secrets: &Secrets) {
+        for login in secrets.logins() {
+            tokio::join!(
+                self.open_spare::<DatabaseConnection>(&login, DATABASE_PROBE),
+                self.open_spare::<SignerConnection>(&login, SIGNER_PROBE)
+            );
+        }
+    }
+
+    /// Opens a spare connection if the login has exactly one. A login without any does not work at this port.
+    async fn open_spare<C: ReplicaConnection>(&self, login: &Login, probe: Bytes) {
+        if !C::pool(self).has_single_connection(login) {
+            return;
+        }
+        let opening = async {
+            let mut connection = C::open(&self.endpoint, login).await?;
+            // The signer port closes a connection that sends no request.
+            connection.exchange(probe).await.map(|_| connection)
+        };
+        // A failure needs no handling, because the check of new connections reports it.
+        if let Ok(Ok(connection)) = timeout(LONGEST_WAIT, opening).await {
+            C::pool(self).keep(login, connection);
         }
     }
 
@@ -139,12 +190,14 @@ impl ReplicaClient {
     ///
     /// This must precede any use of the signer port. A signer call does not name the cluster, and a cluster created by `ollin
     /// cluster recover` has the same certificate authority and secrets as the old cluster.
-    async fn require_accepted_name(&self, login: &Login) -> Result<(), ForwardFailure> {
+    async fn require_accepted_name(&self, login: &Login, answered: &CancellationToken) -> Result<(), ForwardFailure> {
         let is_accepted = || self.is_name_accepted.load(Ordering::Relaxed);
         if is_accepted() {
             return Ok(());
         }
-        self.probe_database(login).await.map(drop).or_else(|failure| if is_accepted() { Ok(()) } else { Err(failure) })
+        // The probe is left out only if the request has ended, and its copy is then not sent either.
+        let probed = self.exchange_in_turn::<DatabaseConnection>(login, DATABASE_PROBE, answered).await;
+        probed.map(drop).or_else(|failure| if is_accepted() { Ok(()) } else { Err(failure) })
     }
 
     /// Stores a failure as the replica's latest error, and returns it.
@@ -153,40 +206,46 @@ impl ReplicaClient {
         failure
     }
 
-    fn note_probe(&self, outcome: Result<Duration, ForwardFailure>) {
+    fn report_probe(&self, outcome: &ProbeOutcome) {
         let (replica, serves) = (self.endpoint.host.to_string(), outcome.is_ok());
         metrics::gauge!("ollin_companion_replica_serves", "replica" => replica.clone()).set(u8::from(serves));
         if self.rating.lock().serves() != Some(serves) {
-            match &outcome {
+            match outcome {
                 Err(failure) => tracing::warn!(replica, "a replica is unavailable: {failure}"),
                 Ok(_) => tracing::info!(replica, "a replica is available"),
             }
         }
-        match outcome {
-            Ok(round_trip) => self.rating.lock().record_passed_probe(round_trip),
-            Err(_) => self.rating.lock().record_failed_probe(),
-        }
     }
 
-    /// Runs one request within [`RESPONSE_TIMEOUT`], and updates the replica's latest error and `is_name_accepted` from the
-    /// result.
+    /// Runs a request of the node once the pool has room for it. Probes do not wait, so they tell a busy replica from a silent one.
+    async fn exchange_in_turn<C: ReplicaConnection>(
+        &self,
+        login: &Login,
+        request: Bytes,
+        answered: &CancellationToken,
+    ) -> Result<Option<C::Answer>, ForwardFailure> {
+        let Some(_place) = answered.run_until_cancelled(C::pool(self).reserve()).await else { return Ok(None) };
+        self.exchange::<C>(login, request, answered).await
+    }
+
+    /// Runs one request within [`LONGEST_WAIT`], and updates the replica's latest error and `is_name_accepted` from the result.
     pub(super) async fn exchange<C: ReplicaConnection>(
         &self,
         login: &Login,
         request: Bytes,
         answered: &CancellationToken,
     ) -> Result<Option<C::Answer>, ForwardFailure> {
-        let wait = RESPONSE_TIMEOUT + upload_time(&request);
-        let mut is_connected = false;
-        let outcome = timeout(wait, self.exchange_on_connection::<C>(login, request, answered, &mut is_connected)).await;
-        let outcome = outcome.unwrap_or_else(|_| {
-            // If the host has vanished, the idle connections still appear to be open. If only new ones fail, they are needed.
-            if is_connected {
-                self.database.retain(&[]);
-                self.signer.retain(&[]);
-            }
-            Err(ForwardFailure::broken(format!("no answer within {} s", wait.as_secs())))
-        });
+        let sent = Instant::now();
+        let wait = self.rating.lock().pace().response_timeout() + upload_time(&request);
+        let is_connected = AtomicBool::new(false);
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.exchange_on_connection::<C>(login, request, answered, &is_connected) => outcome,
+            _ = timeout(LONGEST_WAIT, self.give_up::<C>(wait, answered, &is_connected)) => Err(ForwardFailure::late(sent.elapsed())),
+        };
+        if matches!(outcome, Ok(Some(_)) | Err(ForwardFailure::AskElsewhere(_))) {
+            self.rating.lock().record_response(Instant::now());
+        }
         match &outcome {
             // A replica sends a response, including "ask elsewhere", only after it has accepted the database name.
             Ok(Some(_)) | Err(ForwardFailure::AskElsewhere(_)) if C::PORT == DatabaseConnection::PORT => {
@@ -200,20 +259,41 @@ impl ReplicaClient {
         outcome.map_err(|failure| self.note_failure::<C>(failure))
     }
 
+    /// Completes once a response is later than `wait`, nobody needs it, and the replica has fallen silent. Closing the connection
+    /// to a replica that is only slow would add a login to its next request.
+    async fn give_up<C: ReplicaConnection>(&self, wait: Duration, answered: &CancellationToken, is_connected: &AtomicBool) {
+        let next_probe = Instant::now() + PROBE_INTERVAL;
+        sleep(wait).await;
+        self.note_failure::<C>(ForwardFailure::late(wait));
+        // Another host may have taken over the address.
+        self.is_name_accepted.store(false, Ordering::Relaxed);
+        // If the host has vanished, the idle connections still appear to be open. If only new ones fail, they are needed.
+        if is_connected.load(Ordering::Relaxed) && !self.rating.lock().has_responded_since(next_probe) {
+            self.database.retain(&[]);
+            self.signer.retain(&[]);
+        }
+        answered.cancelled().await;
+        while self.rating.lock().is_alive(Instant::now()) {
+            sleep(PROBE_INTERVAL).await;
+        }
+    }
+
     async fn exchange_on_connection<C: ReplicaConnection>(
         &self,
         login: &Login,
         request: Bytes,
         answered: &CancellationToken,
-        is_connected: &mut bool,
+        is_connected: &AtomicBool,
     ) -> Result<Option<C::Answer>, ForwardFailure> {
         let pool = C::pool(self);
-        let Some(_place) = answered.run_until_cancelled(pool.reserve()).await else { return Ok(None) };
+        if answered.is_cancelled() {
+            return Ok(None);
+        }
         let mut connection = match pool.take(login) {
             Some(connection) => connection,
             None => C::open(&self.endpoint, login).await?,
         };
-        *is_connected = true;
+        is_connected.store(true, Ordering::Relaxed);
         let outcome = if answered.is_cancelled() {
             // The request finished while the connection was being opened. No copy may be sent after a final response.
             None

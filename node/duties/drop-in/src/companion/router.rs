@@ -18,11 +18,6 @@ use super::failure::ForwardFailure;
 use super::latency::Latency;
 use super::ranking::{ReplicaRating, rank};
 
-/// The maximum wait for a replica's response, after which the connection is closed. A running replica responds sooner, because
-/// its own timeouts are shorter.
-pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
-pub const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-
 /// The state that all of a companion's requests share, apart from the replicas' ratings. Its lock is held for a single read or update.
 #[derive(Default)]
 pub struct RequestRouter {
@@ -62,7 +57,8 @@ impl RequestRouter {
     /// files or L1 endpoints is returned only if no replica gives another.
     ///
     /// `send` sends a copy to the replica at a position of `ratings`. Its token is cancelled once no response is needed, and its
-    /// future may then yield `None`. `upload_time` is the extra time that a large request gets before it is copied.
+    /// future may then yield `None`. The future must end by itself, but a late response counts for up to
+    /// [`crate::LONGEST_WAIT`]. `upload_time` is the extra time that a large request gets before it is copied.
     pub async fn route<A, F>(
         &self,
         ratings: &[&Mutex<ReplicaRating>],
@@ -76,20 +72,22 @@ impl RequestRouter {
         let order = Self::order(ratings);
         let started = runtime::now();
         let answered = CancellationToken::new();
-        let mut dispatch = Dispatch::new(order.len(), self.copy_delay(ratings) + upload_time);
+        let paces: Vec<_> = order.iter().map(|replica| ratings[*replica].lock().pace()).collect();
+        let mut dispatch = Dispatch::new(&paces, self.copy_delay(ratings), upload_time);
         let mut copies = FuturesUnordered::new();
         let mut failures: Vec<_> = order.iter().map(|replica| ReplicaFailure { replica: *replica, failure: None }).collect();
         let mut answers = Vec::new();
         loop {
-            match dispatch.next(runtime::elapsed(started)) {
+            let now = runtime::now();
+            let is_alive: Vec<_> = order.iter().map(|replica| ratings[*replica].lock().is_alive(now)).collect();
+            match dispatch.next(now - started, &is_alive) {
                 DispatchAction::Send(turn) => {
-                    let sent = runtime::now();
-                    copies.push(send(order[turn], answered.clone()).map(move |result| (turn, result, sent)));
+                    copies.push(send(order[turn], answered.clone()).map(move |result| (turn, result, now)));
                 }
                 DispatchAction::WaitUntil(until) => tokio::select! {
                     biased;
                     Some((turn, Some(result), sent)) = copies.next() => {
-                        dispatch.report(turn, classify(&result), runtime::elapsed(started));
+                        dispatch.report(turn, sent - started, classify(&result), runtime::elapsed(started));
                         match result {
                             Ok((answer, kind)) => answers.push(ReceivedAnswer { answer, kind, turn, sent }),
                             Err(failure) => failures[turn].failure = Some(failure),

@@ -78,6 +78,9 @@ impl ReplicaConnection for SignerConnection {
                 "404, because its OLLIN_PORTS_SECRET_FILE does not have this node's secret",
             ));
         }
+        if head.status == StatusCode::REQUEST_TIMEOUT {
+            return Err(ForwardFailure::broken("408, because the call has reached it too slowly"));
+        }
         let response = serde_json::from_slice::<Value>(&body).unwrap_or_default();
         let error = &response["error"];
         if error["code"] == ASK_ELSEWHERE {

@@ -26,6 +26,7 @@ use crate::signer::{JSON, MAX_HEADER_BYTES, TEXT, response};
 /// signer port gets for logging in.
 pub(super) async fn serve(arrival: AcceptedConnection, shared: Arc<CompanionState>) {
     let AcceptedConnection { stream, peer, login_permit: mut guest } = arrival;
+    let Some(()) = guest.await_first_byte(&stream).await else { return };
     let service = service_fn(|request| async { Ok::<_, Infallible>(respond(request, &shared).await) });
     let serving = Builder::new().keep_alive(false).max_buf_size(MAX_HEADER_BYTES).serve_connection(TokioIo::new(stream), service);
     if let Some(Err(error)) = guest.run_step(serving).await {

@@ -203,6 +203,56 @@ async fn the_path_check_reports_a_port_that_loses_large_requests() {
 }
 
 #[tokio::test]
+async fn a_late_response_reaches_the_node_and_its_connection_is_kept() {
+    let mut setup = CompanionFixture::new(1).await;
+    setup.send(&query("update")).await;
+    let first = setup.next_request().await;
+    // The second copy shows that the first one is late.
+    let _second = setup.next_request().await;
+    first.answer.send(done("UPDATE 1")).unwrap();
+    assert_eq!(setup.answer(|_| None).await, done("UPDATE 1"));
+    assert!(setup.shared.forwarder.replicas()[0].database.take(&Login::new("node-1", SECRET)).is_some());
+}
+
+#[tokio::test]
+async fn late_probes_set_the_pace_of_their_replica() {
+    let mut setup = CompanionFixture::new(1).await;
+    let shared = Arc::clone(&setup.shared);
+    let replica = Arc::clone(&shared.forwarder.replicas()[0]);
+    let answering = async {
+        // Each further probe shows that the one before it is late.
+        let probes = [setup.next_request().await, setup.next_request().await, setup.next_request().await];
+        assert_eq!(replica.rating.lock().serves(), Some(false));
+        probes.into_iter().for_each(|probe| probe.answer.send(done("SELECT 1")).unwrap());
+        while replica.rating.lock().pace().response_timeout() < LONGEST_WAIT {
+            setup.next_request().await.answer.send(done("SELECT 1")).unwrap();
+        }
+    };
+    tokio::select! {
+        never = replica.probe_forever(shared.secrets()) => match never {},
+        paced = timeout(TEST_TIMEOUT, answering) => paced.unwrap(),
+    }
+}
+
+#[tokio::test]
+async fn a_replica_that_passes_a_probe_gets_a_spare_connection() {
+    let mut setup = CompanionFixture::new(1).await;
+    let shared = Arc::clone(&setup.shared);
+    let replica = Arc::clone(&shared.forwarder.replicas()[0]);
+    let answering = async {
+        for _ in ["the first probe", "the spare's probe"] {
+            setup.next_request().await.answer.send(done("SELECT 1")).unwrap();
+        }
+        let _second_probe = setup.next_request().await;
+        assert!(replica.database.take(&Login::new("node-1", SECRET)).is_some());
+    };
+    tokio::select! {
+        never = replica.probe_forever(shared.secrets()) => match never {},
+        () = answering => {}
+    }
+}
+
+#[tokio::test]
 async fn the_wait_of_a_node_on_standby_does_not_move_the_companion() {
     let (mut setup, delayed) = (CompanionFixture::new(3).await, [frame(b'N', b"SNOTICE\0\0"), done("SELECT 1")].concat());
     setup.pass_probes([20, 10, 1]);

@@ -83,6 +83,7 @@ struct HttpConnection<'a, B> {
 /// Serves an HTTP connection until the client closes it, or the backend requests that it be closed.
 pub(crate) async fn serve_http(arrival: AcceptedConnection, access: &AccessControl, backend: &impl SignerBackend) {
     let AcceptedConnection { stream, peer, login_permit: mut guest } = arrival;
+    let Some(()) = guest.await_first_byte(&stream).await else { return };
     let stream: Box<dyn ByteStream> = match &access.tls {
         None => Box::new(stream),
         Some(tls) => match guest.run_step(tls.accept(stream)).await {
