@@ -25,6 +25,7 @@ use ollin_protocol::units::SigningRoot;
 use parking_lot::Mutex;
 
 pub use self::client::ModuleClient;
+pub(crate) use self::client::ModuleCondition;
 use self::connection::TokenAccess;
 pub use self::error::ModuleError;
 use self::pin::PinFile;

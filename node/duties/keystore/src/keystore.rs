@@ -21,6 +21,7 @@ use ollin_protocol::units::{ReplicaId, SigningRoot};
 use parking_lot::{Mutex, RwLock};
 
 use crate::attester::AttesterEntry;
+use crate::attester_faults::{AttesterFaults, FaultInputs};
 use crate::device::DeviceRequest;
 use crate::failed_signatures::FailedSignatures;
 use crate::fault::KeystoreError;
@@ -56,6 +57,8 @@ pub struct Keystore {
     /// The attesters whose remote signer failed its latest health check, each with the number of consecutive failures and the
     /// latest reason.
     pub(crate) unreachable: Mutex<BTreeMap<Address, SignerFailure>>,
+    /// The latest result of [`Self::attester_faults`], with its inputs. The lock is held for one read or update.
+    pub(crate) known_faults: Mutex<Option<(FaultInputs, Arc<AttesterFaults>)>>,
     /// The queue of each remote signer that has been used.
     pub(crate) remote_queues: Mutex<BTreeMap<reqwest::Url, DeviceQueue>>,
     pub(crate) module: Option<ModuleKeys>,
@@ -147,6 +150,7 @@ impl UnboundKeystore {
             keys: RwLock::new(Arc::new(self.keys)),
             client: OnceLock::new(),
             unreachable: Mutex::default(),
+            known_faults: Mutex::default(),
             remote_queues: Mutex::default(),
             module: self.module.map(ModuleKeys::new),
             failed: FailedSignatures::default(),

@@ -29,6 +29,7 @@
 //! Sources: npm @aztec/node-keystore 4.1.2, `src/{schemas,loader,keystore_manager,signer}.ts`.
 
 mod attester;
+mod attester_faults;
 mod certificate_validity;
 mod device;
 pub mod document;
@@ -55,6 +56,7 @@ mod transaction;
 mod typed_data;
 
 pub use attester::AttesterEntry;
+pub use attester_faults::{AttesterFaults, KeysVersion, KeystoreCondition, NativeDuties};
 pub use certificate_validity::CertificateValidity;
 pub use document::attester_addresses;
 pub use fault::{KeystoreError, KeystoreFault};

@@ -86,7 +86,18 @@ impl Keystore {
         if let Some(fault) = self.attester_module_fault(attester) {
             return Some(fault);
         }
-        self.unreachable.lock().get(attester).filter(|failure| failure.checks > 1).map(|failure| failure.reason.clone())
+        self.unreachable.lock().get(attester).and_then(SignerFailure::lasting_reason)
+    }
+
+    /// Returns the attesters whose remote signer failed its last two health checks, each with the reason.
+    pub(crate) fn lasting_signer_faults(&self) -> Vec<(Address, String)> {
+        self.unreachable.lock().iter().filter_map(|(attester, failure)| Some((*attester, failure.lasting_reason()?))).collect()
+    }
+}
+
+impl SignerFailure {
+    fn lasting_reason(&self) -> Option<String> {
+        (self.checks > 1).then(|| self.reason.clone())
     }
 }
 

@@ -29,6 +29,14 @@ pub struct ModuleClient {
     pub(super) state: Arc<Mutex<ModuleState>>,
 }
 
+/// The part of a module's state that decides which of its keys can sign.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct ModuleCondition {
+    has_fault: bool,
+    listed_keys: Vec<Address>,
+    failed_keys: Vec<Address>,
+}
+
 impl ModuleClient {
     pub(super) fn new(requests: SyncSender<Request>) -> Self {
         let state = ModuleState { waiting_since: Some(Instant::now()), ..ModuleState::default() };
@@ -56,6 +64,13 @@ impl ModuleClient {
             let state = self.state.lock();
             state.fault.clone().or_else(|| state.keys.is_none().then(|| Arc::new(ModuleError::Listing)))
         })
+    }
+
+    pub(crate) fn condition(&self) -> ModuleCondition {
+        let has_fault = self.fault().is_some();
+        let state = self.state.lock();
+        let listed_keys = state.keys.iter().flatten().map(|(address, _)| *address).collect();
+        ModuleCondition { has_fault, listed_keys, failed_keys: state.failed_keys.keys().copied().collect() }
     }
 
     /// Returns the reason why the next start could not read the PIN, if there is one.

@@ -23,7 +23,7 @@ use ollin_consensus::{
     AttemptContent, AttemptRequest, Binding, ClaimRequest, ConsensusConfig, Duty, DutyKind, Fees, Grant, HoldRequest, Holder,
     NonDutyMessage, SigningLog, certificates,
 };
-use ollin_keystore::{Keystore, OutletRecord, Requester, SignError, SignedDuty, TransactionParts};
+use ollin_keystore::{Keystore, NativeDuties, OutletRecord, Requester, SignError, SignedDuty, TransactionParts};
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::{BlobCommitment, encode_blob_input};
 use ollin_protocol::field::Fr;
@@ -448,4 +448,27 @@ async fn a_remote_signature_of_typed_data_is_accepted_only_for_the_granted_root(
         "it may be a duty's digest"
     );
     world.log.shutdown().await;
+}
+
+#[tokio::test]
+async fn the_attesters_faults_are_computed_again_only_when_the_log_or_a_signer_changes() {
+    let fixture = KeystoreFixture::created().await;
+    // Nothing listens on port 1.
+    let keystore = fixture.with_signer("http://127.0.0.1:1");
+    let faults = || keystore.attester_faults(&fixture.log, NativeDuties::Served);
+    // The log applies a few entries of its own after its creation.
+    let first = (0..100).map(|_| [faults(), faults()]).find(|[one, other]| Arc::ptr_eq(one, other));
+    let [first, _] = first.expect("every call computes the faults again");
+    assert_eq!((first.native, first.native_faulty, first.reasons[0].0), (2, 1, STRANGER));
+
+    keystore.poll_signers().await;
+    keystore.poll_signers().await;
+    let with_silent_signer = faults();
+    assert_eq!(with_silent_signer.native_faulty, 2);
+
+    let mut applied = fixture.log.applied();
+    applied.mark_unchanged();
+    fixture.claim(ATTESTER, &attestation(), DutyKind::Attestation).await;
+    applied.changed().await.unwrap();
+    assert!(!Arc::ptr_eq(&with_silent_signer, &faults()));
 }
