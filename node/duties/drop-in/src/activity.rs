@@ -70,7 +70,7 @@ pub struct PortActivitySnapshot {
     /// The nodes that any replica has heard, and whose login still exists.
     pub liveness: Vec<NodeLiveness>,
     /// The unreleased drop-in attesters for which no live node may sign, or `None` until the nodes have been judged.
-    pub attesters_without_node: Option<UnservedAttesters>,
+    pub attesters_without_node: Option<Arc<UnservedAttesters>>,
     /// The replicas whose secrets file differs from this replica's.
     pub other_secrets: Vec<ReplicaId>,
     /// The ways in which the login keys file disagrees with the secrets or the attesters.
@@ -114,7 +114,7 @@ struct ActivityTable {
     exposed_logins: Vec<String>,
     has_exposed_publisher: bool,
     liveness: Vec<NodeLiveness>,
-    attesters_without_node: Option<UnservedAttesters>,
+    attesters_without_node: Option<Arc<UnservedAttesters>>,
     other_secrets: Vec<ReplicaId>,
     login_mismatches: Vec<LoginMismatch>,
     stated_ids: StatedIds,
@@ -227,7 +227,7 @@ impl PortActivity {
     }
 
     /// Replaces the states of the nodes, and logs each node that has fallen silent or has returned.
-    pub(crate) fn set_liveness(&self, nodes: Vec<NodeLiveness>, attesters_without_node: Option<UnservedAttesters>) {
+    pub(crate) fn set_liveness(&self, nodes: Vec<NodeLiveness>, attesters_without_node: Option<Arc<UnservedAttesters>>) {
         let mut table = self.table.lock();
         table.attesters_without_node = attesters_without_node;
         let before = std::mem::replace(&mut table.liveness, nodes.clone());

@@ -41,6 +41,7 @@ mod exchange;
 mod listener;
 mod liveness;
 mod login_keys;
+mod memo;
 mod node_events;
 mod node_report;
 mod ports;

@@ -125,7 +125,7 @@ impl LoginKeys {
         }
     }
 
-    fn fingerprint(&self) -> B256 {
+    pub(crate) fn fingerprint(&self) -> B256 {
         self.in_effect.lock().fingerprint
     }
 }
@@ -136,6 +136,19 @@ impl AllowedKeys {
             Self::All => true,
             Self::Listed { addresses, .. } => addresses.contains(address),
             Self::Unlisted { .. } => false,
+        }
+    }
+
+    /// Removes the allowed addresses from `addresses`.
+    pub(crate) fn remove_from(&self, addresses: &mut BTreeSet<Address>) {
+        match self {
+            Self::All => addresses.clear(),
+            Self::Listed { addresses: allowed, .. } => {
+                for address in allowed.iter() {
+                    addresses.remove(address);
+                }
+            }
+            Self::Unlisted { .. } => {}
         }
     }
 

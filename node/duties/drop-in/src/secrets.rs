@@ -28,6 +28,8 @@ pub(crate) struct Secrets {
     logins: RwLock<BTreeMap<String, Login>>,
     /// The hash of the file's content at the last read, if that content named no node.
     without_logins: Mutex<Option<B256>>,
+    /// The content from which `logins` was read, and their fingerprint. The lock is held for one read or update.
+    in_effect: Mutex<(Vec<u8>, B256)>,
 }
 
 /// A node's name and secret, from one line of the secrets file. The type does not implement `Debug`, so that no log line can
@@ -69,8 +71,13 @@ pub enum SecretsError {
 impl Secrets {
     /// Loads a secrets file that may hold up to `most_logins` secrets. With a file of comments only, nobody can log in.
     pub(crate) fn open(path: &Path, most_logins: usize) -> Result<Self, SecretsError> {
-        let secrets =
-            Self { path: path.to_owned(), max_logins: most_logins, logins: RwLock::default(), without_logins: Mutex::default() };
+        let secrets = Self {
+            path: path.to_owned(),
+            max_logins: most_logins,
+            logins: RwLock::default(),
+            without_logins: Mutex::default(),
+            in_effect: Mutex::new((Vec::new(), keccak256(""))),
+        };
         secrets.refresh()?;
         Ok(secrets)
     }
@@ -89,6 +96,9 @@ impl Secrets {
         if bytes.is_empty() {
             return Err(SecretsError::Empty);
         }
+        if bytes == self.in_effect.lock().0 {
+            return Ok(());
+        }
         let login = |(name, secret): (&str, &str)| {
             let known = self.login(name).filter(|known| known.digest == keccak256(secret));
             (name.to_owned(), known.unwrap_or_else(|| Login::new(name, secret)))
@@ -104,8 +114,10 @@ impl Secrets {
                 return Ok(());
             }
         }
-        let logins = lines.into_iter().map(login).collect();
+        let logins: BTreeMap<String, Login> = lines.into_iter().map(login).collect();
+        let fingerprint = keccak256(String::from_iter(logins.iter().map(|(name, login)| format!("{name} {}\n", login.digest))));
         *self.logins.write() = logins;
+        *self.in_effect.lock() = (bytes, fingerprint);
         Ok(())
     }
 
@@ -147,7 +159,7 @@ impl Secrets {
 
     /// Returns a hash of all names and secrets. Comments and the order of lines do not change it.
     pub(crate) fn fingerprint(&self) -> B256 {
-        keccak256(String::from_iter(self.logins.read().iter().map(|(name, login)| format!("{name} {}\n", login.digest))))
+        self.in_effect.lock().1
     }
 
     pub(crate) fn logins(&self) -> Vec<Login> {

@@ -1,15 +1,19 @@
 //! The task that finds silent nodes, and the attesters for which no live node may sign.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use ollin_consensus::LoginName;
 
 use super::file::restore;
 use super::{NodeLiveness, UnservedAttesters};
 use crate::exchange::exchange;
 use crate::listener::AccessControl;
+use crate::login_keys::{AllowedKeys, LoginKeys};
+use crate::memo::Memo;
 use crate::signing_service::SigningService;
 
 /// The time by which a node may trail L1. It allows for a few missed L1 blocks and a slow endpoint.
@@ -21,6 +25,7 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
     let judging = async {
         let mut outage = PortOutage { began: None, ended: Instant::now() };
         let mut were_closed = true;
+        let mut latest = Memo::new();
         loop {
             tokio::select! {
                 () = tokio::time::sleep(JUDGE_INTERVAL) => {}
@@ -32,7 +37,11 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
                     PortOutage { began: if were_closed { outage.began } else { Some(Instant::now()) }, ended: Instant::now() };
             }
             were_closed = are_closed;
-            let (nodes, without_node) = judge(service, access).unzip();
+            let nodes = judge(service, access);
+            let without_node = nodes.as_ref().map(|nodes| {
+                let inputs = CoverageInputs::of(service, access, nodes);
+                Arc::clone(latest.get(inputs, |inputs| Arc::new(inputs.find_unserved(service, access))))
+            });
             let nodes = nodes.unwrap_or_default();
             let may_be_outage = nodes.iter().any(|node| outage.may_explain(node, Instant::now()));
             let without_node = without_node.filter(|unserved| !may_be_outage || unserved.is_empty());
@@ -52,9 +61,9 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
     }
 }
 
-/// Returns the nodes and the attesters without a live node, or `None` if this replica lacks the time or the cluster's
+/// Returns the state of each node, or `None` if this replica lacks the time or the cluster's
 /// attesters. The alerts take the minimum over all replicas, so a count of zero from here would silence them.
-fn judge(service: &SigningService, access: &AccessControl) -> Option<(Vec<NodeLiveness>, UnservedAttesters)> {
+fn judge(service: &SigningService, access: &AccessControl) -> Option<Vec<NodeLiveness>> {
     service.claims.drop_in.ready().ok()?;
     let now = (service.claims.context.current_time)()?;
     let exists = |login: Option<&LoginName>| match (&access.secrets, login) {
@@ -66,23 +75,57 @@ fn judge(service: &SigningService, access: &AccessControl) -> Option<(Vec<NodeLi
     // Each claim takes this lock too, so the nodes are judged on a copy.
     let abilities = service.activity.abilities.lock().clone();
     abilities.describe(&mut nodes, now, MAX_L1_LAG, &service.activity.l1_checkpoints.lock().clone());
-    let attesters = service.claims.unreleased_attesters();
-    let unserved_on = |rollups: &[Address]| {
-        let is_there =
-            |node: &NodeLiveness| node.rollups.is_empty() || rollups.iter().any(|rollup| node.rollups.contains(rollup));
-        let mut unserved = attesters.clone();
-        for node in nodes.iter().filter(|node| node.is_alive && node.problem.is_none() && is_there(node)) {
-            let login =
-                access.secrets.as_ref().zip(node.login.as_ref()).and_then(|(secrets, name)| secrets.login(&name.to_string()));
-            let keys = access.keys_of(login.as_ref());
-            unserved.retain(|attester| !keys.contains(attester));
+    Some(nodes)
+}
+
+/// Everything that decides which attesters have a node. It is far smaller than the attesters and the logins' keys.
+#[derive(PartialEq)]
+struct CoverageInputs {
+    /// The index of the last applied log entry. Only an entry changes the attesters or the rollups.
+    applied: u64,
+    login_keys: Option<B256>,
+    /// The login and the rollups of each node that is alive and can work.
+    working_nodes: Vec<(Option<LoginName>, BTreeSet<Address>)>,
+}
+
+impl CoverageInputs {
+    fn of(service: &SigningService, access: &AccessControl, nodes: &[NodeLiveness]) -> Self {
+        let applied = *service.log.applied().borrow();
+        let working = nodes.iter().filter(|node| node.is_alive && node.problem.is_none());
+        Self {
+            applied,
+            login_keys: access.login_keys.as_ref().map(LoginKeys::fingerprint),
+            working_nodes: working.map(|node| (node.login.clone(), node.rollups.clone())).collect(),
         }
-        unserved.into_iter().collect()
+    }
+
+    fn find_unserved(&self, service: &SigningService, access: &AccessControl) -> UnservedAttesters {
+        let keys_of = |name: Option<&LoginName>| {
+            let login = access.secrets.as_ref().zip(name).and_then(|(secrets, name)| secrets.login(&name.to_string()));
+            access.keys_of(login.as_ref())
+        };
+        let nodes: Vec<_> = self.working_nodes.iter().map(|(login, rollups)| (keys_of(login.as_ref()), rollups)).collect();
+        unserved(&BTreeSet::from_iter(service.claims.unreleased_attesters()), &service.claims.rollup_addresses(), &nodes)
+    }
+}
+
+/// Returns the `attesters` that none of the `nodes` serves. Each node has its keys and its rollups, and without any is on all.
+fn unserved(
+    attesters: &BTreeSet<Address>,
+    rollups: &[Address],
+    nodes: &[(AllowedKeys, &BTreeSet<Address>)],
+) -> UnservedAttesters {
+    let unserved_on = |rollups: &[Address]| {
+        let mut unserved = attesters.clone();
+        for (keys, own_rollups) in nodes {
+            if own_rollups.is_empty() || rollups.iter().any(|rollup| own_rollups.contains(rollup)) {
+                keys.remove_from(&mut unserved);
+            }
+        }
+        unserved
     };
-    let rollups = service.claims.rollup_addresses();
     let by_rollup = rollups.iter().map(|rollup| (*rollup, unserved_on(&[*rollup]))).collect();
-    let unserved = UnservedAttesters { on_all_rollups: unserved_on(&rollups), by_rollup };
-    Some((nodes, unserved))
+    UnservedAttesters { on_all_rollups: unserved_on(rollups), by_rollup }
 }
 
 /// The last time during which this replica's ports were closed.
@@ -105,6 +148,18 @@ impl PortOutage {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_attester_is_served_only_by_a_node_that_has_its_key_and_is_on_the_rollup() {
+        let [first, second, third, old, new] = [1, 2, 3, 4, 5].map(Address::repeat_byte);
+        let listed = |address| AllowedKeys::Listed { login: String::new(), addresses: Arc::new([address].into()) };
+        let attesters = BTreeSet::from([first, second, third]);
+        let (anywhere, on_old) = (BTreeSet::new(), BTreeSet::from([old]));
+        let found = unserved(&attesters, &[old, new], &[(listed(first), &anywhere), (listed(second), &on_old)]);
+        assert_eq!(found.on_all_rollups, [third].into());
+        assert_eq!(found.by_rollup, [(old, [third].into()), (new, [second, third].into())].into());
+        assert!(unserved(&attesters, &[old, new], &[(AllowedKeys::All, &anywhere)]).is_empty());
+    }
 
     #[test]
     fn after_a_start_or_a_long_outage_a_silent_node_has_one_period_to_be_heard_again() {

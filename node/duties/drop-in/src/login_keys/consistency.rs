@@ -9,6 +9,7 @@ use alloy_primitives::Address;
 
 use super::KeysByLogin;
 use crate::listener::AccessControl;
+use crate::memo::Memo;
 use crate::signing_service::SigningService;
 
 /// The interval between comparisons. A mismatch is reported when two in a row find it, because the files are reloaded one by one.
@@ -38,14 +39,20 @@ pub(crate) async fn check_forever(service: &SigningService, access: &AccessContr
     };
     let log = &service.log;
     let mut before = Vec::new();
+    let mut latest = Memo::new();
     loop {
-        let keys = login_keys.in_effect.lock().keys.clone();
-        let logins = secrets.logins().iter().map(|login| login.name().to_owned()).collect();
-        let senders = service.parts.keystore.iter().flat_map(|keystore| keystore.node_senders(log));
-        let known = log.attesters().into_iter().map(|(attester, _)| attester).chain(senders).collect();
-        let found = mismatches(&keys, &logins, &service.claims.unreleased_attesters(), &known);
+        let logins: BTreeSet<_> = secrets.logins().iter().map(|login| login.name().to_owned()).collect();
+        let applied = *log.applied().borrow();
+        let keystore = service.parts.keystore.as_ref();
+        let versions = (applied, login_keys.fingerprint(), keystore.map(|keystore| keystore.keys_version()));
+        let found = latest.get((logins, versions), |(logins, _)| {
+            let keys = login_keys.in_effect.lock().keys.clone();
+            let senders = keystore.into_iter().flat_map(|keystore| keystore.node_senders(log));
+            let known = log.attesters().into_iter().map(|(attester, _)| attester).chain(senders).collect();
+            mismatches(&keys, logins, &service.claims.unreleased_attesters(), &known)
+        });
         service.activity.set_login_mismatches(found.iter().filter(|one| before.contains(*one)).cloned().collect());
-        before = found;
+        before.clone_from(found);
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
