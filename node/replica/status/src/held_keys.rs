@@ -80,9 +80,17 @@ pub(crate) async fn watch(
     let Some((chain, path)) = chain.zip(path) else { return std::future::pending().await };
     let mut saved = held.borrow().attesters.clone();
     let mut has_failed = false;
+    let mut examined = None;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let mut facts = KeyFacts { listed: comparison.borrow().attesters().collect(), ..KeyFacts::default() };
+        let listed = comparison.borrow().listed();
+        // Only a log entry or another list changes the facts.
+        let inputs = Some((*log.applied().borrow(), listed.clone()));
+        if inputs == examined && !has_failed {
+            continue;
+        }
+        examined = inputs;
+        let mut facts = KeyFacts { listed: BTreeSet::clone(&listed), ..KeyFacts::default() };
         for (attester, state) in log.attesters() {
             let set = if state.released.is_some() { &mut facts.released } else { &mut facts.in_use };
             set.insert(attester);

@@ -28,6 +28,8 @@ pub(crate) type KeyList = BTreeSet<ListedKey>;
 pub(crate) struct KeyComparison {
     /// Each member's last list, with the time of its arrival. A stopped member's list stays, because a key may be only there.
     lists: BTreeMap<ReplicaId, (Arc<KeyList>, Instant)>,
+    /// The attesters in any of the lists. The value is replaced only when a list changes.
+    listed: Arc<BTreeSet<Address>>,
     /// The members with a recent list, or `None` before the first update.
     running: Option<Vec<ReplicaId>>,
     /// The running members that lack each key, with the time since which they do.
@@ -42,8 +44,13 @@ impl KeyComparison {
         arrived: impl Iterator<Item = (ReplicaId, Arc<KeyList>)>,
         now: Instant,
     ) {
+        let earlier: Vec<_> = self.lists.values().map(|(list, _)| Arc::clone(list)).collect();
         self.lists.extend(arrived.map(|(id, list)| (id, (list, now))));
         self.lists.retain(|id, _| members.contains(id));
+        if !self.lists.values().map(|(list, _)| Arc::as_ptr(list)).eq(earlier.iter().map(Arc::as_ptr)) {
+            let keys = self.lists.values().flat_map(|(list, _)| list.iter());
+            self.listed = Arc::new(keys.filter(|(role, _)| *role == KeyRole::Attester).map(|(_, address)| *address).collect());
+        }
         let running = self.lists.iter().filter(|(_, (_, at))| now.saturating_duration_since(*at) < RESPONSE_LIFETIME);
         let before = std::mem::take(&mut self.missing);
         for (id, (own, _)) in running.clone() {
@@ -55,10 +62,14 @@ impl KeyComparison {
         self.running = Some(running.map(|(id, _)| *id).collect());
     }
 
-    /// Returns the attesters in each replica's list, so an address may appear several times.
+    /// Returns the attesters that some replica lists, in ascending order.
     pub(crate) fn attesters(&self) -> impl Iterator<Item = Address> {
-        let keys = self.lists.values().flat_map(|(list, _)| list.iter());
-        keys.filter(|(role, _)| *role == KeyRole::Attester).map(|(_, address)| *address)
+        self.listed.iter().copied()
+    }
+
+    /// Returns the same attesters as a shared set.
+    pub(crate) fn listed(&self) -> Arc<BTreeSet<Address>> {
+        Arc::clone(&self.listed)
     }
 
     /// Returns the running replicas that can sign with `key`.
