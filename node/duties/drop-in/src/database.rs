@@ -85,9 +85,10 @@ pub(crate) async fn admit(
     let admission = async {
         let LoggedIn { login, kind, names } =
             guest.run_step(login::log_in(&mut wire, access, database)).await.ok_or(CloseReason::Closed)??;
-        let separate_login = access.separate_login(login.as_ref());
-        let refusal = if separate_login.is_some() { SqlError::TooManyConnectionsOfLogin } else { SqlError::TooManyConnections };
-        let place = guest.into_connection_permit(separate_login).ok_or(refusal)?;
+        let limit = access.connections_per_login();
+        let refusal =
+            if login.is_some() { SqlError::TooManyConnectionsOfLogin { limit } } else { SqlError::TooManyConnections { limit } };
+        let place = guest.into_connection_permit(login.as_ref(), limit).ok_or(refusal)?;
         login::welcome(&mut wire).await?;
         Ok(DatabaseClient { peer, login, kind, names, _place: place })
     };

@@ -21,11 +21,12 @@ use crate::activity::PortActivity;
 use crate::login_keys::{AllowedKeys, LoginKeys};
 use crate::secrets::{Login, Secrets};
 
-/// The maximum number of authenticated connections per port.
-pub(crate) const MAX_CONNECTIONS: usize = 256;
-/// The maximum number of connections of one login per port, which replaces [`MAX_CONNECTIONS`] if there is a login keys file. A
-/// companion uses up to 48 for its node's requests.
-pub(crate) const MAX_CONNECTIONS_PER_LOGIN: usize = 64;
+/// The maximum number of connections of one login per port. Several nodes may share a login, and all clients share the limit if
+/// the ports need no login.
+const MAX_CONNECTIONS: usize = 256;
+/// The limit that replaces [`MAX_CONNECTIONS`] if there is a login keys file, whose logins may belong to strangers. A companion uses
+/// up to 48 connections for its node's requests.
+const MAX_CONNECTIONS_OF_SEPARATE_LOGIN: usize = 64;
 /// The time after which a new connection is closed if its client has sent nothing.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for a whole login, which takes five round trips after the connection is accepted.
@@ -69,7 +70,7 @@ pub(crate) struct LoginPermit {
     connection_permits: Arc<ConnectionPermits>,
 }
 
-/// The permits of one port's authenticated connections, by the login that has a limit of its own. All other clients share the
+/// The permits of one port's authenticated connections, by the login's name. Clients without a login share the
 /// entry `None`. The lock is held for one lookup.
 type ConnectionPermits = Mutex<BTreeMap<Option<String>, Arc<Semaphore>>>;
 
@@ -141,9 +142,9 @@ impl AccessControl {
         self.login_keys.as_ref().map_or(AllowedKeys::All, |keys| keys.of(login.map_or("", Login::name)))
     }
 
-    /// Returns the name of `login` if logins are kept apart, so that each has its own limit on connections.
-    pub(crate) fn separate_login(&self, login: Option<&Login>) -> Option<String> {
-        self.login_keys.as_ref().and(login).map(|login| login.name().to_owned())
+    /// Returns the number of connections that each login may keep to one port.
+    pub(crate) const fn connections_per_login(&self) -> usize {
+        if self.login_keys.is_some() { MAX_CONNECTIONS_OF_SEPARATE_LOGIN } else { MAX_CONNECTIONS }
     }
 
     /// Reloads the secrets file and the login keys file every second, so that they can change without a restart.
@@ -183,13 +184,12 @@ impl LoginPermit {
         }
     }
 
-    /// Exchanges this permit for that of an authenticated connection. Returns `None` at the connection limit, which is that of
-    /// `separate_login` if there is one, and otherwise that of the port.
-    pub(crate) fn into_connection_permit(self, separate_login: Option<String>) -> Option<OwnedSemaphorePermit> {
-        let limit = if separate_login.is_some() { MAX_CONNECTIONS_PER_LOGIN } else { MAX_CONNECTIONS };
+    /// Exchanges this permit for that of an authenticated connection. Returns `None` if `login` has `limit` connections already.
+    pub(crate) fn into_connection_permit(self, login: Option<&Login>, limit: usize) -> Option<OwnedSemaphorePermit> {
+        let name = login.map(|login| login.name().to_owned());
         let mut by_login = self.connection_permits.lock();
         by_login.retain(|_, permits| Arc::strong_count(permits) > 1);
-        Arc::clone(by_login.entry(separate_login).or_insert_with(|| Arc::new(Semaphore::new(limit)))).try_acquire_owned().ok()
+        Arc::clone(by_login.entry(name).or_insert_with(|| Arc::new(Semaphore::new(limit)))).try_acquire_owned().ok()
     }
 }
 
@@ -212,8 +212,22 @@ mod tests {
         let mut guests: Vec<_> = (0..=listener.max_pending_logins).map(|_| listener.issue_login_permit(client)).collect();
         let mut must_go = |number: usize| guests[number].run_step(std::future::pending::<()>()).now_or_never().is_some();
         assert!(must_go(0) && !must_go(1));
-        let seated: Vec<_> =
-            (0..=MAX_CONNECTIONS).filter_map(|_| listener.issue_login_permit(client).into_connection_permit(None)).collect();
+        let seated: Vec<_> = (0..=MAX_CONNECTIONS)
+            .filter_map(|_| listener.issue_login_permit(client).into_connection_permit(None, MAX_CONNECTIONS))
+            .collect();
         assert_eq!(seated.len(), MAX_CONNECTIONS);
+    }
+
+    #[tokio::test]
+    async fn a_login_at_its_limit_does_not_lock_out_another_even_without_a_login_keys_file() {
+        let listener = PortListener::new(None);
+        let limit = AccessControl { tls: None, secrets: None, login_keys: None }.connections_per_login();
+        let connect = |login| listener.issue_login_permit([192, 0, 2, 1].into()).into_connection_permit(Some(login), limit);
+        let [busy, other] = ["node-1", "node-2"].map(|name| Login::new(name, name));
+        let mut held: Vec<_> = (0..=limit).filter_map(|_| connect(&busy)).collect();
+        assert_eq!(held.len(), limit);
+        assert!(connect(&other).is_some());
+        held.pop();
+        assert!(connect(&busy).is_some());
     }
 }

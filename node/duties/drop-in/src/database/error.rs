@@ -8,7 +8,6 @@ use pgwire::messages::response::ErrorResponse;
 use super::classifier::StatementFault;
 use crate::claim_service::RequestError;
 use crate::client_kind::ClientKind;
-use crate::listener::{MAX_CONNECTIONS, MAX_CONNECTIONS_PER_LOGIN};
 use crate::login_keys::KeyRefusal;
 
 /// The SQLSTATE that signals to a companion that this replica is unavailable, so that it may try another replica.
@@ -49,12 +48,10 @@ pub(crate) enum SqlError {
          `ollin status --verbose`, and see that each host name leads to one cluster only"
     )]
     OtherDatabase { name: String },
-    #[error("more than {MAX_CONNECTIONS} connections: lower VALIDATOR_HA_POOL_MAX")]
-    TooManyConnections,
-    #[error(
-        "more than {MAX_CONNECTIONS_PER_LOGIN} connections of this login: lower VALIDATOR_HA_POOL_MAX, and give each node its own login"
-    )]
-    TooManyConnectionsOfLogin,
+    #[error("more than {limit} connections: lower VALIDATOR_HA_POOL_MAX")]
+    TooManyConnections { limit: usize },
+    #[error("more than {limit} connections of this login: lower VALIDATOR_HA_POOL_MAX, and give each node its own login")]
+    TooManyConnectionsOfLogin { limit: usize },
     #[error("a frame of {bytes} bytes, expected at most {limit}")]
     Frame { bytes: usize, limit: usize },
     #[error("a statement did not end with Sync or Query within 5 s: a companion forwards only whole statements")]
@@ -111,7 +108,7 @@ impl SqlError {
             Self::Login => (WRONG_PASSWORD, "login"),
             Self::NoTls => ("28000", "login"),
             Self::OtherDatabase { .. } => ("3D000", "other_database"),
-            Self::TooManyConnections | Self::TooManyConnectionsOfLogin => (TOO_MANY_CONNECTIONS, "connections"),
+            Self::TooManyConnections { .. } | Self::TooManyConnectionsOfLogin { .. } => (TOO_MANY_CONNECTIONS, "connections"),
             Self::Frame { .. } | Self::PartialRequest | Self::Protocol(_) => ("08P01", "protocol"),
             Self::CompanionAsksCompanion => (NOT_A_REPLICA, "login"),
             Self::NoReplicaAccepts(_) => ("08001", "unanswered"),

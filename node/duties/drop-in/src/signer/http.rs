@@ -100,14 +100,13 @@ pub(crate) async fn serve_http(arrival: AcceptedConnection, access: &AccessContr
         known = guest.run_step(connection.known.wait()) => known,
     };
     let Some((kind, login)) = known else { return };
-    let separate_login = access.separate_login(login.as_ref());
-    let place = guest.into_connection_permit(separate_login.clone());
+    let place = guest.into_connection_permit(login.as_ref(), access.connections_per_login());
     if place.is_some() {
         tokio::select! {
             _ = serving.as_mut() => return,
             () = backend.wants_closed(*kind) => {}
         }
-    } else if separate_login.is_some() {
+    } else if login.is_some() {
         // Otherwise one login's unfinished requests could use up the file descriptors of all others.
         return tracing::debug!(%peer, "a login has too many connections to the signer port");
     }
