@@ -1,5 +1,7 @@
 //! The companion's pool of connections to one port of one replica.
 
+use std::time::{Duration, Instant};
+
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -10,8 +12,12 @@ use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::secrets::Login;
 
 /// The maximum number of connections to one port of one replica that are in use at once, and also the maximum kept idle. The
-/// replica's port accepts 256 connections from all clients together.
+/// replica's port accepts at least 64 connections from each login.
 const MAX_CONNECTIONS: usize = 48;
+/// The time after which an unused connection is closed. It exceeds a slot of 72 s, so a committee's duties find their connections open.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
+/// The number of idle connections that stay open however long they are unused, so that a few duties at once need no login.
+const MIN_IDLE_CONNECTIONS: usize = 4;
 
 /// A connection to a replica that carries one request at a time.
 pub(super) trait ReplicaConnection: Sized + Send + 'static {
@@ -45,8 +51,14 @@ pub(super) trait ReplicaConnection: Sized + Send + 'static {
 /// A pool of idle connections, each stored with the login that opened it. No connection in the pool has a response outstanding.
 pub(super) struct ConnectionPool<C> {
     /// The idle connections, most recently used last. The lock is held only to add or remove connections.
-    idle: Mutex<Vec<(Login, C)>>,
+    idle: Mutex<Vec<IdleConnection<C>>>,
     in_use: Semaphore,
+}
+
+struct IdleConnection<C> {
+    login: Login,
+    connection: C,
+    since: Instant,
 }
 
 impl<C: ReplicaConnection> ConnectionPool<C> {
@@ -63,8 +75,8 @@ impl<C: ReplicaConnection> ConnectionPool<C> {
     pub(super) fn take(&self, login: &Login) -> Option<C> {
         let mut idle = self.idle.lock();
         loop {
-            let position = idle.iter().rposition(|(owner, _)| owner == login)?;
-            let (_, mut connection) = idle.remove(position);
+            let position = idle.iter().rposition(|idle| idle.login == *login)?;
+            let mut connection = idle.remove(position).connection;
             if connection.is_reusable() {
                 return Some(connection);
             }
@@ -73,7 +85,7 @@ impl<C: ReplicaConnection> ConnectionPool<C> {
 
     /// Checks whether `login` has one idle connection, and no request of the node is using another.
     pub(super) fn has_single_connection(&self, login: &Login) -> bool {
-        let idle_count = self.idle.lock().iter().filter(|(owner, _)| owner == login).count();
+        let idle_count = self.idle.lock().iter().filter(|idle| idle.login == *login).count();
         idle_count == 1 && self.in_use.available_permits() == MAX_CONNECTIONS
     }
 
@@ -83,11 +95,19 @@ impl<C: ReplicaConnection> ConnectionPool<C> {
         if idle.len() == MAX_CONNECTIONS {
             idle.remove(0);
         }
-        idle.push((login.clone(), connection));
+        idle.push(IdleConnection { login: login.clone(), connection, since: Instant::now() });
     }
 
     /// Closes every idle connection that was not opened with one of `logins`.
     pub(super) fn retain(&self, logins: &[Login]) {
-        self.idle.lock().retain(|(owner, _)| logins.contains(owner));
+        self.idle.lock().retain(|idle| logins.contains(&idle.login));
+    }
+
+    /// Closes the connections that have long been unused at the time `now`, except for the most recently used ones.
+    pub(super) fn close_unused(&self, now: Instant) {
+        let mut idle = self.idle.lock();
+        let expired = idle.partition_point(|idle| idle.since + IDLE_TIMEOUT <= now);
+        let dispensable = idle.len().saturating_sub(MIN_IDLE_CONNECTIONS);
+        idle.drain(..expired.min(dispensable));
     }
 }

@@ -130,6 +130,8 @@ impl ReplicaClient {
         let logins = secrets.logins();
         self.database.retain(&logins);
         self.signer.retain(&logins);
+        self.database.close_unused(Instant::now());
+        self.signer.close_unused(Instant::now());
         let outcomes = join_all(logins.iter().map(|login| self.probe(login))).await;
         // One successful probe is enough. During a secret rotation, a replica may know only one of the two secrets.
         let revoked = || Err(ForwardFailure::misconfigured("this companion's OLLIN_PORTS_SECRET_FILE names no node"));

@@ -253,6 +253,20 @@ async fn a_replica_that_passes_a_probe_gets_a_spare_connection() {
 }
 
 #[tokio::test]
+async fn the_connections_of_a_burst_outlast_a_slot_and_are_then_closed_except_for_a_few() {
+    let setup = CompanionFixture::new(1).await;
+    let replica = Arc::clone(&setup.shared.forwarder.replicas()[0]);
+    let login = Login::new("node-1", SECRET);
+    for (unused_s, expected) in [(72, 10), (91, 4)] {
+        for _ in 0..10 {
+            replica.database.keep(&login, DatabaseConnection::open(&replica.endpoint, &login).await.unwrap());
+        }
+        replica.database.close_unused(Instant::now() + Duration::from_secs(unused_s));
+        assert_eq!(std::iter::from_fn(|| replica.database.take(&login)).count(), expected);
+    }
+}
+
+#[tokio::test]
 async fn the_wait_of_a_node_on_standby_does_not_move_the_companion() {
     let (mut setup, delayed) = (CompanionFixture::new(3).await, [frame(b'N', b"SNOTICE\0\0"), done("SELECT 1")].concat());
     setup.pass_probes([20, 10, 1]);
