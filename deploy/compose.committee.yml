@@ -17,11 +17,6 @@ x-both-sides: &both-sides
   # On two busy cores an official node takes up to 7 s from its checkpoint proposal to its L1 transaction. This leaves two blocks a slot.
   SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT: "5"
 
-x-replica-environment: &replica-environment
-  <<: *both-sides
-  # The official nodes keep the processors busy.
-  OLLIN_TIMER_PROFILE: multi-region
-
 x-replica: &replica
   # BOOTSTRAP_NODES: ./deploy/demo writes the official nodes' records there once they run.
   env_file: ${DEMO_COMMITTEE:?start this with ./deploy/demo --committee}/replicas.env
@@ -60,6 +55,9 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   mem_limit: 3g
+  # More than other programs, and less than the replicas.
+  cpu_shares: 8192
+  cgroup_parent: ${DEMO_CGROUP_PARENT:-}
   stop_signal: SIGKILL
   logging:
     driver: json-file
@@ -78,15 +76,15 @@ services:
     networks: {ollin: {ipv4_address: "${DEMO_SUBNET}.3"}}
   replica-1:
     <<: *replica
-    environment: {<<: *replica-environment, P2P_IP: "${DEMO_SUBNET}.11"}
+    environment: {<<: *both-sides, P2P_IP: "${DEMO_SUBNET}.11"}
     networks: {ollin: {ipv4_address: "${DEMO_SUBNET}.11"}}
   replica-2:
     <<: *replica
-    environment: {<<: *replica-environment, P2P_IP: "${DEMO_SUBNET}.12"}
+    environment: {<<: *both-sides, P2P_IP: "${DEMO_SUBNET}.12"}
     networks: {ollin: {ipv4_address: "${DEMO_SUBNET}.12"}}
   replica-3:
     <<: *replica
-    environment: {<<: *replica-environment, P2P_IP: "${DEMO_SUBNET}.13"}
+    environment: {<<: *both-sides, P2P_IP: "${DEMO_SUBNET}.13"}
     networks: {ollin: {ipv4_address: "${DEMO_SUBNET}.13"}}
   node-1:
     <<: *node

@@ -11,6 +11,8 @@ services:
     restart: always
     stop_grace_period: 30s
     mem_limit: 256m
+    # A larger share of a busy processor. Under cgroup v2, a value below about 2,600 can be less than the default.
+    cpu_shares: 32768
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]

@@ -12,8 +12,6 @@ x-replica: &replica
     OLLIN_PORTS_SECRET_FILE: /var/lib/secrets
     OLLIN_PORTS_CERTIFICATE: /var/lib/cluster/ports-cert.pem
     OLLIN_PORTS_KEY: /var/lib/cluster/ports-key.pem
-    # The nodes keep the processors busy.
-    OLLIN_TIMER_PROFILE: multi-region
   volumes: ["${DEMO_OFFICIAL:?start this with ./deploy/demo --official}/secrets:/var/lib/secrets:ro"]
 
 # As in compose.companion.yml. ./deploy/demo writes companion.env when the cluster is created.
@@ -24,6 +22,8 @@ x-companion: &companion
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   mem_limit: 256m
+  cpu_shares: 32768
+  cgroup_parent: ${DEMO_CGROUP_PARENT:-}
   stop_grace_period: 30s
   logging:
     driver: json-file
@@ -44,6 +44,9 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   mem_limit: 3g
+  # More than other programs, and less than the replicas.
+  cpu_shares: 8192
+  cgroup_parent: ${DEMO_CGROUP_PARENT:-}
   stop_signal: SIGKILL
   logging:
     driver: json-file

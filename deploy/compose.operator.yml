@@ -11,6 +11,8 @@ services:
     stop_grace_period: 30s
     mem_limit: ${OLLIN_MEMORY:-4g}
     cpus: ${OLLIN_CPUS:-2}
+    # A larger share of a busy processor. Under cgroup v2, a value below about 2,600 can be less than the default.
+    cpu_shares: 32768
     read_only: true
     tmpfs: [/tmp]
     cap_drop: [ALL]

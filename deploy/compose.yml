@@ -24,6 +24,9 @@ x-environment: &environment
   OLLIN_OUTLET_RECORD: /var/lib/data/outlets.jsonl
 
 x-limits: &limits
+  # A larger share of a busy processor, as in compose.operator.yml. L1 needs it too, because no slot lands without its blocks.
+  cpu_shares: 32768
+  cgroup_parent: ${DEMO_CGROUP_PARENT:-}
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   logging:

@@ -12,12 +12,14 @@ use super::description::DEFAULT_IMAGE;
 use super::env_file::{self, EnvVariables};
 use super::node_layout::{COMPANION_STATUS_PORT, CompanionLink, NodeNetwork};
 use super::render::GENERATED_NOTICE;
-use super::{Description, Files, NODE_KEYS, OVERRIDE_FILE, SourceFolder, text_of, way_back};
+use super::{Description, Files, NODE_KEYS, OVERRIDE_FILE, SourceFolder, sha256, text_of, way_back};
 use crate::runtime::Runtime;
 use crate::templates::COMPOSE_COMPANION;
 
 /// The name of the companion's Compose service.
 pub const COMPANION_SERVICE: &str = "ollin-companion";
+/// The hash of `compose.companion.yml` up to release 0.8.0. A node may have that file as its override.
+const EARLIER_COMPANION_HASH: &str = "1b7bc5ab74c360ae4d917437051be4aeac1fb582304b259c34fb5630958949c3";
 
 /// The Compose file that Ollin adds to a node's own. `Display` writes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -129,6 +131,7 @@ impl CompanionService {
 /// Checks whether a Compose override beside a node was written by one of Ollin's commands.
 pub fn is_generated_override(contents: &[u8]) -> bool {
     contents == COMPOSE_COMPANION.as_bytes()
+        || sha256(contents) == EARLIER_COMPANION_HASH
         || [GENERATED_NOTICE, way_back::NOTICE].iter().any(|notice| contents.starts_with(notice.as_bytes()))
 }
 

@@ -43,3 +43,18 @@ fn a_fuzzed_override_is_refused_or_can_be_written_again() {
         }
     });
 }
+
+#[test]
+fn every_companion_gets_a_larger_share_of_the_processor() {
+    for example in examples().iter().filter(|example| example.companion.is_some()) {
+        assert_eq!(parse_yaml(&example.to_string()).unwrap()["services"][COMPANION_SERVICE]["cpu_shares"], 32_768);
+    }
+}
+
+#[test]
+fn the_override_that_earlier_releases_delivered_is_recognised_unless_it_is_edited() {
+    let is_new = |line: &&str| line.contains("cpu_shares") || line.contains("share of a busy processor");
+    let earlier = String::from_iter(COMPOSE_COMPANION.split_inclusive('\n').filter(|line| !is_new(line)));
+    assert!(is_generated_override(earlier.as_bytes()));
+    assert!(!is_generated_override(earlier.replace("256m", "512m").as_bytes()));
+}
