@@ -1,12 +1,15 @@
 //! The setup that the benchmarks of drop-in mode share.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
+use ollin_test_servers::TcpProxy;
 use ollin_tests::cluster::TestCluster;
 use ollin_tests::drop_in::{NodeAccess, SignerClient, TestDuty, TestDutyKind, new_lock_token};
+use ollin_tests::port;
 use ollin_tests::test_chain::TestChain;
 use serde_json::{Value, json};
 
@@ -33,6 +36,18 @@ pub(crate) async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -
 /// Switches the outlet record off, as it is by default.
 pub(crate) fn remove_test_settings(cluster: &mut TestCluster) {
     cluster.replicas.iter_mut().for_each(|replica| replica.unset_env("OLLIN_OUTLET_RECORD"));
+}
+
+/// Lets a proxy take each replica's registered address, with the replica listening behind it. Returns the proxies, which delay
+/// nothing yet.
+pub(crate) fn put_behind_proxies(cluster: &mut TestCluster) -> Result<Vec<TcpProxy>> {
+    let mut proxies = Vec::new();
+    for (replica, port) in cluster.replicas.iter_mut().zip(port::free(3)?) {
+        let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        proxies.push(TcpProxy::start(replica.ports().cluster, listen)?);
+        replica.set_env("OLLIN_CLUSTER_LISTEN", listen.to_string());
+    }
+    Ok(proxies)
 }
 
 /// Returns a test client that has started as a node of 4.x, and uses only the ports of `replica`. It keeps no record of its

@@ -8,6 +8,7 @@ mod library;
 mod many_keys;
 mod official_nodes;
 mod regions;
+mod slow;
 mod throughput;
 
 use anyhow::Result;
@@ -32,6 +33,8 @@ pub(crate) enum Benchmark {
     OfficialNodes,
     /// The latency of the official signer across three regions, compared with PostgreSQL and a synchronous standby.
     Regions,
+    /// The wait of a duty when the links between the replicas are slow, compared with etcd.
+    Slow,
     /// The latency of a duty and the memory of a replica with 1,500 keys on three rollups, compared with one key.
     ManyKeys,
     /// The latency of a duty whose key is in SoftHSM, compared with a key in the keystore.
@@ -55,7 +58,7 @@ impl Benchmark {
     pub(crate) const fn measured(self) -> Measured {
         match self {
             Self::State | Self::Avm => Measured::Libraries,
-            Self::Idle | Self::OfficialNodes => Measured::BothPrograms,
+            Self::Idle | Self::OfficialNodes | Self::Slow => Measured::BothPrograms,
             Self::Claims | Self::Failover | Self::Regions | Self::HardwareModule | Self::ManyKeys | Self::Throughput => {
                 Measured::OneProgram
             }
@@ -71,6 +74,7 @@ impl Benchmark {
             Self::Avm => library::answer(setting, "avm"),
             Self::OfficialNodes => official_nodes::answer(setting),
             Self::Regions => regions::answer(setting),
+            Self::Slow => slow::answer(setting),
             Self::HardwareModule => hardware_module::answer(setting),
             Self::ManyKeys => many_keys::answer(setting),
             Self::Throughput => throughput::answer(setting),

@@ -80,7 +80,7 @@ fn section(mut killed: Vec<u64>, mut silent: Vec<u64>) -> Result<ReportSection> 
     }
     let labels = Labels { title: "From a leader's death to the next grant", x: "ms", y: "% of the deaths" };
     let lines = [("killed", &killed), ("silent", &silent)];
-    let lines = lines.map(|(name, times)| ChartLine { name: name.to_owned(), points: distribution(times) });
+    let lines = lines.map(|(name, times)| ChartLine { name: name.to_owned(), points: distribution(times), failures: Vec::new() });
     section.plot("benchmarks-failover.svg", svg(&labels, &lines)?);
     Ok(section)
 }

@@ -2,7 +2,6 @@
 //!
 //! One node is in the region of the leader and the primary. The other is in the region of a follower and the standby.
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -62,7 +61,8 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
 async fn measure(setting: &BenchSettings, mut official: OfficialSignerProcess, postgres_urls: [String; 2]) -> Result<Rounds> {
     let (site, keys) = (TestChain::start(RollupProfile::Failover, &setting.path("ours")).await?, attesters(0..48));
     let mut cluster = drop_in::prepare(&site, "cluster", &keys).await?;
-    let mut proxies = separate_replicas(&mut cluster)?;
+    let mut proxies = drop_in::put_behind_proxies(&mut cluster)?;
+    proxies.iter().for_each(|proxy| proxy.delay(ROUND_TRIP / 2));
     cluster.start().await?;
     site.wait_for_slot(cluster.create(Family::V4, &keys).await? + 1).await?;
     official.use_chain(&drop_in::describe_chain(&site, &cluster, &keys))?;
@@ -84,20 +84,6 @@ async fn measure(setting: &BenchSettings, mut official: OfficialSignerProcess, p
     }
     ensure!(cluster.leader().await? == leader, "the leader has moved while it was measured: use an idle machine");
     Ok(rounds)
-}
-
-/// Puts each replica into a region of its own. A proxy takes the replica's registered address, and the replica listens behind it.
-fn separate_replicas(cluster: &mut TestCluster) -> Result<Vec<TcpProxy>> {
-    cluster.set_env("OLLIN_TIMER_PROFILE", "multi-region");
-    let mut proxies = Vec::new();
-    for (replica, port) in cluster.replicas.iter_mut().zip(port::free(3)?) {
-        let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let proxy = TcpProxy::start(replica.ports().cluster, listen)?;
-        proxy.delay(ROUND_TRIP / 2);
-        proxies.push(proxy);
-        replica.set_env("OLLIN_CLUSTER_LISTEN", listen.to_string());
-    }
-    Ok(proxies)
 }
 
 /// Returns the way to the replicas from the region of the replica `nearest`. That replica is listed last, so that the companion
