@@ -31,7 +31,7 @@ pub struct ConsensusConfig {
     /// The minimum time that a follower waits before it starts an election. The wait begins when the leader's lease ends, which
     /// is the period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_min: Duration,
-    /// The maximum time that a follower waits before it starts an election. openraft also uses it as the leader's lease, the
+    /// The maximum time that a follower waits before it starts an election. It is also the leader's lease, the
     /// period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_max: Duration,
     /// The rules versions that this replica supports. The default is [`SupportedRules::RELEASED`].
@@ -40,14 +40,14 @@ pub struct ConsensusConfig {
     pub snapshot_every: u64,
 }
 
-/// Raft's heartbeat interval and election timeouts.
+/// Raft's heartbeat interval and election timeouts. The configured ones are the floor, from which the [`crate::Pace`] raises them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimers {
     pub heartbeat: Duration,
     /// The minimum time that a follower waits before it starts an election. The wait begins when the leader's lease ends, which
     /// is the period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_min: Duration,
-    /// The maximum time that a follower waits before it starts an election. openraft also uses it as the leader's lease, the
+    /// The maximum time that a follower waits before it starts an election. It is also the leader's lease, the
     /// period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_max: Duration,
 }
@@ -77,8 +77,8 @@ impl RaftTimers {
         self.election_timeout_max / 2
     }
 
-    /// Returns the time for which a candidate waits for a vote. A replica that is further away from a quorum cannot be elected.
-    pub fn vote_timeout(self) -> Duration {
+    /// Returns the longest round trip that counts as quick. A replica that is further away from a quorum is no fit successor.
+    pub fn quick_round_trip(self) -> Duration {
         self.election_timeout_min * 3 / 4
     }
 
@@ -164,12 +164,6 @@ impl ConsensusConfig {
             fault("snapshot_every", self.snapshot_every.to_string(), "10 to 1000000".to_owned());
         }
         faults
-    }
-
-    /// Returns the leader lease, which is how long a quorum's acknowledgement stays valid. openraft uses the maximum election
-    /// timeout for it.
-    pub(crate) fn lease(&self) -> Duration {
-        self.election_timeout_max
     }
 }
 

@@ -1,10 +1,11 @@
-//! Hands leadership over, and detects a failed leader sooner than Raft's timers would. The `ollin-leader-policy` crate decides
+//! Hands leadership over, and detects and replaces a failed leader. The `ollin-leader-policy` crate decides
 //! which replica *should* lead, and passes that in as a ranking of the voters.
 //!
 //! Safety does not depend on this module. Raft decides which replica leads, and every path here ends in an ordinary election. A
 //! wrong hint or timer costs only a change of leader, because neither grants nor outgoing signatures and transactions depend on a
 //! lease (see "Absent on purpose" in `docs/ARCHITECTURE.md`).
 
+mod campaign;
 mod hand_over;
 mod leader_exit;
 mod stall;
@@ -22,12 +23,15 @@ use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, watch};
 
+pub(crate) use campaign::campaign_when_due;
 pub use hand_over::{HandOverError, HandOverRefusal, HandedOver};
 pub(crate) use leader_exit::LeaderExitDetector;
 pub(crate) use stall::hand_over_when_stalled;
 pub(crate) use watchdog::Watchdog;
 pub(crate) use witness::hand_over_as_witness;
 
+use crate::config::RaftTimers;
+use crate::pace::{Pace, Slowness};
 use crate::primitives::role::Role;
 use crate::raft::Raft;
 use crate::recovery::RecoveryStatus;
@@ -58,8 +62,6 @@ pub(crate) struct LeadershipHandles {
     pub(crate) shared: TransportState,
     pub(crate) client: TransportClient,
     pub(crate) role: watch::Receiver<Role>,
-    pub(crate) lease: Duration,
-    pub(crate) vote_timeout: Duration,
     pub(crate) sync_clock: SyncClock,
     /// True while the log's disk is stalled. A sender is kept here so that the channel stays open after the watchdog exits.
     /// Receivers would take a closed channel to mean that Raft has stopped.
@@ -109,10 +111,25 @@ impl Leadership {
         self.inner.shared.name(leader)
     }
 
-    /// Returns the members that have lately responded to this replica within the time that a candidate waits for a vote.
+    /// Returns how slowly the cluster works at present.
+    pub fn pace(&self) -> Pace {
+        self.inner.shared.pace.get()
+    }
+
+    /// Returns Raft's timers at the present pace.
+    pub fn timers(&self) -> RaftTimers {
+        self.inner.shared.pace.timers()
+    }
+
+    /// Returns this replica's measurements from which the pace follows.
+    pub fn slowness(&self) -> Slowness {
+        self.inner.shared.pace.slowness()
+    }
+
+    /// Returns the members that have lately responded to this replica as quickly as the pace demands of a leader.
     pub fn timely_members(&self) -> BTreeSet<ReplicaId> {
-        let LeadershipHandles { shared, vote_timeout, .. } = &self.inner;
-        let is_timely = |id| shared.contacts.fastest_response(id).is_some_and(|took| took <= *vote_timeout);
+        let (shared, limit) = (&self.inner.shared, self.timers().quick_round_trip());
+        let is_timely = |id| shared.contacts.fastest_response(id).is_some_and(|took| took <= limit);
         shared.members().into_iter().filter(|(id, _)| is_timely(*id)).map(|(_, member)| member.name).collect()
     }
 

@@ -58,6 +58,7 @@ mod log;
 mod log_error;
 pub mod membership;
 mod offline;
+mod pace;
 mod primitives;
 mod raft;
 mod recovery;
@@ -86,6 +87,7 @@ pub use offline::survivor::{OperatorConfirmation, RecoverError, RecoveredCluster
 pub use offline::{OfflineError, OfflineLog};
 pub use ollin_guard::{Binding, Duty, DutyKind, ForeignSignature, Refusal, SetupPhase, Sighting, Usage};
 pub use ollin_link::{ClusterFile, ClusterFileError, ReplicaAddress, certificates, read_certificates};
+pub use pace::{Pace, Slowness};
 pub use primitives::checksummed::ChecksummedError;
 pub use primitives::error_chain::format_error_chain;
 pub use primitives::incarnation::{Incarnation, RaftId};

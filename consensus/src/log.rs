@@ -51,6 +51,7 @@ use crate::config::ConsensusConfig;
 use crate::leadership::Leadership;
 use crate::log::writer::CommandWriter;
 use crate::log_error::CommandError;
+use crate::pace::Pace;
 use crate::primitives::incarnation::RaftId;
 use crate::primitives::role::{LogIndex, Role, Term};
 use crate::raft::Raft;
@@ -132,6 +133,11 @@ pub struct BoundDuty {
 impl SigningLog {
     pub fn leadership(&self) -> &Leadership {
         &self.inner.leadership
+    }
+
+    /// Returns how slowly the cluster works at present.
+    pub fn pace(&self) -> Pace {
+        self.inner.shared.pace.get()
     }
 
     /// Sets the horizon, the latest slot for which claims are accepted (safety rule R7). The horizon is the slot of the next L1

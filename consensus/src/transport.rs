@@ -22,6 +22,7 @@ mod network;
 mod peers;
 mod permission;
 mod server;
+mod standing;
 mod validation;
 
 pub(crate) use client::{CertificateReportError, Responder, TransportCallError, TransportClient, request_certificate_report};
@@ -38,3 +39,4 @@ pub use link::{LinkError, ServiceLink};
 pub(crate) use network::RaftClientFactory;
 pub(crate) use peers::{LocalProcess, TransportState};
 pub(crate) use server::{ForwardedRequest, ForwardedResponder, FrameServer, FrameServerParts};
+pub(crate) use standing::{EndedLease, Standing};

@@ -340,8 +340,14 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::RefusesByUnconfirmedTime), rule: "V", place: "node/duties/drop-in/src/claim_service/availability.rs", catchers: &[
         LastingSeeds(0..20, "V4: a punctual claim"),
     ] },
-    Exhibit { fault: Switch(Fault::InactiveLeaderStays), rule: "V", place: "consensus/src/log/start.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::InactiveLeaderStays), rule: "V", place: "consensus/src/transport/network.rs", catchers: &[
         LastingSeeds(190..200, "V4: the signing pauses"),
+    ] },
+    Exhibit { fault: Switch(Fault::PaceFixed), rule: "V", place: "consensus/src/pace/estimate.rs", catchers: &[
+        Test(Chaos, "simulation::slow_cluster::tests::a_slow_cluster_signs_at_the_stated_limits", "SlowClusterStops"),
+    ] },
+    Exhibit { fault: Switch(Fault::OneHostSetsPace), rule: "V", place: "consensus/src/pace/estimate.rs", catchers: &[
+        Test(Consensus, "pace::estimate::tests::one_host_raises_no_pace", "this host's link is slow"),
     ] },
     Exhibit { fault: Switch(Fault::SpareEndpointDeposes), rule: "V", place: "node/duties/leader-policy/src/selector.rs", catchers: &[
         LastingSeeds(25..35, "hands over for a spare L1 endpoint"),

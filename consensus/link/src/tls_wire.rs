@@ -7,6 +7,7 @@ mod listener;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -19,6 +20,8 @@ use crate::wire::{Handler, ServeFuture, Wire, WireError, WireRequest, WireRespon
 use dialer::Dialer;
 
 const WINDOW_BYTES: u32 = 4 << 20;
+/// The timeout for the TLS handshake. It allows for a slow link between two processes that both wait for the processor.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The production `Wire`, which connects replicas with HTTP/2 over mutual TLS.
 pub struct TlsWire {

@@ -189,6 +189,10 @@ faults! {
     RefusesByUnconfirmedTime = "refuses-by-unconfirmed-time",
     /// a leader whose lease has lapsed keeps sending heartbeats, so that no follower starts an election
     InactiveLeaderStays = "inactive-leader-stays",
+    /// the timers stay as they are configured, however slow the cluster is
+    PaceFixed = "pace-fixed",
+    /// a replica's pace follows its own delays, although a quorum is quicker
+    OneHostSetsPace = "one-host-sets-pace",
     /// a drop-in leader hands over because a spare L1 endpoint is down
     SpareEndpointDeposes = "spare-endpoint-deposes",
     /// a leader that becomes unable for the first time waits for the backoff of earlier hand-overs

@@ -74,7 +74,7 @@ impl Leadership {
     /// `HandOverError`, as from [`Self::hand_over`].
     pub async fn give_way(&self, to: ReplicaId) -> Result<HandedOver, HandOverError> {
         self.note_hand_over();
-        self.transfer(to, Some(REELECTION_TIMEOUT.max(self.inner.lease * ABSTENTION_LEASES))).await
+        self.transfer(to, Some(REELECTION_TIMEOUT.max(self.timers().election_timeout_max * ABSTENTION_LEASES))).await
     }
 
     /// Hands leadership over to `to`, and waits a bounded time until another replica leads.
@@ -109,7 +109,7 @@ impl Leadership {
         let halted = |error: &dyn std::error::Error| HandOverError::Halted { reason: error.to_string() };
         let pause = self.inner.shared.recovery.pause_campaigns(&self.inner.raft);
         self.inner.raft.trigger().transfer_leader(id).await.map_err(|error| halted(&error))?;
-        let wait = MIN_TRANSFER_TIMEOUT.max(self.inner.lease * 2);
+        let wait = MIN_TRANSFER_TIMEOUT.max(self.timers().election_timeout_max * 2);
         let mut successor = self.another_leader(wait).await;
         if successor.is_none() {
             tracing::warn!(%to, "leadership was not taken over in time: an election is held");
@@ -131,7 +131,8 @@ impl Leadership {
             return Ok(HandedOver { to, took });
         }
         drop(pause);
-        let leader = self.any_leader(REELECTION_TIMEOUT, metrics.current_term).await.and_then(|id| self.name(id));
+        let leader =
+            self.any_leader(self.pace().stretch(REELECTION_TIMEOUT), metrics.current_term).await.and_then(|id| self.name(id));
         Err(HandOverRefusal::NotTaken { to, waited_ms: runtime::elapsed_ms(started), leader }.into())
     }
 
@@ -159,7 +160,7 @@ impl Leadership {
         }
         let last = self.inner.shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
         let request = VoteRequest::new(Vote::new(metrics.current_term.saturating_add(1), other), last);
-        match runtime::timeout(MIN_TRANSFER_TIMEOUT, vote_despite_lease(&self.inner.raft, request)).await {
+        match runtime::timeout(self.pace().extend(MIN_TRANSFER_TIMEOUT), vote_despite_lease(&self.inner.raft, request)).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => tracing::error!(%error, "raft has stopped"),
             Err(_) => tracing::warn!("stepping down is delayed by the disk"),

@@ -8,10 +8,12 @@ use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::pace::{Pace, PaceKeeper};
 use crate::runtime;
 use crate::store::{FatalHandler, SyncClock};
 
-/// The duration after which an unfinished write or sync makes this replica stop granting and give up leadership.
+/// The duration after which an unfinished write or sync makes this replica stop granting and give up leadership. The pace
+/// extends it, because no other leader would do better while a quorum's disks are as slow.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The duration after which an unfinished write or sync of the log aborts the process. The service manager then restarts the
 /// replica, which learns from the kernel what the disk really holds.
@@ -33,10 +35,10 @@ enum DiskHealth {
     Lost,
 }
 
-fn verdict(age: Duration, waited: Duration) -> DiskHealth {
+fn verdict(age: Duration, waited: Duration, pace: Pace) -> DiskHealth {
     if waited > ABORT_TIMEOUT {
         DiskHealth::Lost
-    } else if age > STALL_TIMEOUT {
+    } else if age > pace.extend(STALL_TIMEOUT) {
         DiskHealth::Stalled
     } else {
         DiskHealth::Well
@@ -60,6 +62,7 @@ struct DiskObservation {
 /// too long.
 pub(crate) struct Watchdog {
     pub(crate) clock: SyncClock,
+    pub(crate) pace: PaceKeeper,
     pub(crate) stalled: watch::Sender<bool>,
     pub(crate) fatal: FatalHandler,
     pub(crate) stop: CancellationToken,
@@ -98,7 +101,8 @@ impl Watchdog {
     fn poll(&self, last: &mut DiskObservation) -> bool {
         let (now, age) = (runtime::now(), self.clock.age().unwrap_or_default());
         *last = DiskObservation { at: now, waited: waited(last.waited, now.saturating_duration_since(last.at), age) };
-        let verdict = verdict(age, last.waited);
+        self.pace.note_disk_wait(last.waited);
+        let verdict = verdict(age, last.waited, self.pace.get());
         let changed = self.stalled.send_if_modified(|stalled| {
             let changed = *stalled != (verdict != DiskHealth::Well);
             *stalled = verdict != DiskHealth::Well;
@@ -132,17 +136,23 @@ mod tests {
 
     #[test]
     fn a_disk_counts_as_stalled_after_one_second_and_as_lost_after_ten() {
-        let of = |ms| verdict(Duration::from_millis(ms), Duration::from_millis(ms));
+        let of = |ms| verdict(Duration::from_millis(ms), Duration::from_millis(ms), Pace::QUICK);
         assert_eq!([of(0), of(1_000)], [DiskHealth::Well; 2]);
         assert_eq!([of(1_001), of(10_000)], [DiskHealth::Stalled; 2]);
         assert_eq!(of(10_001), DiskHealth::Lost);
     }
 
     #[test]
+    fn the_pace_delays_a_stall_but_not_the_abort() {
+        let of = |ms| verdict(Duration::from_millis(ms), Duration::from_millis(ms), Pace::of_step(Duration::MAX));
+        assert_eq!([of(8_000), of(9_000), of(10_001)], [DiskHealth::Well, DiskHealth::Stalled, DiskHealth::Lost]);
+    }
+
+    #[test]
     fn a_process_pause_does_not_count_towards_declaring_the_disk_lost() {
         let seconds = Duration::from_secs;
         let woke = waited(Duration::ZERO, seconds(24), seconds(24));
-        assert_eq!((woke, verdict(seconds(24), woke)), (MAX_COUNTED_POLL_INTERVAL, DiskHealth::Stalled));
+        assert_eq!((woke, verdict(seconds(24), woke, Pace::QUICK)), (MAX_COUNTED_POLL_INTERVAL, DiskHealth::Stalled));
         assert_eq!(waited(seconds(9), POLL_INTERVAL, seconds(33)), seconds(9) + POLL_INTERVAL);
         assert_eq!(waited(seconds(9), POLL_INTERVAL, POLL_INTERVAL), POLL_INTERVAL, "another one is the oldest now");
     }

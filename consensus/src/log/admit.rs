@@ -22,8 +22,11 @@ use crate::store::{Database, StoreIdentity};
 use crate::transport::admission::{self, AdmissionDecision, AdmissionRefusal, CertificateReport, Enlistment};
 use crate::transport::{FrameRequest, FrameResponse, TransportClient, request_certificate_report};
 
-/// The timeout for one request to another replica while a starting process determines its Raft id.
+/// The timeout for one request to another replica while a starting process determines its Raft id. Such a process has
+/// no pace yet, so each further attempt gets twice as long.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// The number of attempts to get any certificate report.
+const REPORT_ATTEMPTS: u32 = 3;
 /// The total time allowed for a new store to take its reserved Raft id.
 const ENLIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pause between two rounds of requests to the other replicas while this store is waiting for a Raft id.
@@ -82,9 +85,15 @@ async fn collect_certificate_reports(
     name: ReplicaId,
     listed: &BTreeMap<RaftId, Member>,
 ) -> Vec<CertificateReport> {
-    let others = listed.values().filter(|member| member.name != name);
-    let answers = join_all(others.map(|member| request_certificate_report(wire, member, REQUEST_TIMEOUT))).await;
-    answers.into_iter().flatten().collect()
+    for wait in (0..REPORT_ATTEMPTS).map(|attempt| REQUEST_TIMEOUT * (1 << attempt)) {
+        let (started, others) = (runtime::now(), listed.values().filter(|member| member.name != name));
+        let answers = join_all(others.map(|member| request_certificate_report(wire, member, wait))).await;
+        let reports = Vec::from_iter(answers.into_iter().flatten());
+        if !reports.is_empty() || runtime::elapsed(started) < wait {
+            return reports;
+        }
+    }
+    Vec::new()
 }
 
 /// Records in the log that this store has taken its reserved Raft id, unless that is already done. If the process crashes before
@@ -99,10 +108,10 @@ pub(super) async fn enlist(
         return Ok(None);
     };
     let deadline = runtime::now() + ENLIST_TIMEOUT;
-    let mut reason = "no member answers".to_owned();
+    let (mut reason, mut wait) = ("no member answers".to_owned(), REQUEST_TIMEOUT);
     while runtime::now() < deadline {
         for peer in admitted.members.iter().filter(|(_, member)| member.name != name).map(|(peer, _)| *peer) {
-            match client.call(peer, Lane::Heartbeat, FrameRequest::Enlist { token, rules }, REQUEST_TIMEOUT).await {
+            match client.call(peer, Lane::Heartbeat, FrameRequest::Enlist { token, rules }, wait).await {
                 Ok(FrameResponse::Enlist(Ok(()))) => {
                     database.write_identity(&StoreIdentity { enlisted: true, ..admitted.identity })?;
                     return Ok(None);
@@ -117,6 +126,7 @@ pub(super) async fn enlist(
                 Err(error) => reason = error.to_string(),
             }
         }
+        wait = (wait * 2).min(ENLIST_TIMEOUT / 2);
         runtime::sleep(RETRY_INTERVAL).await;
     }
     Err(OpenError::NotEnlisted { replica: name, id, reason })

@@ -96,7 +96,7 @@ impl SlotCloser {
             return;
         }
         // The result is ignored, because the caller reads the applied state to see whether the slots were closed.
-        drop(runtime::timeout(CLOSE_TIMEOUT, answer).await);
+        drop(runtime::timeout(self.shared.pace.get().extend(CLOSE_TIMEOUT), answer).await);
     }
 }
 

@@ -19,10 +19,11 @@ use crate::recovery::RecoveryStatus;
 use crate::runtime;
 use crate::transport::{FrameRequest, FrameResponse};
 
-/// The total time allowed for creating a cluster.
-pub(super) const CREATE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The timeout for one request to another replica during cluster creation.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// The total time allowed for creating a quick cluster.
+const CREATE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for one request to another replica during cluster creation. The replicas may have no pace yet, so it allows for a new
+/// connection at the slowest one.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause during cluster creation before a failed step is retried, or before this replica asks again for leadership if another
 /// replica was elected.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -35,7 +36,7 @@ impl SigningLog {
     /// # Errors
     /// [`CreateError`].
     pub async fn create_cluster(&self, binding: Binding, floor: Slot) -> Result<(), CreateError> {
-        let deadline = runtime::now() + CREATE_TIMEOUT;
+        let deadline = self.creation_deadline();
         self.bind(binding, deadline).await?;
         let floor = if planted(Fault::CreationWithoutFloor) { Slot::new(0) } else { floor };
         self.apply_creation_step(GuardCommand::Open { floor }, deadline).await?;
@@ -56,11 +57,15 @@ impl SigningLog {
         accepted: &BTreeSet<ImportRisk>,
     ) -> Result<(), CreateError> {
         let import = interchange.command(&binding, accepted)?;
-        let deadline = runtime::now() + CREATE_TIMEOUT;
+        let deadline = self.creation_deadline();
         self.bind(binding, deadline).await?;
         self.apply_creation_step(import, deadline).await?;
         tracing::info!(duties = interchange.duties().len(), stop_line = %interchange.stop_line(), "duties imported");
         Ok(())
+    }
+
+    pub(super) fn creation_deadline(&self) -> Instant {
+        runtime::now() + self.pace().stretch(CREATE_TIMEOUT)
     }
 
     /// Initializes Raft with the replicas of `cluster.json` as members, unless that is already done, and makes this replica the
@@ -228,7 +233,7 @@ impl SigningLog {
                 Some(_) | None => {}
             }
             // Check again when the role changes, or after the poll interval at the latest.
-            drop(runtime::timeout(RETRY_INTERVAL, role.changed()).await);
+            drop(runtime::timeout(self.pace().extend(RETRY_INTERVAL), role.changed()).await);
         }
     }
 }

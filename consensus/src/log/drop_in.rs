@@ -103,7 +103,7 @@ impl DropIn {
     /// # Errors
     /// [`CreateError`]. Retrying is safe.
     pub async fn declare_family(&self, family: Family) -> Result<(), CreateError> {
-        let (inner, deadline) = (&self.log.inner, runtime::now() + create::CREATE_TIMEOUT);
+        let (inner, deadline) = (&self.log.inner, self.log.creation_deadline());
         let is_sealed = || inner.state.read().guard().phase() != SetupPhase::Open;
         loop {
             if is_sealed() && inner.shared.chain.read().last_position().is_some() {
@@ -167,6 +167,11 @@ impl DropIn {
         runtime::now().checked_sub(self.time_since_leader_contact()?)
     }
 
+    /// Returns how slowly the cluster works at present.
+    pub fn pace(&self) -> crate::Pace {
+        self.log.pace()
+    }
+
     /// Returns the time since this replica last accepted entries or a heartbeat from the leader, or zero if it is the active
     /// leader itself. Returns `None` if there was no recent contact or if its disk is stalled.
     pub fn time_since_leader_contact(&self) -> Option<Duration> {
@@ -175,7 +180,7 @@ impl DropIn {
             return Some(Duration::ZERO);
         }
         let silent = inner.shared.contacts.last_append(inner.writer.leader()?)?;
-        (silent < MemberView::SILENCE_TIMEOUT && !*inner.writer.stalled.borrow()).then_some(silent)
+        (silent < self.log.pace().extend(MemberView::SILENCE_TIMEOUT) && !*inner.writer.stalled.borrow()).then_some(silent)
     }
 
     /// Claims a duty for an official node by relaying it to the leader, and retries across leader changes until `deadline`. As

@@ -62,7 +62,7 @@ impl SigningLog {
             return Err(rejection.into());
         }
         let ForeignSignature { duty, root, seen } = *seen.evidence();
-        self.command(GuardCommand::Foreign { duty, root, seen }, runtime::now() + COMMIT_TIMEOUT).await
+        self.command(GuardCommand::Foreign { duty, root, seen }, runtime::now() + self.pace().extend(COMMIT_TIMEOUT)).await
     }
 
     /// Unfreezes an attester at an operator's request. The attester signs again above `floor`. At or below `floor` it gets no

@@ -35,7 +35,7 @@ impl SigningLog {
         let (started, writer) = (runtime::now(), &self.inner.writer);
         let leader = writer.leader().filter(|leader| *leader != self.inner.shared.me.raft_id);
         let Some(leader) = leader else { return Err(writer.not_leader()) };
-        match self.inner.client.call(leader, Lane::Heartbeat, request, wait).await.map(read) {
+        match self.inner.client.call(leader, Lane::Heartbeat, request, self.pace().stretch(wait)).await.map(read) {
             Ok(Some(answer)) => Ok(answer?),
             Err(TransportCallError::Refused { refused: FrameRefusal::NotPermitted { .. }, .. }) => {
                 Err(as_witness.map_or_else(|| writer.not_leader(), LogError::Refused))

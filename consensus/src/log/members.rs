@@ -32,8 +32,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for the leader's response to a forwarded membership request.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(20);
-/// The timeout for probing whether a member is running. It allows for a new connection, which takes three round trips of up to
-/// 160 ms each.
+/// The timeout for probing whether a member is running. It allows for a new connection, and grows with the member's distance.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval at which the leader checks for a joint membership change that the previous leader left unfinished.
 const JOINT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -64,7 +63,7 @@ impl SigningLog {
     /// timeout is ignored, because a lagging replica shows its lag in its status.
     async fn wait_until_applied(&self, index: u64) {
         let mut applied = self.applied();
-        drop(runtime::timeout(APPLY_TIMEOUT, applied.wait_for(|applied| *applied >= index)).await);
+        drop(runtime::timeout(self.pace().extend(APPLY_TIMEOUT), applied.wait_for(|applied| *applied >= index)).await);
     }
 
     /// Handles the queued requests for the leader one at a time, until the log stops. Also finishes any joint membership change
@@ -122,7 +121,7 @@ impl SigningLog {
 
     async fn execute_member_request(&self, order: &MemberRequest) -> Result<MemberChanged, MemberError> {
         let started = runtime::now();
-        let deadline = started + CHANGE_TIMEOUT;
+        let deadline = started + self.pace().stretch(CHANGE_TIMEOUT);
         if self.inner.role.borrow().active_term().is_none() {
             return Err(self.inner.writer.not_leader());
         }
@@ -279,7 +278,7 @@ impl SigningLog {
         let own = self.inner.shared.me.raft_id;
         let members = self.inner.shared.members().into_iter();
         let asked = members.filter(|(id, member)| is_asked(member) && *id != own).map(|(id, _)| async move {
-            let answering = match self.inner.client.hello(id, PROBE_TIMEOUT).await {
+            let answering = match self.inner.client.hello(id, self.inner.shared.patience_with(id, PROBE_TIMEOUT)).await {
                 Ok(Responder { memory: RecoveryStatus::Recovering, .. }) => MemberProbeStatus::Recovers,
                 Ok(_) => MemberProbeStatus::Serves,
                 Err(TransportCallError::Refused { refused: FrameRefusal::Halted { reason, has_id }, .. }) => {
@@ -303,7 +302,8 @@ impl SigningLog {
         let Some((id, old)) = newest else { return BTreeMap::new() };
         let new = Member { address: address.clone(), ..old.clone() };
         let asked = [old, new].map(|member| async move {
-            Some((member.address.clone(), self.inner.client.boot_nonce_at(id, member, PROBE_TIMEOUT).await?))
+            let wait = self.inner.shared.patience_with(id, PROBE_TIMEOUT);
+            Some((member.address.clone(), self.inner.client.boot_nonce_at(id, member, wait).await?))
         });
         join_all(asked).await.into_iter().flatten().collect()
     }

@@ -24,7 +24,7 @@ use crate::store::{ApplyProgress, Database, SharedState, StateMachine, SyncQueue
 use crate::transport::admission::Enlistment;
 use crate::transport::{FrameRequest, FrameResponse, TransportClient, TransportState};
 
-/// The timeout for one replica's response to the roll call.
+/// The timeout for one replica's response to the roll call. It grows with that replica's distance.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause between two rounds of the roll call while responses are missing.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -143,7 +143,8 @@ impl RecoveryTask {
                 RollCallOutcome::Ready(terms) => {
                     self.recovery.set_missing(Default::default());
                     let since = *enough_since.get_or_insert_with(runtime::now);
-                    if terms.unheard.is_subset(&excuses) || runtime::elapsed(since) >= IN_FLIGHT_TIMEOUT {
+                    let in_flight = terms.unheard.iter().map(|id| self.shared.patience_with(*id, IN_FLIGHT_TIMEOUT)).max();
+                    if terms.unheard.is_subset(&excuses) || Some(runtime::elapsed(since)) >= in_flight {
                         return Ok(terms);
                     }
                 }
@@ -181,7 +182,7 @@ impl RecoveryTask {
             known.flat_map(|known| &known.membership.members).map(|(id, member)| (*id, member.name)).collect();
         self.recovery.learn_names(&listed);
         let asked = listed.into_iter().filter(|(id, _)| *id != own).map(|(id, name)| async move {
-            match self.client.call(id, Lane::Heartbeat, request(), REQUEST_TIMEOUT).await {
+            match self.client.call(id, Lane::Heartbeat, request(), self.shared.patience_with(id, REQUEST_TIMEOUT)).await {
                 Ok(FrameResponse::RollCall(answer)) => Ok((id, answer)),
                 Ok(_) => Err(format!("replica {name} sent an unexpected response")),
                 Err(error) => Err(error.to_string()),

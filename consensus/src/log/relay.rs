@@ -18,8 +18,7 @@ use crate::state::rollup_command::RollupCommand;
 use crate::state::rollup_state::RollupKey;
 use crate::state::submission;
 
-/// The time that the leader may spend on one request that was relayed for an official node. No official node waits longer than
-/// this.
+/// The time that the leader may spend on one request that was relayed for an official node. The pace stretches it.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl SigningLog {
@@ -46,7 +45,7 @@ impl SigningLog {
 
     async fn receipt(&self, relayed: RelayedRequest) -> Option<RelayReceipt> {
         self.inner.role.borrow().active_term()?;
-        let refusal = match self.execute_relayed_request(relayed, runtime::now() + RELAY_TIMEOUT).await {
+        let refusal = match self.execute_relayed_request(relayed, runtime::now() + self.pace().stretch(RELAY_TIMEOUT)).await {
             Ok(()) => None,
             Err(LogError::Refused(refusal)) => Some(refusal),
             Err(LogError::NotLeader { .. } | LogError::Unknown { .. } | LogError::Halted { .. }) => return None,

@@ -29,7 +29,6 @@ pub(super) struct RoleLoop {
     pub(super) progress: ApplyProgress,
     pub(super) shared: TransportState,
     pub(super) closer: Arc<SlotCloser>,
-    pub(super) lease: Duration,
     /// The kind of this replica (full or witness) according to `cluster.json`.
     pub(super) kind: MemberKind,
     /// True while a write or sync of the log is stalled. The replica must not grant then, because its own copy of a claim might
@@ -79,7 +78,7 @@ impl RoleLoop {
                 changed = stalled.changed() => if changed.is_err() { break },
                 Some(()) = ended(closing.as_mut()) => closing = None,
                 // No event signals that the leader lease has expired, so check it at least four times per lease.
-                () = runtime::sleep(self.lease / 4) => {}
+                () = runtime::sleep(self.lease() / 4) => {}
             }
         }
         self.step(RoleEvent::Deposed);
@@ -158,9 +157,13 @@ impl RoleLoop {
             && metrics.vote.committed
             && metrics.vote.leader_id.voted_for == own
             && metrics.vote.leader_id.term == metrics.current_term;
-        let acknowledged = || metrics.last_quorum_acked.is_some_and(|acknowledged| acknowledged.elapsed() < self.lease);
+        let acknowledged = || metrics.last_quorum_acked.is_some_and(|acknowledged| acknowledged.elapsed() < self.lease());
         let alone = || metrics.membership_config.voter_ids().eq([own]);
         is_leader && (acknowledged() || alone())
+    }
+
+    fn lease(&self) -> Duration {
+        self.shared.pace.timers().election_timeout_max
     }
 
     fn step(&self, event: RoleEvent) {

@@ -68,10 +68,10 @@ impl SigningLog {
         self.inner.shared.recovery.limits().subscribe()
     }
 
-    /// Adds the recent limits of another replica, which were requested at `requested_at`.
-    pub fn adopt_limits(&self, limits: &[RecentLimit], requested_at: Instant) {
+    /// Adds the recent limits of another replica, which had their ages at the moment `aged_at`.
+    pub fn adopt_limits(&self, limits: &[RecentLimit], aged_at: Instant) {
         if !planted(Fault::LimitsNotShared) {
-            self.inner.shared.recovery.update_limits(requested_at, |known, uptime| known.add(limits, uptime));
+            self.inner.shared.recovery.update_limits(aged_at, |known, uptime| known.add(limits, uptime));
         }
     }
 

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use ollin_link::{ClusterFile, ServeFuture, Wire};
-use ollin_planted::{Fault, planted};
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, watch};
@@ -29,10 +28,11 @@ use super::unknown_attester::UnknownAttesterQueue;
 use super::{Inner, OpenError, SigningLog};
 use crate::config::ConsensusConfig;
 use crate::leadership::{
-    LeaderExitDetector, Leadership, LeadershipHandles, Watchdog, hand_over_as_witness, hand_over_when_stalled,
+    LeaderExitDetector, Leadership, LeadershipHandles, Watchdog, campaign_when_due, hand_over_as_witness, hand_over_when_stalled,
 };
 use crate::log::writer::CommandWriter;
 use crate::membership::{Member, MemberKind, founders};
+use crate::pace::keep_pace;
 use crate::primitives::chain::ChainIndex;
 use crate::primitives::halt::HaltSwitch;
 use crate::primitives::incarnation::RaftId;
@@ -61,6 +61,8 @@ const REQUEST_QUEUE: usize = 4;
 const BROKEN_CONNECTION_QUEUE: usize = 16;
 /// The time allowed for sending a snapshot to another replica and storing it on that replica's disk, in milliseconds.
 const SNAPSHOT_TIMEOUT_MS: u64 = 30_000;
+/// The least election timeout that openraft gets. Its lease is twice as long, and so outlasts that of the slowest pace.
+const LAST_RESORT_ELECTION_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// A replica's resources ([`super::SigningLogParts`]) after its store was opened and its log's hash chain was verified.
 pub(super) struct VerifiedParts {
@@ -132,7 +134,8 @@ async fn identify(config: ConsensusConfig, verified: VerifiedParts) -> Result<Id
     let me = LocalProcess { cluster: id, name, raft_id: admitted.identity.id, boot: runtime::random() };
     let halt = HaltSwitch::new();
     let membership = stored_membership(&database, &admitted.members)?;
-    let shared = TransportState::new(me, admitted.members.clone(), Arc::clone(&chain), recovery.clone(), halt.clone());
+    let shared =
+        TransportState::new(me, admitted.members.clone(), Arc::clone(&chain), recovery.clone(), halt.clone(), config.timers());
     shared.set_voters(membership.membership.configurations.clone());
     shared.record_reported_members(admitted.set_by, admitted.members.clone());
     shared.contacts.note_program(me.incarnation(), ReleaseInfo::own(config.rules));
@@ -197,7 +200,7 @@ async fn start_raft(identified: &IdentifiedProcess, raft_config: Config) -> Resu
         shared.halt.clone(),
         config.rules,
     );
-    let network = RaftClientFactory::new(client.clone(), shared.clone(), config.timers());
+    let network = RaftClientFactory::new(client.clone(), shared.clone());
     let lease = network.lease();
     let raft = openraft::Raft::new(raft_id, Arc::new(raft_config), network, log_store, machine).await;
     let raft = raft.map_err(|error| match shared.halt.reason() {
@@ -250,14 +253,14 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         state: Arc::clone(&state),
         progress: progress.clone(),
         shared: shared.clone(),
-        lease: config.lease(),
         kind,
         stalled: stalled.clone(),
         role,
         term,
         stop: stop.clone(),
     };
-    let watchdog = Watchdog { clock: sync_clock.clone(), stalled: stall.clone(), fatal, stop: stop.clone() };
+    let watchdog =
+        Watchdog { clock: sync_clock.clone(), pace: shared.pace.clone(), stalled: stall.clone(), fatal, stop: stop.clone() };
     let watchdog = watchdog.start(in_task).map_err(|error| OpenError::Raft { reason: error.to_string() })?;
     let leadership = Leadership::new(LeadershipHandles {
         raft: raft.clone(),
@@ -265,9 +268,7 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         shared: shared.clone(),
         client: client.clone(),
         role: role_seen.clone(),
-        lease: config.lease(),
-        vote_timeout: config.timers().vote_timeout(),
-        sync_clock,
+        sync_clock: sync_clock.clone(),
         stalled: stall,
     });
     let suspicion = LeaderExitDetector { leadership: Arc::clone(&leadership), stop: stop.clone() };
@@ -288,6 +289,8 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         runtime::spawn(role_loop.run()),
         runtime::spawn(recovering.recover()),
         runtime::spawn(greet(client.clone(), shared.clone(), stop.clone())),
+        runtime::spawn(keep_pace(shared.clone(), client.clone(), sync_clock, stop.clone())),
+        runtime::spawn(campaign_when_due(Arc::clone(&leadership), stop.clone())),
         runtime::spawn(suspicion.run(disconnected)),
         runtime::spawn(watchdog),
         runtime::spawn(hand_over_when_stalled(Arc::clone(&leadership), stop.clone())),
@@ -337,11 +340,13 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
 
 fn raft_config(config: &ConsensusConfig) -> Result<Config, OpenError> {
     let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    // openraft's timers cannot follow the pace. `Standing` keeps the lease in their place, and `campaign_when_due` the elections.
+    let election_timeout = LAST_RESORT_ELECTION_TIMEOUT.max(config.timers().longest_time_to_election());
     let raft = Config {
         cluster_name: "ollin".to_owned(),
         heartbeat_interval: milliseconds(config.heartbeat),
-        election_timeout_min: milliseconds(config.election_timeout_min),
-        election_timeout_max: milliseconds(config.election_timeout_max),
+        election_timeout_min: milliseconds(election_timeout),
+        election_timeout_max: milliseconds(election_timeout * 2),
         install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
         max_payload_entries: 64,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_every),
@@ -352,8 +357,6 @@ fn raft_config(config: &ConsensusConfig) -> Result<Config, OpenError> {
         broadcast_submitted_on_append: Some(true),
         // Pre-vote keeps a replica that was partitioned from deposing a healthy leader when it reconnects.
         enable_pre_vote: Some(true),
-        // Without this, a leader whose heartbeats are answered too late would be inactive and still prevent every election.
-        quorum_loss_probe_interval: (!planted(Fault::InactiveLeaderStays)).then(|| milliseconds(config.timers().quiet_period())),
         // A restarted leader must win a new election (safety rule R1). With this option it would campaign before its recovery.
         enable_leader_restore: Some(false),
         allow_log_reversion: Some(false),

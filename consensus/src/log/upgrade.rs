@@ -66,7 +66,7 @@ impl SigningLog {
         if self.inner.shared.chain.read().last_position().is_some() {
             return Ok(());
         }
-        self.initialize_members(runtime::now() + COMMIT_TIMEOUT).await?;
+        self.initialize_members(runtime::now() + self.pace().stretch(COMMIT_TIMEOUT)).await?;
         let started = runtime::now();
         let is_early = || matches!(plan(&self.upgrade_context()), Err(UpgradeRefusal::Unheard { .. } | UpgradeRefusal::UnderWay));
         while is_early() && runtime::elapsed_ms(started) < MAX_REPORT_AGE_MS {

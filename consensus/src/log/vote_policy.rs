@@ -39,7 +39,7 @@ impl SigningLog {
         let is_applied = |policy: VotePolicy| change.clone().or(&policy) == policy;
         let mut applied = self.applied();
         let catch_up = async { while !is_applied(self.vote_policy()) && applied.changed().await.is_ok() {} };
-        if runtime::timeout(APPLY_TIMEOUT, catch_up).await.is_err() {
+        if runtime::timeout(self.pace().extend(APPLY_TIMEOUT), catch_up).await.is_err() {
             tracing::debug!("the vote policy is committed, but this replica does not show it yet");
         }
         Ok(())
@@ -49,6 +49,10 @@ impl SigningLog {
     /// replica of an earlier release would halt at the entry.
     pub(super) async fn submit_vote_policy(&self, change: VotePolicy) -> Result<(), LogError<VotePolicyRefusal>> {
         change.check(self.rules())?;
-        Ok(self.inner.writer.submit(submission::vote_policy(change), runtime::now() + COMMIT_TIMEOUT).await??)
+        Ok(self
+            .inner
+            .writer
+            .submit(submission::vote_policy(change), runtime::now() + self.pace().extend(COMMIT_TIMEOUT))
+            .await??)
     }
 }

@@ -28,7 +28,7 @@ use crate::state::entry::StoredMembership;
 use crate::store::StateMachine;
 
 /// The longest time that a vote or acknowledgement sent before a restart is assumed to stay in flight. It matters for voters that
-/// did not answer the restarted replica's roll call, because they may still receive such a message.
+/// did not answer the restarted replica's roll call, because they may still receive such a message. The pace extends it.
 pub(crate) const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time for which this replica keeps campaigning, even if the leader policy holds it back, after a candidate with a shorter
 /// log requested its vote. Such a candidate repeats its request within this time.
@@ -385,6 +385,11 @@ impl Recovery {
         self.inner.campaigns.lock().may
     }
 
+    /// Returns true if both recovery and the leader policy let this replica start elections.
+    pub(crate) fn campaigns(&self) -> bool {
+        self.inner.campaigns.lock().enabled()
+    }
+
     /// Returns true if this replica is ready to lead, even if it prefers not to. Recovery must permit campaigning, and the leader
     /// policy must have decided either way, which shows that the components that a leader needs besides the signing log are
     /// running.
@@ -403,8 +408,8 @@ impl Recovery {
         self.update_campaigns(raft, |campaigns| campaigns.wanted = Some(wanted));
     }
 
-    /// Stops this replica's campaigns until the result is dropped. openraft would otherwise give a successor only one election
-    /// timeout, and then make this replica campaign against it.
+    /// Stops this replica's campaigns until the result is dropped. It would otherwise give a successor only one election timeout,
+    /// and then campaign against it.
     pub(crate) fn pause_campaigns<'a>(&'a self, raft: &'a RaftWithMachine<StateMachine>) -> CampaignPause<'a> {
         self.update_campaigns(raft, |campaigns| campaigns.is_handing_over = true);
         CampaignPause { recovery: self, raft }

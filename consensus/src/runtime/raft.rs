@@ -89,6 +89,12 @@ impl openraft::Instant for RaftInstant {
     }
 }
 
+impl From<RaftInstant> for Instant {
+    fn from(instant: RaftInstant) -> Self {
+        instant.0
+    }
+}
+
 impl Add<Duration> for RaftInstant {
     type Output = Self;
 

@@ -45,13 +45,18 @@ impl SyncClock {
     pub(crate) fn median(&self) -> Option<Duration> {
         self.inner.lock().samples.median()
     }
+
+    /// Returns the longest duration that two of the latest syncs have reached.
+    pub(crate) fn recurring(&self) -> Option<Duration> {
+        self.inner.lock().samples.recurring(runtime::now())
+    }
 }
 
 impl PendingDiskOperation {
     /// Records this operation as a completed sync and returns its duration.
     pub(super) fn synced(&self) -> Duration {
         let took = runtime::elapsed(self.since);
-        self.clock.inner.lock().samples.add(took);
+        self.clock.inner.lock().samples.add(took, runtime::now());
         took
     }
 }

@@ -162,7 +162,12 @@ impl TransportClient {
         let outgoing = WireRequest { name, address: member.address, fingerprint: member.fingerprint, lane, route, frame };
         let boot_before = self.shared.recovery.current_boot(to);
         let answer = self.wire.carry_with_address(outgoing).await.map_err(|error| match error {
-            WireError::Unreachable { reason } => unreachable(address, reason),
+            WireError::Unreachable { reason } => {
+                if self.shared.contacts.note_unreachable(to) {
+                    self.shared.pace.refresh();
+                }
+                unreachable(address, reason)
+            }
             WireError::Broken { reason } => TransportCallError::Broken { callee, reason },
         })?;
         let broken = |reason: String| TransportCallError::Broken { callee, reason };

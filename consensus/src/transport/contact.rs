@@ -16,6 +16,9 @@ use crate::view::MemberView;
 
 /// The gap between relayed requests up to which they count as one wait.
 const MAX_RELAY_GAP: Duration = Duration::from_secs(1);
+/// The time, beyond its round trip, after which a member that has not answered no longer counts for the pace. It is greeted every
+/// second.
+const ANSWER_LIFETIME: Duration = Duration::from_millis(1_500);
 
 /// The contact statistics for each member. The lock is held for one lookup or update.
 #[derive(Clone, Default)]
@@ -32,6 +35,8 @@ pub(crate) enum RelayKind {
 #[derive(Default)]
 struct Contact {
     answered: Option<Instant>,
+    /// True if no connection to the member could be opened since its last answer.
+    is_unreachable: bool,
     appended: Option<Instant>,
     /// The time since which relayed requests of each kind have waited without a result, up to the deadline of the latest one.
     unanswered_relays: BTreeMap<RelayKind, Range<Instant>>,
@@ -47,7 +52,14 @@ struct Contact {
 
 impl Contacts {
     pub(super) fn note_answer(&self, member: RaftId) {
-        self.0.lock().entry(member).or_default().answered = Some(runtime::now());
+        let mut contacts = self.0.lock();
+        let contact = contacts.entry(member).or_default();
+        (contact.answered, contact.is_unreachable) = (Some(runtime::now()), false);
+    }
+
+    /// Records that no connection to `member` could be opened, and returns true if that is news.
+    pub(super) fn note_unreachable(&self, member: RaftId) -> bool {
+        !std::mem::replace(&mut self.0.lock().entry(member).or_default().is_unreachable, true)
     }
 
     pub(super) fn note_append(&self, member: RaftId) {
@@ -93,8 +105,31 @@ impl Contacts {
         waits.filter(|wait| runtime::now() < wait.end + MAX_RELAY_GAP).map(|wait| runtime::elapsed(wait.start)).max()
     }
 
-    pub(super) fn note_round_trip(&self, member: RaftId, took: Duration) {
-        self.0.lock().entry(member).or_default().round_trips.add(took);
+    /// Records the answer to a greeting that was `sent` at that time. Greetings that were under way together give one measurement,
+    /// because one pause delays them all.
+    pub(super) fn note_round_trip(&self, member: RaftId, sent: Instant) {
+        if !self.is_measured_since(member, sent) {
+            self.0.lock().entry(member).or_default().round_trips.add(runtime::elapsed(sent), runtime::now());
+        }
+    }
+
+    pub(super) fn is_measured_since(&self, member: RaftId, since: Instant) -> bool {
+        self.0.lock().get(&member).is_some_and(|contact| contact.round_trips.last_added() > Some(since))
+    }
+
+    /// Returns the longest round trip that two of the latest greetings to `member` have had.
+    pub(crate) fn recurring_round_trip(&self, member: RaftId) -> Option<Duration> {
+        self.0.lock().get(&member)?.round_trips.recurring(runtime::now())
+    }
+
+    /// Returns the members that answer, each with its recurring round trip, or with zero before there is one.
+    pub(crate) fn round_trips_of_answering(&self) -> BTreeMap<RaftId, Duration> {
+        let of_answering = |(id, contact): (&RaftId, &Contact)| {
+            let round_trip = contact.round_trips.recurring(runtime::now()).unwrap_or_default();
+            let answers = !contact.is_unreachable && runtime::elapsed(contact.answered?) < ANSWER_LIFETIME + round_trip;
+            answers.then_some((*id, round_trip))
+        };
+        self.0.lock().iter().filter_map(of_answering).collect()
     }
 
     pub(super) fn note_response_time(&self, member: RaftId, took: Duration) {

@@ -36,6 +36,10 @@ impl Divergence {
         }
     }
 
+    pub(super) fn voters(&self) -> &[BTreeSet<RaftId>] {
+        &self.configurations
+    }
+
     /// Records that the log of `process` differs from ours at the term and index `entry`. Returns true if the process was not
     /// already known to diverge.
     pub(super) fn note(&mut self, process: Incarnation, entry: TermIndex) -> bool {

@@ -1,13 +1,16 @@
 //! Sends a periodic `Hello` from every replica to every other replica, regardless of which one leads.
 //!
 //! This keeps connections open before an election needs them, lets followers compare their logs with each other, and shows which
-//! replicas are alive. A replica that has refused an unknown certificate also queries the members for the current membership.
+//! replicas are alive and how far away. A replica that has refused an unknown certificate also queries the members for the current
+//! membership.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use ollin_link::Lane;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::client::{TransportCallError, TransportClient};
@@ -17,69 +20,76 @@ use crate::primitives::incarnation::RaftId;
 use crate::runtime;
 
 const HELLO_INTERVAL: Duration = Duration::from_secs(1);
-const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
+/// The time for which a greeting is awaited. It is longer than any pace allows for, because the pace follows from the answers.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(8);
 /// The lanes whose connections are kept open. A member that responds is greeted on one of them in each round, in turn.
 const LANES: [Lane; 2] = [Lane::Replication, Lane::Heartbeat];
 
-/// The outcome of the previous round for one member.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Contact {
-    Connected { next_lane: Lane },
-    Unconnected,
+/// The sender of the greetings. Its lock is held for one lookup or update.
+struct Greeter {
+    client: TransportClient,
+    shared: TransportState,
+    /// The members whose last greeting was answered.
+    connected: Mutex<BTreeSet<RaftId>>,
 }
 
 /// Sends `Hello` to all other members at a fixed interval, until `stop` is cancelled or this replica halts. The other replicas
-/// then see a halted replica as silent.
+/// then see a halted replica as silent. A round does not wait for the answers to earlier ones.
 pub(crate) async fn greet(client: TransportClient, shared: TransportState, stop: CancellationToken) {
-    let own = shared.me.raft_id;
-    let mut connected = BTreeSet::new();
+    let greeter = Greeter { client, shared, connected: Mutex::default() };
+    let Greeter { client, shared, .. } = &greeter;
+    let mut under_way = FuturesUnordered::new();
     for lane in LANES.into_iter().cycle().take_while(|_| !shared.halt.is_halted()) {
-        let others = shared.members().into_keys().filter(|id| *id != own);
-        let contact = |id| if connected.contains(&id) { Contact::Connected { next_lane: lane } } else { Contact::Unconnected };
-        let greeted = others.map(|id| greet_one(&client, &shared, id, contact(id)));
-        connected = join_all(greeted).await.into_iter().flatten().collect();
+        let others = shared.members().into_keys().filter(|id| *id != shared.me.raft_id);
+        under_way.extend(others.map(|id| greeter.greet(id, lane).left_future()));
         if shared.take_stranger() {
-            client.learn_members(HELLO_TIMEOUT).await;
+            under_way.push(client.learn_members(HELLO_TIMEOUT).right_future());
         }
-        tokio::select! {
-            biased;
-            () = stop.cancelled() => return,
-            () = runtime::sleep(HELLO_INTERVAL) => {}
+        let next_round = runtime::now() + HELLO_INTERVAL;
+        loop {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => return,
+                Some(()) = under_way.next() => {}
+                () = runtime::sleep_until(next_round) => break,
+            }
         }
     }
 }
 
-/// Sends `Hello` to one member and returns its id if it responds. The round-trip time is recorded only for an existing
-/// connection, because a handshake takes three round trips.
-async fn greet_one(client: &TransportClient, shared: &TransportState, id: RaftId, contact: Contact) -> Option<RaftId> {
-    let was_connected = contact != Contact::Unconnected;
-    let hello = |lane| async move {
-        let started = runtime::now();
-        client.call(id, lane, FrameRequest::Hello, HELLO_TIMEOUT).await?;
-        if was_connected {
-            shared.contacts.note_round_trip(id, runtime::elapsed(started));
-        }
-        Ok::<_, TransportCallError>(())
-    };
-    let outcome = match contact {
-        Contact::Connected { next_lane } => hello(next_lane).await,
-        Contact::Unconnected => {
+impl Greeter {
+    /// Sends `Hello` to one member. The round-trip time is recorded only for an existing connection, because a handshake takes three
+    /// round trips.
+    async fn greet(&self, id: RaftId, next_lane: Lane) {
+        let Self { client, shared, connected } = self;
+        let (was_connected, sent) = (connected.lock().contains(&id), runtime::now());
+        let hello = |lane| client.call(id, lane, FrameRequest::Hello, HELLO_TIMEOUT);
+        let outcome = if was_connected {
+            hello(next_lane).await
+        } else {
             let (replication, heartbeat) = futures::join!(hello(Lane::Replication), hello(Lane::Heartbeat));
             heartbeat.or(replication)
+        };
+        if let Err(error) = outcome {
+            // A greeting that was lost says nothing about a member that has answered a later one.
+            let is_overtaken = shared.contacts.is_measured_since(id, sent + HELLO_INTERVAL);
+            // Warn about an invalid response even if the member was not connected before, because that problem will not go away by
+            // itself.
+            if !is_overtaken && (connected.lock().remove(&id) || matches!(error, TransportCallError::Broken { .. })) {
+                tracing::warn!(%error, "a member does not answer a greeting");
+            }
+            return;
         }
-    };
-    if let Err(error) = outcome {
-        // Warn about an invalid response even if the member was not connected before, because that problem will not go away by
-        // itself.
-        if was_connected || matches!(error, TransportCallError::Broken { .. }) {
-            tracing::warn!(%error, "a member does not answer a greeting");
+        connected.lock().insert(id);
+        if was_connected {
+            shared.contacts.note_round_trip(id, sent);
         }
-        return None;
+        // A broken connection looks the same as an early release that cannot report its version, so query again while the version
+        // is unknown.
+        if shared.program(id).is_none_or(|program| program.version.is_none())
+            && let Some((process, own)) = shared.process(id).zip(shared.program(shared.me.raft_id))
+        {
+            client.exchange_programs(process, own, HELLO_TIMEOUT).await;
+        }
     }
-    // A broken connection looks the same as an early release that cannot report its version, so query again while the version is
-    // unknown.
-    if shared.program(id).is_none_or(|program| program.version.is_none()) {
-        client.exchange_programs(shared.process(id)?, shared.program(shared.me.raft_id)?, HELLO_TIMEOUT).await;
-    }
-    Some(id)
 }

@@ -11,13 +11,15 @@ use super::client::{TransportCallError, TransportClient};
 use super::frame::{FrameRefusal, FrameRequest, FrameResponse};
 use super::inline::{ASKS, DRAFTS, InlineMessage, REPORTS};
 use super::peers::TransportState;
+use crate::pace::Pace;
 use crate::runtime::timeout;
 
 /// The time without contact after which a replica is left out of `ServiceLink::replicas`, because a request to it would probably
 /// time out.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A handle with which one service sends requests to the same service on other replicas.
+/// A handle with which one service sends requests to the same service on other replicas. Each timeout is that for a quick cluster,
+/// and is extended as by [`Pace::extend`].
 #[derive(Clone)]
 pub struct ServiceLink {
     pub(crate) service: Service,
@@ -43,12 +45,18 @@ pub enum LinkError {
 }
 
 impl ServiceLink {
-    /// Returns the other full members with which this replica has had contact in the last three seconds.
+    /// Returns how slowly the cluster works at present.
+    pub fn pace(&self) -> Pace {
+        self.shared.pace.get()
+    }
+
+    /// Returns the other full members with which this replica has had contact lately.
     pub fn replicas(&self) -> Vec<ReplicaId> {
+        let timeout = self.pace().extend(CONTACT_TIMEOUT);
         let others = self.shared.members().into_iter().filter(|(_, member)| member.name != self.shared.me.name);
         others
             .filter(|(id, member)| {
-                member.kind == MemberKind::Full && self.shared.last_heard(*id).is_some_and(|ago| ago <= CONTACT_TIMEOUT)
+                member.kind == MemberKind::Full && self.shared.last_heard(*id).is_some_and(|ago| ago <= timeout)
             })
             .map(|(_, member)| member.name)
             .collect()
@@ -59,17 +67,18 @@ impl ServiceLink {
     /// # Errors
     /// [`LinkError`], at the latest after `wait`.
     pub async fn ask(&self, replica: ReplicaId, message: &[u8], wait: Duration) -> Result<Bytes, LinkError> {
+        let extended = self.pace().extend(wait);
         let Some(request) = self.in_frame(message) else {
             return self
                 .ask_on(Some(Lane::Link), replica, message, wait)
                 .await
-                .unwrap_or_else(|| Err(LinkError::Unknown { reason: format!("none within {} ms", wait.as_millis()) }));
+                .unwrap_or_else(|| Err(LinkError::Unknown { reason: format!("none within {} ms", extended.as_millis()) }));
         };
         let id = self
             .shared
             .id(replica)
             .ok_or_else(|| LinkError::Unreachable { reason: "no member has this replica id".to_owned() })?;
-        match (self.service.number, self.client.call(id, Lane::Heartbeat, request, wait).await?) {
+        match (self.service.number, self.client.call(id, Lane::Heartbeat, request, extended).await?) {
             (REPORTS, FrameResponse::Report(answer))
             | (ASKS, FrameResponse::Answer(answer))
             | (DRAFTS, FrameResponse::Ready(answer)) => Ok(answer.message()),
@@ -88,6 +97,7 @@ impl ServiceLink {
     ) -> Option<Result<Bytes, LinkError>> {
         let message = Bytes::copy_from_slice(message);
         let envelope = ServiceEnvelope { cluster: self.shared.me.cluster, service: self.service.number, message };
+        let wait = self.pace().extend(wait);
         Some(timeout(wait, self.client.send_envelope(replica, lane, envelope.encode())).await.ok()?.map_err(LinkError::from))
     }
 

@@ -23,13 +23,13 @@ use tokio::sync::watch;
 
 use super::client::{TransportCallError, TransportClient};
 use super::frame::{AppendRequestBody, Appended, FrameRefusal, FrameRequest, FrameResponse, TransferRefused, VoteRequestBody};
-use super::lease::LeaseMonitor;
+use super::lease::{Clearance, LeaseMonitor};
 use super::peers::TransportState;
-use crate::config::RaftTimers;
 use crate::membership::Member;
 use crate::primitives::chain::TermIndex;
 use crate::primitives::incarnation::RaftId;
 use crate::raft::{LogId, Raft, RaftEntryOf, RaftSnapshot, Vote, VoteRecord, from_log_id, log_id};
+use crate::recovery::IN_FLIGHT_TIMEOUT;
 use crate::runtime::{self, sleep, timeout};
 use crate::state::entry::LogEntry;
 
@@ -73,7 +73,6 @@ pub(crate) struct RaftClientFactory {
     shared: TransportState,
     halted: Halted,
     lease: Arc<LeaseMonitor>,
-    timers: RaftTimers,
 }
 
 /// The openraft client for one other replica on one lane (replication, heartbeats or snapshots).
@@ -84,12 +83,11 @@ pub(crate) struct RaftClient {
     lane: Lane,
     halted: Halted,
     lease: Arc<LeaseMonitor>,
-    timers: RaftTimers,
 }
 
 impl RaftClientFactory {
-    pub(crate) fn new(client: TransportClient, shared: TransportState, timers: RaftTimers) -> Self {
-        Self { client, shared, halted: Halted::default(), lease: Arc::new(LeaseMonitor::new(timers)), timers }
+    pub(crate) fn new(client: TransportClient, shared: TransportState) -> Self {
+        Self { client, lease: Arc::new(LeaseMonitor::new(shared.clone())), shared, halted: Halted::default() }
     }
 
     pub(crate) fn lease(&self) -> Arc<LeaseMonitor> {
@@ -98,7 +96,7 @@ impl RaftClientFactory {
 
     fn peer(&self, target: RaftId, lane: Lane) -> RaftClient {
         let (client, shared, halted) = (self.client.clone(), self.shared.clone(), Arc::clone(&self.halted));
-        RaftClient { client, shared, target, lane, halted, lease: self.lease(), timers: self.timers }
+        RaftClient { client, shared, target, lane, halted, lease: self.lease() }
     }
 }
 
@@ -128,11 +126,17 @@ impl RaftClient {
         self.send(request, action, wait).await
     }
 
-    /// Fails if the lease has lapsed. It then probes the target, so that the next attempt can succeed. A probe is a `Hello`, which
-    /// does not postpone an election.
-    async fn require_working_link(&self) -> RpcOutcome<()> {
-        let Some(wait) = self.lease.probe_timeout(self.target).filter(|_| !planted(Fault::InactiveLeaderStays)) else {
-            return Ok(());
+    /// Fails if the lease of `term` has lapsed. It then probes the target, so that the next attempt can succeed. A probe is a
+    /// `Hello`, which does not postpone an election.
+    async fn require_working_link(&self, term: u64) -> RpcOutcome<()> {
+        let wait = match self.lease.clearance(term, self.target) {
+            _ if planted(Fault::InactiveLeaderStays) => return Ok(()),
+            Clearance::Appends => return Ok(()),
+            Clearance::Probes(wait) => wait,
+            Clearance::Nothing => {
+                let reason = NetworkError::<Raft>::from_string("the lease has lapsed, and the others may elect a leader");
+                return Err(RPCError::Unreachable(Unreachable::new(&reason)));
+            }
         };
         for _ in 0..PROBES_TO_RESUME {
             self.send(FrameRequest::Hello, RPCTypes::AppendEntries, wait).await?;
@@ -167,7 +171,8 @@ impl RaftClient {
     /// drops the snapshot and keeps probing. It returns an error once the target is back, so that the next attempt sends a fresh
     /// snapshot.
     async fn send_snapshot(&self, vote: Vote, snapshot: Bytes, wait: Duration) -> RpcOutcome<FrameResponse> {
-        let greet = || self.send(FrameRequest::Hello, RPCTypes::InstallSnapshot, HELLO_TIMEOUT);
+        let greet =
+            || self.send(FrameRequest::Hello, RPCTypes::InstallSnapshot, self.shared.patience_with(self.target, HELLO_TIMEOUT));
         if let Err(error) = greet().await {
             drop(snapshot);
             while greet().await.is_err() {
@@ -185,18 +190,22 @@ impl RaftClient {
         answer
     }
 
+    /// Returns the time for which a vote is awaited. A late vote counts, but none that is older than a restarted voter assumes.
+    fn vote_timeout(&self) -> Duration {
+        self.shared.pace.get().extend(IN_FLIGHT_TIMEOUT)
+    }
+
     async fn ask_vote(
         &self,
         asked: VoteRequest<Raft>,
         request: fn(VoteRequestBody) -> FrameRequest,
-        option: &RPCOption,
     ) -> RpcOutcome<VoteResponse<Raft>> {
         let body = VoteRequestBody {
             vote: VoteRecord::from(&asked.vote),
             last: place(asked.last_log_id.as_ref()),
             transfer: asked.leadership_transfer_from.is_some(),
         };
-        let FrameResponse::Vote { vote, granted, last } = self.call(request(body), RPCTypes::Vote, option.soft_ttl()).await?
+        let FrameResponse::Vote { vote, granted, last } = self.call(request(body), RPCTypes::Vote, self.vote_timeout()).await?
         else {
             return Err(unexpected(RPCTypes::Vote));
         };
@@ -205,7 +214,8 @@ impl RaftClient {
 
     /// Sends one append request. `follows` is true if an earlier append has not been answered yet.
     async fn append(&self, rpc: AppendEntriesRequest<Raft>, follows: bool) -> RpcOutcome<AppendResult<Raft>> {
-        self.require_working_link().await?;
+        let term = rpc.vote.leader_id.term;
+        self.require_working_link(term).await?;
         let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
         let prev = place(rpc.prev_log_id.as_ref());
         let prev_chain = prev
@@ -215,9 +225,10 @@ impl RaftClient {
         let vote = VoteRecord::from(&rpc.vote);
         let commit = place(rpc.leader_commit.as_ref());
         let request = FrameRequest::Append(AppendRequestBody { vote, prev, prev_chain, entries, commit, follows });
+        let heartbeat_timeout = self.shared.pace.timers().heartbeat_timeout();
         let wait = match self.lane {
-            Lane::Replication => self.timers.heartbeat_timeout().max(transfer_timeout(bytes)),
-            Lane::Heartbeat | Lane::Snapshot | Lane::Link | Lane::Relay => self.timers.heartbeat_timeout(),
+            Lane::Replication => heartbeat_timeout.max(self.shared.pace.get().extend(transfer_timeout(bytes))),
+            Lane::Heartbeat | Lane::Snapshot | Lane::Link | Lane::Relay => heartbeat_timeout,
         };
         if bytes > 0 {
             self.shared.contacts.note_append_timeout(self.target, wait);
@@ -230,7 +241,7 @@ impl RaftClient {
             self.keep_late_response_from_renewing_lease(sent).await;
         }
         // This response may renew the lease, and a lapse before it must still be noticed.
-        self.lease.poll();
+        self.lease.poll(term);
         Ok(match appended {
             Appended::Success => Ok(last),
             // This append may have overtaken the previous append, which has been accepted since. Reporting a conflict would make
@@ -255,8 +266,9 @@ impl RaftClient {
     /// heartbeats all time out would thus regain its lease again and again, and never be replaced. The response cannot be
     /// discarded, because large entries may need that long.
     async fn keep_late_response_from_renewing_lease(&self, sent: Instant) {
-        if runtime::elapsed(sent) > self.timers.heartbeat_timeout() {
-            runtime::sleep_until(sent + self.timers.election_timeout_max).await;
+        let timers = self.shared.pace.timers();
+        if runtime::elapsed(sent) > timers.heartbeat_timeout() {
+            runtime::sleep_until(sent + timers.election_timeout_max).await;
         }
     }
 
@@ -323,13 +335,13 @@ impl RaftNetworkV2<Raft> for RaftClient {
         Box::pin(async { Ok(until_refused.boxed()) })
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<Raft>, option: RPCOption) -> RpcOutcome<VoteResponse<Raft>> {
-        self.ask_vote(rpc, FrameRequest::Vote, &option).await
+    async fn vote(&mut self, rpc: VoteRequest<Raft>, _option: RPCOption) -> RpcOutcome<VoteResponse<Raft>> {
+        self.ask_vote(rpc, FrameRequest::Vote).await
     }
 
     /// Sends a pre-vote request. This must be overridden, because the trait's default implementation grants every pre-vote.
-    async fn pre_vote(&mut self, rpc: VoteRequest<Raft>, option: RPCOption) -> RpcOutcome<VoteResponse<Raft>> {
-        self.ask_vote(rpc, FrameRequest::PreVote, &option).await
+    async fn pre_vote(&mut self, rpc: VoteRequest<Raft>, _option: RPCOption) -> RpcOutcome<VoteResponse<Raft>> {
+        self.ask_vote(rpc, FrameRequest::PreVote).await
     }
 
     async fn full_snapshot(
@@ -353,11 +365,12 @@ impl RaftNetworkV2<Raft> for RaftClient {
     async fn transfer_leader(
         &mut self,
         asked: TransferLeaderRequest<Raft>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> RpcOutcome<TransferLeaderResponse<Raft>> {
         let vote = VoteRecord::from(asked.from_leader());
         let request = FrameRequest::TransferLeader { vote, to: *asked.to_node_id(), last: place(asked.last_log_id()) };
-        let FrameResponse::TransferLeader(answer) = self.call(request, RPCTypes::TransferLeader, option.soft_ttl()).await? else {
+        let FrameResponse::TransferLeader(answer) = self.call(request, RPCTypes::TransferLeader, self.vote_timeout()).await?
+        else {
             return Err(unexpected(RPCTypes::TransferLeader));
         };
         Ok(answer.map_err(|refused| match refused {

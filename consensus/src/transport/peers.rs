@@ -11,12 +11,16 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_text::comma_separated;
 use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
+use tokio::sync::watch;
 
 use super::contact::Contacts;
 use super::divergence::Divergence;
 use super::frame::{FrameRefusal, ReplicaFrame};
 use super::known_members::{KnownMembers, SetBy};
+use super::standing::EndedLease;
+use crate::config::RaftTimers;
 use crate::membership::{Member, MembershipRecord};
+use crate::pace::{Pace, PaceKeeper};
 use crate::primitives::chain::{ChainIndex, EntryHash, Position, TermIndex};
 use crate::primitives::halt::HaltSwitch;
 use crate::primitives::incarnation::{Incarnation, MemberLabel, RaftId};
@@ -53,6 +57,9 @@ pub(crate) struct TransportState {
     pub(crate) halt: HaltSwitch,
     pub(crate) contacts: Contacts,
     pub(crate) services: Services,
+    pub(crate) pace: PaceKeeper,
+    /// The latest lease that has ended before its time.
+    pub(crate) ended_lease: watch::Sender<Option<EndedLease>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -84,11 +91,20 @@ impl TransportState {
         chain: Arc<RwLock<ChainIndex>>,
         recovery: Recovery,
         halt: HaltSwitch,
+        timers: RaftTimers,
     ) -> Self {
         let book = Arc::new(RwLock::new(KnownMembers::new(members)));
         let (contacts, services) = (Contacts::default(), Services::default());
         let (divergence, heard, confirmed) = (Arc::default(), Arc::default(), Arc::default());
-        Self { me, book, divergence, heard, confirmed, chain, recovery, halt, contacts, services }
+        let (pace, ended_lease) = (PaceKeeper::new(timers), watch::Sender::default());
+        Self { me, book, divergence, heard, confirmed, chain, recovery, halt, contacts, services, pace, ended_lease }
+    }
+
+    /// Returns the timeout for a request that needs the answer of this very `member`, and gets `timeout` in a quick cluster. The
+    /// member may be further away than the pace allows for.
+    pub(crate) fn patience_with(&self, member: RaftId, timeout: Duration) -> Duration {
+        let of_link = Pace::of_step(self.contacts.recurring_round_trip(member).unwrap_or_default());
+        self.pace.get().max(of_link).extend(timeout)
     }
 
     pub(crate) fn member(&self, raft_id: RaftId) -> Option<Member> {
@@ -137,6 +153,11 @@ impl TransportState {
     /// Sets the voter configurations used to decide whether a quorum still shares this replica's history after logs diverge.
     pub(crate) fn set_voters(&self, configurations: Vec<BTreeSet<RaftId>>) {
         self.divergence.lock().set_voters(configurations);
+    }
+
+    /// Returns the voters of each configuration. There are two sets during a joint change.
+    pub(crate) fn voters(&self) -> Vec<BTreeSet<RaftId>> {
+        self.divergence.lock().voters().to_vec()
     }
 
     /// Returns the replicas whose logs have diverged from this replica's log.
@@ -191,11 +212,10 @@ impl TransportState {
     /// Records a frame's sender as the current process of its Raft id, unless a different process was seen under that id
     /// recently.
     pub(super) fn record_contact(&self, Incarnation { raft_id, boot }: Incarnation) -> SenderProcess {
+        let liveness = self.pace.get().extend(LIVENESS_TIMEOUT);
         let mut heard = self.heard.lock();
         match heard.get(&raft_id) {
-            Some(last)
-                if last.boot != boot && runtime::elapsed(last.at) < LIVENESS_TIMEOUT && !planted(Fault::SecondProcessServed) =>
-            {
+            Some(last) if last.boot != boot && runtime::elapsed(last.at) < liveness && !planted(Fault::SecondProcessServed) => {
                 SenderProcess::Other { boot: last.boot }
             }
             Some(_) | None => {
@@ -341,7 +361,7 @@ mod tests {
     fn shared() -> TransportState {
         let me = LocalProcess { cluster: [0; 16], name: ReplicaId::new(1), raft_id: RaftId::new(1), boot: 1 };
         let recovery = Recovery::whole(crate::recovery::DurableState::default());
-        TransportState::new(me, BTreeMap::new(), Arc::default(), recovery, HaltSwitch::new())
+        TransportState::new(me, BTreeMap::new(), Arc::default(), recovery, HaltSwitch::new(), RaftTimers::SHARED_HOSTS)
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Handles the requests that other replicas send to this replica, and passes Raft's messages on to openraft.
 
 mod sender_check;
+mod votes;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use ollin_guard::CommandRejection;
 use ollin_link::{Fingerprint, Handler, ServiceEnvelope};
 use ollin_planted::{Fault, planted};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest};
 use openraft::storage::Snapshot;
 use tokio::sync::{OnceCell, mpsc, oneshot};
 
@@ -21,11 +22,12 @@ use super::append_order::AppendOrder;
 use super::client::TransportClient;
 use super::frame::{
     AppendRequestBody, Appended, FRAME_VERSION, FrameError, FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame,
-    TransferRefused, VoteRequestBody,
+    TransferRefused,
 };
 use super::inline::{ASKS, DRAFTS, InlineMessage, REPORTS};
 use super::network::{id, place};
 use super::peers::TransportState;
+use super::standing::EndedLease;
 use super::validation;
 use crate::log_error::LogError;
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberRefusal, MemberRequest};
@@ -35,7 +37,8 @@ use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::primitives::release_info::ReleaseInfo;
 use crate::primitives::rules::{SupportedRules, UpgradeRefusal, Upgraded};
 use crate::primitives::seen_signature::SeenSignature;
-use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id, vote_despite_lease};
+use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id};
+use crate::runtime;
 use crate::state::entry::{LogEntry, StoredMembership};
 use crate::state::relayed::PendingRelay;
 use crate::state::votes::{VotePolicy, VotePolicyRefusal};
@@ -268,14 +271,8 @@ impl FrameServer {
                 Ok(FrameResponse::Hello)
             }
             FrameRequest::Append(asked) => self.append(raft, sender, asked).await,
-            FrameRequest::Vote(asked) => {
-                let request = vote_request(&asked);
-                let answer = if asked.transfer { vote_despite_lease(raft, request).await } else { raft.vote(request).await };
-                Ok(vote_response(&answer.map_err(|error| request_refused(&error))?))
-            }
-            FrameRequest::PreVote(asked) => {
-                Ok(vote_response(&raft.pre_vote(vote_request(&asked)).await.map_err(|error| request_refused(&error))?))
-            }
+            FrameRequest::Vote(asked) => self.vote(raft, &asked).await.map_err(|error| request_refused(&error)),
+            FrameRequest::PreVote(asked) => self.pre_vote(raft, &asked).await.map_err(|error| request_refused(&error)),
             FrameRequest::Snapshot { vote, state } => {
                 self.require_rules(&state)?;
                 let snapshot = decode_snapshot(state)?;
@@ -286,6 +283,8 @@ impl FrameServer {
                 Ok(FrameResponse::Snapshot { vote: (&answer.vote).into() })
             }
             FrameRequest::TransferLeader { vote, to, last } => {
+                let ended = EndedLease { vote: vote.into_raft(), at: runtime::now(), has_exited: false };
+                self.inner.shared.ended_lease.send_replace(Some(ended));
                 let request = TransferLeaderRequest::new(vote.into_raft(), to, last.map(id));
                 let answer = raft.handle_transfer_leader(request).await.map_err(|error| request_refused(&error))?;
                 Ok(FrameResponse::TransferLeader(answer.map_err(|error| match error {
@@ -433,15 +432,6 @@ fn other_signer() -> FrameRefusal {
 
 fn request_refused(error: &dyn std::error::Error) -> FrameRefusal {
     FrameRefusal::Request { reason: error.to_string() }
-}
-
-fn vote_request(asked: &VoteRequestBody) -> VoteRequest<Raft> {
-    VoteRequest::new(asked.vote.into_raft(), asked.last.map(id))
-}
-
-fn vote_response(answer: &VoteResponse<Raft>) -> FrameResponse {
-    let vote = VoteRecord::from(&answer.vote);
-    FrameResponse::Vote { vote, granted: answer.vote_granted, last: place(answer.last_log_id.as_ref()) }
 }
 
 /// Decodes a received snapshot. Its log position and membership are read from the snapshot's own bytes, so no separate metadata

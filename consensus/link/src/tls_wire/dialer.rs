@@ -14,23 +14,25 @@ use ollin_tcp::{NameCache, RememberedAddress, ResolvedName};
 use parking_lot::Mutex as SyncMutex;
 use rustls::pki_types::ServerName;
 use tokio::sync::Mutex;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 
-use super::WINDOW_BYTES;
+use super::{HANDSHAKE_TIMEOUT, WINDOW_BYTES};
 use crate::tls::{Fingerprint, TlsIdentity, server_name};
 use crate::wire::{Lane, MAX_FRAME_BYTES, WireError, WireRequest, WireResponse, WireRoute};
 
-/// The timeout for connecting to another replica and completing the TLS handshake. Connecting continues even if the request that
-/// started it times out. Otherwise a heartbeat, which times out after tens of milliseconds, could never open a connection over a
-/// slow network.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for connecting to another replica. Connecting continues even if the request that started it times out. Otherwise a
+/// heartbeat could never open a connection over a slow network.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval at which a name is looked up again while its address does not answer.
 const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The silence after which a connection is pinged. The connection is closed if the ping is not answered within `PING_TIMEOUT`.
 /// Raft's connections carry a greeting every two seconds, so they need no pings while they work.
 const PING_INTERVAL: Duration = Duration::from_millis(2_250);
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
+/// The number of times that a connection's handshake is added to `PING_TIMEOUT`. A connection that is closed because the link has
+/// become slow is thus followed by one that outlasts the delay.
+const HANDSHAKES_PER_PING: u32 = 3;
 
 /// The pool of outgoing connections to the other replicas.
 #[derive(Clone)]
@@ -105,11 +107,10 @@ impl Dialer {
         }
         *held = None;
         let dialer = self.clone();
-        // The task ends at the `DIAL_TIMEOUT` timeout at the latest. It holds the lock, so no second attempt can start for the
-        // same connection.
+        // The task ends at the timeouts of `dial` at the latest. It holds the lock, so no second attempt can start for the same
+        // connection.
         let dialled = tokio::spawn(async move {
-            let dialled =
-                timeout(DIAL_TIMEOUT, dialer.dial(target)).await.unwrap_or_else(|_| Err("no handshake in time".to_owned()));
+            let dialled = dialer.dial(target).await;
             *held = dialled.as_ref().ok().cloned();
             dialled
         });
@@ -123,17 +124,24 @@ impl Dialer {
         let config = self.inner.tls.client(target.fingerprint).map_err(|error| text(&error))?;
         let name = ServerName::try_from(server_name(replica)).map_err(|error| text(&error))?;
         let (host, port) = host_and_port(&target.address).ok_or("the address is not HOST:PORT")?;
-        let resolved = NameCache::system().resolve(host, port).await.map_err(|error| text(&error))?;
-        let stream = tokio::select! {
-            connected = ollin_tcp::connect(&resolved.addresses[..]) => connected.map_err(|error| text(&error))?,
-            () = until_moved(host, port, &resolved.addresses) => return Err("its name has another address now".to_owned()),
+        let connect = async {
+            let resolved = NameCache::system().resolve(host, port).await.map_err(|error| text(&error))?;
+            let stream = tokio::select! {
+                connected = ollin_tcp::connect(&resolved.addresses[..]) => connected.map_err(|error| text(&error))?,
+                () = until_moved(host, port, &resolved.addresses) => return Err("its name has another address now".to_owned()),
+            };
+            Ok((resolved, stream))
         };
+        let late = |_| "no handshake in time".to_owned();
+        let (resolved, stream) = timeout(CONNECT_TIMEOUT, connect).await.map_err(late)??;
         let remembered = resolved.remembered(stream.peer_addr().map_err(|error| text(&error))?.ip());
         stream.set_nodelay(true).map_err(|error| text(&error))?;
-        let tls = TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(|error| text(&error))?;
+        let (connected_at, handshake) = (Instant::now(), TlsConnector::from(Arc::new(config)).connect(name, stream));
+        let tls = timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(late)?.map_err(|error| text(&error))?;
+        let ping_timeout = PING_TIMEOUT + connected_at.elapsed() * HANDSHAKES_PER_PING;
         let mut builder = Builder::new(TokioExecutor::new());
         builder.timer(TokioTimer::new()).initial_stream_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
-        builder.keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_TIMEOUT).keep_alive_while_idle(true);
+        builder.keep_alive_interval(PING_INTERVAL).keep_alive_timeout(ping_timeout).keep_alive_while_idle(true);
         let (send, connection) = builder.handshake(TokioIo::new(tls)).await.map_err(|error| text(&error))?;
         // The task ends when the connection closes, which happens once the last request sender is dropped.
         tokio::spawn(async move {

@@ -22,11 +22,10 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-use super::WINDOW_BYTES;
+use super::{HANDSHAKE_TIMEOUT, WINDOW_BYTES};
 use crate::tls::{Fingerprint, fingerprint};
 use crate::wire::{Handler, MAX_ENVELOPE_BYTES, MAX_FRAME_BYTES, MAX_SNAPSHOT_BYTES, WireRoute, transfer_timeout};
 
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The minimum timeout for reading a request body. A large body gets a longer timeout, based on its size.
 const MIN_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of authenticated connections. It allows five lanes for each of many members, plus spare capacity for

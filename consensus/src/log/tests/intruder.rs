@@ -35,7 +35,7 @@ pub(super) fn intruder(
 ) -> (TransportClient, TransportState) {
     let me = LocalProcess { cluster, name: ReplicaId::new(replica), raft_id: RaftId::new(replica), boot: 77 };
     let recovery = Recovery::whole(far_ahead());
-    let shared = TransportState::new(me, members, Arc::default(), recovery, HaltSwitch::new());
+    let shared = TransportState::new(me, members, Arc::default(), recovery, HaltSwitch::new(), crate::RaftTimers::SHARED_HOSTS);
     let wire = TlsWire::new(([127, 0, 0, 1], 0).into(), TlsIdentity::load(&files).unwrap()).unwrap();
     (TransportClient::new(shared.clone(), Arc::new(wire), RetiredMark::default()), shared)
 }
@@ -207,7 +207,14 @@ async fn a_paused_process_halts_on_resuming_if_a_copy_has_taken_over_its_raft_id
     // A copy joins under the same Raft id, with a durable state that is ahead of the paused process's state.
     let copy = LocalProcess { boot: 78, ..shared.me };
     let more = DurableState { last: Some(Position { term: 1 << 20, index: 9, chain: EntryHash::default() }), ..far_ahead() };
-    let copied = TransportState::new(copy, shared.members(), Arc::default(), Recovery::whole(more), HaltSwitch::new());
+    let copied = TransportState::new(
+        copy,
+        shared.members(),
+        Arc::default(),
+        Recovery::whole(more),
+        HaltSwitch::new(),
+        crate::RaftTimers::SHARED_HOSTS,
+    );
     let wire =
         TlsWire::new(([127, 0, 0, 1], 0).into(), TlsIdentity::load(&cluster.config(2).cluster_directory).unwrap()).unwrap();
     let copied = TransportClient::new(copied, Arc::new(wire), RetiredMark::default());

@@ -10,7 +10,6 @@ use super::cluster::{self, Cluster, SECOND, attestation, request};
 use crate::leadership::{HandOverError, HandOverRefusal, LeaderExitDetector};
 use crate::log::ClaimError;
 use crate::raft::{Vote, log_id, vote_despite_lease};
-use crate::store::SyncClock;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_leadership_transfer_elects_the_chosen_replica_in_the_next_term() {
@@ -152,10 +151,8 @@ async fn a_killed_leaders_first_append_that_arrives_late_does_not_delay_its_repl
     let raft = cluster.log(leader.get()).inner.raft.clone();
     let RaftMetrics { id, current_term, .. } = raft.metrics().borrow_watched().clone();
     let followers: Vec<_> = cluster.logs().into_iter().filter(|log| log.replica() != leader).collect();
-    // The followers report stalled disks, so that they notice the exit but do not campaign before the append has arrived.
-    let syncs: Vec<_> = followers.iter().map(|log| log.leadership().inner.sync_clock.clone()).collect();
-    let unfinished: Vec<_> = syncs.iter().map(SyncClock::begin).collect();
-    cluster::until(|| followers.iter().all(|log| *log.leadership().inner.stalled.borrow())).await;
+    // The followers notice the exit, but do not campaign before the append has arrived.
+    followers.iter().for_each(|log| log.inner.shared.recovery.defer_campaigns());
     // The leader is elected once more, and dies before any follower has heard of the result.
     raft.shutdown().await.unwrap();
     drop(raft);
@@ -166,12 +163,12 @@ async fn a_killed_leaders_first_append_that_arrives_late_does_not_delay_its_repl
     }
     let (died, vote) = (Instant::now(), Vote::new_committed(current_term + 1, id));
     cluster.kill(leader).await;
-    cluster::until(|| syncs.iter().all(|clock| clock.age() > Some(SECOND * 3))).await;
+    cluster::until(|| followers.iter().all(|log| log.inner.shared.ended_lease.borrow().is_some())).await;
     for follower in &followers {
         let append = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
         follower.inner.raft.append_entries(append).await.unwrap().unwrap();
     }
-    drop(unfinished);
+    followers.iter().for_each(|log| log.leadership().set_campaigns(true));
     cluster.leader().await;
     assert!(died.elapsed() < SECOND * 15, "the followers waited for the lease: {:?}", died.elapsed());
     drop(followers);
@@ -179,18 +176,16 @@ async fn a_killed_leaders_first_append_that_arrives_late_does_not_delay_its_repl
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn followers_whose_disks_stall_when_the_leader_is_killed_campaign_as_soon_as_they_recover() {
+async fn followers_that_cannot_lead_when_the_leader_is_killed_campaign_as_soon_as_they_can() {
     let mut cluster = Cluster::created_with([Duration::from_millis(100), SECOND * 20, SECOND * 21]).await;
     let leader = cluster.leader().await.replica();
     let followers: Vec<_> = cluster.logs().into_iter().filter(|log| log.replica() != leader).collect();
-    let clocks: Vec<_> = followers.iter().map(|log| log.leadership().inner.sync_clock.clone()).collect();
-    let syncs: Vec<_> = clocks.iter().map(SyncClock::begin).collect();
-    cluster::until(|| followers.iter().all(|log| *log.leadership().inner.stalled.borrow())).await;
+    followers.iter().for_each(|log| log.inner.shared.recovery.defer_campaigns());
     let died = Instant::now();
     cluster.kill(leader).await;
-    // The stall outlasts the quick rounds of pre-votes and the first slow round.
-    cluster::until(|| clocks.iter().all(|clock| clock.age() > Some(SECOND * 4))).await;
-    drop(syncs);
+    // This outlasts the quick rounds of pre-votes and the first slow round.
+    cluster::until(|| died.elapsed() > SECOND * 2).await;
+    followers.iter().for_each(|log| log.leadership().set_campaigns(true));
     cluster.leader().await;
     assert!(died.elapsed() < SECOND * 15, "the followers waited for the election timeout: {:?}", died.elapsed());
     drop(followers);

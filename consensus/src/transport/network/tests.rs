@@ -25,7 +25,8 @@ const LEADS: VoteRecord = VoteRecord { term: 1, voted_for: RaftId::new(1), commi
 fn shared(replica: u64) -> TransportState {
     let me = LocalProcess { cluster: [0; 16], name: ReplicaId::new(replica), raft_id: RaftId::new(replica), boot: replica };
     let members = [1, 2].map(|id| (RaftId::new(id), member(id))).into();
-    TransportState::new(me, members, Arc::default(), Recovery::whole(DurableState::default()), HaltSwitch::new())
+    let timers = crate::RaftTimers { election_timeout_max: Duration::from_secs(10), ..crate::RaftTimers::SHARED_HOSTS };
+    TransportState::new(me, members, Arc::default(), Recovery::whole(DurableState::default()), HaltSwitch::new(), timers)
 }
 
 /// A mock follower (replica 2) for testing pipelined appends. It answers an append only after the next append has arrived, and
@@ -165,8 +166,7 @@ fn replication_client(wire: impl Wire) -> RaftClient {
     let (database, _) = Database::open(Box::new(MemoryDisk::new("leader"))).unwrap();
     let shared = shared(1);
     let client = TransportClient::new(shared.clone(), Arc::new(wire), RetiredMark::new(&Arc::new(database)));
-    let timers = RaftTimers { election_timeout_max: Duration::from_secs(10), ..RaftTimers::SHARED_HOSTS };
-    RaftClientFactory::new(client, shared, timers).peer(RaftId::new(2), Lane::Replication)
+    RaftClientFactory::new(client, shared).peer(RaftId::new(2), Lane::Replication)
 }
 
 fn append(index: u64) -> AppendEntriesRequest<Raft> {

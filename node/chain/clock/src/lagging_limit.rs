@@ -9,7 +9,7 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{MemberKind, MemberView, RecentLimit, SigningLog, SlotDoubt, runtime};
+use ollin_consensus::{MemberKind, MemberView, Pace, RecentLimit, SigningLog, SlotDoubt, runtime};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
@@ -55,7 +55,7 @@ impl LimitCheck {
             self.too_low_since = None;
             return true;
         };
-        if self.awaits_ages(now) && can_be_overruled(log) {
+        if self.awaits_ages(now, log.pace()) && can_be_overruled(log) {
             return false;
         }
         let Some((slot, _)) = by_confirmed.max(by_reading.filter(|(_, support)| *support > TimeSupport::Unsupported)) else {
@@ -66,9 +66,9 @@ impl LimitCheck {
     }
 
     /// Records that a limit seems too low, and checks whether the other replicas still have time to correct its age.
-    fn awaits_ages(&mut self, now: Instant) -> bool {
+    fn awaits_ages(&mut self, now: Instant, pace: Pace) -> bool {
         let since = *self.too_low_since.get_or_insert(now);
-        self.ages_compared_at < Some(since) && now.saturating_duration_since(since) < AGE_COMPARISON_TIMEOUT
+        self.ages_compared_at < Some(since) && now.saturating_duration_since(since) < pace.extend(AGE_COMPARISON_TIMEOUT)
     }
 }
 
@@ -118,9 +118,10 @@ mod tests {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
         let mut check = LimitCheck { ages_compared_at: Some(start), ..LimitCheck::default() };
-        assert_eq!([10, 2_009, 2_010].map(|ms| check.awaits_ages(after(ms))), [true, true, false]);
+        assert_eq!([10, 2_009, 2_010].map(|ms| check.awaits_ages(after(ms), Pace::QUICK)), [true, true, false]);
+        assert!(check.awaits_ages(after(4_000), Pace::of_step(Duration::from_secs(2))), "a slow cluster gets longer");
         check.ages_compared_at = Some(after(20));
-        assert!(!check.awaits_ages(after(30)));
+        assert!(!check.awaits_ages(after(30), Pace::QUICK));
     }
 
     #[test]

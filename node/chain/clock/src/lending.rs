@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::join_all;
-use ollin_consensus::{LinkError, MemberKind, RulesVersion, ServiceLink, SigningLog, runtime};
+use ollin_consensus::{LinkError, MemberKind, Pace, RulesVersion, ServiceLink, SigningLog, runtime};
 use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use tokio::sync::{Notify, mpsc};
@@ -23,7 +23,8 @@ use crate::horizon::HorizonUpdater;
 const TIME: Service = Service { number: 8, version: 1, audience: Audience::FullMembers, queue: 16 };
 /// The service that asks a third replica for its time. A request adds that replica's id, and the response is like that of `TIME`.
 const RELAYED_TIME: Service = Service { number: 18, ..TIME };
-/// The time after which a response is discarded, because the time in it would be too old.
+/// The time after which a response is discarded, because the time in it would be too old. The pace extends it, and a
+/// comparison takes the delay for the error of that time.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time that the third replica gets to answer. The relayed response must still arrive in time.
 const RELAY_TIMEOUT: Duration = Duration::from_millis(500);
@@ -108,32 +109,40 @@ async fn ask_and_borrow(horizon: &HorizonUpdater, link: &ServiceLink, replica: R
 
 async fn ask_directly(link: &ServiceLink, replica: ReplicaId, timeout: Duration) -> Option<TimeResponse> {
     let nonce = runtime::random();
-    request_time(replica, nonce, link.ask(replica, &TIME.encode(&nonce), timeout)).await
+    request_time(replica, nonce, link.pace(), link.ask(replica, &TIME.encode(&nonce), timeout)).await
 }
 
 /// Asks `via` for the time of `replica`. A `via` of release 0.4.0 or earlier does not respond.
 async fn ask_through(relay_link: &ServiceLink, via: ReplicaId, replica: ReplicaId) -> Option<TimeResponse> {
     let nonce = runtime::random();
-    request_time(replica, nonce, relay_link.ask(via, &RELAYED_TIME.encode(&(nonce, replica)), RESPONSE_TIMEOUT)).await
+    request_time(
+        replica,
+        nonce,
+        relay_link.pace(),
+        relay_link.ask(via, &RELAYED_TIME.encode(&(nonce, replica)), RESPONSE_TIMEOUT),
+    )
+    .await
 }
 
 /// Sends `request`, and reads the time of `replica` from the response.
 async fn request_time(
     replica: ReplicaId,
     nonce: u64,
+    pace: Pace,
     request: impl Future<Output = Result<Bytes, LinkError>>,
 ) -> Option<TimeResponse> {
     let sent = runtime::now();
     let response = request.await.ok()?;
     let received = runtime::now();
-    Some(TimeResponse { replica, time: lent_time(&response, nonce, received.saturating_duration_since(sent)), sent, received })
+    let time = lent_time(&response, nonce, received.saturating_duration_since(sent), pace);
+    Some(TimeResponse { replica, time, sent, received })
 }
 
 /// Returns the time in the response to the request `nonce`. The delay `took` is checked again here, because a timeout does not
 /// fire if the response arrives while this process is paused.
-fn lent_time(response: &[u8], nonce: u64, took: Duration) -> Option<Duration> {
+fn lent_time(response: &[u8], nonce: u64, took: Duration, pace: Pace) -> Option<Duration> {
     let (answered, time): (u64, Option<Duration>) = TIME.decode(response)?;
-    time.filter(|_| answered == nonce && took <= RESPONSE_TIMEOUT)
+    time.filter(|_| answered == nonce && took <= pace.extend(RESPONSE_TIMEOUT))
 }
 
 #[cfg(test)]
@@ -144,9 +153,10 @@ mod tests {
     fn another_replicas_time_is_accepted_only_from_a_timely_complete_matching_response() {
         let time = Some(Duration::from_secs(1000));
         let response = TIME.encode(&(7_u64, time));
-        assert_eq!(lent_time(&response, 7, RESPONSE_TIMEOUT), time);
-        assert_eq!(lent_time(&response, 8, Duration::ZERO), None);
-        assert_eq!(lent_time(&response, 7, RESPONSE_TIMEOUT * 2), None);
-        assert!((0..response.len()).all(|length| lent_time(&response[..length], 7, Duration::ZERO).is_none()));
+        assert_eq!(lent_time(&response, 7, RESPONSE_TIMEOUT, Pace::QUICK), time);
+        assert_eq!(lent_time(&response, 8, Duration::ZERO, Pace::QUICK), None);
+        assert_eq!(lent_time(&response, 7, RESPONSE_TIMEOUT * 2, Pace::QUICK), None);
+        assert_eq!(lent_time(&response, 7, RESPONSE_TIMEOUT * 2, Pace::of_step(RESPONSE_TIMEOUT * 2)), time);
+        assert!((0..response.len()).all(|length| lent_time(&response[..length], 7, Duration::ZERO, Pace::QUICK).is_none()));
     }
 }

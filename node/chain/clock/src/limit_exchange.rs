@@ -22,8 +22,12 @@ use crate::comparison::{ReportedDuration, corrected_age};
 use crate::horizon::HorizonUpdater;
 use crate::lagging_limit::{max_limit_age, recent_limits};
 
-/// The time after which a response is discarded. It bounds the error in the ages.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time after which a response is discarded. It bounds the error in the ages, and suffices before a slow cluster has its pace.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
+/// The time for which a response is compared with the other replicas' responses.
+const RESPONSE_LIFETIME: Duration = Duration::from_secs(1);
+/// The time before its expiry from which a limit is not adopted.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 /// The interval between requests while this replica knows a recent limit. They reach a replica that was down or cut off.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(250);
 /// The shortest time between a round of requests and one that another replica's request causes. Two replicas that each fail to adopt
@@ -76,7 +80,7 @@ async fn ask(horizon: &HorizonUpdater, schedule: &Schedule, link: &ServiceLink, 
         let send_all = async {
             while let Some(response) = in_flight.next().await {
                 responses.extend(response.map(|response| (response.replica, response)));
-                responses.retain(|_, response| runtime::elapsed(response.received) <= RESPONSE_TIMEOUT);
+                responses.retain(|_, response| runtime::elapsed(response.received) <= log.pace().extend(RESPONSE_LIFETIME));
                 compare_ages(horizon, &responses);
             }
             std::future::pending::<Infallible>().await
@@ -103,8 +107,18 @@ async fn ask_one(log: &SigningLog, schedule: &Schedule, link: &ServiceLink, repl
     // A timeout does not fire if the response arrives while this process is paused, so the delay is checked again.
     let limits = message::decode_response(&response.filter(|_| runtime::elapsed(sent) <= RESPONSE_TIMEOUT)?)?;
     let max_age = max_adopted_age(log, schedule);
-    log.adopt_limits(&Vec::from_iter(limits.iter().copied().filter(|limit| limit.age <= max_age)), sent);
-    Some(LimitsResponse { replica, limits, sent, received: runtime::now() })
+    let received = runtime::now();
+    let aged_at = assumed_moment(sent, received, Duration::from_secs(schedule.slot_duration));
+    log.adopt_limits(&Vec::from_iter(limits.iter().copied().filter(|limit| limit.age <= max_age)), aged_at);
+    Some(LimitsResponse { replica, limits, sent, received })
+}
+
+/// Returns the moment at which the limits of a response are taken to have had their ages.
+///
+/// The latest one is safe, because a limit that seems older hides a lag of its clock. One that seems younger by a slot would cause a
+/// needless closing, so only a part of a slot is added.
+fn assumed_moment(sent: Instant, received: Instant, slot: Duration) -> Instant {
+    received.min(sent + slot / 4)
 }
 
 /// Corrects the ages that a quorum contradicts, given the latest response of each replica.
@@ -134,5 +148,17 @@ fn compare_ages(horizon: &HorizonUpdater, responses: &BTreeMap<ReplicaId, Limits
 
 /// Returns the age above which another replica's limit is about to expire, and is not adopted.
 fn max_adopted_age(log: &SigningLog, schedule: &Schedule) -> Duration {
-    max_limit_age(log, schedule).saturating_sub(RESPONSE_TIMEOUT * 2)
+    max_limit_age(log, schedule).saturating_sub(EXPIRY_MARGIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_delay_of_a_response_hides_no_lag_and_causes_no_closing() {
+        let sent = Instant::now();
+        let after = |slot| assumed_moment(sent, sent + RESPONSE_TIMEOUT, Duration::from_secs(slot)) - sent;
+        assert_eq!([after(72), after(4)], [RESPONSE_TIMEOUT, Duration::from_secs(1)]);
+    }
 }

@@ -57,11 +57,11 @@ impl Retention {
         let Some(rollup) = self.log.on_rollup(self.l1.rollup().address) else { return Ok(()) };
         let line = self.last_droppable_slot(final_slot);
         if self.dropped < Some(line) {
-            rollup.drop_payloads(line, Instant::now() + COMMAND_TIMEOUT).await?;
+            rollup.drop_payloads(line, Instant::now() + self.log.pace().stretch(COMMAND_TIMEOUT)).await?;
             self.dropped = Some(line);
         }
         if self.raised.is_none_or(|raised| final_slot >= raised.saturating_add(WATERMARK_STEP)) {
-            rollup.raise_watermark(final_slot, Instant::now() + COMMAND_TIMEOUT).await?;
+            rollup.raise_watermark(final_slot, Instant::now() + self.log.pace().stretch(COMMAND_TIMEOUT)).await?;
             self.raised = Some(final_slot);
         }
         Ok(())

@@ -15,7 +15,7 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{NextL1Block, SigningLog, SlotDoubt};
+use ollin_consensus::{NextL1Block, Pace, SigningLog, SlotDoubt};
 use ollin_l1::HeadTime;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
@@ -24,6 +24,7 @@ use ollin_protocol::units::Slot;
 use crate::comparison::TimeComparison;
 
 /// The time for which a comparison with the other replicas' times holds. It outlasts the next one, even if a replica is silent.
+/// The pace stretches it.
 const COMPARISON_LIFETIME: Duration = Duration::from_secs(3);
 
 /// A clock that reports the time only while the wall clock, the monotonic clock and L1 are consistent.
@@ -100,7 +101,7 @@ struct KnownTime {
     time: Duration,
     at: Instant,
     source: TimeSource,
-    /// The last comparison with the other replicas' times, and its moment.
+    /// The last comparison with the other replicas' times, and the moment until which it holds.
     compared: Option<(TimeComparison, Instant)>,
 }
 
@@ -170,10 +171,11 @@ impl VerifiedClock {
 
     /// Records how the time of the last reading compares with the other replicas' times. If it is outvoted and L1 does not confirm
     /// it, the clock gives it up and returns true.
-    pub(crate) fn record_comparison(&mut self, comparison: TimeComparison) -> bool {
+    pub(crate) fn record_comparison(&mut self, comparison: TimeComparison, pace: Pace) -> bool {
         let keeps_time = planted(Fault::OutvotedTimeKept) || planted(Fault::RefusesByUnconfirmedTime);
         let gives_up = comparison == TimeComparison::Outvoted && self.support() != TimeSupport::L1 && !keeps_time;
-        self.known = self.known.filter(|_| !gives_up).map(|known| KnownTime { compared: Some((comparison, known.at)), ..known });
+        let compared = |known: KnownTime| Some((comparison, known.at + pace.stretch(COMPARISON_LIFETIME)));
+        self.known = self.known.filter(|_| !gives_up).map(|known| KnownTime { compared: compared(known), ..known });
         self.is_outvoted |= gives_up;
         gives_up
     }
@@ -184,7 +186,7 @@ impl VerifiedClock {
         if known.source == TimeSource::NewBlock && self.latest_agreed_head.is_some_and(is_recent) {
             return TimeSupport::L1;
         }
-        match known.compared.filter(|(_, at)| known.at.saturating_duration_since(*at) <= COMPARISON_LIFETIME) {
+        match known.compared.filter(|(_, until)| known.at <= *until) {
             Some((TimeComparison::Agreed, _)) => TimeSupport::Quorum,
             Some((TimeComparison::Undecided, _)) => TimeSupport::Undecided,
             Some(_) if planted(Fault::OutvotedTimeKept) => TimeSupport::Undecided,

@@ -195,7 +195,7 @@ impl OtherSignerCheck {
         // Before a family is declared, the leader may run a release that does not know this request.
         if self.suspects.is_empty()
             || drop_in.family().is_none()
-            || drop_in.catch_up(Instant::now() + CATCH_UP_TIMEOUT).await.is_err()
+            || drop_in.catch_up(Instant::now() + drop_in.pace().stretch(CATCH_UP_TIMEOUT)).await.is_err()
         {
             return Vec::new();
         }

@@ -192,7 +192,7 @@ impl ProposalStopper {
         // The latest finding of a key makes its earlier ones needless.
         let agreed = Vec::from_iter(self.findings.0.borrow().iter().rev().filter(is_agreed).map(|(_, one)| one.attestation));
         for cause in agreed {
-            if let Err(error) = self.log.stop_proposals(cause, Instant::now() + REQUEST_TIMEOUT).await {
+            if let Err(error) = self.log.stop_proposals(cause, Instant::now() + self.log.pace().stretch(REQUEST_TIMEOUT)).await {
                 return tracing::warn!(%error, "cannot stop the proposals of a key that another signer uses, retrying");
             }
         }

@@ -69,7 +69,6 @@ pub struct ClaimService {
     pub(crate) drop_in: DropIn,
     activity: PortActivity,
     stop: CancellationToken,
-    pub(crate) waits: PortTimeouts,
     chain: OnceLock<BoundRollup>,
     availability: ReplicaAvailability,
     /// The grants obtained for recent `INSERT`s. The signer call that follows reuses the grant, so each signature needs only one
@@ -101,25 +100,29 @@ impl ClaimService {
     /// replica counts as draining.
     pub fn new(context: ClaimContext, activity: PortActivity, stop: CancellationToken) -> (Self, SignatureRecorder) {
         let availability = ReplicaAvailability::new(context.log.drop_in(), context.timers);
-        let waits = availability.waits;
-        let (drop_in, (unrecorded, recorder)) = (context.log.drop_in(), SignatureRecorder::new(waits.leader));
+        let (drop_in, (unrecorded, recorder)) =
+            (context.log.drop_in(), SignatureRecorder::new(context.log.drop_in(), context.timers));
         let service = Self {
             context,
             drop_in,
             activity,
             stop,
-            waits,
             chain: OnceLock::new(),
             availability,
-            grants: ExpiringMap::new(waits.request),
-            rejected_while_draining: ExpiringMap::new(waits.request),
-            holders_seen: ExpiringMap::new(waits.request),
-            delayed_claims: ExpiringMap::new(waits.request),
-            attesting_nodes: ExpiringMap::new(waits.request),
+            grants: ExpiringMap::new(),
+            rejected_while_draining: ExpiringMap::new(),
+            holders_seen: ExpiringMap::new(),
+            delayed_claims: ExpiringMap::new(),
+            attesting_nodes: ExpiringMap::new(),
             sightings: Mutex::default(),
             unrecorded,
         };
         (service, recorder)
+    }
+
+    /// Returns the ports' timeouts at the present pace.
+    pub(crate) fn waits(&self) -> PortTimeouts {
+        self.availability.waits()
     }
 
     /// Probes the leader, and exchanges what is known of the nodes with the other replicas.

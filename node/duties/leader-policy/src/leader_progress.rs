@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{MemberKind, MemberView, SigningLog, runtime};
+use ollin_consensus::{MemberKind, MemberView, Pace, SigningLog, runtime};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
@@ -48,30 +48,33 @@ impl LeaderProgress {
             *self = Self::default();
             return None;
         }
-        let now = runtime::now();
+        let (now, pace) = (runtime::now(), log.pace());
         let mut followers = reports.members_without_requests();
         // A leader that cannot grant refuses its followers' requests for a reason that is known already.
         if !reports.own().can_grant {
             self.could_not_grant_at = Some(now);
         }
-        if self.could_not_grant_at.is_none_or(|at| runtime::elapsed(at) >= OUTDATED_REPORTS) && !planted(Fault::StuckLeaderStays)
+        if self.could_not_grant_at.is_none_or(|at| runtime::elapsed(at) >= pace.stretch(OUTDATED_REPORTS))
+            && !planted(Fault::StuckLeaderStays)
         {
             followers.extend(network.followers_without_response(log.replica()));
         }
         let is_unreached = log.is_quorum(&followers) && !planted(Fault::UnreachedLeaderStays);
         self.unreached_since = is_unreached.then(|| self.unreached_since.unwrap_or(now));
-        let problem = if self.is_stuck(log.leadership().uncommitted_entries(), log.leadership().append_timeout(), now)
-            && !planted(Fault::StuckLeaderStays)
-        {
-            NetworkProblem::EntriesStuck
-        } else {
-            (now.saturating_duration_since(self.unreached_since?) >= UNREACHED_TIMEOUT).then_some(NetworkProblem::Unreached)?
-        };
+        let problem =
+            if self.is_stuck(log.leadership().uncommitted_entries(), pace.extend(log.leadership().append_timeout()), now)
+                && !planted(Fault::StuckLeaderStays)
+            {
+                NetworkProblem::EntriesStuck
+            } else {
+                (now.saturating_duration_since(self.unreached_since?) >= pace.extend(UNREACHED_TIMEOUT))
+                    .then_some(NetworkProblem::Unreached)?
+            };
         Some(LeaderFailure { problem, successors })
     }
 
-    pub(crate) fn has_slow_entry(&self) -> bool {
-        self.awaited_entry.is_some_and(|(_, since)| runtime::elapsed(since) >= COMMIT_MARGIN)
+    pub(crate) fn has_slow_entry(&self, pace: Pace) -> bool {
+        self.awaited_entry.is_some_and(|(_, since)| runtime::elapsed(since) >= pace.extend(COMMIT_MARGIN))
     }
 
     /// Follows the newest entry until it has committed, so that a backlog counts even while older entries commit.

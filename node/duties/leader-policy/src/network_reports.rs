@@ -18,7 +18,7 @@ use crate::timers::millis;
 /// [`NetworkReport`].
 pub(crate) const NETWORK_SERVICE: Service = Service { number: 13, version: 1, audience: Audience::Members, queue: 16 };
 const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
-/// The time after which a response is discarded. A clock's offset is wrong by at most half of it.
+/// The time after which a response is discarded. A clock's offset is wrong by at most half of it. The pace extends it.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time without a result for its relayed requests after which a follower reports the leader.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -70,17 +70,22 @@ impl NetworkReports {
     pub(crate) fn view(&self) -> NetworkView {
         let own = (self.log.replica(), self.own());
         let others = self.others.lock();
-        let recent = others.iter().filter(|(_, received)| received.is_recent());
+        let recent = others.iter().filter(|(_, received)| self.is_recent(&received.at));
         NetworkView(recent.map(|(id, received)| (*id, received.report.clone())).chain([own]).collect())
     }
 
     pub(crate) fn clock_offset_ms(&self, replica: ReplicaId) -> Option<i64> {
-        self.others.lock().get(&replica).filter(|received| received.is_recent())?.clock_offset_ms
+        self.others.lock().get(&replica).filter(|received| self.is_recent(&received.at))?.clock_offset_ms
+    }
+
+    /// Checks whether a member that runs could have sent nothing since `at`.
+    pub(crate) fn is_recent(&self, at: &Instant) -> bool {
+        runtime::elapsed(*at) < self.log.pace().extend(MemberView::SILENCE_TIMEOUT)
     }
 
     fn own(&self) -> NetworkReport {
         NetworkReport {
-            unresponsive_leader: self.log.leadership().unresponsive_leader(RELAY_TIMEOUT),
+            unresponsive_leader: self.log.leadership().unresponsive_leader(self.log.pace().stretch(RELAY_TIMEOUT)),
             timely: self.log.leadership().timely_members(),
             ..self.own.lock().clone()
         }
@@ -96,14 +101,11 @@ impl NetworkReports {
         };
         // A timeout does not fire if the response arrives while this process is paused, so the delay is checked again.
         let took = runtime::elapsed(sent);
-        let Some((time, report)) = NETWORK_SERVICE.decode(&response).filter(|_| took <= RESPONSE_TIMEOUT) else { return };
+        let Some((time, report)) = NETWORK_SERVICE.decode(&response).filter(|_| took <= link.pace().extend(RESPONSE_TIMEOUT))
+        else {
+            return;
+        };
         let clock_offset_ms = millis(time).checked_signed_diff(millis(wall_clock().saturating_sub(took / 2)));
         self.others.lock().insert(replica, ReceivedReport { report, clock_offset_ms, at: runtime::now() });
-    }
-}
-
-impl ReceivedReport {
-    fn is_recent(&self) -> bool {
-        runtime::elapsed(self.at) < MemberView::SILENCE_TIMEOUT
     }
 }

@@ -17,6 +17,7 @@ use crate::network_reports::NetworkReports;
 const ECHO_SERVICE: Service = Service { number: 14, version: 1, audience: Audience::Members, queue: 16 };
 /// The size of a check's message. It fills a packet even on a network with jumbo frames.
 const MESSAGE_BYTES: usize = 10_000;
+/// The timeout of a check in a quick cluster. The pace extends it twice, for the handshake and for the message.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after each round of checks. The next round follows it at once while any replica reports a fault.
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
@@ -79,7 +80,7 @@ impl PathChecker {
     /// Checks one path. Releases up to 0.4.0, which send no network report, refuse the request, and that counts as a response.
     async fn works(&self, member: ReplicaId) -> bool {
         let message = vec![ECHO_SERVICE.version; MESSAGE_BYTES];
-        match self.link.ask_on(None, member, &message, CHECK_TIMEOUT).await {
+        match self.link.ask_on(None, member, &message, self.log.pace().extend(CHECK_TIMEOUT)).await {
             Some(Ok(_)) => true,
             None | Some(Err(LinkError::Unreachable { .. })) => false,
             Some(Err(_)) => !self.reports.view().has_report_of(member),

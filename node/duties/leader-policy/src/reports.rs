@@ -133,7 +133,7 @@ impl HealthReports {
             let clock_offset_ms = self.network.clock_offset_ms(member.id);
             let network_problem = network.problem_of(member.id);
             // A member without a recent report is not slow, but gone.
-            let is_too_far = too_far.contains(&member.id) && report.is_some_and(|(_, at)| is_recent(at));
+            let is_too_far = too_far.contains(&member.id) && report.is_some_and(|(_, at)| self.network.is_recent(at));
             let report = report.map(|(report, at)| {
                 (HealthReport { clock_offset_ms, network_problem, is_too_far, ..report.clone() }, runtime::elapsed(*at))
             });
@@ -156,14 +156,15 @@ impl HealthReports {
     /// Checks whether other members respond to this replica while none of their own requests arrives. Members of every release
     /// send a request at least every two seconds, so this means that they cannot connect to this replica.
     pub fn is_unreached(&self) -> bool {
-        !self.members_without_requests().is_empty() && !self.known.lock().last_requests.values().any(is_recent)
+        !self.members_without_requests().is_empty()
+            && !self.known.lock().last_requests.values().any(|at| self.network.is_recent(at))
     }
 
     /// Returns the members that respond to this replica while none of their own requests arrives.
     pub(crate) fn members_without_requests(&self) -> BTreeSet<ReplicaId> {
         let known = self.known.lock();
-        let responding = known.others.iter().filter(|(_, (_, at))| is_recent(at)).map(|(id, _)| *id);
-        responding.filter(|id| !known.last_requests.get(id).is_some_and(is_recent)).collect()
+        let responding = known.others.iter().filter(|(_, (_, at))| self.network.is_recent(at)).map(|(id, _)| *id);
+        responding.filter(|id| !known.last_requests.get(id).is_some_and(|at| self.network.is_recent(at))).collect()
     }
 
     async fn exchange_with(&self, link: &ServiceLink, to: ReplicaId) {
@@ -207,17 +208,14 @@ impl HealthReports {
     /// that all replicas should compute the same order.
     fn order_voters(&self) {
         let mut reports = vec![(self.log.replica(), self.own())];
-        let fresh = |peer: MemberHealth| Some((peer.id, peer.report.filter(|(_, age)| *age < MemberView::SILENCE_TIMEOUT)?.0));
+        let max_age = self.log.pace().extend(MemberView::SILENCE_TIMEOUT);
+        let fresh = |peer: MemberHealth| Some((peer.id, peer.report.filter(|(_, age)| *age < max_age)?.0));
         reports.extend(self.peers().into_iter().filter_map(fresh));
         let reference = ClusterBaseline::of(reports.iter().map(|(_, report)| report), u64::MAX, u32::MAX);
         let classes: Vec<_> = reports.iter().map(|(id, report)| (*id, Assessment::of(report, &reference).class)).collect();
         let group = |class| classes.iter().filter(|(_, own)| *own == class).map(|(id, _)| *id).collect();
         self.log.leadership().set_ranking([FitnessClass::Fit, FitnessClass::Degraded, FitnessClass::Draining].map(group).into());
     }
-}
-
-fn is_recent(at: &Instant) -> bool {
-    runtime::elapsed(*at) < MemberView::SILENCE_TIMEOUT
 }
 
 fn encode(report: &HealthReport, with_peers: bool) -> Bytes {

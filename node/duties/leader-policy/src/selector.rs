@@ -62,7 +62,7 @@ pub struct SelectorSettings {
     pub slot: Duration,
     /// The length of an L1 slot, or `None` on a replica that does not read L1.
     pub l1_slot: Option<Duration>,
-    /// The median fsync time above which a replica is degraded.
+    /// The median fsync time above which a replica of a quick cluster is degraded.
     pub sync_limit: Duration,
     pub delays: DebounceDelays,
     pub is_witness: bool,
@@ -130,6 +130,7 @@ impl LeaderSelector {
     /// follower, this sets whether it campaigns.
     pub fn poll(&mut self, readings: HealthReport) -> (ClusterFitness, Option<HandOverDecision>) {
         let leaving = readings.leaving;
+        self.rules = HandOverRules::for_slots(millis(self.settings.slot)).at(self.log.pace());
         let leaderless = self.log.leadership().time_since_leader_contact();
         self.check_progress();
         self.reports.set_readings(readings);
@@ -194,7 +195,7 @@ impl LeaderSelector {
         let problem = self.failure.as_ref().map(|failure| failure.problem).or(recent);
         self.reports.network.update_own(|report| {
             report.failure_as_leader = problem;
-            report.has_slow_entry = self.progress.has_slow_entry();
+            report.has_slow_entry = self.progress.has_slow_entry(self.log.pace());
         });
     }
 
@@ -281,7 +282,7 @@ impl LeaderSelector {
 
     fn baseline(&self, own: &HealthReport, peers: &[MemberHealth]) -> ClusterBaseline {
         let fresh = fresh_reports(peers, &self.rules);
-        let sync_limit_ms = u32::try_from(self.settings.sync_limit.as_millis()).unwrap_or(u32::MAX);
+        let sync_limit_ms = u32::try_from(self.log.pace().stretch(self.settings.sync_limit).as_millis()).unwrap_or(u32::MAX);
         let is_native = |state: &AttesterState| state.usage == Usage::Native && state.released.is_none();
         let only_signs = self.log.drop_in().family().is_some() && !self.log.attesters().iter().any(|(_, state)| is_native(state));
         ClusterBaseline {

@@ -91,7 +91,7 @@ impl MeasuredLatency {
     /// Returns every conflict between `timers` and the measurements. A value that could not be measured causes no conflict.
     pub(crate) fn conflicts(&self, timers: &RaftTimers) -> Vec<TimerConflict> {
         let mut misfits = Vec::new();
-        let timeout = timers.vote_timeout();
+        let timeout = timers.quick_round_trip();
         let most = timeout * 10 / TIMEOUT_TENTHS_PER_TRIP;
         for (replica, took) in self.round_trips.iter().filter(|(_, took)| *took > most) {
             let (took_ms, most_ms, timeout_ms) = (millis(*took), millis(most), millis(timeout));

@@ -189,7 +189,10 @@ impl DraftSender {
             replica,
             reason: reason.to_string().chars().take(MAX_REASON_CHARS).collect(),
         };
-        let answer = self.link.ask(replica, message, wait).await.map_err(|error| lack(&error))?;
+        // The slot sets this limit, so the pace must not extend it.
+        let answer = ollin_consensus::runtime::timeout(wait, self.link.ask(replica, message, wait)).await;
+        let answer = answer.map_err(|_| lack(&format_args!("none within {} ms", wait.as_millis())))?;
+        let answer = answer.map_err(|error| lack(&error))?;
         let answer: Result<DraftResult, NotReady> =
             DRAFT_SERVICE.decode(&answer).ok_or_else(|| lack(&"an answer of another kind"))?;
         Ok((replica, answer.map_err(|refusal| lack(&refusal))?))

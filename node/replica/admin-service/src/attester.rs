@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_consensus::{CommandError, SetupPhase, Usage};
+use ollin_consensus::{CommandError, Pace, SetupPhase, Usage};
 use ollin_guard::limit::MAX_KNOWN_ATTESTERS;
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{AttesterChanged, AttestersChanged};
@@ -23,7 +23,7 @@ const TIMEOUT_PER_ATTESTER: Duration = Duration::from_millis(10);
 impl AdminContext {
     pub(crate) async fn release(&self, attester: Address, last_slot: Option<Slot>) -> Result<AttesterChanged, CommandRefused> {
         let last_slot = self.last_slot(last_slot).await?;
-        let deadline = Instant::now() + COMMAND_TIMEOUT;
+        let deadline = Instant::now() + self.log.pace().stretch(COMMAND_TIMEOUT);
         self.log.release_attester(attester, last_slot, deadline).await.map_err(|error| from_command_error(&error))?;
         tracing::warn!(%attester, %last_slot, "attester released");
         Ok(self.release_response(attester, last_slot))
@@ -37,7 +37,7 @@ impl AdminContext {
     ) -> Result<AttestersChanged, CommandRefused> {
         self.check_batch(attesters)?;
         let last_slot = self.last_slot(last_slot).await?;
-        let released = self.log.release_attesters(attesters, last_slot, batch_deadline(attesters)).await;
+        let released = self.log.release_attesters(attesters, last_slot, batch_deadline(attesters, self.log.pace())).await;
         let released = released.map_err(|error| from_command_error(&error))?;
         tracing::warn!(attesters = released.len(), %last_slot, "attesters released");
         let responses = attesters.iter().map(|attester| self.release_response(*attester, last_slot));
@@ -117,7 +117,7 @@ impl AdminContext {
         reason: String,
     ) -> Result<AttesterChanged, CommandRefused> {
         let floor = self.begun_slot_as_leader(Usage::Native).await?;
-        let deadline = Instant::now() + COMMAND_TIMEOUT;
+        let deadline = Instant::now() + self.log.pace().stretch(COMMAND_TIMEOUT);
         self.log
             .unfreeze(attester, floor, last_seen, reason.clone(), deadline)
             .await
@@ -140,7 +140,10 @@ impl AdminContext {
         last_seen: Slot,
         reason: String,
     ) -> Result<AttesterChanged, CommandRefused> {
-        let resumed = self.log.resume_proposals(attester, last_seen, reason.clone(), Instant::now() + COMMAND_TIMEOUT).await;
+        let resumed = self
+            .log
+            .resume_proposals(attester, last_seen, reason.clone(), Instant::now() + self.log.pace().stretch(COMMAND_TIMEOUT))
+            .await;
         resumed.map_err(|error| from_command_error(&error))?;
         tracing::warn!(%attester, reason, "attester proposes again");
         let floor = self.log.attester(&attester).and_then(|state| state.floor).max(self.log.view().floor);
@@ -152,6 +155,6 @@ impl AdminContext {
     }
 }
 
-fn batch_deadline(attesters: &BTreeSet<Address>) -> Instant {
-    Instant::now() + COMMAND_TIMEOUT + TIMEOUT_PER_ATTESTER * u32::try_from(attesters.len()).unwrap_or(u32::MAX)
+fn batch_deadline(attesters: &BTreeSet<Address>, pace: Pace) -> Instant {
+    Instant::now() + pace.stretch(COMMAND_TIMEOUT) + TIMEOUT_PER_ATTESTER * u32::try_from(attesters.len()).unwrap_or(u32::MAX)
 }

@@ -80,7 +80,10 @@ impl AdminContext {
     pub(crate) async fn begun_slot_as_leader(&self, usage: Usage) -> Result<Slot, CommandRefused> {
         self.chain()?;
         let agreement = self.require_agreement_with_l1().await;
-        self.log.confirm_leadership(Instant::now() + CONFIRM_TIMEOUT).await.map_err(|error| from_command_error(&error))?;
+        self.log
+            .confirm_leadership(Instant::now() + self.log.pace().stretch(CONFIRM_TIMEOUT))
+            .await
+            .map_err(|error| from_command_error(&error))?;
         self.limit_by_clock(usage, agreement)
     }
 

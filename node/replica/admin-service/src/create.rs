@@ -37,7 +37,7 @@ impl AdminContext {
     /// Creates the cluster, and retries for a limited time while a replica is unreachable. Replicas that are started together do
     /// not all become ready at the same moment.
     pub(crate) async fn create_when_all_reachable(&self, order: &CreateRequest) -> Result<ClusterCreated, CommandRefused> {
-        let deadline = Instant::now() + REACHABLE_TIMEOUT;
+        let deadline = Instant::now() + self.log.pace().extend(REACHABLE_TIMEOUT);
         loop {
             match self.create(order).await {
                 Err(refused) if refused.code == RefusalCode::Unreachable && Instant::now() < deadline => {
@@ -229,7 +229,7 @@ impl AdminContext {
     async fn require_creatable(&self) -> Result<(), CommandRefused> {
         self.require_database_port()?;
         self.begun_slot(Usage::DropIn).await?;
-        let deadline = Instant::now() + REACHABLE_TIMEOUT;
+        let deadline = Instant::now() + self.log.pace().extend(REACHABLE_TIMEOUT);
         while self.log.drop_in().time_since_leader_contact().is_none() {
             if Instant::now() >= deadline {
                 return Err(refused(

@@ -28,7 +28,7 @@ impl AdminContext {
         if matches!(request.action, NodeDrainAction::Drain | NodeDrainAction::Undo) && self.log.rules() >= RulesVersion::ROLLUPS {
             self.require_known_node(&node).await?;
         }
-        let deadline = Instant::now() + LOG_TIMEOUT;
+        let deadline = Instant::now() + self.log.pace().stretch(LOG_TIMEOUT);
         if request.action == NodeDrainAction::Show {
             log.catch_up(deadline).await.map_err(|error| from_log_error(&error, |_| RefusalCode::Rejected, "ask again"))?;
         } else {

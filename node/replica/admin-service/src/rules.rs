@@ -33,7 +33,10 @@ pub(crate) async fn raise_to_newest(log: &SigningLog) -> Result<(), CommandRefus
         match log.upgrade().await {
             Ok(Upgraded { already: false, .. }) => {}
             Ok(Upgraded { already: true, .. }) => break,
-            Err(error) if is_temporary(&error) && first_failure.get_or_insert_with(Instant::now).elapsed() < SETTLE_TIMEOUT => {
+            Err(error)
+                if is_temporary(&error)
+                    && first_failure.get_or_insert_with(Instant::now).elapsed() < log.pace().stretch(SETTLE_TIMEOUT) =>
+            {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
             Err(error) => return Err(to_refusal(&error)),

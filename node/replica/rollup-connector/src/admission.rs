@@ -81,10 +81,13 @@ impl RollupAdmission<'_> {
     /// [`RollupAdmissionError::Clock`], or the log's error.
     pub async fn admit(&self, rollup: CheckedRollup) -> Result<(), RollupAdmissionError> {
         // A floor from a leader that was paused and replaced would make the other replicas close slots.
-        self.log.confirm_leadership(Instant::now() + COMMAND_TIMEOUT).await.map_err(RollupAdmissionError::Log)?;
+        self.log
+            .confirm_leadership(Instant::now() + self.log.pace().stretch(COMMAND_TIMEOUT))
+            .await
+            .map_err(RollupAdmissionError::Log)?;
         let floor = self.chain.horizon.slot_limit(Usage::DropIn).map_err(RollupAdmissionError::Clock)?;
         let address = rollup.l1.rollup().address;
-        self.log.add_rollup(address, rollup.parameters, floor, Instant::now() + COMMAND_TIMEOUT).await?;
+        self.log.add_rollup(address, rollup.parameters, floor, Instant::now() + self.log.pace().stretch(COMMAND_TIMEOUT)).await?;
         tracing::warn!(rollup = %address, "rollup added");
         Ok(())
     }

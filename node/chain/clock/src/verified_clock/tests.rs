@@ -139,10 +139,10 @@ fn an_endpoint_that_alternates_between_old_blocks_gives_no_undisputed_time_to_a_
 fn a_quorum_overrules_a_time_only_while_l1_does_not_confirm_it() {
     let mut clock = TestClock::new();
     clock.read(1071, &[1000]);
-    assert!(!clock.0.record_comparison(TimeComparison::Outvoted), "a minority whose time L1 confirms may be right");
+    assert!(!clock.0.record_comparison(TimeComparison::Outvoted, Pace::QUICK), "a minority whose time L1 confirms may be right");
     assert_eq!(clock.read(1090, &[1012]), [Some(1090); 2]);
-    assert!(!clock.0.record_comparison(TimeComparison::Undecided));
-    assert!(clock.0.record_comparison(TimeComparison::Outvoted));
+    assert!(!clock.0.record_comparison(TimeComparison::Undecided, Pace::QUICK));
+    assert!(clock.0.record_comparison(TimeComparison::Outvoted, Pace::QUICK));
     assert_eq!(clock.read(1102, &[1024]), [None; 2]);
     assert_eq!(clock.read(1103, &[1100]), [Some(1103); 2]);
 }
@@ -155,9 +155,9 @@ fn without_l1_a_time_is_confirmed_only_while_a_quorum_keeps_agreeing() {
         clock.0.read(wall, now, &[answering(1000)]).is_confirmed()
     };
     assert_eq!([1071, 1072].map(|wall| is_confirmed(&mut clock, wall)), [true, false]);
-    clock.0.record_comparison(TimeComparison::Agreed);
+    clock.0.record_comparison(TimeComparison::Agreed, Pace::QUICK);
     assert_eq!([1075, 1076].map(|wall| is_confirmed(&mut clock, wall)), [true, false]);
-    clock.0.record_comparison(TimeComparison::Undecided);
+    clock.0.record_comparison(TimeComparison::Undecided, Pace::QUICK);
     assert!(!is_confirmed(&mut clock, 1076));
 }
 

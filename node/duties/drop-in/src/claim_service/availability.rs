@@ -18,7 +18,8 @@ const PROBE_BACKOFF: Duration = Duration::from_millis(200);
 /// The state that decides whether this replica can serve official nodes. Its lock is held for a single read or update.
 pub(super) struct ReplicaAvailability {
     log: DropIn,
-    pub(super) waits: PortTimeouts,
+    /// The configured timers, which the pace may exceed.
+    timers: RaftTimers,
     last_leader_contact: Mutex<Option<Instant>>,
 }
 
@@ -40,11 +41,11 @@ pub enum ReplicaUnavailable {
 impl ReplicaAvailability {
     /// Creates the state. The replica is unavailable unless [`Self::keep_probing`] runs.
     pub(super) fn new(log: DropIn, timers: RaftTimers) -> Self {
-        Self {
-            log,
-            waits: PortTimeouts::for_election_time(timers.longest_time_to_election()),
-            last_leader_contact: Mutex::default(),
-        }
+        Self { log, timers, last_leader_contact: Mutex::default() }
+    }
+
+    pub(super) fn waits(&self) -> PortTimeouts {
+        PortTimeouts::new(self.timers, self.log.pace())
     }
 
     /// Checks that this replica can accept new claims, given its verified `time`. Returns that time.
@@ -59,7 +60,7 @@ impl ReplicaAvailability {
     /// leader.
     pub(super) fn can_finish(&self) -> Result<(), ReplicaUnavailable> {
         self.log.ready()?;
-        if self.last_leader_contact.lock().is_some_and(|led| runtime::elapsed(led) < self.waits.leader) {
+        if self.last_leader_contact.lock().is_some_and(|led| runtime::elapsed(led) < self.waits().leader) {
             Ok(())
         } else {
             Err(ReplicaUnavailable::NoLeader)
@@ -69,7 +70,7 @@ impl ReplicaAvailability {
     /// Probes the connection to the leader in a loop, so that a failure is known before a node sends a request.
     pub(super) async fn keep_probing(&self) -> Infallible {
         loop {
-            let Some(contact) = self.log.probe(runtime::now() + self.waits.request).await else {
+            let Some(contact) = self.log.probe(runtime::now() + self.waits().request).await else {
                 runtime::sleep(PROBE_BACKOFF).await;
                 continue;
             };

@@ -12,40 +12,47 @@ const MAX_ENTRIES: usize = 4096;
 
 /// A size-limited cache whose values expire. Callers must tolerate a lost entry, which costs them at most one extra round trip.
 pub(super) struct ExpiringMap<K, V> {
+    entries: Mutex<BTreeMap<K, Entry<V>>>,
+}
+
+struct Entry<V> {
+    value: V,
+    since: Instant,
     time_to_live: Duration,
-    entries: Mutex<BTreeMap<K, (V, Instant)>>,
 }
 
 impl<K: Ord, V> ExpiringMap<K, V> {
-    pub(super) fn new(kept: Duration) -> Self {
-        Self { time_to_live: kept, entries: Mutex::default() }
+    pub(super) fn new() -> Self {
+        Self { entries: Mutex::default() }
     }
 
     /// Inserts a value, and returns the key's previous value unless that has expired.
-    pub(super) fn put(&self, key: K, value: V) -> Option<V> {
+    pub(super) fn put(&self, key: K, value: V, time_to_live: Duration) -> Option<V> {
         let mut entries = self.entries.lock();
         if entries.len() >= MAX_ENTRIES {
             entries.clear();
         }
-        self.fresh(entries.insert(key, (value, runtime::now()))?)
+        entries.insert(key, Entry { value, since: runtime::now(), time_to_live })?.fresh_value()
     }
 
     pub(super) fn take(&self, key: &K) -> Option<V> {
-        self.fresh(self.entries.lock().remove(key)?)
-    }
-
-    fn fresh(&self, (value, since): (V, Instant)) -> Option<V> {
-        (runtime::elapsed(since) < self.time_to_live).then_some(value)
+        self.entries.lock().remove(key)?.fresh_value()
     }
 }
 
 impl<K: Ord> ExpiringMap<K, ()> {
     /// Returns the time since this method was first called with `key`, whether or not the entry has expired.
     pub(super) fn time_since_first_seen(&self, key: K) -> Duration {
-        let age = self.entries.lock().get(&key).map(|((), since)| runtime::elapsed(*since));
+        let age = self.entries.lock().get(&key).map(|entry| runtime::elapsed(entry.since));
         if age.is_none() {
-            self.put(key, ());
+            self.put(key, (), Duration::ZERO);
         }
         age.unwrap_or_default()
+    }
+}
+
+impl<V> Entry<V> {
+    fn fresh_value(self) -> Option<V> {
+        (runtime::elapsed(self.since) < self.time_to_live).then_some(self.value)
     }
 }

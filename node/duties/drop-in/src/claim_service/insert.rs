@@ -126,9 +126,9 @@ impl ClaimService {
                 let holder = Holder { node, token, since_ms: self.now_ms(), login };
                 HoldRequest { duty, hash: insert.hash, holder: Some(holder), replaces }
             };
-            match rollup.log.hold(hold.clone(), started + self.waits.request).await {
+            match rollup.log.hold(hold.clone(), started + self.waits().request).await {
                 Ok(grant) => {
-                    self.grants.put((rollup.address, duty), grant);
+                    self.grants.put((rollup.address, duty), grant, self.waits().request);
                     return Ok(InsertOutcome::Granted);
                 }
                 // This replica has now caught up with the leader's state at the refusal. Its own state therefore shows which node

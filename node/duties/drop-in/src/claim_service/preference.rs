@@ -71,7 +71,7 @@ impl ClaimService {
             self.sightings.lock().record_insert(identity(insert), (rollup.address, insert.duty), now);
         }
         if insert.duty.kind == DutyKind::Attestation {
-            self.attesting_nodes.put((rollup.address, insert.token.clone()), insert.node.clone());
+            self.attesting_nodes.put((rollup.address, insert.token.clone()), insert.node.clone(), self.waits().request);
         }
     }
 

@@ -6,8 +6,10 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use ollin_consensus::{UnrecordedSignature, runtime};
+use ollin_consensus::{DropIn, RaftTimers, UnrecordedSignature, runtime};
 use tokio::sync::mpsc;
+
+use super::timeouts::PortTimeouts;
 
 const QUEUE_CAPACITY: usize = 4096;
 /// The maximum number of signatures sent to the leader concurrently.
@@ -23,20 +25,22 @@ const MAX_BATCH_DELAY: Duration = Duration::from_millis(50);
 /// The background task that writes reported signatures to the signing log in batches.
 pub struct SignatureRecorder {
     unrecorded: mpsc::Receiver<UnrecordedSignature>,
-    /// The timeout for writing one batch. It is long enough to cover a change of leader.
-    timeout: Duration,
+    log: DropIn,
+    /// The configured timers, which the pace may exceed.
+    timers: RaftTimers,
 }
 
 impl SignatureRecorder {
-    pub(super) fn new(timeout: Duration) -> (mpsc::Sender<UnrecordedSignature>, Self) {
+    pub(super) fn new(log: DropIn, timers: RaftTimers) -> (mpsc::Sender<UnrecordedSignature>, Self) {
         let (sender, unrecorded) = mpsc::channel(QUEUE_CAPACITY);
-        (sender, Self { unrecorded, timeout })
+        (sender, Self { unrecorded, log, timers })
     }
 
     /// Runs until the channel's sender is dropped and the queued signatures have been recorded, or recording them has failed.
     pub async fn run(mut self) {
         while let Some(batch) = next_batch(&mut self.unrecorded).await {
-            let deadline = runtime::now() + self.timeout;
+            // This is long enough to cover a change of leader.
+            let deadline = runtime::now() + PortTimeouts::new(self.timers, self.log.pace()).leader;
             let recording = batch.into_iter().map(|one| one.record(deadline));
             if let Some(error) = join_all(recording).await.into_iter().find_map(Result::err) {
                 tracing::warn!(%error, "signatures of official nodes are not recorded");

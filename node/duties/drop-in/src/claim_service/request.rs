@@ -118,7 +118,7 @@ impl ClaimService {
     /// [`RequestError`].
     pub async fn give_back(&self, held: HeldDuty, login: Option<&LoginName>, keys: &AllowedKeys) -> Result<bool, RequestError> {
         let rollup = self.admit_holder(&held, keys).await?;
-        let deadline = runtime::now() + self.waits.request;
+        let deadline = runtime::now() + self.waits().request;
         let holds =
             |record: &DutyRecord| record.held_by().is_some_and(|holder| holder.token == held.token && holder.admits_login(login));
         self.drop_in.catch_up(deadline).await?;
@@ -135,7 +135,7 @@ impl ClaimService {
     /// The error makes the node's pool drop the connection, and the node retries. A node has only four attempts but up to ten
     /// pooled connections, so rejecting every attempt could cost the duty.
     fn admit_insert(&self, rollup: &SelectedRollup, token: &HolderToken) -> Result<(), ReplicaUnavailable> {
-        let is_retry = || self.rejected_while_draining.put((rollup.address, token.clone()), ()).is_some();
+        let is_retry = || self.rejected_while_draining.put((rollup.address, token.clone()), (), self.waits().request).is_some();
         match self.availability() {
             Err(ReplicaUnavailable::Draining) if is_retry() => Ok(()),
             availability => availability,
@@ -156,7 +156,7 @@ impl ClaimService {
         signature: Option<Signature>,
     ) -> Result<bool, HoldError> {
         if rollup.log.record(&duty).is_none() {
-            self.drop_in.catch_up(runtime::now() + self.waits.request).await?;
+            self.drop_in.catch_up(runtime::now() + self.waits().request).await?;
         }
         let Some(unrecorded) = signature.and_then(|signature| rollup.log.accept(duty, signature)) else {
             self.activity.record_refusal(

@@ -41,7 +41,7 @@ impl ClaimService {
     /// rest on an outdated state.
     pub(crate) async fn catch_up_on_rollups(&self) -> Result<(), HoldError> {
         if self.drop_in.family().is_some_and(Family::allows_several_rollups) {
-            self.drop_in.catch_up(runtime::now() + self.waits.request).await
+            self.drop_in.catch_up(runtime::now() + self.waits().request).await
         } else {
             Ok(())
         }

@@ -143,7 +143,7 @@ impl SigningService {
         typed_data: Option<&str>,
         requester: &Requester,
     ) -> Result<Signature, SignRequestError> {
-        let deadline = Instant::now() + self.claims.waits.request;
+        let deadline = Instant::now() + self.claims.waits().request;
         self.claims.can_finish()?;
         let keystore = self.keystore(attester)?;
         if let Some(non_duty_grant) = message.no_duty().and_then(|no_duty| rollup.log.grant_non_duty(attester, no_duty)) {

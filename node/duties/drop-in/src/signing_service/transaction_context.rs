@@ -42,7 +42,7 @@ impl SigningService {
             if self.has_proposer_duty(login) {
                 return (true, None, Ok(()));
             }
-            let catching_up = self.claims.drop_in.catch_up(Instant::now() + self.claims.waits.request);
+            let catching_up = self.claims.drop_in.catch_up(Instant::now() + self.claims.waits().request);
             let (caught_up, gas_price_wei) = tokio::join!(catching_up, self.gas_price_for(transaction));
             (self.has_proposer_duty(login), gas_price_wei, caught_up)
         };

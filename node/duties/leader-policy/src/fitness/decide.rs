@@ -1,6 +1,9 @@
 //! Decides when the leader should hand over. The decision is a pure function of the voters' fitness classes, their replication
 //! lag and past hand-overs.
 
+use std::time::Duration;
+
+use ollin_consensus::Pace;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
@@ -31,6 +34,13 @@ impl HandOverRules {
     /// [`HandOverRules::max_hand_overs_in_window`] instead.
     pub fn for_slots(slot_ms: u64) -> Self {
         Self { backoff_ms: slot_ms, window_ms: slot_ms.saturating_mul(1 << DOUBLINGS_MAX), max_report_age_ms: 3_000, lag_max: 64 }
+    }
+
+    /// Returns the thresholds for a cluster with this pace, whose reports take longer.
+    #[must_use]
+    pub fn at(self, pace: Pace) -> Self {
+        let max_report_age = pace.extend(Duration::from_millis(self.max_report_age_ms));
+        Self { max_report_age_ms: u64::try_from(max_report_age.as_millis()).unwrap_or(u64::MAX), ..self }
     }
 
     /// Returns the maximum number of hand-overs among `voters` within [`HandOverRules::window_ms`]. It is reached only if every

@@ -73,7 +73,11 @@ impl AdminContext {
         usage: Usage,
         floor: Slot,
     ) -> Result<(), CommandRefused> {
-        let added = self.log.add_attesters(attesters, usage, floor, batch_deadline(attesters)).await.map_err(not_added)?;
+        let added = self
+            .log
+            .add_attesters(attesters, usage, floor, batch_deadline(attesters, self.log.pace()))
+            .await
+            .map_err(not_added)?;
         if let Some(first) = added.first() {
             tracing::warn!(attesters = added.len(), %first, %usage, %floor, "attesters added");
         }

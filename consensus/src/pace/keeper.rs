@@ -1,0 +1,127 @@
+//! Keeps this replica's pace up to date, and tells the other members while this replica is slow.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use ollin_link::{Audience, Lane, Service, ServiceRequest};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use super::estimate::{Observation, PaceEstimate};
+use super::{Pace, Slowness};
+use crate::config::RaftTimers;
+use crate::runtime;
+use crate::store::SyncClock;
+use crate::transport::{ServiceLink, TransportClient, TransportState};
+
+/// The service between replicas. A request is the time that its sender needs for a step, and the response is empty.
+const PACE_SERVICE: Service = Service { number: 24, version: 1, audience: Audience::Members, queue: 16 };
+/// The interval between two updates of the pace, and between two reports of a slow replica.
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+/// The time for which a report may be under way. The first ones are sent before the pace has risen.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// A handle to this replica's pace. Its lock is held for one lookup or update.
+#[derive(Clone)]
+pub(crate) struct PaceKeeper {
+    /// The configured timers, below which no pace goes.
+    pub(crate) floor: RaftTimers,
+    estimate: Arc<Mutex<PaceEstimate>>,
+    outdated: Arc<Notify>,
+}
+
+impl PaceKeeper {
+    pub(crate) fn new(floor: RaftTimers) -> Self {
+        Self { floor, estimate: Arc::new(Mutex::new(PaceEstimate::new(floor, runtime::now()))), outdated: Arc::default() }
+    }
+
+    pub(crate) fn get(&self) -> Pace {
+        self.estimate.lock().pace()
+    }
+
+    /// Returns Raft's timers at the present pace.
+    pub(crate) fn timers(&self) -> RaftTimers {
+        self.get().apply(self.floor)
+    }
+
+    pub(crate) fn slowness(&self) -> Slowness {
+        self.estimate.lock().slowness()
+    }
+
+    /// Records for how long the oldest unfinished write or sync has waited.
+    pub(crate) fn note_disk_wait(&self, waited: Duration) {
+        let mut estimate = self.estimate.lock();
+        estimate.disk_wait = waited;
+        if estimate.is_slow(waited) {
+            self.outdated.notify_one();
+        }
+    }
+
+    /// Records that an election has elected nobody.
+    pub(crate) fn note_failed_election(&self) {
+        self.estimate.lock().double();
+    }
+
+    /// Sets whether the pace covers this replica's own step, even if a quorum is quicker.
+    pub(crate) fn follow_own_step(&self, follows: bool) {
+        self.estimate.lock().follows_own_step = follows;
+    }
+
+    /// Has the pace computed again at once, because a member is gone.
+    pub(crate) fn refresh(&self) {
+        self.outdated.notify_one();
+    }
+
+    /// Computes the pace again. Returns this replica's own step if the others must be told of it.
+    fn update(&self, shared: &TransportState, sync_clock: &SyncClock) -> Option<Duration> {
+        let seen = Observation {
+            own: shared.me.raft_id,
+            configurations: shared.voters(),
+            round_trips: shared.contacts.round_trips_of_answering(),
+            sync: sync_clock.recurring(),
+        };
+        let mut estimate = self.estimate.lock();
+        estimate.update(&seen, runtime::now());
+        Some(estimate.own_step()).filter(|step| estimate.is_slow(*step))
+    }
+}
+
+/// Updates the pace and exchanges the reports, until `stop` is cancelled. A quick replica sends nothing.
+pub(crate) async fn keep_pace(shared: TransportState, client: TransportClient, sync_clock: SyncClock, stop: CancellationToken) {
+    let (pace, mut requests) = (&shared.pace, shared.services.open(PACE_SERVICE));
+    let link = &ServiceLink { service: PACE_SERVICE, shared: shared.clone(), client };
+    let mut reports = FuturesUnordered::new();
+    let mut next_update: Instant = runtime::now() + UPDATE_INTERVAL;
+    let mut reported = Duration::ZERO;
+    loop {
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => return,
+            () = runtime::sleep_until(next_update) => {
+                pace.estimate.lock().note_wake_up(runtime::elapsed(next_update), runtime::now());
+                next_update = runtime::now() + UPDATE_INTERVAL;
+                reported = Duration::ZERO;
+            }
+            Some(ServiceRequest { from, bytes, reply }) = requests.recv() => {
+                if let Some((member, step)) = shared.id(from).zip(PACE_SERVICE.decode(&bytes)) {
+                    pace.estimate.lock().note_report(member, step, runtime::now());
+                    // An error only means that the other replica has stopped waiting.
+                    drop(reply.send(PACE_SERVICE.encode(&())));
+                }
+            }
+            () = pace.outdated.notified() => {}
+            Some(()) = reports.next() => continue,
+        }
+        // A step that has grown by half cannot wait for the next update.
+        if let Some(step) = pace.update(&shared, &sync_clock).filter(|step| *step > reported * 3 / 2) {
+            reported = step;
+            let others = shared.members().into_values().filter(|member| member.name != shared.me.name);
+            reports.extend(others.map(|member| async move {
+                link.ask_on(Some(Lane::Heartbeat), member.name, &PACE_SERVICE.encode(&step), REPORT_TIMEOUT).await;
+            }));
+        }
+    }
+}
