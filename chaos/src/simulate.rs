@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::Args;
-use ollin_chaos::simulation::verdict::signing_pause;
+use ollin_chaos::simulation::verdict::{longest_wait, signing_pause};
 use ollin_chaos::simulation::{SimulatedMode, SimulatedRun, SimulationOptions, keep_panics_quiet, run};
 
 /// The arguments of `chaos simulate`.
@@ -34,6 +34,9 @@ pub(crate) struct SimulateArguments {
     /// Give faults to one host only, and never repair them.
     #[arg(long)]
     lasting: bool,
+    /// Make all hosts slow to the end, or two while the third is down.
+    #[arg(long, conflicts_with = "lasting")]
+    slow: bool,
     /// Stop after this many seeds have shown violations.
     #[arg(long, default_value_t = 20)]
     max_failures: u64,
@@ -43,7 +46,8 @@ pub(crate) fn simulate(arguments: &SimulateArguments) -> anyhow::Result<ExitCode
     keep_panics_quiet();
     let processors = thread::available_parallelism().context("the number of processors")?;
     let threads = if arguments.trace { 1 } else { arguments.threads.unwrap_or(processors.get()) };
-    let switches = SimulationOptions { mode: arguments.mode, honest_disks: arguments.honest_disks, lasting: arguments.lasting };
+    let SimulateArguments { mode, honest_disks, lasting, slow, .. } = *arguments;
+    let switches = SimulationOptions { mode, honest_disks, lasting, slow };
     let started = Instant::now();
     let next = AtomicU64::new(arguments.seeds.start);
     let (sender, runs) = mpsc::sync_channel::<SimulatedRun>(threads);
@@ -71,7 +75,7 @@ pub(crate) fn simulate(arguments: &SimulateArguments) -> anyhow::Result<ExitCode
     });
     let seconds = started.elapsed().as_secs_f64();
     let SimulationTotals { runs, failed, events, frames, signatures, pauses } = totals;
-    if arguments.lasting {
+    if lasting || slow {
         for (fault, pauses) in &pauses {
             println!(
                 "{:4.1} s at most in {:4} runs: {fault}",
@@ -94,7 +98,7 @@ struct SimulationTotals {
     events: usize,
     frames: u64,
     signatures: usize,
-    /// The signing's pause in each run with a faulty host, by the description of the host's fault.
+    /// The signing's pause in each run with a faulty host or a slow cluster, by the description of the fault.
     pauses: BTreeMap<String, Vec<Duration>>,
 }
 
@@ -109,6 +113,9 @@ impl SimulationTotals {
             let pause = signing_pause(&run.story).map(|pause| pause.end - pause.start).unwrap_or_default();
             self.pauses.entry(faulty.describe(&run.story)).or_default().push(pause);
         }
+        if let Some((slow, wait)) = run.story.slow_cluster.zip(longest_wait(&run.story)) {
+            self.pauses.entry(slow.describe()).or_default().push(wait.end - wait.start);
+        }
     }
 }
 
@@ -118,7 +125,8 @@ fn show(run: &SimulatedRun, trace: bool) {
         println!("seed {}: {} frames, hash {:016x}", run.seed, run.story.frame_count, run.story.frame_hash);
     }
     for finding in &run.findings {
-        println!("seed {}: {finding}", run.seed);
+        let slowness = run.story.slow_cluster.map(|slow| format!(" ({}, {:?})", slow.describe(), slow.size));
+        println!("seed {}: {finding}{}", run.seed, slowness.unwrap_or_default());
     }
 }
 

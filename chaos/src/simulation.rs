@@ -21,6 +21,7 @@ pub(crate) mod payload;
 mod plan;
 mod process;
 mod publish;
+mod slow_cluster;
 mod slow_link;
 mod supervisor;
 mod trace;
@@ -37,6 +38,7 @@ pub use l1::L1EndpointFault;
 pub use mode::SimulatedMode;
 pub use operator::SimulatedMemberChange;
 pub use plan::{SimulationOptions, SimulationPlan};
+pub use slow_cluster::{SlowCluster, SlownessCause, SlownessCourse};
 pub use slow_link::{LinkFault, SlowLink};
 pub use trace::{HostId, SimulationEvent, SimulationTrace, SlotLimits, TimedEvent};
 pub use verdict::{SimulationViolation, judge_trace};
@@ -89,7 +91,8 @@ mod tests {
     }
 
     fn seeds_of_both_modes() -> impl Iterator<Item = (u64, SimulationOptions)> {
-        let of_mode = |mode| (0..4).map(move |seed| (seed, SimulationOptions { mode, honest_disks: false, lasting: seed == 3 }));
+        let of_mode =
+            |mode| (0..4).map(move |seed| (seed, SimulationOptions { mode, lasting: seed == 3, ..SimulationOptions::default() }));
         [SimulatedMode::Native, SimulatedMode::DropIn].into_iter().flat_map(of_mode)
     }
 

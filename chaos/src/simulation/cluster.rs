@@ -60,6 +60,8 @@ pub(super) enum ScheduledStep {
     Inject(SimulatedFault),
     /// A fault that comes and goes begins again. The duration is its period.
     Repeat(SimulatedFault, Duration),
+    /// A starved machine stands still again, for about this duration.
+    Starve(HostId, Duration),
     Resume(HostId, ProcessId),
     MoveClocks {
         host: HostId,
@@ -113,12 +115,14 @@ impl SimulatedCluster {
         for (at, fault) in &plan.faults {
             self.at(*at, ScheduledStep::Inject(fault.clone()));
         }
-        let ends_at = plan.faulty_host.map_or(self.mode.ends_at(), |faulty| faulty.until);
-        match plan.faulty_host {
-            None => self.at(self.mode.healed_at(), ScheduledStep::Heal),
-            Some(faulty) if self.mode == SimulatedMode::DropIn => self.world.enter(|| self.start_attesting_node(faulty)),
+        let lasts_until = plan.faulty_host.map(|faulty| faulty.until).or(plan.slow_cluster.map(|slow| slow.until));
+        let ends_at = lasts_until.unwrap_or(self.mode.ends_at());
+        match (self.mode, plan.faulty_host) {
+            _ if lasts_until.is_none() => self.at(self.mode.healed_at(), ScheduledStep::Heal),
+            (SimulatedMode::DropIn, Some(faulty)) => self.world.enter(|| self.start_attesting_node(faulty)),
+            (SimulatedMode::DropIn, None) => self.world.enter(|| self.start_patient_node()),
             // L1 itself must lose no slot.
-            Some(_) => self.l1.heal(),
+            (SimulatedMode::Native, _) => self.l1.heal(),
         }
         self.at(self.mode.poll_interval(), ScheduledStep::Poll);
         match self.mode {
@@ -145,6 +149,7 @@ impl SimulatedCluster {
             mode: self.mode,
             rollups: self.rollups,
             faulty_host: plan.faulty_host,
+            slow_cluster: plan.slow_cluster,
             timer_scale: plan.timer_scale,
             slept: self.calendar.slept(),
             ..self.recorder.take()
@@ -180,6 +185,7 @@ impl SimulatedCluster {
             ScheduledStep::Start(host) => self.start(host),
             ScheduledStep::Inject(fault) => self.inject(fault),
             ScheduledStep::Repeat(fault, period) => self.repeat(fault, period),
+            ScheduledStep::Starve(host, stall) => self.starve(host, stall),
             ScheduledStep::Resume(host, process) => {
                 if self.hosts.get(&host).is_some_and(|host| host.process == Some(process)) {
                     self.world.resume(process);

@@ -180,7 +180,7 @@ impl ProcessContext {
         let duties: Vec<Duty> = wanted.iter().map(|(duty, _)| *duty).collect();
         let requests = wanted.into_iter().map(|(duty, payload)| ClaimRequest { duties: vec![duty], payload }).collect();
         let asked_at = world().elapsed();
-        let deadline = ollin_consensus::runtime::now() + CLAIM_TIMEOUT.max(self.timers.election_timeout_max);
+        let deadline = ollin_consensus::runtime::now() + CLAIM_TIMEOUT.max(log.leadership().timers().election_timeout_max);
         let answers = match log.claim(requests, deadline).await {
             Ok(answers) => answers,
             Err(ClaimError::NotLeader { .. }) => return false,

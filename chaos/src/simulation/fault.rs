@@ -34,6 +34,10 @@ pub enum SimulatedFault {
     Weather { lost_percent: u64, late: Duration, down: Duration },
     /// A disk becomes slow and takes up to `sync` for each sync.
     SlowDisk { host: HostId, sync: Duration, down: Duration },
+    /// Every sync of a disk takes `sync` from now on.
+    SlowSyncs { host: HostId, sync: Duration },
+    /// Each process of a machine stands still again and again, for random times around `stall`, in four fifths of the time.
+    Starved { host: HostId, stall: Duration },
     /// A disk starts to fail. Its machine later restarts with only the data that was durable.
     FailingDisk { host: HostId, down: Duration },
     /// A machine's wall clock is off by `by_ms` milliseconds.
@@ -98,6 +102,7 @@ impl SimulatedFault {
             Self::FailingDisk { .. } | Self::Wiped { .. } | Self::Cloned { .. } | Self::Members(_) | Self::Recurring { .. } => {
                 Some(Duration::MAX)
             }
+            Self::SlowSyncs { .. } | Self::Starved { .. } => Some(Duration::MAX),
             Self::WrongClock { .. }
             | Self::AllRestoredWithMemory { .. }
             | Self::Drift { .. }

@@ -6,6 +6,8 @@ mod tests;
 
 use std::time::Duration;
 
+pub(super) use plan::FOREVER;
+
 use super::fault::{DroppedTraffic, Outage, SimulatedFault};
 use super::slow_link::{LinkFault, SlowLink};
 use super::trace::{HostId, SimulationEvent, SimulationTrace, TimedEvent};

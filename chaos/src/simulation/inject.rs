@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ollin_consensus::simulation::{DiskImage, MemoryDisk};
+use ollin_consensus::simulation::{DiskImage, MemoryDisk, SyncTimes};
 
 use super::cluster::{ScheduledStep, SimulatedCluster};
 use super::fault::{Power, SimulatedFault};
@@ -84,6 +84,10 @@ impl SimulatedCluster {
                 self.set_sync(host, sync);
                 self.after(down, ScheduledStep::RestoreDiskSpeed(host));
             }
+            SimulatedFault::SlowSyncs { host, sync } => {
+                self.with_host(host, |host| host.disk.set_sync_times(SyncTimes { least: sync, most: sync }));
+            }
+            SimulatedFault::Starved { host, stall } => self.starve(host, stall),
             SimulatedFault::FailingDisk { host, .. } => self.with_host(host, |host| host.disk.fail("no medium")),
             SimulatedFault::WrongClock { host, by_ms } => self.with_host(host, |host| host.clock.set_wrong_by(by_ms)),
             SimulatedFault::RolledBack { host, by, down, power } => {
@@ -177,6 +181,14 @@ impl SimulatedCluster {
         if let Some(process) = host.process {
             self.world.set_clock_offset(process, host.uptime_offset_ms);
         }
+    }
+
+    /// Pauses a machine's process once, and schedules the next pause.
+    pub(super) fn starve(&mut self, host: HostId, stall: Duration) {
+        let around = |time: Duration| time * (50 + u32::try_from(self.world.below(100)).unwrap_or_default()) / 100;
+        let (down, up) = (around(stall), around(stall / 4));
+        self.pause(host, down);
+        self.after(down + up, ScheduledStep::Starve(host, stall));
     }
 
     fn pause(&mut self, id: HostId, down: Duration) {

@@ -13,6 +13,7 @@ use super::faulty_host::FaultyHost;
 use super::l1::L1EndpointFault;
 use super::mode::SimulatedMode;
 use super::operator::SimulatedMemberChange;
+use super::slow_cluster::SlowCluster;
 use super::trace::HostId;
 
 /// The number of machines that a simulated cluster starts with.
@@ -29,6 +30,8 @@ pub struct SimulationOptions {
     pub honest_disks: bool,
     /// True if only one host has faults, and they stay to the end.
     pub lasting: bool,
+    /// True if every quorum is slow to the end.
+    pub slow: bool,
 }
 
 /// The schedule of faults for one simulated run, with the run's machines and timing parameters.
@@ -39,6 +42,8 @@ pub struct SimulationPlan {
     pub rollups: RollupSchedules,
     /// The host whose faults stay to the end. Without one, all faults are repaired before the run ends.
     pub faulty_host: Option<FaultyHost>,
+    /// The slowness of all quorums, which stays to the end too.
+    pub slow_cluster: Option<SlowCluster>,
     /// The faults with their start times, in chronological order.
     pub faults: FaultSchedule,
     /// The maximum duration of a sync on a healthy disk.
@@ -63,9 +68,11 @@ enum LossyDisks {
 impl SimulationPlan {
     /// Generates a random plan from `seed`.
     pub fn generate(seed: u64, switches: SimulationOptions) -> Self {
-        let random = StdRng::seed_from_u64(seed ^ 0x6f6c_6c69_6e00_0000);
         let mode = switches.mode;
-        let mut draw = FaultGenerator { random, mode, dishonest: LossyDisks::Nobody };
+        let mut draw = FaultGenerator::new(seed, mode);
+        if switches.slow {
+            return draw.plan_with_slow_cluster();
+        }
         if switches.lasting {
             return draw.plan_with_faulty_host();
         }
@@ -114,6 +121,7 @@ impl SimulationPlan {
             hosts: founding_hosts().collect(),
             rollups: RollupSchedules::default(),
             faulty_host: None,
+            slow_cluster: None,
             faults,
             sync,
             latency: way,
@@ -144,6 +152,10 @@ pub(super) struct FaultGenerator {
 }
 
 impl FaultGenerator {
+    pub(super) fn new(seed: u64, mode: SimulatedMode) -> Self {
+        Self { random: StdRng::seed_from_u64(seed ^ 0x6f6c_6c69_6e00_0000), mode, dishonest: LossyDisks::Nobody }
+    }
+
     fn dishonest(&mut self) -> LossyDisks {
         match self.random.random_range(0..10) {
             0..4 => LossyDisks::Nobody,

@@ -17,6 +17,7 @@ use super::drop_in::{OperatorCommand, RollupSchedules};
 use super::fault::SimulatedFault;
 use super::faulty_host::FaultyHost;
 use super::mode::SimulatedMode;
+use super::slow_cluster::SlowCluster;
 
 /// The identifier of a simulated machine. A machine has a disk, a clock and a network connection, and runs at most one replica
 /// process.
@@ -116,6 +117,10 @@ pub enum SimulationEvent {
     /// A node that makes no mistake has waited for more than two seconds since `asked_at`, and has now signed or given up.
     PunctualClaimHeldUp {
         asked_at: Duration,
+    },
+    /// The node of a slow cluster has signed a duty, and asks for the next one at `next_at`.
+    PatientNodeSigned {
+        next_at: Duration,
     },
     /// A node that makes no mistake has been refused in time, or has promptly got an error.
     PunctualClaimRefused {
@@ -249,6 +254,7 @@ pub struct SimulationTrace {
     pub mode: SimulatedMode,
     pub rollups: RollupSchedules,
     pub faulty_host: Option<FaultyHost>,
+    pub slow_cluster: Option<SlowCluster>,
     /// The events in chronological order.
     pub events: Vec<TimedEvent>,
     /// A hash of every delivered frame and its delivery time.
@@ -374,6 +380,7 @@ impl fmt::Display for SimulationEvent {
             }
             Self::NodeSigned { node, rollup, duty, .. } => write!(f, "{node} signs {duty} on {rollup:#}"),
             Self::PunctualClaimHeldUp { asked_at } => write!(f, "the punctual claim from {asked_at:?} is held up"),
+            Self::PatientNodeSigned { .. } => write!(f, "the patient node signs"),
             Self::PunctualClaimRefused { duty } => write!(f, "the punctual claim of {duty} is refused"),
             Self::NotTakenOver { duty, .. } => write!(f, "a node cannot take {duty} over"),
             Self::StandbyClaimDecided { host, duty } => write!(f, "{host}: decides on a standby node's claim of {duty}"),

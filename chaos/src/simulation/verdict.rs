@@ -17,6 +17,7 @@ mod one_live_attempt;
 mod one_root;
 mod resume;
 mod slot_limits;
+mod slow_cluster;
 
 use std::time::Duration;
 
@@ -43,6 +44,7 @@ pub use one_live_attempt::one_live_attempt;
 pub use one_root::one_root;
 pub use resume::resume;
 pub use slot_limits::slot_limits;
+pub use slow_cluster::{longest_wait, slow_cluster};
 
 /// A violation that an oracle found in a simulated run, with the evidence for it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -133,6 +135,11 @@ pub enum SimulationViolation {
     NeedlessClosing { slot: Slot },
     #[error("V4: no healthy replica names the faulty network of {host} by {by:?}")]
     FaultNotNamed { host: HostId, by: Duration },
+    /// A duty waited for too long in a slow cluster. This and the next violate V5.
+    #[error("V5: a duty waits from {from:?} until {until:?}, although a quorum is only slow")]
+    SlowClusterStops { from: Duration, until: Duration },
+    #[error("V5: {host} begins to lead at {at:?}, although the leader before was as quick as any")]
+    SlowClusterElects { host: HostId, at: Duration },
     /// Two official nodes built one slot, or a block followed the slot's checkpoint. This violates rule R28.
     #[error("{violation}, on {rollup}")]
     Builders { rollup: Address, violation: Violation },
@@ -152,7 +159,7 @@ type Oracle = fn(&SimulationTrace) -> Vec<SimulationViolation>;
 /// Runs the oracles of its mode on the event trace of a simulated run and returns all violations.
 pub fn judge_trace(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let judge = |oracles: &[Oracle], story: &SimulationTrace| oracles.iter().flat_map(|oracle| oracle(story)).collect::<Vec<_>>();
-    let of_both = judge(&[committed_before, determinism, no_amnesia, no_stuck_duty, one_faulty_host], story);
+    let of_both = judge(&[committed_before, determinism, no_amnesia, no_stuck_duty, one_faulty_host, slow_cluster], story);
     match story.mode {
         SimulatedMode::Native => {
             [judge(&[one_root, no_forgetting, one_live_attempt, resume, fit_leader], story), of_both].concat()

@@ -23,6 +23,10 @@ use crate::simulation::trace::SimulationEvent;
 const HELD_UP_AFTER: Duration = Duration::from_secs(2);
 /// The time after which such a duty is given up. It is longer than the promised pause, and short enough to be seen before a run ends.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(11);
+/// The pause between two duties of a slow cluster.
+const PATIENT_INTERVAL: Duration = Duration::from_secs(2);
+/// The pause before a duty of a slow cluster is tried again.
+const PATIENT_BACKOFF: Duration = Duration::from_millis(100);
 
 impl SimulatedCluster {
     /// Starts two nodes that claim the bundle of each slot. The first falls silent once it holds the duty, and the second takes it over.
@@ -46,6 +50,26 @@ impl SimulatedCluster {
             loop {
                 drop(world().spawn(attest(node.clone(), rollups)));
                 pause(faulty.duty_interval).await;
+            }
+        }));
+    }
+
+    /// Starts a node that signs one attestation after another, and tries each until it succeeds.
+    pub(in crate::simulation) fn start_patient_node(&self) {
+        let node = self.node_with_running_companion("node-3");
+        let rollups = self.rollups;
+        drop(self.world.spawn_in(ProcessId::default(), async move {
+            loop {
+                let message = current_message(rollups, DutyKind::Attestation);
+                let is_signed = match node.claim(message).await {
+                    Ok(held) => node.update(held, message.hash).await,
+                    Err(_) => false,
+                };
+                if is_signed {
+                    let now = world().elapsed();
+                    node.recorder.record(now, SimulationEvent::PatientNodeSigned { next_at: now + PATIENT_INTERVAL });
+                }
+                pause(if is_signed { PATIENT_INTERVAL } else { PATIENT_BACKOFF }).await;
             }
         }));
     }

@@ -20,7 +20,7 @@ use crate::simulation::slow_link::{LinkFault, SlowLink};
 use crate::simulation::trace::HostId;
 
 /// The duration of a fault that outlasts every run.
-pub(super) const FOREVER: Duration = Duration::from_secs(3600);
+pub(in crate::simulation) const FOREVER: Duration = Duration::from_secs(3600);
 /// The size of the largest fault, in milliseconds. The smallest is one millisecond.
 const MAX_SIZE_MS: u64 = 20_000;
 /// A clock that drifts beside another fault gains one second in this many. A leader without a lease must stay silent until the
@@ -90,6 +90,7 @@ impl FaultGenerator {
             hosts: founding_hosts().collect(),
             rollups,
             faulty_host: Some(faulty),
+            slow_cluster: None,
             faults,
             sync: self.ms(1, 12),
             latency: self.ms(1, 12),
@@ -168,7 +169,7 @@ impl FaultGenerator {
     }
 
     /// Draws a number from 1 to `most`, such that each doubling is about equally likely.
-    fn logarithmic(&mut self, most: u64) -> u64 {
+    pub(in crate::simulation) fn logarithmic(&mut self, most: u64) -> u64 {
         loop {
             let least = 1 << self.random.random_range(0..=most.ilog2());
             let number = self.random.random_range(least..least * 2);

@@ -11,6 +11,9 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Checks that a new leader became active in time whenever the leader died while no other fault was active.
 pub fn resume(story: &SimulationTrace) -> Vec<SimulationViolation> {
+    if story.slow_cluster.is_some() {
+        return Vec::new();
+    }
     let limit = limit(story);
     let mut acting = Vec::new();
     let mut findings = Vec::new();
