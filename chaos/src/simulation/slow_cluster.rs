@@ -27,6 +27,8 @@ pub struct SlowCluster {
     pub judged_from: Duration,
     /// The time at which the run ends.
     pub until: Duration,
+    /// True if only one node asks for duties in drop-in mode. A stream of claims helps the pace to adapt.
+    pub is_idle: bool,
 }
 
 /// The thing that is slow.

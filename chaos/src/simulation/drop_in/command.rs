@@ -51,7 +51,7 @@ impl SimulatedCluster {
 impl SigningReplica {
     /// Executes a command as the admin port does, and returns true if it has succeeded.
     async fn execute(&self, command: OperatorCommand, in_use_since: Option<Duration>) -> bool {
-        if self.log.confirm_leadership::<Infallible>(deadline()).await.is_err() {
+        if self.log.confirm_leadership::<Infallible>(deadline(&self.log)).await.is_err() {
             return false;
         }
         let (Some(time), Ok(limit)) = (self.horizon.advance(), self.horizon.slot_limit(Usage::DropIn)) else { return false };
@@ -61,7 +61,7 @@ impl SigningReplica {
             return false;
         }
         self.site.record(SimulationEvent::CommandSubmitted { host: self.site.host, command, time, limit });
-        let deadline = deadline();
+        let deadline = deadline(&self.log);
         let is_done = match command {
             OperatorCommand::AddRollup(rollup) => {
                 self.log.add_rollup(rollup, self.site.rollups.parameters(rollup), limit, deadline).await.is_ok()

@@ -113,7 +113,7 @@ impl SigningReplica {
         while self.log.view().phase != SetupPhase::Open || self.log.rollup_parameters().is_none() {
             pause(POLL_INTERVAL / 4).await;
             if self.log.view().phase == SetupPhase::Open {
-                drop(self.log.record_rollup_parameters(self.site.rollups.parameters(FIRST), deadline()).await);
+                drop(self.log.record_rollup_parameters(self.site.rollups.parameters(FIRST), deadline(&self.log)).await);
             } else if self.site.replicas.first() == Some(&self.site.replica) {
                 self.create().await;
             }
@@ -217,6 +217,6 @@ fn claim_context(site: &ProcessContext, log: &SigningLog, horizon: &HorizonUpdat
 }
 
 /// Returns the deadline of a command that is sent now.
-pub(super) fn deadline() -> Instant {
-    ollin_consensus::runtime::now() + REQUEST_TIMEOUT
+pub(super) fn deadline(log: &SigningLog) -> Instant {
+    ollin_consensus::runtime::now() + log.pace().stretch(REQUEST_TIMEOUT)
 }

@@ -63,12 +63,13 @@ impl FaultGenerator {
                 judged_from += ADAPTATION;
             }
         }
+        let is_idle = self.random.random_ratio(7, 8);
         SimulationPlan {
             mode: self.mode,
             hosts: founding_hosts().collect(),
             rollups: RollupSchedules::SixBlocksPerSlot,
             faulty_host: None,
-            slow_cluster: Some(SlowCluster { cause, size, course, judged_from, until: judged_from + JUDGED }),
+            slow_cluster: Some(SlowCluster { cause, size, course, judged_from, until: judged_from + JUDGED, is_idle }),
             faults,
             sync: self.ms(1, 12),
             latency: self.ms(1, 12),

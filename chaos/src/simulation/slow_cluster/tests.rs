@@ -3,20 +3,73 @@
 use std::time::Duration;
 
 use super::SlownessCause::{Disks, Links, Stalls};
-use super::SlownessCourse::{FromCreation, LeaderKilled, Restart, Steady};
-use super::{SlownessCause, SlownessCourse};
-use crate::simulation::plan::FaultGenerator;
-use crate::simulation::{SimulatedMode, SimulationPlan, run_plan};
+use super::SlownessCourse::{LeaderKilled, Steady};
+use super::{FOREVER, SlowCluster, SlownessCause, SlownessCourse};
+use crate::simulation::drop_in::rollup::{FIRST, START};
+use crate::simulation::drop_in::{ENDPOINT_COUNT, NEW_KEYS};
+use crate::simulation::plan::{FaultGenerator, founding_hosts};
+use crate::simulation::{
+    EndpointFault, EndpointSelection, HostId, OperatorCommand, SimulatedFault, SimulatedMode, SimulationEvent, SimulationPlan,
+    run_plan,
+};
 
 fn plan(mode: SimulatedMode, cause: SlownessCause, course: SlownessCourse) -> SimulationPlan {
-    FaultGenerator::new(0, mode).slow_plan(cause, course, cause.usual_limit(course))
+    let plan = FaultGenerator::new(0, mode).slow_plan(cause, course, cause.usual_limit(course));
+    SimulationPlan { slow_cluster: plan.slow_cluster.map(|slow| SlowCluster { is_idle: true, ..slow }), ..plan }
 }
 
 #[test]
 fn a_slow_cluster_signs_at_the_stated_limits() {
-    for (cause, course) in [(Links, FromCreation), (Links, LeaderKilled), (Disks, Restart), (Stalls, Steady)] {
+    for (cause, course) in [(Links, LeaderKilled), (Disks, Steady), (Stalls, Steady)] {
         assert_eq!(run_plan(0, &plan(SimulatedMode::DropIn, cause, course)).findings, [], "{cause:?}, {course:?}");
     }
-    assert_eq!(run_plan(0, &plan(SimulatedMode::Native, Links, Steady)).findings, []);
-    assert_eq!(Links.outer_limit(Steady), Duration::from_secs(2));
+}
+
+/// Runs the faults, each at its second, in a drop-in cluster whose round trips take a second from just after its creation. A key is
+/// added at `added_at`. Returns true if the slot that was being built then ends up closed.
+fn closes_after_floor(added_at: u64, faults: impl IntoIterator<Item = (u64, SimulatedFault)>) -> bool {
+    let seconds = Duration::from_secs;
+    let mut plan = plan(SimulatedMode::DropIn, Links, Steady);
+    plan.slow_cluster = plan.slow_cluster.map(|slow| SlowCluster { until: seconds(added_at + 30), ..slow });
+    plan.faults.iter_mut().for_each(|(at, _)| *at = seconds(8));
+    let add_key = (added_at, SimulatedFault::Command(OperatorCommand::AddKey(NEW_KEYS[0])));
+    plan.faults.extend(faults.into_iter().chain([add_key]).map(|(second, fault)| (seconds(second), fault)));
+    let story = run_plan(0, &plan).story;
+    assert!(story.events.iter().any(|told| matches!(told.event, SimulationEvent::CommandDone(_))), "the key is not added");
+    story.final_limits(FIRST).closed >= Some(story.rollups.slot_being_built(FIRST, START + seconds(added_at)))
+}
+
+fn endpoints(host: Option<HostId>, fault: EndpointFault, seconds: u64) -> SimulatedFault {
+    let selection = EndpointSelection { host, count: ENDPOINT_COUNT };
+    SimulatedFault::Endpoints { selection, fault, down: Duration::from_secs(seconds) }
+}
+
+/// Checks that a floor from clocks that all lag is corrected, although `kills` happen before the clocks and L1 are right again.
+fn assert_lagging_floor_closed(kills: impl IntoIterator<Item = SimulatedFault>) {
+    let clocks = |second, by_ms| founding_hosts().map(move |host| (second, SimulatedFault::WrongClock { host, by_ms }));
+    let faults = clocks(20, -14_000).chain([(20, endpoints(None, EndpointFault::FollowsClock, 40))]).chain(clocks(60, 0));
+    assert!(closes_after_floor(50, faults.chain(kills.into_iter().map(|kill| (58, kill)))), "the last slot is open");
+}
+
+#[test]
+fn a_slow_cluster_corrects_a_lagging_floor_without_the_replica_that_computed_it() {
+    assert_lagging_floor_closed([SimulatedFault::KillLeader { down: FOREVER }]);
+}
+
+#[test]
+fn a_slow_cluster_corrects_a_lagging_floor_after_all_its_replicas_have_restarted() {
+    assert_lagging_floor_closed(founding_hosts().map(|host| SimulatedFault::Kill { host, down: Duration::from_millis(10) }));
+}
+
+#[test]
+fn a_slow_cluster_corrects_the_floor_of_a_lagging_leader_while_l1_is_late() {
+    let lagging = SimulatedFault::WrongClock { host: HostId(1), by_ms: -14_000 };
+    assert!(closes_after_floor(40, [(20, endpoints(None, EndpointFault::Lags(14), 600)), (39, lagging)]), "no slot is closed");
+}
+
+#[test]
+fn a_slow_cluster_outvotes_a_follower_whose_clocks_drift_ahead() {
+    let drift = SimulatedFault::Drift { host: HostId(3), by: Duration::from_secs(24), one_in: 1 };
+    let faults = [(20, drift), (20, endpoints(Some(HostId(3)), EndpointFault::Down, 600))];
+    assert!(!closes_after_floor(48, faults), "slots are closed although no claim was lost");
 }

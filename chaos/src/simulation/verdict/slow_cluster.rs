@@ -53,6 +53,7 @@ mod tests {
             course: SlownessCourse::Steady,
             judged_from: seconds(30),
             until: seconds(60),
+            is_idle: true,
         };
         let signed = |second: &u64| (second * 1_000, SimulationEvent::PatientNodeSigned { next_at: seconds(second + 2) });
         let story = story(signed_at_s.iter().map(signed));
