@@ -35,9 +35,7 @@ impl LoopbackCluster {
             .with("SEQ_MIN_TX_PER_BLOCK", 0)
             .with("AZTEC_PORT", PUBLIC)
             .with("AZTEC_ADMIN_PORT", ADMIN)
-            .with("AZTEC_ADMIN_API_KEY_HASH", hex::encode(Sha256::digest(ADMIN_KEY)))
-            // Use the longer timeouts, because test machines are slow and shared.
-            .with("OLLIN_TIMER_PROFILE", "multi-region");
+            .with("AZTEC_ADMIN_API_KEY_HASH", hex::encode(Sha256::digest(ADMIN_KEY)));
         Self { shared, number, anchors: tempfile::tempdir_in("/dev/shm").unwrap() }
     }
 
