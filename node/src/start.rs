@@ -25,7 +25,7 @@ use ollin_drop_in::{Ports, report_absent_ports};
 use ollin_duty_monitor::audit_file::AuditFiles;
 use ollin_duty_monitor::missed::DutyFeeds;
 use ollin_keystore::{OutletRecord, UnboundKeystore};
-use ollin_leader_policy::{ChainHandles, HealthReports, LeaderPolicy, LeaderPolicyHandle, LeaderPolicyParts, check_timers};
+use ollin_leader_policy::{ChainHandles, HealthReports, LeaderPolicy, LeaderPolicyHandle, LeaderPolicyParts};
 use ollin_protocol::blob;
 use ollin_rollup_connector::{ConnectedRollup, RollupConnector, RollupSource};
 use ollin_status::{P2pStatusView, StatusFeed};
@@ -166,8 +166,8 @@ impl ReplicaRuntime {
         Ok(if task::wait_for_drain(left, &mut self.tasks, signals).await { ShutdownReason::Stopped } else { ended })
     }
 
-    /// Does the slow steps of startup: connects to L1, checks the Raft timers, and loads the trusted setup for blobs. The replica
-    /// already counts towards the quorum during this time.
+    /// Does the slow steps of startup: connects to L1, and loads the trusted setup for blobs. The replica already counts towards
+    /// the quorum during this time.
     async fn prepare(&self, look: FirstL1Connection) -> anyhow::Result<Option<ConnectedRollup>> {
         let Self { config, log, .. } = self;
         let blob_setup = (config.l1.is_some() && !config.signs_only).then(|| tokio::task::spawn_blocking(blob::warm_up));
@@ -175,7 +175,6 @@ impl ReplicaRuntime {
             FirstL1Connection::Attempted(reached) => *reached,
             FirstL1Connection::Pending => RollupConnector::reach(config, Some(log)).await?,
         };
-        check_timers(log, &config.cluster.timers, &config.data_directory.join("consensus")).await.context("the signing log")?;
         if let Some(blob_setup) = blob_setup {
             blob_setup.await.context("the trusted setup for blobs")?;
         }

@@ -95,7 +95,7 @@ async fn check_rendering(world: &World, browser: &Browser, leader: u64, outcome:
     let p2p = shown["p2p"].as_str().unwrap_or_default();
     outcome.check("it says why p2p is not in use", p2p.starts_with("not in use: P2P_ENABLED is off"));
     let facts = shown["facts"].as_str().unwrap_or_default();
-    let names = ["term", "log applied", "floor", "L1 head", "checkpointed", "proven"];
+    let names = ["term", "pace", "log applied", "floor", "L1 head", "checkpointed", "proven"];
     outcome.check(format!("it shows {names:?}"), names.iter().all(|name| facts.contains(name)));
     let cluster_ports: Vec<String> = world.replicas().iter().map(|replica| replica.ports().cluster.to_string()).collect();
     let text: String = browser.run("return document.body.innerText;").await?;

@@ -5,6 +5,7 @@ mod builder;
 mod details;
 mod duties;
 mod members;
+mod pace;
 #[cfg(test)]
 mod tests;
 
@@ -54,6 +55,7 @@ pub(crate) fn render(status: &ClusterStatus, verbosity: Verbosity, ink: ColourMo
         text.line("advice", &advice.message);
     }
     members::table(&mut text, status);
+    pace::append(&mut text, &status.leadership.timers, verbosity);
     if let Some(change) = status.last_failover {
         text.line("last failover", &failover(&change));
     }

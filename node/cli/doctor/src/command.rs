@@ -62,7 +62,7 @@ fn settings(config: NodeConfig, admin_key_file: Option<PathBuf>) -> DoctorSettin
         replica: config.cluster.replica,
         data_directory: config.data_directory,
         written_paths,
-        disk: DiskRequirements::from_timers(config.cluster.timers),
+        disk: DiskRequirements::OF_REPLICA,
         keystore: config.keystore_path,
         hardware_module: config.hardware_module,
         network: config.network.summary,

@@ -49,7 +49,7 @@ diagnoses! {
         Fail DiskUnwritable: "let the replica's user (10001 in the image) write there, and run the doctor as that user",
         Fail DiskFull: "free some space now, or move DATA_DIRECTORY to a larger disk",
         Warn DiskLow: "free some space before it runs out",
-        Fail DiskSlow: "use a local SSD, or set OLLIN_TIMER_PROFILE=multi-region on all replicas",
+        Fail DiskSlow: "check the disk and what else writes to it, or move DATA_DIRECTORY to a local SSD",
         Warn DiskVolatile: "put DATA_DIRECTORY on a disk: the signing log has to outlive a restart of the host",
     }
     "keystore" {

@@ -57,12 +57,12 @@ fn measure(directory: &Path, needs: &DiskRequirements) -> io::Result<Vec<CheckRe
     if statfs(nearest)?.filesystem_type() == TMPFS_MAGIC {
         return Ok(vec![space, Diagnosis::DiskVolatile.with_message(format!("{} is in memory", directory.display()))]);
     }
-    let sync =
-        format!("a sync takes {:.1} ms, the timers allow {} ms", took.as_secs_f64() * 1e3, needs.max_sync_time.as_millis());
-    Ok(vec![
-        space,
-        if took > needs.max_sync_time { Diagnosis::DiskSlow.with_message(sync) } else { CheckResult::ok("disk", sync) },
-    ])
+    let sync = format!("a sync takes {:.1} ms", took.as_secs_f64() * 1e3);
+    if took > needs.max_sync_time {
+        let message = format!("{sync}, expected at most {} ms", needs.max_sync_time.as_millis());
+        return Ok(vec![space, Diagnosis::DiskSlow.with_message(message)]);
+    }
+    Ok(vec![space, CheckResult::ok("disk", sync)])
 }
 
 /// Measures the median time to sync a small append, which is how the signing log writes. The temporary file has no name, so

@@ -21,7 +21,8 @@ use crate::replica::{self, RawClusterStatus};
 use crate::report::CheckResult;
 use crate::settings::DoctorSettings;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for a connection. It allows for the handshakes of TCP and TLS at round trips of 2 s.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 /// The number of times that the doctor polls for a connection from another replica before it reports that there is none. The
 /// polls span several of the health reports that replicas send each other.
 const INBOUND_POLLS: u32 = 10;

@@ -58,6 +58,7 @@ impl RawClusterStatus {
         status.replica.role = self.field("/replica/role");
         status.replica.duty_state = self.field("/replica/duty_state");
         status.leadership.replicas = self.list("/leadership/replicas").iter().filter_map(report).collect();
+        status.leadership.timers = self.field("/leadership/timers");
         status
     }
 
@@ -127,7 +128,8 @@ fn check_leadership(status: &ClusterStatus) -> CheckResult {
         } else {
             format!("replica {leader} leads")
         };
-        CheckResult::ok("replica", format!("it runs, and {state}"))
+        let pace = status.leadership.timers.slow_pace().map(|pace| format!("; its pace is {pace}")).unwrap_or_default();
+        CheckResult::ok("replica", format!("it runs, and {state}{pace}"))
     } else {
         Diagnosis::NoQuorum.with_message("it knows no leader that a majority follows")
     }
@@ -181,7 +183,7 @@ fn versions(status: &RawClusterStatus) -> CheckResult {
 
 #[cfg(test)]
 mod tests {
-    use ollin_schema::view::MEMBER_TIMEOUT_MS;
+    use ollin_schema::view::{MEMBER_TIMEOUT_MS, TimersSection};
     use serde_json::json;
 
     use super::*;
@@ -206,6 +208,13 @@ mod tests {
             "it runs, and leader 1 does not answer, but enough voters do to elect another"
         );
         assert_eq!(verdict(status_with_silent(&[1, 3])), "it knows no leader that a majority follows");
+    }
+
+    #[test]
+    fn late_reports_are_no_silence_at_a_slow_pace() {
+        let mut status = status_with_silent(&[1, 3]);
+        status["leadership"]["timers"] = json!(TimersSection { pace: Some(6.0.into()), ..TimersSection::default() });
+        assert_eq!(verdict(status), "it runs, and replica 1 leads; its pace is 6");
     }
 
     #[test]

@@ -4,7 +4,6 @@ use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ollin_consensus::RaftTimers;
 use ollin_drop_in::PortsConfig;
 use ollin_l1::L1ClientConfig;
 use ollin_protocol::genesis::GenesisSettings;
@@ -102,9 +101,8 @@ pub struct DiskRequirements {
 }
 
 impl DiskRequirements {
-    /// Returns the disk requirements for a replica with these Raft timers. Two fsyncs must fit into the election timeout. The
-    /// free-space thresholds are fixed, and equal those that determine a replica's fitness to lead.
-    pub fn from_timers(timers: RaftTimers) -> Self {
-        Self { max_sync_time: timers.election_timeout_min / 2, recommended_free_bytes: 1 << 30, min_free_bytes: 128 << 20 }
-    }
+    /// The requirements of every replica. A sync may take as long as the pace makes up for, and the free-space thresholds equal
+    /// those that determine a replica's fitness to lead.
+    pub const OF_REPLICA: Self =
+        Self { max_sync_time: Duration::from_secs(3), recommended_free_bytes: 1 << 30, min_free_bytes: 128 << 20 };
 }

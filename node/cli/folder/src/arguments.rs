@@ -73,7 +73,7 @@ pub struct InitArgs {
     /// Leave it out while some keys still sign elsewhere
     #[arg(long)]
     pub(crate) only_signer: bool,
-    /// Another setting for all replicas, such as OLLIN_TIMER_PROFILE=multi-region. Repeatable
+    /// Another setting for all replicas, such as LOG_LEVEL=debug. Repeatable
     #[arg(long = "set", value_name = "VARIABLE=VALUE", value_parser = Assignment::parse_for_all)]
     pub(crate) settings: Vec<Assignment>,
     /// A setting for one host, which overrides --set and --l1-rpc-urls. HOST is a name from --hosts, or its number. Repeatable

@@ -9,8 +9,7 @@
 //!    it turns each report into a fitness class, and the classes into a decision to stay or to hand over.
 //! 3. [`LeaderPolicy`], the main loop, waits for a safe moment in the slot and then starts the transfer.
 //!
-//! An operator's request to transfer or drain reaches the same loop through a [`LeaderPolicyHandle`]. [`TimerProfile`] and
-//! [`check_timers`] check that Raft's timers suit the network and the disk.
+//! An operator's request to transfer or drain reaches the same loop through a [`LeaderPolicyHandle`].
 
 mod chain_handles;
 mod cluster_fitness;
@@ -22,7 +21,6 @@ mod health_collector;
 mod l1_wait;
 mod leader_history;
 mod leader_progress;
-mod measure;
 mod network_reports;
 mod path_check;
 mod policy;
@@ -38,10 +36,8 @@ pub use chain_handles::ChainHandles;
 pub use cluster_fitness::ClusterFitness;
 pub use handle::LeaderPolicyHandle;
 pub use leader_history::LeaderHistory;
-pub use measure::{TimersTooShort, check_timers};
 pub use policy::{LeaderPolicy, LeaderPolicyParts};
 pub use reports::{HealthReports, MemberHealth};
 pub use request::{LeaderChangeRequest, LeaderChangeResponse};
 pub use selector::{HandOverCause, LeaderSelector, SelectorSettings};
 pub use stragglers::{StragglerProblem, Stragglers};
-pub use timers::TimerProfile;

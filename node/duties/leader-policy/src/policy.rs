@@ -12,7 +12,7 @@ use ollin_consensus::{RaftTimers, SigningLog};
 use ollin_link::ServiceRequest;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId};
 use ollin_schema::RefusalCode;
-use ollin_schema::view::{FitnessName, LeadershipSection, MEMBER_TIMEOUT_MS, ReplicaFitness, TimersSection};
+use ollin_schema::view::{FitnessName, LeadershipSection, ReplicaFitness};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -26,7 +26,7 @@ use crate::reports::HealthReports;
 use crate::request::{LeaderChangeRequest, LeaderChangeResponse, REQUEST_SERVICE, refuse};
 use crate::safe_point;
 use crate::selector::{HandOverCause, LeaderSelector, SelectorSettings};
-use crate::timers::{MeasuredLatency, TimerProfile, millis};
+use crate::timers::{millis, timers_section};
 
 /// The polling interval while a hand-over waits for a moment in the slot at which it interrupts no work.
 const SAFE_POINT_POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -47,9 +47,9 @@ pub struct LeaderPolicyParts {
     pub is_witness: bool,
     /// The data directory, whose disk is monitored for free space.
     pub data_directory: PathBuf,
-    /// The configured profile on which Raft's timers are based.
-    pub profile: TimerProfile,
-    /// The Raft timers in effect.
+    /// The value of `OLLIN_TIMER_PROFILE`, for the status.
+    pub profile: &'static str,
+    /// The configured Raft timers, which the pace stretches.
     pub timers: RaftTimers,
     /// The maximum time that a hand-over waits for a moment in the slot at which it interrupts no work.
     pub safe_point_timeout: Duration,
@@ -308,10 +308,12 @@ impl LeaderPolicy {
             age_ms: Some(0),
             round_trip_us: None,
         };
+        let timers = timers_section(&self.parts.log, self.parts.profile);
+        let member_timeout_ms = timers.member_timeout_ms();
         let others = classes.others.iter().map(|(peer, class, assessment)| {
             let age_ms = peer.report.as_ref().map(|(_, age)| millis(*age));
             // An old report would be rated by how far L1 has moved on since, which is not that member's fault.
-            let (class, reasons) = if age_ms >= Some(MEMBER_TIMEOUT_MS) {
+            let (class, reasons) = if age_ms >= Some(member_timeout_ms) {
                 (Some(FitnessName::Unable), vec!["it does not answer".to_owned()])
             } else {
                 (assessment.as_ref().map(|_| fitness_name(*class)), assessment.as_ref().map(reasons).unwrap_or_default())
@@ -335,25 +337,7 @@ impl LeaderPolicy {
                 (None, None) => None,
             },
             replicas: std::iter::once(own).chain(others).collect(),
-            timers: self.timers(),
-        }
-    }
-
-    fn timers(&self) -> TimersSection {
-        let sync = self.parts.log.leadership().condition().sync;
-        let peers = self.parts.reports.peers().into_iter().filter(|peer| peer.voter);
-        let round_trips: Vec<_> = peers.filter_map(|peer| peer.round_trip.map(|trip| (peer.id, trip))).collect();
-        let farthest = round_trips.iter().map(|(_, trip)| *trip).max();
-        let misfits = MeasuredLatency { sync, round_trips }.conflicts(&self.parts.timers);
-        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        TimersSection {
-            profile: self.parts.profile.name().to_owned(),
-            heartbeat_ms: millis(self.parts.timers.heartbeat),
-            election_timeout_ms: millis(self.parts.timers.election_timeout_min),
-            lease_ms: millis(self.parts.timers.election_timeout_max),
-            sync_us: sync.map(micros),
-            round_trip_us: farthest.map(micros),
-            misfits: misfits.iter().map(ToString::to_string).collect(),
+            timers,
         }
     }
 }

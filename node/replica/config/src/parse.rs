@@ -6,11 +6,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_consensus::SupportedRules;
+use ollin_consensus::{RaftTimers, SupportedRules};
 use ollin_console::address::{AddressArgument, AddressMistake};
 use ollin_console::path::PathArgument;
 use ollin_console::secret;
-use ollin_leader_policy::TimerProfile;
 use reqwest::Url;
 
 use crate::fault::ExpectedValue;
@@ -129,9 +128,15 @@ pub(crate) fn factor(text: &str) -> Result<u64, ExpectedValue> {
     percent.ok_or_else(|| ExpectedValue::rule("a factor from 1 to 100 with up to two decimals, such as 1.2"))
 }
 
-/// Parses the name of a timer profile, which is `shared-hosts`, `one-region` or `multi-region`.
-pub(crate) fn timer_profile(text: &str) -> Result<TimerProfile, ExpectedValue> {
-    TimerProfile::named(text).ok_or_else(|| ExpectedValue::rule("shared-hosts, one-region or multi-region"))
+/// Parses a value of `OLLIN_TIMER_PROFILE`, and returns its name and its timers.
+pub(crate) fn timer_profile(text: &str) -> Result<(&'static str, RaftTimers), ExpectedValue> {
+    let profiles = [
+        ("shared-hosts", RaftTimers::SHARED_HOSTS),
+        ("one-region", RaftTimers::ONE_REGION),
+        ("multi-region", RaftTimers::MULTI_REGION),
+    ];
+    let named = profiles.into_iter().find(|(name, _)| *name == text);
+    named.ok_or_else(|| ExpectedValue::rule("shared-hosts, one-region or multi-region"))
 }
 
 /// Returns a parser for a duration in whole milliseconds, from `min` to `max`.

@@ -8,7 +8,6 @@ use alloy_primitives::Address;
 use anyhow::Context;
 use ollin_consensus::RaftTimers;
 use ollin_l1::BeaconEndpoint;
-use ollin_leader_policy::TimerProfile;
 use ollin_mempool::{MAX_PENDING, PoolConfig, ValidatorLimits};
 use ollin_protocol::chain::MAX_BLOCKS_PER_CHECKPOINT;
 use ollin_protocol::genesis::GenesisSettings;
@@ -377,9 +376,9 @@ pub struct ClusterConfig {
     /// The listen address for connections from other replicas. `None` means all interfaces, on the port in this replica's entry
     /// in `cluster.json`.
     pub listen: Option<SocketAddr>,
-    /// The preset that supplies Raft's heartbeat interval and election timeout, unless the operator sets them individually.
-    pub profile: TimerProfile,
-    /// Raft's heartbeat interval and election timeout. They come from the timer profile unless a setting overrides them.
+    /// The name of the timer profile.
+    pub profile: &'static str,
+    /// The floor of the pace, which is Raft's timers in a quick cluster. They come from the profile unless a setting overrides them.
     pub timers: RaftTimers,
     /// The maximum time that a leadership hand-over is delayed so that the leader can finish the step of the slot that it is
     /// working on.
@@ -398,7 +397,7 @@ impl ClusterConfig {
         let directory = reader.required("cluster.directory", parse::path);
         let listen = reader.optional("cluster.listen", parse::socket);
         let profile = reader.required("cluster.timer_profile", parse::timer_profile);
-        let timers = profile.map(|profile| timers(reader, profile.timers()));
+        let timers = profile.map(|(_, of_profile)| timers(reader, of_profile));
         let max_wait = reader.required("cluster.hand_over_patience_ms", parse::milliseconds(0, 120_000));
         let anchor_directory = reader.optional("cluster.anchor_directory", parse::path);
         let snapshot_every = reader.required("cluster.snapshot_every", parse::number(100, 1_000_000));
@@ -407,7 +406,7 @@ impl ClusterConfig {
             witness: witness?,
             directory: directory?,
             listen,
-            profile: profile?,
+            profile: profile?.0,
             timers: timers?,
             hand_over_timeout: max_wait?,
             anchor_directory,

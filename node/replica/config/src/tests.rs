@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use clap::Parser;
-use ollin_leader_policy::TimerProfile;
+use ollin_consensus::RaftTimers;
 use ollin_protocol::units::ReplicaId;
 use ollin_rpc::AdminKeySource;
 use tracing_subscriber::EnvFilter;
@@ -135,7 +135,7 @@ fn the_environment_from_the_official_sequencer_guide_loads_unchanged() {
     assert_eq!(l1.registry, REGISTRY.parse::<Address>().unwrap());
     assert_eq!(l1.rollup_version, None);
     assert_eq!(config.cluster.replica, ReplicaId::new(2));
-    assert_eq!((config.cluster.profile, config.cluster.timers), (TimerProfile::SharedHosts, TimerProfile::SharedHosts.timers()));
+    assert_eq!((config.cluster.profile, config.cluster.timers), ("shared-hosts", RaftTimers::SHARED_HOSTS));
     assert_eq!(config.cluster.hand_over_timeout, Duration::from_secs(10));
     assert!(config.sequencer.build_checkpoint_if_empty);
     assert_eq!(config.sequencer.l1_publishing_time, Duration::from_secs(1), "1 s on the development chain");
@@ -359,8 +359,8 @@ fn ignored_variables_cause_a_note_and_official_ha_signing_is_rejected() {
 #[test]
 fn raft_timers_default_to_the_timer_profile_and_can_be_overridden() {
     let timers = |changes: &[(&str, &str)]| NodeConfig::load(&request(), &with(changes)).unwrap().cluster.timers;
-    assert_eq!(timers(&[("OLLIN_TIMER_PROFILE", "multi-region")]), TimerProfile::MultiRegion.timers());
-    assert_eq!(timers(&[("OLLIN_TIMER_PROFILE", "one-region")]), TimerProfile::OneRegion.timers());
+    assert_eq!(timers(&[("OLLIN_TIMER_PROFILE", "multi-region")]), RaftTimers::MULTI_REGION);
+    assert_eq!(timers(&[("OLLIN_TIMER_PROFILE", "one-region")]), RaftTimers::ONE_REGION);
     let set = timers(&[("OLLIN_HEARTBEAT_INTERVAL_MS", "100"), ("OLLIN_ELECTION_TIMEOUT_MS", "400")]);
     let [heartbeat, min, max] = [100, 400, 800].map(Duration::from_millis);
     assert_eq!((set.heartbeat, set.election_timeout_min, set.election_timeout_max), (heartbeat, min, max));

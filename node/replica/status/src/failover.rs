@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::MemberView;
 use ollin_leader_policy::fitness::NetworkView;
 use ollin_schema::view::{ClusterPhase, ClusterStatus, FitnessName, ReplicaFitness, StatusWarning, WarningCode};
 
 /// The time for which a problem must last before the status warns of it. Both problems occur briefly while replicas start.
+/// The pace stretches it.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// A tracker of the two problems, with the time at which each began.
@@ -29,12 +29,13 @@ impl FailoverWarnings {
             (WarningCode::NoSuccessor, &mut self.no_successor, no_successor(status)),
             (WarningCode::NotReached, &mut self.not_reached, unreached),
         ];
+        let delay = status.leadership.timers.pace.map_or(REPORT_DELAY, |pace| pace.stretch(REPORT_DELAY));
         let mut warnings = Vec::new();
         for (code, since, message) in problems {
             // A halted replica no longer follows the cluster, so what it knows of the other replicas is outdated.
             let message = message.filter(|_| status.halted.is_none());
             *since = message.as_ref().map(|_| since.unwrap_or(now));
-            if since.is_some_and(|since| now.saturating_duration_since(since) >= REPORT_DELAY) {
+            if since.is_some_and(|since| now.saturating_duration_since(since) >= delay) {
                 warnings.extend(message.map(|message| StatusWarning { code, message }));
             }
         }
@@ -57,7 +58,7 @@ fn no_successor(status: &ClusterStatus) -> Option<String> {
     let leader = status.leader.filter(|_| status.phase == ClusterPhase::Open)?;
     let is_candidate = |report: &&ReplicaFitness| {
         report.id != leader
-            && report.age_ms.is_some_and(|age| Duration::from_millis(age) < MemberView::SILENCE_TIMEOUT)
+            && report.age_ms.is_some_and(|age| age < status.leadership.timers.member_timeout_ms())
             && status.members.iter().any(|member| member.id == report.id && member.voter && !member.witness)
     };
     // A replica keeps its class for some seconds after its problems have ended, so its current reasons are required too.
@@ -155,5 +156,14 @@ pub(crate) mod tests {
         assert_eq!(codes(&with_unable(&[1, 2]), true, 1), [WarningCode::NoSuccessor, WarningCode::NotReached]);
         assert_eq!(codes(&healthy(), true, 2), [WarningCode::NotReached]);
         assert!(codes(&with_unable(&[1, 2]), false, 3).is_empty());
+    }
+
+    #[test]
+    fn a_slow_replica_waits_longer_before_it_blames_the_firewall() {
+        let (mut tracker, start) = (FailoverWarnings::default(), Instant::now());
+        let mut slow = healthy();
+        slow.leadership.timers.pace = Some(4.0.into());
+        let counts = [0, 3, 4].map(|delays| tracker.poll(&slow, true, start + REPORT_DELAY * delays).len());
+        assert_eq!(counts, [0, 0, 1]);
     }
 }

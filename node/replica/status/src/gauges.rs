@@ -35,6 +35,7 @@ impl StatusGauges {
             metric::describe(metric::REPLICA);
             set_health(&status, streak);
             set_lag(&status);
+            gauge!("ollin_pace").set(status.leadership.timers.pace.map_or(1.0, f64::from));
             set_slashing(&status);
             gauge!("ollin_attesters_with_wrong_coinbase").set(status.wrong_coinbases.len() as f64);
             status.official_nodes.iter().for_each(set_nodes);
@@ -130,6 +131,7 @@ mod tests {
         troubled.warnings.push(StatusWarning { code: WarningCode::Drained, message: String::new() });
         troubled.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 250_000_000_000_000_000 });
         (troubled.members[1].lag, troubled.members[2].reachable) = (Some(7), Some(false));
+        troubled.leadership.timers.pace = Some(2.5.into());
         let (send, status) = watch::channel(troubled);
         let certificates = vec![CertificateValidity { name: "replica", not_before: 0, not_after: 1_893_456_000 }];
         let gauges = StatusGauges { status, streak: watch::channel(None).1, certificates, keystore: None, reads_l1_since: None };
@@ -139,6 +141,7 @@ mod tests {
         };
         let present = [
             "ollin_health 1",
+            "ollin_pace 2.5",
             "# HELP ollin_quorum 1 while this replica knows a leader with a quorum, and 0 otherwise.",
             "ollin_quorum 1",
             r#"ollin_warning{code="drained"} 1"#,

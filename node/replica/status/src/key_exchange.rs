@@ -58,7 +58,8 @@ pub(crate) async fn run(log: SigningLog, keystore: Option<Arc<Keystore>>, compar
             let full = log.leadership().members().into_iter().filter(|member| member.kind == MemberKind::Full);
             let members = BTreeSet::from_iter(full.map(|member| member.id));
             let others = members.iter().copied().filter(|id| *id != log.replica());
-            let responses = join_all(others.map(|id| request_keys(&link, id, known.get(&id)))).await;
+            let timeout = log.pace().stretch(REQUEST_TIMEOUT);
+            let responses = join_all(others.map(|id| request_keys(&link, id, known.get(&id), timeout))).await;
             own.send_replace(read_own());
             known = responses.into_iter().flatten().collect();
             known.extend(own.borrow().clone().map(|own| (log.replica(), own)));
@@ -75,14 +76,15 @@ async fn request_keys(
     link: &ServiceLink,
     replica: ReplicaId,
     known: Option<&HashedKeyList>,
+    timeout: Duration,
 ) -> Option<(ReplicaId, HashedKeyList)> {
-    let response = link.ask(replica, &KEYS_SERVICE.encode(&KeysRequest::Hash), REQUEST_TIMEOUT).await.ok()?;
+    let response = link.ask(replica, &KEYS_SERVICE.encode(&KeysRequest::Hash), timeout).await.ok()?;
     let hash: B256 = KEYS_SERVICE.decode(&response)?;
     if let Some(known) = known.filter(|known| known.hash == hash) {
         return Some((replica, known.clone()));
     }
     // The list gets a connection of its own. On a slow path it would otherwise hold up messages that a signature needs.
-    let response = link.ask_on(None, replica, &KEYS_SERVICE.encode(&KeysRequest::List), REQUEST_TIMEOUT).await?.ok()?;
+    let response = link.ask_on(None, replica, &KEYS_SERVICE.encode(&KeysRequest::List), timeout).await?.ok()?;
     Some((replica, decode_list(&response)?))
 }
 

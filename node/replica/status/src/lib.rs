@@ -10,6 +10,7 @@ mod attester_list;
 mod attester_metrics;
 mod attesters;
 mod balances;
+mod busy_host;
 mod catch_up;
 mod certificates;
 mod clock;
@@ -43,7 +44,9 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use ollin_archive_copy::CopyStatus;
 use ollin_archiver::{ArchiverHandle, ArchiverView, SlotLookup};
-use ollin_consensus::{ClusterFile, ClusterView, ForeignSignature, MemberKind, Role, SetupPhase, SigningLog, SupportedRules};
+use ollin_consensus::{
+    ClusterFile, ClusterView, ForeignSignature, MemberKind, Role, SetupPhase, SigningLog, Slowness, SupportedRules,
+};
 use ollin_doppelganger::OtherSigners;
 use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::list::duty_name;
@@ -79,6 +82,7 @@ const GATHER_INTERVAL: Duration = Duration::from_millis(250);
 /// applying the log entries of those slots.
 const SETTLING_SLOTS: u64 = 2;
 /// The time after its start within which a replica has heard what the others know of the official nodes and of the keys.
+/// The pace stretches it.
 const START_GRACE: Duration = Duration::from_secs(8);
 
 /// The parts of the replica from which the status is read.
@@ -297,7 +301,8 @@ impl StatusFeed {
         if let Some(leader) = view.leader.filter(|leader| self.cluster.borrow().leader != Some(*leader)) {
             tracing::info!(%leader, term = %view.term, "the cluster has a new leader");
         }
-        let mut status = self.status(&view, role, archiver);
+        let slowness = self.sources.log.leadership().slowness();
+        let mut status = self.status(&view, role, archiver, &slowness);
         self.balances.borrow().add_to(&mut status);
         catch_up::add_to(&mut status, archiver, &self.sources.archive_copy.borrow());
         status.warnings.extend(self.sources.streak.borrow().and_then(|streak| streak.warning()));
@@ -338,10 +343,11 @@ impl StatusFeed {
             section.advice.append(&mut status.advice);
             status.advice.clone_from(&section.advice);
         }
+        busy_host::replace_warnings(&mut status, &slowness);
         let keyless = self.keyless_attesters(&status);
         let lost_keys = keyless.intersection(&self.held_keys.borrow().attesters).copied().collect();
         let facts = signing::SigningFacts {
-            has_just_started: self.started.elapsed() < START_GRACE,
+            has_just_started: self.started.elapsed() < self.sources.log.pace().stretch(START_GRACE),
             waits_after_boot: self.sources.log.remaining_wait_after_boot().is_some(),
             keyless,
             lost_keys,
@@ -396,8 +402,10 @@ impl StatusFeed {
         }
     }
 
-    fn status(&self, view: &ClusterView, role: Role, archiver: Option<&ArchiverView>) -> ClusterStatus {
+    fn status(&self, view: &ClusterView, role: Role, archiver: Option<&ArchiverView>, slowness: &Slowness) -> ClusterStatus {
         let l1 = self.l1_section();
+        let leadership = self.sources.leadership.borrow().clone();
+        let member_timeout = Duration::from_millis(leadership.timers.member_timeout_ms());
         let leads = view.leader == Some(view.replica);
         let StatusSources { chain, log, .. } = &self.sources;
         let next_duties =
@@ -432,12 +440,12 @@ impl StatusFeed {
             closed: view.closed,
             watermark: view.watermark,
             rollups: rollup::summaries(&self.sources),
-            members: members(view, leads),
+            members: members(view, member_timeout),
             unreachable_members: Vec::new(),
             attesters: unreleased_attesters(log),
             pending_releases: Some(self.pending_releases()),
             keys: None,
-            warnings: self.warnings(view, archiver, &l1),
+            warnings: self.warnings(view, archiver, &l1, slowness),
             advice: Vec::new(),
             l1,
             l2_tips: archiver.map(|archiver| ollin_rpc::l2_tips(archiver.tips)).unwrap_or_default(),
@@ -457,7 +465,7 @@ impl StatusFeed {
             frozen: view.frozen.iter().map(frozen).collect(),
             p2p: self.p2p_section(),
             last_failover: self.leadership.last_change(),
-            leadership: self.sources.leadership.borrow().clone(),
+            leadership,
         }
     }
 
@@ -559,14 +567,16 @@ fn frozen(evidence: &ForeignSignature) -> FrozenAttester {
     FrozenAttester { attester: duty.attester, slot: duty.slot, kind, root: *root.get(), seen: seen.to_string() }
 }
 
-fn members(view: &ClusterView, leads: bool) -> Vec<MemberStatus> {
+fn members(view: &ClusterView, timeout: Duration) -> Vec<MemberStatus> {
+    let leads = view.leader == Some(view.replica);
+    let answers = |member: &ollin_consensus::MemberView| member.last_answer.is_some_and(|ago| ago < timeout);
     let member = |member: &ollin_consensus::MemberView| MemberStatus {
         id: member.id,
         raft_id: member.raft_id.get(),
         address: Some(member.address.clone()),
         voter: member.voter,
         witness: member.kind == MemberKind::Witness,
-        reachable: if member.raft_id == view.raft_id { Some(true) } else { leads.then(|| member.is_responsive()) },
+        reachable: if member.raft_id == view.raft_id { Some(true) } else { leads.then(|| answers(member)) },
         rules: member.program.as_ref().map(|program| versions(program.rules)),
         version: member.program.as_ref().and_then(|program| program.version.clone()),
         lag: member.lag,

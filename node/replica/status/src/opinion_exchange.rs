@@ -42,8 +42,9 @@ pub(crate) async fn run(log: SigningLog, own: watch::Receiver<SigningOpinion>, o
     };
     let request_opinion = |id: ReplicaId| {
         let link = &link;
+        let timeout = log.pace().extend(REQUEST_TIMEOUT);
         async move {
-            let response = link.ask(id, &OPINION_SERVICE.encode(&()), REQUEST_TIMEOUT).await.ok()?;
+            let response = link.ask(id, &OPINION_SERVICE.encode(&()), timeout).await.ok()?;
             Some((id, OPINION_SERVICE.decode::<SigningOpinion>(&response)?))
         }
     };

@@ -1,21 +1,27 @@
 //! The warnings about this replica's own state. Warnings about members and official nodes have their own modules.
 
 use ollin_archiver::ArchiverView;
-use ollin_consensus::{ClusterView, ForeignSignature, RecoveryStatus, SetupPhase};
+use ollin_consensus::{ClusterView, ForeignSignature, RecoveryStatus, SetupPhase, Slowness};
 use ollin_guard::Duty;
 use ollin_leader_policy::signers::SigningFaults;
 use ollin_schema::view::{L1Section, StatusWarning, WarningCode, not_created_message};
 use ollin_text::counted_as;
 use ollin_verifier::VerifierStatus;
 
-use crate::StatusFeed;
 use crate::transactions::TransactionsView;
+use crate::{StatusFeed, busy_host};
 
 /// The number of refused proofs, without a single accepted one, from which the status warns.
 const SUSPICIOUS_REFUSALS: u64 = 20;
 
 impl StatusFeed {
-    pub(crate) fn warnings(&self, view: &ClusterView, archiver: Option<&ArchiverView>, l1: &L1Section) -> Vec<StatusWarning> {
+    pub(crate) fn warnings(
+        &self,
+        view: &ClusterView,
+        archiver: Option<&ArchiverView>,
+        l1: &L1Section,
+        slowness: &Slowness,
+    ) -> Vec<StatusWarning> {
         let mut warnings = Vec::new();
         let mut warn = |code: WarningCode, message: String| warnings.push(StatusWarning { code, message });
         if view.halted.is_some() {
@@ -113,24 +119,20 @@ impl StatusFeed {
         if let Some(reason) = archiver.and_then(|archiver| archiver.fault.clone().or_else(|| lasting_error(archiver, slot_s))) {
             warn(WarningCode::Archiver, format!("{reason}. Run `ollin doctor`"));
         }
-        if let Some(skew) = l1.clock_skew_s.filter(|skew| skew.unsigned_abs() > slot_s) {
+        let unexplained_skew = l1.clock_skew_s.filter(|_| !busy_host::explains_l1_delays(slowness, l1));
+        if let Some(skew) = unexplained_skew.filter(|skew| skew.unsigned_abs() > slot_s) {
             let remedy = "check NTP and the L1 endpoints";
             warn(
                 WarningCode::ClockSkew,
                 format!("clock and L1 head are {skew} s apart, more than a slot of {slot_s} s: {remedy}"),
             );
         }
-        let leadership = self.sources.leadership.borrow();
-        if leadership.draining {
+        if self.sources.leadership.borrow().draining {
             warn(
                 WarningCode::Drained,
                 "this replica is drained: it does not lead while another one can. `ollin cluster drain --undo` ends that"
                     .to_owned(),
             );
-        }
-        for misfit in &leadership.timers.misfits {
-            let remedy = "Check the network and the disk, or choose a slower OLLIN_TIMER_PROFILE";
-            warn(WarningCode::Timers, format!("raft's timers ({}) do not fit: {misfit}. {remedy}", leadership.timers.profile));
         }
         let passed_over = l1.endpoints.iter().filter(|endpoint| !endpoint.healthy).count();
         if passed_over > 0 {

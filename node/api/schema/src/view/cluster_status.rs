@@ -133,7 +133,7 @@ pub struct ClusterStatus {
     pub p2p: P2pSection,
     /// The most recent change of leader that this replica has seen, or `null` if there was none since it started.
     pub last_failover: Option<LeaderChange>,
-    /// The replicas' fitness to lead, and Raft's timers.
+    /// The replicas' fitness to lead, and this replica's pace.
     pub leadership: LeadershipSection,
 }
 

@@ -3,7 +3,9 @@
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-/// The fitness of all replicas, this replica's resulting leadership decision, and a check of Raft's timers.
+use super::TimersSection;
+
+/// The fitness of all replicas, this replica's resulting leadership decision, and its pace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeadershipSection {
     /// True if an operator has drained this replica. It then does not lead as long as another replica can.
@@ -53,24 +55,4 @@ impl FitnessName {
             Self::Fit => "fit",
         }
     }
-}
-
-/// Raft's timer settings, and the measured latencies that they are checked against.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TimersSection {
-    /// The name of the timer profile, `shared-hosts`, `one-region` or `multi-region`.
-    pub profile: String,
-    /// The interval between the leader's heartbeats, in milliseconds.
-    pub heartbeat_ms: u64,
-    /// The minimum time that a follower waits after the leader's lease has expired before it starts an election, in milliseconds.
-    pub election_timeout_ms: u64,
-    /// The leader's lease, in milliseconds. For this long after a message from the leader, a voter does not vote for another
-    /// candidate.
-    pub lease_ms: u64,
-    /// The median time to sync the log to disk, in microseconds.
-    pub sync_us: Option<u64>,
-    /// The median round-trip time to the farthest voter, in microseconds.
-    pub round_trip_us: Option<u64>,
-    /// Human-readable reasons why the timers do not suit the measured latencies. The list is empty if they do.
-    pub misfits: Vec<String>,
 }

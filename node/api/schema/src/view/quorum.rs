@@ -3,9 +3,6 @@
 
 use super::{ClusterStatus, DutyState, FitnessName, MemberStatus, ReplicaFitness, RoleName};
 
-/// The time, in milliseconds, without a health report from a member after which the member counts as unreachable.
-pub const MEMBER_TIMEOUT_MS: u64 = 3_000;
-
 /// The reason why a cluster cannot sign anything, as far as one replica knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuorumLoss {
@@ -21,11 +18,12 @@ impl ClusterStatus {
     /// Returns the members that do not answer. A leader's status states which members are reachable. In any other replica's
     /// status, a member counts as silent if its last health report is too old.
     pub fn silent_members(&self) -> impl Iterator<Item = &MemberStatus> {
-        self.members.iter().filter(|member| {
+        let timeout_ms = self.leadership.timers.member_timeout_ms();
+        self.members.iter().filter(move |member| {
             let report = self.leadership.replicas.iter().rfind(|report| report.id == member.id);
             // A member that is being healed is listed twice, and only its new Raft id answers.
             let is_replaced = self.members.iter().any(|other| other.id == member.id && other.raft_id > member.raft_id);
-            let is_heard = report.is_none_or(|report| report.age_ms.is_some_and(|age| age < MEMBER_TIMEOUT_MS));
+            let is_heard = report.is_none_or(|report| report.age_ms.is_some_and(|age| age < timeout_ms));
             !member.reachable.unwrap_or(is_heard && !is_replaced)
         })
     }

@@ -137,8 +137,9 @@ warning_codes! {
     /// You have drained this replica. Run `ollin cluster drain --undo` when your work on its host is done.
     Drained = "drained":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
-    /// The network or the disk is too slow for the configured Raft [timers](reference.md#timers).
-    Timers = "timers":
+    /// This replica [waits for the processor](#a-replica-is-slow) again and again. Give it a larger share, or move other work
+    /// off its host. The warning replaces those about the network and L1 that such waits cause.
+    BusyHost = "busy_host":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// The L1 node is still syncing, or has not responded since this replica started. A drop-in replica
     /// [goes on with another replica's time](clocks.md#time-without-l1) if it can, as the message says. Otherwise it only

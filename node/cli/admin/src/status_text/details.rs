@@ -1,9 +1,8 @@
 //! Formats the part of the status that only `ollin status --verbose` shows.
 
 use ollin_schema::view::{
-    AttestationTally, ClusterStatus, DutyState, L2Tips, LeadershipSection, OfficialNodesSection, P2pSection, ProtectionName,
-    ReleasedSlot, RoleName, RollupSummary, SlashingSection, SlashingStage, SlashingState, SlashingTarget, TransactionsSection,
-    is_consequence,
+    AttestationTally, ClusterStatus, DutyState, L2Tips, OfficialNodesSection, P2pSection, ProtectionName, ReleasedSlot, RoleName,
+    RollupSummary, SlashingSection, SlashingStage, SlashingState, SlashingTarget, TransactionsSection, is_consequence,
 };
 use ollin_stake::display::date;
 use ollin_text::counted;
@@ -44,7 +43,9 @@ pub(super) fn append(text: &mut StatusTextBuilder, status: &ClusterStatus) {
     status.slashing.iter().for_each(|section| slashing(text, section));
 
     members::connections(text, status);
-    leadership(text, &status.leadership);
+    if let Some(decision) = &status.leadership.decision {
+        text.line("leadership", decision);
+    }
 
     let endpoints = status.l1.endpoints.iter().enumerate().map(|(index, endpoint)| {
         vec![
@@ -204,24 +205,6 @@ fn p2p(text: &mut StatusTextBuilder, section: &P2pSection) {
 
 fn attestations(AttestationTally { slot, collected, needed, committee }: AttestationTally) -> String {
     format!("slot {slot}: {collected} collected, {needed} needed, committee of {committee}")
-}
-
-fn leadership(text: &mut StatusTextBuilder, leadership: &LeadershipSection) {
-    if let Some(decision) = &leadership.decision {
-        text.line("leadership", decision);
-    }
-    let timers = &leadership.timers;
-    let sync = timers.sync_us.map_or("-".to_owned(), milliseconds);
-    text.line(
-        "timers",
-        &format!(
-            "{}: heartbeat {} ms, lease {} ms, election {} ms; a sync takes {sync}",
-            or_dash(&timers.profile),
-            timers.heartbeat_ms,
-            timers.lease_ms,
-            timers.election_timeout_ms
-        ),
-    );
 }
 
 /// Formats microseconds as milliseconds, truncated to one decimal.

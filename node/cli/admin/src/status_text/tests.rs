@@ -91,6 +91,18 @@ fn status_text_corrects_an_earlier_release_that_would_sign_without_attesters() {
 }
 
 #[test]
+fn the_short_status_shows_the_pace_and_the_delays_of_a_slow_replica() {
+    let mut status = well();
+    assert!(!render(&status, Verbosity::Short, ColourMode::Plain).contains("pace"), "release 0.8.0 has none");
+    status.leadership.timers.pace = Some(1.0.into());
+    assert!(render(&status, Verbosity::Short, ColourMode::Plain).contains("\npace            1\n"));
+    status.leadership.timers.pace = Some(4.5.into());
+    status.leadership.timers.quorum_round_trip_us = Some(600_000);
+    let text = render(&status, Verbosity::Short, ColourMode::Plain);
+    assert!(text.contains("\npace            4.5: round trip to a quorum 600.0 ms, sync -,"), "{text}");
+}
+
+#[test]
 fn a_column_without_any_value_is_left_out() {
     let mut status = status();
     status.released.iter_mut().for_each(|slot| slot.landed_l1_block = None);

@@ -558,21 +558,21 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "cluster.timer_profile",
         "OLLIN_TIMER_PROFILE",
         Portable,
-        "Selects a set of [Raft timers](#timers): `shared-hosts`, `one-region` or `multi-region`.",
+        "Sets the floor of the [pace](#pace), and is not needed. The values are `shared-hosts`, `one-region` and `multi-region`.",
     )
     .default("shared-hosts"),
     text(
         "cluster.heartbeat_interval_ms",
         "OLLIN_HEARTBEAT_INTERVAL_MS",
         Portable,
-        "Overrides the timer profile's heartbeat interval.",
+        "Sets the heartbeat interval at the floor of the [pace](#pace), and is not needed.",
     )
     .number(),
     text(
         "cluster.election_timeout_ms",
         "OLLIN_ELECTION_TIMEOUT_MS",
         Portable,
-        "Overrides the timer profile's minimum election timeout, and sets the maximum to twice that.",
+        "Sets the shortest election timeout at the floor of the [pace](#pace), and is not needed.",
     )
     .number(),
     text(

@@ -28,6 +28,10 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     gauge("ollin_role_active", "1 while this replica is the active leader, and 0 otherwise."),
     counter("ollin_hand_overs_total", "The number of times that this replica handed over leadership."),
+    gauge(
+        "ollin_pace",
+        "The [factor](reference.md#pace) by which this replica stretches its timeouts. It is 1 in a quick cluster.",
+    ),
     summary("ollin_claim_seconds", "The duration of a claim in the signing log."),
     summary("ollin_log_sync_seconds", "The duration of a disk sync of the signing log."),
     counter(

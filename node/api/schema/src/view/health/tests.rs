@@ -46,6 +46,18 @@ fn a_follower_derives_cluster_health_from_the_age_and_class_of_fitness_reports()
 }
 
 #[test]
+fn a_follower_of_a_slow_cluster_is_healthy_with_reports_that_a_quick_one_would_call_missing() {
+    let mut status = well();
+    status.replica.role = RoleName::Follower;
+    status.members.iter_mut().for_each(|member| member.reachable = None);
+    let late = |id| ReplicaFitness { class: None, reasons: Vec::new(), age_ms: Some(4_000), ..with_full_disk(id) };
+    status.leadership.replicas = vec![late(1), late(3)];
+    assert_eq!(ClusterHealth::from_status(&status).verdict, HealthVerdict::NoQuorum);
+    status.leadership.timers.pace = Some(8.0.into());
+    assert_eq!(ClusterHealth::from_status(&status).verdict, HealthVerdict::Healthy);
+}
+
+#[test]
 fn a_follower_that_cannot_work_degrades_the_cluster_unless_it_is_a_witness() {
     let mut status = well();
     status.leadership.replicas.push(with_full_disk(3));

@@ -1,0 +1,113 @@
+//! The part of the status that shows a replica's pace, its causes, and the timers that it has stretched.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// The time, in milliseconds, without a health report after which a member of a quick cluster counts as unreachable.
+pub const MEMBER_TIMEOUT_MS: u64 = 3_000;
+/// The limit of that time at any pace. A dead member must not pass for a running one while an operator stops the next.
+const MAX_MEMBER_TIMEOUT_MS: u64 = 9_000;
+const PERCENT: u32 = 100;
+
+/// A replica's pace, the delays that it follows, and Raft's timers at that pace.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimersSection {
+    /// The current pace. Releases up to 0.8.0 have none.
+    pub pace: Option<PaceFactor>,
+    /// The value of `OLLIN_TIMER_PROFILE`.
+    pub profile: String,
+    /// The interval between the leader's heartbeats, in milliseconds.
+    pub heartbeat_ms: u64,
+    /// The minimum time that a follower waits after the leader's lease has expired before it starts an election, in milliseconds.
+    pub election_timeout_ms: u64,
+    /// The leader's lease, in milliseconds. For this long after a message from the leader, a voter does not vote for another
+    /// candidate.
+    pub lease_ms: u64,
+    /// The median time to sync the log to disk, in microseconds.
+    pub sync_us: Option<u64>,
+    /// The median round-trip time to the farthest voter, in microseconds.
+    pub round_trip_us: Option<u64>,
+    /// The round-trip time to the nearest quorum, in microseconds.
+    pub quorum_round_trip_us: Option<u64>,
+    /// The time by which the process has lately woken up late again and again, in microseconds.
+    pub stall_us: Option<u64>,
+    /// An empty list, without which the commands of releases up to 0.8.0 cannot read the status.
+    pub misfits: Vec<String>,
+}
+
+impl TimersSection {
+    /// Returns the time without a health report or an answer after which a member counts as unreachable, in milliseconds.
+    pub fn member_timeout_ms(&self) -> u64 {
+        let percent = self.pace.map_or(PERCENT, |pace| pace.percent);
+        (MEMBER_TIMEOUT_MS * u64::from(percent) / u64::from(PERCENT)).min(MAX_MEMBER_TIMEOUT_MS)
+    }
+
+    /// Returns the pace, unless the replica is quick or reports none.
+    pub fn slow_pace(&self) -> Option<PaceFactor> {
+        self.pace.filter(|pace| pace.percent > PERCENT)
+    }
+}
+
+/// The factor by which a replica stretches its timeouts. In JSON it is a number of at least 1, with up to two decimals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "f64", into = "f64")]
+pub struct PaceFactor {
+    percent: u32,
+}
+
+impl PaceFactor {
+    /// Multiplies a timeout by this factor.
+    pub fn stretch(self, timeout: Duration) -> Duration {
+        timeout.saturating_mul(self.percent) / PERCENT
+    }
+}
+
+impl From<f64> for PaceFactor {
+    #[expect(clippy::cast_possible_truncation, reason = "the number is rounded, and the cast saturates")]
+    fn from(factor: f64) -> Self {
+        Self { percent: ((factor * f64::from(PERCENT)).round() as u32).max(PERCENT) }
+    }
+}
+
+impl From<PaceFactor> for f64 {
+    fn from(pace: PaceFactor) -> Self {
+        Self::from(pace.percent) / Self::from(PERCENT)
+    }
+}
+
+impl fmt::Display for PaceFactor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", f64::from(*self))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn at_pace(factor: f64) -> TimersSection {
+        TimersSection { pace: Some(factor.into()), ..TimersSection::default() }
+    }
+
+    #[test]
+    fn the_section_of_release_0_8_0_is_read_and_its_required_fields_are_written() {
+        let released = json!({"profile": "", "heartbeat_ms": 0, "election_timeout_ms": 0, "lease_ms": 0, "misfits": []});
+        assert_eq!(TimersSection::deserialize(&released).unwrap(), TimersSection::default());
+        let written = json!(at_pace(2.504));
+        assert_eq!(written["pace"], 2.5);
+        for (name, value) in released.as_object().unwrap() {
+            assert_eq!(written[name], *value, "{name}");
+        }
+    }
+
+    #[test]
+    fn the_timeout_for_a_member_follows_the_pace_between_its_limits() {
+        assert_eq!(TimersSection::default().member_timeout_ms(), 3_000);
+        let timeouts = [-1.0, 1.0, 2.5, 16.0, f64::MAX].map(|factor| at_pace(factor).member_timeout_ms());
+        assert_eq!(timeouts, [3_000, 3_000, 7_500, 9_000, 9_000]);
+    }
+}

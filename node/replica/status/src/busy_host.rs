@@ -1,0 +1,73 @@
+//! The warning about a replica that waits for the processor. Such a replica misses its own timeouts, and would otherwise blame the
+//! network or L1 for that.
+
+use ollin_consensus::Slowness;
+use ollin_schema::view::{ClusterStatus, L1Section, StatusWarning, WarningCode};
+
+/// The greatest age of L1's head, in seconds, that waits for the processor explain. An older head is a fault of its own.
+const MAX_EXPLAINED_HEAD_AGE_S: i64 = 60;
+
+/// Checks whether waits for the processor explain late blocks and failed requests to L1.
+pub(crate) fn explains_l1_delays(slowness: &Slowness, l1: &L1Section) -> bool {
+    slowness.waits_for_processor && l1.clock_skew_s.is_some_and(|age_s| (0..=MAX_EXPLAINED_HEAD_AGE_S).contains(&age_s))
+}
+
+/// Puts the warning `busy_host` in the place of the warnings that it explains, if this replica waits for the processor.
+pub(crate) fn replace_warnings(status: &mut ClusterStatus, slowness: &Slowness) {
+    use WarningCode::{
+        L1Endpoint, NoSuccessor, NotReached, PathFails, SignerSearch, SlashingUnreadable, TimeBorrowed, Unreachable,
+    };
+    if !slowness.waits_for_processor {
+        return;
+    }
+    let is_l1_explained = explains_l1_delays(slowness, &status.l1);
+    status.warnings.retain(|StatusWarning { code, .. }| {
+        let blames_network = matches!(code, PathFails | NotReached | Unreachable | NoSuccessor);
+        let blames_l1 = matches!(code, L1Endpoint | TimeBorrowed | SignerSearch | SlashingUnreadable);
+        !(blames_network || (blames_l1 && is_l1_explained))
+    });
+    // Without its warning `unreachable`, a member that does not answer needs its own line among the reasons.
+    status.unreachable_members.clear();
+    let message = format!(
+        "this replica waits for the processor again and again, for about {} ms, so its duties take longer: give it a larger share \
+         of the processor, or move other work off its host",
+        slowness.stall.as_millis()
+    );
+    status.warnings.insert(0, StatusWarning { code: WarningCode::BusyHost, message });
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::WarningCode::{BusyHost, Frozen, L1Endpoint, NotReached, PathFails, PortsClosed, TimeBorrowed, Unreachable};
+    use super::*;
+    use crate::failover::tests::healthy;
+
+    const BUSY: Slowness =
+        Slowness { round_trip: None, sync: None, stall: Duration::from_millis(450), waits_for_processor: true };
+
+    fn shown(codes: &[WarningCode], slowness: &Slowness, head_age_s: Option<i64>) -> Vec<WarningCode> {
+        let mut status = healthy();
+        status.l1.clock_skew_s = head_age_s;
+        status.warnings.extend(codes.iter().map(|code| StatusWarning { code: code.clone(), message: String::new() }));
+        replace_warnings(&mut status, slowness);
+        status.warnings.into_iter().map(|warning| warning.code).collect()
+    }
+
+    #[test]
+    fn a_busy_replica_shows_one_warning_in_place_of_those_that_blame_the_network_or_l1() {
+        let blaming = [PathFails, NotReached, Unreachable, L1Endpoint, TimeBorrowed];
+        assert_eq!(shown(&blaming, &BUSY, Some(14)), [BusyHost]);
+        assert_eq!(shown(&[], &BUSY, Some(14)), [BusyHost]);
+        assert_eq!(shown(&blaming, &Slowness { waits_for_processor: false, ..BUSY }, Some(14)), blaming);
+    }
+
+    #[test]
+    fn a_busy_replica_still_warns_of_an_outage_of_l1_and_of_what_stops_its_signing() {
+        for head_age_s in [None, Some(61), Some(-30)] {
+            assert_eq!(shown(&[L1Endpoint], &BUSY, head_age_s), [BusyHost, L1Endpoint]);
+        }
+        assert_eq!(shown(&[Frozen, PortsClosed], &BUSY, Some(0)), [BusyHost, Frozen, PortsClosed]);
+    }
+}
