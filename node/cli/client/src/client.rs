@@ -117,7 +117,7 @@ impl AdminClient {
 
     async fn short_list(&self) -> Result<DutyList, AdminError> {
         let request = DutiesRequest::List { attester: None, slot: None, limit: 1, rollup: None };
-        let attempt = || self.post("/duties", &request, self.query_limits());
+        let attempt = || self.post("/duties", &request, ResponseLimits::LOG_QUERY);
         let DutiesResponse::List(list) = self.retry(Retries::new(Repetition::Harmless), attempt).await? else {
             return Err(anyhow!("the replica did not answer with a list of attesters").into());
         };
@@ -177,7 +177,11 @@ impl AdminClient {
                 Err(AdminError::Refused(refusal)) => refusal,
                 outcome => return outcome,
             };
-            retries.permit(&refusal, started.elapsed())?;
+            let now = started.elapsed();
+            if retries.needs_pace(now) {
+                retries.set_pace(self.status().await.ok().and_then(|status| status.leadership.timers.slow_pace()));
+            }
+            retries.permit(&refusal, now)?;
             if self.reports_retries && reported.as_ref() != Some(&refusal) {
                 errln!("waiting: {}", refusal.message);
                 reported = Some(refusal);

@@ -12,6 +12,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::request::{LeaderChangeRequest, LeaderChangeResponse, REQUEST_SERVICE, refuse};
 
+/// The time that another replica gets for a request in a quick cluster, apart from its wait for a safe moment in the slot.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A handle for sending requests to this replica's leadership loop and reading its status.
 #[derive(Clone)]
 pub struct LeaderPolicyHandle {
@@ -74,7 +77,8 @@ impl LeaderPolicyHandle {
             let advice = "it may have been done. See `ollin status`, then ask again";
             refuse(RefusalCode::Unknown, format!("replica {to} was asked and has not answered ({reason}): {advice}"))
         };
-        match self.link.ask(to, &REQUEST_SERVICE.encode(&ask), self.timeout).await {
+        let timeout = self.timeout.max(self.log.pace().stretch(REMOTE_TIMEOUT));
+        match self.link.ask(to, &REQUEST_SERVICE.encode(&ask), timeout).await {
             Ok(answer) => REQUEST_SERVICE.decode(&answer).unwrap_or_else(|| unknown("its response cannot be decoded")),
             Err(LinkError::Unknown { reason }) => unknown(&reason),
             Err(LinkError::Unreachable { reason }) => {

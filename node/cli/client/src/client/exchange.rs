@@ -19,6 +19,8 @@ pub(super) struct ResponseLimits {
 impl ResponseLimits {
     const QUERY: Self = Self { timeout: Duration::from_secs(5), size_mib: 32 };
     const QUERY_THROUGH_SSH: Self = Self { timeout: Duration::from_secs(8), ..Self::QUERY };
+    /// The limits for a read of the signing log, which may take several round trips between slow replicas.
+    pub(super) const LOG_QUERY: Self = Self { timeout: Duration::from_secs(30), ..Self::QUERY };
     /// The timeout exceeds the replica's own, so that the replica's answer arrives first. The size allows for an export.
     pub(super) const COMMAND: Self = Self { timeout: Duration::from_secs(200), size_mib: 1024 };
 }
