@@ -90,6 +90,6 @@ impl AttestationSigner {
 
     /// Returns the deadline for a claim or a signature that starts now.
     pub fn deadline(&self) -> Instant {
-        Instant::now() + self.timeout
+        Instant::now() + self.log.pace().stretch(self.timeout)
     }
 }
