@@ -2,6 +2,7 @@
 
 mod command;
 mod for_nodes;
+mod links;
 mod prepare;
 mod status;
 
@@ -26,6 +27,7 @@ use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 pub use command::{CommandOutput, run_ollin};
 use for_nodes::NodePorts;
+pub use links::ReplicaLinks;
 pub use prepare::Placement;
 pub(crate) use prepare::{prepare_member, shared_environment};
 
@@ -127,7 +129,7 @@ impl TestCluster {
             }
         }
         for id in self.ids() {
-            self.wait_for_status_with_restarts(id, "its status", |_| true).await?;
+            self.wait_for_status_while_running(id, "its status", |_| true).await?;
         }
         Ok(())
     }
@@ -161,7 +163,7 @@ impl TestCluster {
         let deadline = Instant::now() + STEP_TIMEOUT;
         loop {
             match self.wait_until_caught_up(id, Duration::from_secs(2)).await {
-                Err(_) if Instant::now() < deadline => self.supervise(id)?,
+                Err(_) if Instant::now() < deadline => self.ensure_running(id)?,
                 waited => return waited,
             }
         }
@@ -191,9 +193,9 @@ impl TestCluster {
         found.map_err(|fault| self.with_log_tails(fault))
     }
 
-    /// Restarts replica `id` if it exited because the machine was too slow for its timers, as an operator's supervisor would.
-    pub fn supervise(&mut self, id: u64) -> Result<()> {
-        self.replica_mut(id).supervise()
+    /// Fails if the process of replica `id` has ended.
+    pub fn ensure_running(&mut self, id: u64) -> Result<()> {
+        self.replica_mut(id).ensure_running()
     }
 
     /// Restarts a replica gracefully, as an upgrade would, and waits until all replicas' ports are open.

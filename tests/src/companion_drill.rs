@@ -31,7 +31,10 @@ use crate::test_chain::TestChain;
 use fault::{CompanionDrillFault, FaultInjector};
 use stream::{ATTESTERS_PER_PAIR, DutyTally, SignerPair};
 
-/// The settings of the companion drill: how often to inject each kind of fault, and which timer profile the replicas use.
+/// The longest delay of a duty that counts as prompt. It covers the replacement of a silent leader.
+const PROMPT_DELAY: Duration = Duration::from_millis(1_500);
+
+/// The settings of the companion drill, which say how often to inject each kind of fault.
 #[derive(Clone, Debug, Args)]
 pub struct CompanionDrillPlan {
     /// The number of times that a replica is killed with SIGKILL.
@@ -51,9 +54,6 @@ pub struct CompanionDrillPlan {
     /// future, a log reader that hangs, and idle connections.
     #[arg(long, default_value_t = 5)]
     shared_causes: usize,
-    /// The timer profile of the replicas (`OLLIN_TIMER_PROFILE`).
-    #[arg(long, default_value = "shared-hosts", value_parser = ["shared-hosts", "one-region", "multi-region"])]
-    timers: String,
 }
 
 /// One injected fault, with the times at which it began and at which the cluster had recovered.
@@ -75,7 +75,6 @@ pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -
     let attesters: Vec<_> = (0..2 * ATTESTERS_PER_PAIR).map(|number| attester(number.into())).collect();
     let (of_companions, of_direct) = attesters.split_at(ATTESTERS_PER_PAIR.into());
     let mut cluster = TestCluster::prepare_in(&site, directory.join("cluster"), ClusterMode::DropIn, network, &attesters).await?;
-    cluster.set_env("OLLIN_TIMER_PROFILE", &plan.timers);
     let (endpoints, mut collectors) = (cluster.use_l1_proxies().await?, cluster.use_log_collectors()?);
     cluster.start().await?;
     let floor = cluster.create(Family::V4, &attesters).await?;
@@ -102,7 +101,7 @@ pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -
         rounds
     };
     let (rounds, with, without) = tokio::try_join!(faults, with.run(&is_over, &steps[0]), without.run(&is_over, &steps[1]))?;
-    judge(plan, &rounds, [&with, &without], &site)
+    judge(&rounds, [&with, &without], &site)
 }
 
 impl CompanionDrillPlan {
@@ -128,15 +127,10 @@ async fn inject_faults(hosts: &mut FaultInjector<'_>, faults: &[CompanionDrillFa
     Ok(rounds)
 }
 
-fn judge(
-    plan: &CompanionDrillPlan,
-    rounds: &[CompanionDrillRound],
-    [with, without]: [&DutyTally; 2],
-    site: &TestChain,
-) -> Result<ScenarioOutcome> {
+fn judge(rounds: &[CompanionDrillRound], [with, without]: [&DutyTally; 2], site: &TestChain) -> Result<ScenarioOutcome> {
     let heads =
         ["fault", "times", "cost a duty with companions", "without", "slowest duty with companions: median", "99 %", "most"];
-    let mut outcome = ScenarioOutcome::new(&format!("companion drill, {}", plan.timers), &heads);
+    let mut outcome = ScenarioOutcome::new("companion drill", &heads);
     for fault in CompanionDrillFault::ALL {
         let rounds: Vec<&CompanionDrillRound> = rounds.iter().filter(|round| round.fault == fault).collect();
         let costly = |tally: &DutyTally| rounds.iter().filter(|round| tally.lost_between(round.began, round.ended) > 0).count();
@@ -151,14 +145,9 @@ fn judge(
         format!("with companions: {with} {:?}", with.errors),
         with.duties() > 0 && with.lost() == 0 && with.node_exits == 0,
     );
-    let limit = Duration::from_millis(match plan.timers.as_str() {
-        "one-region" => 500,
-        "shared-hosts" => 1500,
-        _ => 4000,
-    });
-    let prompt = rounds.iter().filter(|round| with.slowest_between(round.began, round.ended) <= limit).count();
+    let prompt = rounds.iter().filter(|round| with.slowest_between(round.began, round.ended) <= PROMPT_DELAY).count();
     outcome.figure(
-        format!("faults that delay no duty by more than {} ms", limit.as_millis()),
+        format!("faults that delay no duty by more than {} ms", PROMPT_DELAY.as_millis()),
         format!("{prompt} of {}", rounds.len()),
     );
     outcome.check(format!("without companions the same faults cost duties: {without}"), without.lost() > 0);

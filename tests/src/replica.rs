@@ -198,18 +198,13 @@ impl ReplicaProcess {
         Ok(())
     }
 
-    /// Restarts the replica if it has exited because the machine was too slow for its timers, as systemd and Compose would.
+    /// Checks that the replica's process is running.
     ///
     /// # Errors
-    /// When it has ended for another reason.
-    pub(crate) fn supervise(&mut self) -> Result<()> {
-        if self.alive() {
-            return Ok(());
-        }
-        let said = self.log_tail(15);
-        ensure!(said.contains("timers do not fit"), "replica {} has ended by itself:\n{said}", self.id);
-        println!("replica {} is started again, because this machine was too slow for its timers", self.id);
-        self.start()
+    /// When it has ended, with the last lines of its log.
+    pub(crate) fn ensure_running(&mut self) -> Result<()> {
+        ensure!(self.alive(), "replica {} has ended by itself:\n{}", self.id, self.log_tail(15));
+        Ok(())
     }
 
     /// Kills the replica's process with SIGKILL, if it is running.

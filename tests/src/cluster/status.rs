@@ -40,9 +40,7 @@ impl TestCluster {
     /// Waits until all replicas are running, there is an active leader, and the followers have caught up with it. Returns the
     /// leader's id.
     pub async fn wait_until_settled(&mut self, max_wait: Duration) -> Result<u64> {
-        for index in 0..self.replicas.len() {
-            self.supervise(self.replicas[index].id())?;
-        }
+        self.replicas.iter_mut().try_for_each(ReplicaProcess::ensure_running)?;
         let (leader, _) = self.wait_for_leader(None, max_wait).await?;
         for replica in &self.replicas {
             self.wait_until_caught_up(replica.id(), max_wait).await?;
@@ -153,7 +151,7 @@ impl TestCluster {
     /// Waits until all replicas have opened their ports for official nodes, and returns the leader's id.
     pub async fn wait_until_serving(&mut self) -> Result<u64> {
         for id in self.ids() {
-            self.wait_for_status_with_restarts(id, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
+            self.wait_for_status_while_running(id, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
         }
         self.leader().await
     }
@@ -189,9 +187,8 @@ impl TestCluster {
         Ok(())
     }
 
-    /// Waits like [`Self::wait_for_status`], but restarts a replica that exited because the machine was too slow for its timers,
-    /// as a supervisor would.
-    pub(super) async fn wait_for_status_with_restarts(
+    /// Waits like [`Self::wait_for_status`], but fails at once if the replica has ended.
+    pub(super) async fn wait_for_status_while_running(
         &mut self,
         id: u64,
         what: &str,
@@ -200,7 +197,7 @@ impl TestCluster {
         let (replica, holds) = (self.replica_mut(id), &holds);
         let admin = &replica.admin().clone();
         let look = || {
-            let runs = replica.supervise().is_ok();
+            let runs = replica.alive();
             async move { if runs { admin.get("/cluster/status").await.ok().filter(holds).map(|_| true) } else { Some(false) } }
         };
         let shown = until(what, STEP_TIMEOUT, look).await;

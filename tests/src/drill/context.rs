@@ -48,7 +48,7 @@ const EXIT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The time in which leadership must have left a replica with a lasting fault, in milliseconds. A replica hands over after it has
 /// been degraded for 10 s. The rest allows for noticing the fault, and for the wait for a safe moment in the slot.
 const HAND_OVER_MS: u64 = 15_000;
-/// The longest time without a leader that the loss of a leader explains, in milliseconds. With the drills' timers, it covers the
+/// The longest time without a leader that the loss of a leader explains, in milliseconds. In a quick cluster, it covers the
 /// lease and three elections.
 const FAILOVER_MS: u64 = 3_000;
 /// The number of slots within which a checkpoint must land on L1 once the cluster has a leader again. The number is generous
@@ -82,14 +82,11 @@ impl DrillContext<'_> {
         self.world.wait_until_settled(RECOVERY_TIMEOUT).await
     }
 
-    /// Waits until replica `id` is running and has caught up.
-    ///
-    /// If the replica exited at startup because the machine was too slow for its timers, it is restarted, as a supervisor would
-    /// do. Any other exit is an error.
+    /// Waits until replica `id` is running and has caught up. Its exit is an error.
     pub(super) async fn wait_until_caught_up(&mut self, id: u64) -> Result<()> {
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         loop {
-            self.world.supervise(id)?;
+            self.world.ensure_running(id)?;
             match self.world.wait_until_caught_up(id, EXIT_CHECK_INTERVAL).await {
                 Ok(()) => return Ok(()),
                 Err(fault) if Instant::now() >= deadline => return Err(fault),
@@ -195,7 +192,7 @@ impl DrillContext<'_> {
     pub(super) async fn wait_until_halted(&mut self, id: u64, words: &str) -> Result<String> {
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         loop {
-            self.world.supervise(id)?;
+            self.world.ensure_running(id)?;
             let look = || async { self.world.find_replica(id)?.status().await?.halted.filter(|reason| reason.contains(words)) };
             match until(format!("replica {id} to take no part and to name '{words}'"), EXIT_CHECK_INTERVAL, look).await {
                 Ok(said) => return Ok(said),

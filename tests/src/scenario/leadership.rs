@@ -7,7 +7,6 @@ mod hung_disk;
 mod leader_loses_l1;
 mod sigterm;
 mod stalls;
-mod timers;
 mod transfer;
 mod unfit_followers;
 
@@ -28,7 +27,6 @@ pub(super) use hung_disk::run_scenario as play_hung_disk;
 pub(super) use leader_loses_l1::run_scenario as play_unfit;
 pub(super) use sigterm::run_scenario as play_sigterm;
 pub(super) use stalls::run_scenario as play_stalls;
-pub(super) use timers::run_scenario as play_timers;
 pub(super) use transfer::run_scenario as play_transfer;
 
 /// Returns the ids of the two replicas other than `leader`.

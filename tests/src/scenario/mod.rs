@@ -46,6 +46,7 @@ mod official_move;
 mod official_nodes;
 mod official_signer;
 mod old_chain;
+mod pace;
 mod parent_lost;
 mod pause;
 mod peer;

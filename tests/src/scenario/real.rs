@@ -34,8 +34,6 @@ const TESTNET_TIMING: [(&str, &str); 5] = [
     ("SEQ_MIN_TX_PER_BLOCK", "1"),
     ("P2P_MIN_TX_POOL_AGE_MS", "2000"),
 ];
-/// Raft's timers, which are long so that a busy machine causes no election. A killed leader is detected without timers.
-const RAFT_TIMERS: [(&str, &str); 2] = [("OLLIN_HEARTBEAT_INTERVAL_MS", "250"), ("OLLIN_ELECTION_TIMEOUT_MS", "1500")];
 /// The number of signatures that a checkpoint needs in a committee of 48.
 const QUORUM: usize = 33;
 /// The interval between two transactions. It is shorter than a sub-slot, so that every sub-slot has a block.
@@ -108,7 +106,7 @@ async fn start(world: &mut World) -> Result<OfficialNodeProcess> {
     let (facts, directory, identity) = (world.l1_info().clone(), world.directory().join("follower"), P2pIdentity::new()?);
     for id in 1..=3 {
         let replica = world.replica_mut(id);
-        for (name, value) in LOOPBACK_P2P_SETTINGS.iter().chain(&TESTNET_TIMING).chain(&RAFT_TIMERS) {
+        for (name, value) in LOOPBACK_P2P_SETTINGS.iter().chain(&TESTNET_TIMING) {
             replica.set_env(name, *value);
         }
         replica.set_env("P2P_TRUSTED_PEERS", identity.record(&facts).to_string());
@@ -160,7 +158,7 @@ async fn observe_slot(
     record_error(&format!("slot {slot}"), observed, outcome);
     let running = match victim {
         Some(id) => world.restart(id).await,
-        None => (1..=3).try_for_each(|id| world.supervise(id)),
+        None => (1..=3).try_for_each(|id| world.ensure_running(id)),
     };
     if running.is_err() {
         record_error("a replica", running, outcome);
