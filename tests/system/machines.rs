@@ -1,4 +1,4 @@
-//! Makes a test of each case on an operator's machines, and one of all cases that begin after the move.
+//! Makes a test of each case on an operator's machines, and two of the cases that begin after the move.
 
 use anyhow::{Context, Result, ensure};
 use ollin_tests::machines::case::{self, CASES, CaseStart, MachineCase};
@@ -9,10 +9,15 @@ use crate::{SEED_VARIABLE, TestStart, with_terms_on_failure};
 
 /// The variable that names the test's directory for the process in the new namespaces.
 const DIRECTORY_VARIABLE: &str = "OLLIN_TEST_MACHINES";
+/// The cases after the move that `machines::all-changes` leaves to `machines::further-changes`, because CI has other tests of the
+/// same features: `foreign-certificate` and `bad-companion`, and `outdated-copy`.
+const FURTHER_CHANGES: [&str; 2] = ["wrong-replica-hosts", "restored-backup"];
 
 pub(crate) fn all(seed: u64) -> impl Iterator<Item = (String, TestStart)> {
-    let after_the_move = Vec::from_iter(CASES.iter().filter(|case| case.start == CaseStart::Moved));
-    CASES.iter().map(|case| (case.name, vec![case])).chain([("all-changes", after_the_move)]).map(move |(name, cases)| {
+    let after_the_move = CASES.iter().filter(|case| case.start == CaseStart::Moved);
+    let (further, most): (Vec<_>, Vec<_>) = after_the_move.partition(|case| FURTHER_CHANGES.contains(&case.name));
+    let series = [("all-changes", most), ("further-changes", further)];
+    CASES.iter().map(|case| (case.name, vec![case])).chain(series).map(move |(name, cases)| {
         let start: TestStart = Box::new(move || Box::pin(run(name, cases, seed)));
         (format!("machines::{name}"), start)
     })
