@@ -117,13 +117,12 @@ impl SendError {
                 Some(exhausted) => Self::Unreachable(exhausted),
                 None => Self::Rejected(kind.to_string()),
             },
+            // Alloy's message quotes the whole result, from which nobody has removed the URL's secrets.
+            RpcError::DeserError { .. } => Self::Rejected("the endpoint's response is no transaction hash".to_owned()),
             other @ (RpcError::NullResp
             | RpcError::UnsupportedFeature(_)
             | RpcError::LocalUsageError(_)
-            | RpcError::SerError(_)
-            | RpcError::DeserError { .. }) => {
-                Self::Rejected(L1Error::from_transport("eth_sendRawTransaction", other).to_string())
-            }
+            | RpcError::SerError(_)) => Self::Rejected(L1Error::from_transport("eth_sendRawTransaction", other).to_string()),
         }
     }
 
@@ -317,6 +316,13 @@ mod tests {
         let first = SendError::Underpriced("first".to_owned());
         let told = down("a").merge(first).merge(down("b")).merge(SendError::Rejected("second".to_owned()));
         assert!(matches!(&told, SendError::Underpriced(said) if said == "first"), "{told}");
+    }
+
+    #[test]
+    fn a_result_that_is_no_transaction_hash_is_not_quoted() {
+        let result = r#""no access to /v3/0123secret""#;
+        let error = TransportError::deser_err(serde_json::from_str::<B256>(result).unwrap_err(), result);
+        assert_eq!(SendError::from_transport(error).to_string(), "refused: the endpoint's response is no transaction hash");
     }
 
     #[test]
