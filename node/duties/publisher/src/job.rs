@@ -31,6 +31,8 @@ pub(crate) struct PublishJob {
     pub(crate) with_votes: Option<(ProposerCalls, u64)>,
     /// The number of this slot's transactions that were mined without the rollup accepting the checkpoint.
     pub(crate) reverted: u32,
+    /// True if the rollup has rejected the checkpoint, in a simulation or in a mined transaction.
+    pub(crate) is_rejected_by_rollup: bool,
     /// The reason why the checkpoint is not on L1 yet.
     obstacle: LatestMissCause,
 }
@@ -67,6 +69,7 @@ impl PublishJob {
             gas_limit: None,
             with_votes: None,
             reverted: 0,
+            is_rejected_by_rollup: false,
             obstacle: LatestMissCause::default(),
         }
     }
@@ -115,6 +118,11 @@ impl PublishJob {
     pub(crate) fn switch_publisher(&mut self, publisher: Address) {
         self.publisher = publisher;
         self.sent_at.clear();
+    }
+
+    /// Checks whether the reason why the checkpoint is not on L1 may lie with this replica alone.
+    pub(crate) fn obstacle_may_be_local(&self) -> bool {
+        !self.is_rejected_by_rollup && self.obstacle.may_be_local()
     }
 
     /// Returns the final report for a slot whose checkpoint did not reach L1.

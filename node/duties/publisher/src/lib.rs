@@ -19,6 +19,8 @@
 //! that were left out, and the execution of a slashing round, are sent in a transaction of their own. That happens only after the
 //! checkpoint has landed, or when the slot can no longer get one.
 //!
+//! Refused attempts and missed slots go into the [`SendRecord`], by which the leader policy decides whether the leader gives way.
+//!
 //! [`decide`], [`fees`], [`origin`] and [`finality`] are pure. The `absence` and `first_nonce` modules handle the facts on which
 //! all L1 endpoints must agree (rule R21).
 
@@ -34,9 +36,11 @@ pub mod origin;
 mod publisher;
 mod ready_calls;
 mod report;
+mod send_record;
 mod sidecar;
 mod signed_bundle;
 
 pub use publisher::{Publisher, PublisherConfig};
 pub use ready_calls::ReadyCalls;
 pub use report::{PublishMissCause, PublishReport};
+pub use send_record::{AccountRecord, EndpointRefusal, LandingFailure, LandingFailureKind, SendRecord, SentAttempt};

@@ -27,6 +27,15 @@ pub(crate) async fn endpoint(view: MockAccount) -> String {
     json_rpc::serve_results(move |request| result(view, request)).await.origin().ascii_serialization()
 }
 
+/// Starts an endpoint that reports `view`, and answers every transaction with the error `message`.
+pub(crate) async fn refusing_endpoint(view: MockAccount, message: &'static str) -> String {
+    let answer = move |request: &Value| match request["method"].as_str() {
+        Some("eth_sendRawTransaction") => json!({"error": {"code": -32000, "message": message}}),
+        _ => json!({"result": result(view, request)}),
+    };
+    json_rpc::serve(move |request| std::future::ready((200, answer(&request)))).await.origin().ascii_serialization()
+}
+
 /// Connects an L1 client to the mock endpoints at `urls`.
 pub(crate) async fn l1(urls: &[&String]) -> L1 {
     let config = L1ClientConfig {

@@ -2,6 +2,7 @@
 
 mod attempt;
 mod error;
+mod landing;
 mod outcome;
 mod simulation;
 #[cfg(test)]
@@ -22,7 +23,7 @@ use ollin_l1::{L1, L1Head, L1Receipt};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
@@ -35,6 +36,7 @@ use crate::fees::FeeCaps;
 use crate::first_nonce;
 use crate::job::PublishJob;
 use crate::report::{PublishMissCause, PublishReport};
+use crate::send_record::{LandingFailureKind, SendRecord};
 use crate::sidecar::{self, ProofFormat};
 use crate::signed_bundle::SignedBundle;
 
@@ -97,6 +99,7 @@ pub struct Publisher {
     /// The time of the last failure to start publishing a claimed bundle.
     not_ready_at: Option<Instant>,
     reports: mpsc::Sender<PublishReport>,
+    record: watch::Sender<SendRecord>,
     votes: VotesState,
 }
 
@@ -128,6 +131,7 @@ impl Publisher {
             not_ready: None,
             not_ready_at: None,
             reports,
+            record: watch::Sender::default(),
             votes: VotesState::default(),
         }
     }
@@ -155,6 +159,7 @@ impl Publisher {
                         self.term = term;
                         self.job = None;
                         self.concluded = None;
+                        self.not_ready = None;
                         (self.votes.job, self.votes.concluded) = (None, None);
                         self.hashes.clear();
                         settle_at = Instant::now();
@@ -187,6 +192,11 @@ impl Publisher {
         if self.job.as_ref().is_some_and(|job| job.slot != slot) {
             self.report_missed_slot();
         }
+        if let Some(report) = self.not_ready.take_if(|report| report.slot < slot)
+            && report.cause.may_be_local()
+        {
+            self.note_failure(report.slot, LandingFailureKind::Missed);
+        }
         if view.tip.slot.is_some_and(|tip| tip >= slot) {
             self.read_on_l1 = Some(slot);
             return;
@@ -209,7 +219,7 @@ impl Publisher {
             let Some(duty) = self.bound_bundle(slot) else { return };
             failpoint::reach("bundle-claimed", slot).await;
             match self.start_job(duty).await {
-                Ok(job) => self.job = Some(job),
+                Ok(job) => (self.job, self.not_ready) = (Some(job), None),
                 Err(error) => self.not_ready(slot, &error),
             }
         }
@@ -242,6 +252,7 @@ impl Publisher {
                 if !matches!(error, PublishStepError::Unresolved { .. }) {
                     job.rest(head.hash, self.log.publisher_state(job.publisher));
                 }
+                job.is_rejected_by_rollup |= error.is_rejection_by_rollup();
                 job.note_problem(error.miss_cause(), error.to_string());
             }
         }
@@ -250,6 +261,7 @@ impl Publisher {
 
     fn report_missed_slot(&mut self) {
         if let Some(job) = self.job.take() {
+            self.note_missed(&job);
             let report = job.into_miss_report();
             tracing::warn!(slot = %report.slot, reason = report.detail, "slot missed: its bundle did not land");
             self.send_report(report);
@@ -457,6 +469,7 @@ impl Publisher {
             (true, true) => {}
         }
         job.reverted = job.reverted.saturating_add(1);
+        job.is_rejected_by_rollup = true;
         job.gas_limit = None;
         let reason = format!(
             "attempt {} was mined in L1 block {}, but the rollup did not accept its checkpoint",

@@ -31,6 +31,17 @@ pub enum PublishMissCause {
     Late,
 }
 
+impl PublishMissCause {
+    /// Checks whether the cause may lie with one replica's endpoints, keys or settings. Even the prices and the balance come from
+    /// that replica's endpoints.
+    pub(crate) const fn may_be_local(self) -> bool {
+        match self {
+            Self::NotMined | Self::L1Down | Self::FeesAboveCap | Self::Failed | Self::SignerFailed => true,
+            Self::NoQuorum | Self::Refused | Self::Late => false,
+        }
+    }
+}
+
 /// The latest known reason why a slot's bundle is not on L1 yet.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LatestMissCause(Option<(PublishMissCause, String)>);
@@ -46,6 +57,10 @@ impl LatestMissCause {
         let news = self.0 != noted;
         self.0 = noted;
         news
+    }
+
+    pub(crate) fn may_be_local(&self) -> bool {
+        self.0.as_ref().is_some_and(|(cause, _)| cause.may_be_local())
     }
 
     /// Returns the reason for the final report of a missed slot. The default is that no attempt was mined.

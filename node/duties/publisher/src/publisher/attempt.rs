@@ -7,11 +7,13 @@ use ollin_keystore::{CallParts, SignError, SignedTransaction, TransactionParts};
 use ollin_l1::{L1Head, SendError};
 use ollin_protocol::signature::Signature;
 
+use super::landing::AttemptAge;
 use super::{PublishStepError, Publisher};
 use crate::decide::waits_since;
 use crate::fees::{FeeCaps, L1GasPrices, next_fees_for};
 use crate::job::PublishJob;
 use crate::report::PublishMissCause;
+use crate::send_record::SentAttempt;
 use crate::sidecar;
 
 /// Maximum number of times that a slot's bundle is sent again after it was mined without the rollup accepting its checkpoint.
@@ -98,10 +100,16 @@ impl Publisher {
         tracing::info!(slot = %job.slot, nonce, attempt = recorded.number, fees = %recorded.request.fees, "attempt recorded");
         metrics::counter!("ollin_attempts_total").increment(1);
         failpoint::reach("attempt-recorded", job.slot).await;
-        self.send(job, head, grant).await
+        self.send(job, head, grant, AttemptAge::New).await
     }
 
-    async fn send(&mut self, job: &mut PublishJob, head: &L1Head, grant: AttemptGrant) -> Result<(), PublishStepError> {
+    async fn send(
+        &mut self,
+        job: &mut PublishJob,
+        head: &L1Head,
+        grant: AttemptGrant,
+        age: AttemptAge,
+    ) -> Result<(), PublishStepError> {
         let (nonce, number) = (grant.attempt().request.nonce, grant.attempt().number);
         let blobs = match grant.attempt().request.content {
             AttemptContent::Bundle { .. } | AttemptContent::Calls(_) => Some(job.blobs.clone()),
@@ -116,7 +124,9 @@ impl Publisher {
         }
         let transaction = self.sign(&parts, grant).await?;
         let since = waits_since(head.timestamp, ollin_clock::now().as_secs(), self.schedule.ethereum_slot_duration);
-        match self.l1.send_raw(&transaction.raw(blobs).map_err(SignError::from)?).await {
+        let answer = self.l1.send_raw(&transaction.raw(blobs).map_err(SignError::from)?).await;
+        self.note_answer(job, SentAttempt { nonce, number, hash: transaction.hash }, age, answer.as_ref().err());
+        match answer {
             Ok(_) | Err(SendError::AlreadyKnown) => job.sent(nonce, number, since),
             // L1's mempool may hold a newer attempt, or the nonce may be spent although one endpoint reported it as free. The
             // next poll finds out which.
@@ -168,7 +178,7 @@ impl Publisher {
         let RecordedAttempt { request, number, .. } = newest;
         let grant = self.log.reissue_attempt(request.publisher, request.nonce, *number).await?;
         tracing::info!(slot = %job.slot, nonce = request.nonce, attempt = number, "resuming a recorded attempt");
-        self.send(job, head, grant).await
+        self.send(job, head, grant, AttemptAge::Resumed).await
     }
 }
 

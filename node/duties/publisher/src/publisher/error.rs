@@ -93,6 +93,11 @@ impl PublishStepError {
         matches!(self, Self::Fees(_) | Self::Send(SendError::InsufficientFunds(_)))
     }
 
+    /// Checks whether the rollup contract rejects the checkpoint itself, as it would whichever replica sent it.
+    pub(super) const fn is_rejection_by_rollup(&self) -> bool {
+        matches!(self, Self::Simulation(SimulationError::Refused { .. }))
+    }
+
     pub(super) fn miss_cause(&self) -> PublishMissCause {
         match self {
             Self::L1(_) | Self::FirstNonce(_) | Self::Send(SendError::Unreachable(_)) => PublishMissCause::L1Down,

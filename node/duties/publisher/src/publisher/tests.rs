@@ -23,7 +23,7 @@ use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, ReplicaId};
 use tempfile::TempDir;
 
 use super::*;
-use crate::mock_endpoint::{EMPTY, MockAccount, PUBLISHER, endpoint, l1};
+use crate::mock_endpoint::{EMPTY, MockAccount, PUBLISHER, endpoint, l1, refusing_endpoint};
 
 const ATTESTER: Address = address!("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266");
 /// The well-known development keys of the attester, of an account without ether, and of a funded account.
@@ -81,14 +81,30 @@ impl BoundBundleFixture {
     /// Runs one publisher step against a mock L1 that reports `view`.
     async fn step(&mut self, view: MockAccount) -> Result<PublishPollOutcome, PublishStepError> {
         self.publisher.l1 = l1(&[&endpoint(view).await]).await;
-        let head = L1Head {
-            number: L1BlockNumber::new(5),
-            hash: B256::ZERO,
-            timestamp: ollin_clock::now().as_secs(),
-            base_fee_wei: 1,
-            blob_base_fee_wei: 1,
-        };
-        self.publisher.step(&mut self.job, &head).await
+        self.publisher.step(&mut self.job, &head()).await
+    }
+
+    /// Creates the fixture with a signed bundle, and advances its job once against the endpoints at `urls`.
+    async fn sent_to(urls: &[&String]) -> Self {
+        let mut bound = Self::with(keystore()).await;
+        bound.job.bundle = Some(bound.publisher.sign_bundle(duty(bound.job.slot)).await.unwrap());
+        bound.job.publisher = NEXT;
+        bound.publisher.l1 = l1(urls).await;
+        bound.publisher.advance(&mut bound.job, &head()).await;
+        bound
+    }
+
+    /// Returns the failure that counts against the leader now, and the one that does after the slot's end.
+    fn failures(&self) -> [Option<LandingFailureKind>; 2] {
+        let term = self.publisher.log.role().borrow().active_term().unwrap();
+        let failure = || self.publisher.record.borrow().failure_in(term).map(|failure| failure.kind);
+        let now = failure();
+        self.publisher.note_missed(&self.job);
+        [now, failure()]
+    }
+
+    fn last_refusal(&self) -> Option<String> {
+        Some(self.publisher.record.borrow().accounts.get(&NEXT)?.last_refusal.clone()?.message)
     }
 
     /// Records an attempt for the previous slot's bundle with the given `max_fee_per_gas`, and returns that slot.
@@ -124,6 +140,11 @@ async fn log(directory: &TempDir, slot: Slot) -> SigningLog {
     let active = role.wait_for(|role| role.active_term().is_some());
     tokio::time::timeout(Duration::from_secs(30), active).await.unwrap().unwrap();
     log
+}
+
+fn head() -> L1Head {
+    let timestamp = ollin_clock::now().as_secs();
+    L1Head { number: L1BlockNumber::new(5), hash: B256::ZERO, timestamp, base_fee_wei: 1, blob_base_fee_wei: 1 }
 }
 
 fn duty(slot: Slot) -> Duty {
@@ -311,6 +332,52 @@ async fn the_publisher_account_does_not_change_once_it_has_an_attempt_for_the_sl
     let refused = bound.step(MockAccount { balance: COST, ..MockAccount::default() }).await;
     assert!(matches!(refused, Err(PublishStepError::Sign(_))), "what it has begun with is to be sent again: {refused:?}");
     assert_eq!(bound.job.publisher, EMPTY, "both may be mined");
+}
+
+const FUNDED: MockAccount = MockAccount { count: 0, has_receipt: false, balance: COST };
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_attempt_that_all_endpoints_refuse_counts_against_the_leader_at_once() {
+    let url = refusing_endpoint(FUNDED, "no blobs\nfor /v3/0123secret").await + "/v3/0123secret";
+    let bound = BoundBundleFixture::sent_to(&[&url]).await;
+    assert_eq!(bound.failures(), [Some(LandingFailureKind::Refused); 2]);
+    assert_eq!(bound.last_refusal().unwrap(), "refused: no blobs for /v3/...");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_attempt_that_one_endpoint_takes_counts_against_the_leader_only_if_it_stays_unmined() {
+    let refusing = refusing_endpoint(FUNDED, "no blobs").await;
+    for taking in [endpoint(FUNDED).await, refusing_endpoint(FUNDED, "already known").await] {
+        let bound = BoundBundleFixture::sent_to(&[&refusing, &taking]).await;
+        assert_eq!((bound.failures(), bound.last_refusal()), ([None, Some(LandingFailureKind::Missed)], None));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missed_slot_without_a_pending_attempt_counts_unless_no_replica_could_have_landed_it() {
+    let poor = BoundBundleFixture::sent_to(&[&endpoint(MockAccount::default()).await]).await;
+    assert_eq!(poor.failures(), [None, Some(LandingFailureKind::Missed)], "the endpoint may be wrong about the balance");
+
+    let mut late = BoundBundleFixture::new().await;
+    late.job.note_problem(PublishMissCause::Late, String::new());
+    assert_eq!(late.failures(), [None, None]);
+
+    let mut reverted = late;
+    reverted.record_earlier(1).await;
+    let mut attempt = reverted.attempts().remove(0);
+    attempt.request.slot = reverted.job.slot;
+    let receipt = L1Receipt {
+        transaction: B256::ZERO,
+        block: L1BlockNumber::new(5),
+        block_hash: B256::ZERO,
+        succeeded: true,
+        checkpoint_proposed: false,
+        proposed: Vec::new(),
+        gas_used: 1,
+        effective_gas_price_wei: 1,
+    };
+    reverted.publisher.handle_mined(&mut reverted.job, Some((attempt, receipt)));
+    assert_eq!(reverted.failures(), [None, None], "the endpoints have delivered the transaction");
 }
 
 #[test]
