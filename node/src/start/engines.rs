@@ -15,7 +15,7 @@ use ollin_duty_monitor::missed::{self, DutyFeeds};
 use ollin_gossip::Gossip;
 use ollin_keystore::{OutletRecord, UnboundKeystore};
 use ollin_l1::L1;
-use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle, signers};
+use ollin_leader_policy::{ChainHandles, LandingReports, LeaderPolicyHandle, signers};
 use ollin_publisher::{Publisher, PublisherConfig};
 use ollin_rollup_connector::{CanonicalRollup, ConnectedRollup, RegistryFollower, RollupSource, ServedRollupsUpdater};
 use ollin_sequencer::{DraftExecutor, DraftSender, ProposerConfig, Sequencer};
@@ -99,6 +99,7 @@ impl Engines<'_> {
             l1: Arc::new(SetOnce::new_with(l1)),
             archiver,
             keystore,
+            landing: LandingReports::default(),
             is_witness: config.cluster.witness,
             peers: p2p.map(P2pResources::peers),
         })
@@ -202,7 +203,8 @@ impl Engines<'_> {
         let votes = Votes::new(log.clone(), keystore(), l1.clone(), archiver.clone(), config.votes.clone());
         spawn(tasks, "votes", ok(votes.clone().run(chain.horizon.clone(), shutdown.clone())));
         let publisher = Publisher::new(log.clone(), keystore(), l1.clone(), archiver.clone(), engine, reports.publisher)
-            .with_votes(votes.ready_calls(), timetable.publish_deadline);
+            .with_votes(votes.ready_calls(), timetable.publish_deadline)
+            .with_record(chain.landing.record().clone());
         spawn(tasks, "publisher", ok(publisher.run(shutdown.clone())));
         Ok(BlockBuildingHandles { transactions, draft_sender, votes, gossip })
     }

@@ -10,6 +10,8 @@ use ollin_keystore::Keystore;
 use ollin_l1::{L1, RollupBasics, ServedRollups};
 use tokio::sync::{SetOnce, watch};
 
+use crate::landing::LandingReports;
+
 /// A replica's handles to L1, to the data synced from L1, and to its signing keys.
 #[derive(Clone)]
 pub struct ChainHandles {
@@ -31,6 +33,8 @@ pub struct ChainHandles {
     pub archiver: Option<ArchiverHandle>,
     /// The keystore, which may be empty.
     pub keystore: Arc<Keystore>,
+    /// The results of the replicas' own L1 transactions. They stay empty on a replica that builds no blocks.
+    pub landing: LandingReports,
     /// True if this replica is a witness. A witness may read L1 but never signs.
     pub is_witness: bool,
     /// The number of this replica's p2p peers, or `None` if p2p is off.

@@ -9,6 +9,8 @@
 //!    it turns each report into a fitness class, and the classes into a decision to stay or to hand over.
 //! 3. [`LeaderPolicy`], the main loop, waits for a safe moment in the slot and then starts the transfer.
 //!
+//! A leader whose transactions do not land on L1 gives way whatever its class. The `landing` module decides that.
+//!
 //! An operator's request to transfer or drain reaches the same loop through a [`LeaderPolicyHandle`].
 
 mod chain_handles;
@@ -19,6 +21,7 @@ mod fuzz;
 mod handle;
 mod health_collector;
 mod l1_wait;
+mod landing;
 mod leader_history;
 mod leader_progress;
 mod network_reports;
@@ -35,6 +38,7 @@ mod timers;
 pub use chain_handles::ChainHandles;
 pub use cluster_fitness::ClusterFitness;
 pub use handle::LeaderPolicyHandle;
+pub use landing::LandingReports;
 pub use leader_history::LeaderHistory;
 pub use policy::{LeaderPolicy, LeaderPolicyParts};
 pub use reports::{HealthReports, MemberHealth};

@@ -8,7 +8,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ollin_consensus::{RaftTimers, SigningLog};
+use ollin_consensus::{HandOverError, HandedOver, RaftTimers, SigningLog};
 use ollin_link::ServiceRequest;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId};
 use ollin_schema::RefusalCode;
@@ -22,6 +22,7 @@ use crate::cluster_fitness::{ClusterFitness, reasons};
 use crate::fitness::{FitnessClass, HandOverDecision, LeaveIntent, StayReason};
 use crate::handle::{LeaderPolicyHandle, PolicyMessage};
 use crate::health_collector::HealthCollector;
+use crate::landing::{LandingDecision, LandingWatch};
 use crate::reports::HealthReports;
 use crate::request::{LeaderChangeRequest, LeaderChangeResponse, REQUEST_SERVICE, refuse};
 use crate::safe_point;
@@ -71,6 +72,7 @@ pub struct LeaderPolicy {
     parts: LeaderPolicyParts,
     selector: LeaderSelector,
     readings: HealthCollector,
+    landing: LandingWatch,
     leaving: LeaveIntent,
     pending: Option<PendingHandOver>,
     requests: mpsc::Receiver<PolicyMessage>,
@@ -96,6 +98,7 @@ impl LeaderPolicy {
         let leadership = Self {
             selector: LeaderSelector::new(parts.log.clone(), parts.reports.clone(), settings),
             readings,
+            landing: LandingWatch::new(&parts.log, parts.chain.as_ref()),
             leaving: LeaveIntent::No,
             pending: None,
             requests: orders,
@@ -112,6 +115,7 @@ impl LeaderPolicy {
         tokio::select! {
             () = handle.serve(asks) => {}
             () = self.selector.observe_network(ollin_clock::now) => {}
+            () = self.landing.exchange() => {}
             () = self.poll_until(shutdown) => {}
         }
     }
@@ -256,7 +260,11 @@ impl LeaderPolicy {
 
     async fn poll(&mut self) {
         self.announce_l1_head();
-        let (classes, decision) = self.selector.poll(self.readings.report(self.leaving));
+        let report = self.readings.report(self.leaving);
+        let signs = report.signs;
+        self.selector.doubted = self.landing.doubted();
+        let (classes, decision) = self.selector.poll(report);
+        let landing = self.landing.poll(&classes, signs, &self.selector.rules);
         if self.pending.is_none()
             && let Some(HandOverDecision::HandOver { to, class }) = decision
         {
@@ -265,7 +273,16 @@ impl LeaderPolicy {
             let cause = if is_ordered { HandOverCause::Requested } else { HandOverCause::Fitness };
             self.schedule_hand_over(Some(to), cause, format!("it is {} ({reasons}) and replica {to} is {class}", classes.own.0));
         }
-        self.view.send_replace(self.section(&classes, decision));
+        if self.pending.is_none()
+            && let Some(LandingDecision::GiveWay { to, failure }) = landing
+        {
+            self.schedule_hand_over(Some(to), HandOverCause::Landing(failure), failure.kind.to_string());
+        }
+        let mut section = self.section(&classes, decision);
+        if let Some(landing) = landing.filter(|_| self.pending.is_none()) {
+            section.decision = Some(landing.to_string());
+        }
+        self.view.send_replace(section);
         let is_time = |pending: &PendingHandOver| {
             !classes.works || safe_point::is_safe(&self.parts.log, self.parts.chain.as_ref()) || Instant::now() >= pending.until
         };
@@ -276,9 +293,8 @@ impl LeaderPolicy {
 
     async fn run_hand_over(&mut self, classes: &ClusterFitness) {
         let Some(pending) = self.pending.take() else { return };
-        let log = &self.parts.log;
         let answer = match pending.to.map_or_else(|| self.successor(classes), Ok) {
-            Ok(to) => match self.selector.hand_over(to, pending.cause).await {
+            Ok(to) => match self.hand_over(to, pending.cause).await {
                 Ok(handed) => {
                     let message = format!("replica {} leads, after {} ms", handed.to, handed.took.as_millis());
                     tracing::info!(to = %handed.to, because = pending.because, "leadership handed over");
@@ -291,13 +307,23 @@ impl LeaderPolicy {
             },
             Err(refusal) => refusal,
         };
-        log.leadership().set_may_start_slots(true);
+        self.parts.log.leadership().set_may_start_slots(true);
         for reply in pending.replies {
             let _ = reply.send(answer.clone());
         }
         for stop in pending.stops {
             let _ = stop.send(());
         }
+    }
+
+    async fn hand_over(&mut self, to: ReplicaId, cause: HandOverCause) -> Result<HandedOver, HandOverError> {
+        let HandOverCause::Landing(failure) = cause else { return self.selector.hand_over(to, cause).await };
+        self.landing.begin_giving_way(failure);
+        let outcome = self.selector.hand_over(to, cause).await;
+        if outcome.is_err() {
+            self.landing.note_failed_transfer(to);
+        }
+        outcome
     }
 
     fn section(&self, classes: &ClusterFitness, decision: Option<HandOverDecision>) -> LeadershipSection {

@@ -9,13 +9,15 @@ use ollin_consensus::{HandOverError, HandOverRefusal, HandedOver, RaftTimers, Ro
 use ollin_guard::{AttesterState, Usage};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
+use ollin_publisher::LandingFailure;
 
 use crate::cluster_fitness::ClusterFitness;
 use crate::fitness::{
     Assessment, ClusterBaseline, DebounceDelays, DebouncedClass, FitnessClass, HandOverDecision, HandOverHistory, HandOverInputs,
-    HandOverRules, HealthReport, LeaveIntent, NetworkProblem, StayReason, decide, should_skip_election,
+    HandOverRules, HealthReport, LeaveIntent, NetworkProblem, StayReason, should_skip_election,
 };
 use crate::l1_wait::L1Wait;
+use crate::landing::DoubtedReplicas;
 use crate::leader_progress::{LeaderFailure, LeaderProgress};
 use crate::path_check::PathChecker;
 use crate::reports::{HealthReports, MemberHealth};
@@ -31,6 +33,7 @@ pub struct LeaderSelector {
     reports: HealthReports,
     settings: SelectorSettings,
     pub(crate) rules: HandOverRules,
+    pub(crate) doubted: DoubtedReplicas,
     debounced: BTreeMap<ReplicaId, DebouncedClass>,
     /// The replicas that failed to take over, each with the time until which it is not chosen again.
     declined: BTreeMap<ReplicaId, Instant>,
@@ -75,6 +78,9 @@ pub enum HandOverCause {
     Fitness,
     /// An operator requested the hand-over, or the process is shutting down.
     Requested,
+    /// The leader has not landed a transaction. Each replica does this only once until a checkpoint lands, so it needs no backoff
+    /// and must not delay a hand-over for fitness.
+    Landing(LandingFailure),
 }
 
 impl Tenure {
@@ -105,6 +111,7 @@ impl LeaderSelector {
             reports,
             settings,
             rules: HandOverRules::for_slots(millis(settings.slot)),
+            doubted: DoubtedReplicas::default(),
             debounced: BTreeMap::new(),
             declined: BTreeMap::new(),
             progress: LeaderProgress::default(),
@@ -168,7 +175,7 @@ impl LeaderSelector {
         let outcome = match cause {
             HandOverCause::Fitness if must_abstain => leadership.give_way(to).await,
             HandOverCause::Fitness => leadership.hand_over_by_fitness(to).await,
-            HandOverCause::Requested => leadership.hand_over(to).await,
+            HandOverCause::Requested | HandOverCause::Landing(_) => leadership.hand_over(to).await,
         };
         // A replica that is still the leader must be free to try another successor.
         let still_leads = outcome.is_err() && leadership.leader() == Some(self.log.replica());
@@ -225,7 +232,8 @@ impl LeaderSelector {
                 other.age_ms = if network.has_report_of(other.id) { 0 } else { other.age_ms };
             }
         }
-        decide(&HandOverInputs { now_ms, own, others: &others, history: &self.history(classes, now_ms) }, &self.rules)
+        self.doubted
+            .decide(&HandOverInputs { now_ms, own, others: &others, history: &self.history(classes, now_ms) }, &self.rules)
     }
 
     /// Returns the time on the clock of the hand-overs' history. It is offset by one window, so that earlier times stay positive.
