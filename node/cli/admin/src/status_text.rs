@@ -6,6 +6,7 @@ mod details;
 mod duties;
 mod members;
 mod pace;
+mod publishers;
 #[cfg(test)]
 mod tests;
 

@@ -1,14 +1,16 @@
 //! The balances of the accounts that pay for L1 transactions. They need calls to L1, so a task of its own reads them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::SigningLog;
 use ollin_leader_policy::ChainHandles;
-use ollin_schema::view::{ClusterStatus, PublisherBalance, StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterStatus, NativePublisher, PublisherBalance, StatusWarning, WarningCode};
 use ollin_text::counted;
 use tokio::sync::watch;
+
+use crate::publishers;
 
 /// The balance below which a publisher needs ether. It is 0.1 ether, the minimum that the operators' guide recommends.
 const LOW_BALANCE_WEI: u128 = 100_000_000_000_000_000;
@@ -23,18 +25,32 @@ const MAX_LISTED: usize = 16;
 #[derive(Default)]
 pub(crate) struct Balances {
     native: BTreeMap<Address, u128>,
+    /// The transaction counts on L1 of the native publishers that the log has not used yet.
+    unused_counts: BTreeMap<Address, u64>,
     /// The accounts for which this replica signs the transactions of official nodes, poorest first.
     official: Vec<PublisherBalance>,
 }
 
 /// Reads the balances of the publishers of a replica that builds blocks, forever. Does nothing on any other replica.
-pub(crate) async fn watch_native(chain: Option<ChainHandles>, balances: watch::Sender<Balances>) {
+pub(crate) async fn watch_native(chain: Option<ChainHandles>, log: SigningLog, balances: watch::Sender<Balances>) {
     let Some(ChainHandles { l1, archiver: Some(_), keystore, .. }) = chain else { return std::future::pending().await };
     let l1 = l1.wait().await;
     loop {
         for publisher in keystore.publishers() {
-            if let Ok(balance) = l1.balance(publisher).await {
-                balances.send_modify(|balances| balances.native.extend([(publisher, balance.saturating_to())]));
+            let Ok(balance) = l1.balance(publisher).await else { continue };
+            let balance_wei = balance.saturating_to();
+            balances.send_modify(|balances| {
+                // An account's nonce changes only together with its balance.
+                if balances.native.insert(publisher, balance_wei) != Some(balance_wei) {
+                    balances.unused_counts.remove(&publisher);
+                }
+            });
+            let is_counted = balances.borrow().unused_counts.contains_key(&publisher);
+            if !is_counted
+                && log.publisher_state(publisher).next_nonce.is_none()
+                && let Ok(count) = l1.transaction_count(publisher).await
+            {
+                balances.send_modify(|balances| balances.unused_counts.extend([(publisher, count)]));
             }
         }
         tokio::time::sleep(NATIVE_POLL_INTERVAL).await;
@@ -71,6 +87,14 @@ pub(crate) async fn watch_official(chain: Option<ChainHandles>, log: SigningLog,
 }
 
 impl Balances {
+    /// Describes the publishers from which this replica can send its own transactions.
+    pub(crate) fn native_publishers(&self, log: &SigningLog, chain: Option<&ChainHandles>) -> Vec<NativePublisher> {
+        let Some(ChainHandles { archiver: Some(_), keystore, landing, .. }) = chain else { return Vec::new() };
+        let official = BTreeSet::from_iter(self.official.iter().map(|publisher| publisher.address));
+        let native = keystore.publishers().into_iter().filter(|address| !official.contains(address));
+        native.map(|address| publishers::describe(log, landing, address, self.unused_counts.get(&address).copied())).collect()
+    }
+
     /// Adds the balances, a warning for each native publisher that needs ether, and advice for those of official nodes.
     pub(crate) fn add_to(&self, status: &mut ClusterStatus) {
         let is_official = |address: &Address| self.official.iter().any(|publisher| publisher.address == *address);

@@ -28,6 +28,7 @@ mod nodes;
 mod official;
 mod opinion_exchange;
 mod p2p;
+mod publishers;
 mod readiness;
 mod rewards;
 mod rollup;
@@ -233,7 +234,7 @@ impl StatusFeed {
 
     /// Gathers the status periodically until `shutdown`.
     pub async fn run(self, shutdown: CancellationToken) {
-        let balances = balances::watch_native(self.sources.chain.clone(), self.balances.clone());
+        let balances = balances::watch_native(self.sources.chain.clone(), self.sources.log.clone(), self.balances.clone());
         let listed = members::read_cluster_file(self.sources.cluster_file.clone(), self.listed.clone());
         let StatusSources { chain, log, wants_p2p, .. } = &self.sources;
         let committee = committee::watch(chain.clone(), log.clone(), *wants_p2p, self.committee_warning.clone());
@@ -460,6 +461,7 @@ impl StatusFeed {
             next_duties: Some(next_duties),
             last_duties: self.sources.last_duties.borrow().clone().into(),
             publishers: Vec::new(),
+            native_publishers: self.balances.borrow().native_publishers(log, chain.as_ref()),
             released: self.released(),
             halted: view.halted.clone(),
             frozen: view.frozen.iter().map(frozen).collect(),

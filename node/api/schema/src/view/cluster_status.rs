@@ -14,6 +14,7 @@ use super::leadership::LeadershipSection;
 use super::next_duties::{NextDuties, SlotDuties};
 use super::official_nodes::{KnownNode, OfficialNodesSection};
 use super::phase::ClusterPhase;
+use super::publishers::NativePublisher;
 use super::rollup::{RollupSummary, SearchProgress};
 use super::slashing::SlashingSection;
 use super::stake::{CheckpointReward, StakeSection};
@@ -116,6 +117,10 @@ pub struct ClusterStatus {
     pub last_duties: Vec<SlotDuties>,
     /// The accounts that pay for L1 transactions, with their balances.
     pub publishers: Vec<PublisherBalance>,
+    /// The nonces, pending transactions and last refusals of the native attesters' publishers. *Only with the admin key or the
+    /// metrics key.*
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub native_publishers: Vec<NativePublisher>,
     /// The last [`RECENT_SLOTS`] slots for which the cluster sent out signatures, oldest first.
     pub released: Vec<ReleasedSlot>,
     /// The reason why this replica has stopped granting claims, such as a damaged log. It is `null` if the replica has not
@@ -142,6 +147,7 @@ impl ClusterStatus {
     /// votes name removed.
     pub fn summary(&self) -> Self {
         let mut summary = Self { stake: None, wrong_coinbases: Vec::new(), next_duties: None, ..self.clone() };
+        summary.native_publishers.clear();
         for member in &mut summary.members {
             member.address = None;
         }
@@ -176,9 +182,11 @@ impl ClusterStatus {
         summary
     }
 
-    /// Returns the status for a reader with the metrics key, which adds the coming duties and the nodes' names to the summary.
+    /// Returns the status for a reader with the metrics key, which adds the coming duties, the nodes' names and the publishers'
+    /// transactions to the summary.
     pub fn for_monitoring(&self) -> Self {
         let mut shown = Self { next_duties: self.next_duties.clone(), ..self.summary() };
+        shown.native_publishers = self.native_publishers.iter().map(NativePublisher::for_monitoring).collect();
         shown.next_duties.iter_mut().flat_map(|next| &mut next.rollups).for_each(|rollup| rollup.error = None);
         if let Some((shown, full)) = shown.official_nodes.as_mut().zip(self.official_nodes.as_ref()) {
             shown.liveness = full.liveness.iter().map(|known| KnownNode { login: None, ..known.clone() }).collect();

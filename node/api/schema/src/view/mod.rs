@@ -16,6 +16,7 @@ mod node_description;
 mod official_nodes;
 mod p2p;
 mod phase;
+mod publishers;
 mod quorum;
 mod rollup;
 #[cfg(any(test, feature = "sample"))]
@@ -49,6 +50,7 @@ pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddres
 pub use official_nodes::{AttestersWithoutNode, KnownNode, OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
 pub use p2p::{AttestationTally, P2pSection};
 pub use phase::{ClusterPhase, LogPhase};
+pub use publishers::{NativePublisher, PendingContent, PendingTransaction, PublisherRefusal};
 pub use quorum::QuorumLoss;
 pub use rollup::{RollupAdded, RollupSummary, SearchProgress};
 pub use slashing::{SlashingSection, SlashingStage, SlashingState, SlashingTarget};

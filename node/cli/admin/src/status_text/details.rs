@@ -8,6 +8,7 @@ use ollin_stake::display::date;
 use ollin_text::counted;
 
 use super::builder::StatusTextBuilder;
+use super::publishers::append_transactions;
 use super::{duty_label, members};
 
 const WEI_PER_ETHER: u128 = 1_000_000_000_000_000_000;
@@ -71,6 +72,7 @@ pub(super) fn append(text: &mut StatusTextBuilder, status: &ClusterStatus) {
 
     let publishers = status.publishers.iter().map(|publisher| vec![publisher.address.to_string(), ether(publisher.balance_wei)]);
     text.table("publishers", &["address", "ETH"], &publishers.collect::<Vec<_>>());
+    append_transactions(text, status);
 
     let first = status.released.len().saturating_sub(SLOTS_SHOWN);
     let released: Vec<_> = status.released[first..].iter().map(released_row).collect();
