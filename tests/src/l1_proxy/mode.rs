@@ -43,6 +43,8 @@ pub enum L1ProxyMode {
     OtherSlotDuration,
     /// The proxy acknowledges submitted transactions but does not forward them.
     DropSends,
+    /// The proxy rejects every submitted transaction for its blobs, with a message that contains [`Self::ECHOED_KEY`].
+    RefuseSends,
     /// The proxy rejects every submitted transaction as an underpriced replacement.
     Underpriced,
     /// The proxy rejects every submitted transaction as "already known", without forwarding it.
@@ -50,6 +52,9 @@ pub enum L1ProxyMode {
 }
 
 impl L1ProxyMode {
+    /// An API key for the path of the proxy's URL. Providers repeat theirs in error messages.
+    pub const ECHOED_KEY: &str = "0123-api-key";
+
     /// The modes in which the proxy returns false data about the chain.
     pub const LIES: [Self; 6] =
         [Self::NoLogs, Self::NoTransactions, Self::NonceAhead, Self::NonceBehind, Self::AllFinal, Self::FutureTimestamps];
@@ -79,6 +84,7 @@ impl L1ProxyMode {
                 Some(json!({"result": format!("{:#066x}", 60)}))
             }
             (Self::DropSends, "eth_sendRawTransaction") => Some(json!({"result": hash_of(&raw())})),
+            (Self::RefuseSends, "eth_sendRawTransaction") => Some(error(&format!("{} may send no blobs", Self::ECHOED_KEY))),
             (Self::Underpriced, "eth_sendRawTransaction") => Some(error("replacement transaction underpriced")),
             (Self::AlreadyKnown, "eth_sendRawTransaction") => Some(error("already known")),
             _ => None,

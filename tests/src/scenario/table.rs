@@ -46,6 +46,8 @@ pub const SCENARIOS: &[Scenario] = &[
         body: InWorld(Signing, |world, _| Box::pin(leadership::play_sigterm(world))) },
     Scenario { name: "leader-loses-l1", rollup: Failover,
         body: InWorld(Signing, |world, _| Box::pin(leadership::play_unfit(world))) },
+    Scenario { name: "nothing-lands", rollup: Failover,
+        body: InWorld(Unstarted, |world, _| Box::pin(leadership::play_nothing_lands(world))) },
     Scenario { name: "fit-again", rollup: Failover,
         body: InWorld(Signing, |world, _| Box::pin(leadership::play_cured(world))) },
     Scenario { name: "hung-disk", rollup: Failover,
