@@ -39,7 +39,13 @@ struct HashedKeyList {
 /// Keeps `comparison` current, forever. A replica without a `keystore` only asks.
 pub(crate) async fn run(log: SigningLog, keystore: Option<Arc<Keystore>>, comparison: watch::Sender<KeyComparison>) {
     let (link, mut requests) = log.link(KEYS_SERVICE);
-    let read_own = || keystore.as_ref().map(|keystore| own_keys(keystore, &log));
+    let mut latest = None;
+    let mut read_own = || {
+        let keystore = keystore.as_ref()?;
+        let inputs = (*log.applied().borrow(), keystore.condition());
+        latest.take_if(|(known, _): &mut (_, HashedKeyList)| *known != inputs);
+        Some(latest.get_or_insert_with(|| (inputs, own_keys(keystore, &log))).1.clone())
+    };
     let own = watch::Sender::new(read_own());
     let answer = async {
         while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {

@@ -368,13 +368,19 @@ impl StatusFeed {
 
     /// Returns the attesters in use with whose keys no replica is known to sign.
     fn keyless_attesters(&self, status: &ClusterStatus) -> BTreeSet<Address> {
-        let listed = BTreeSet::from_iter(self.keys.borrow().attesters());
+        // Both lists are sorted, so one pass compares them.
+        let listed = self.keys.borrow().listed();
+        let mut listed = listed.iter().peekable();
+        let mut is_listed = |attester: &Address| {
+            while listed.next_if(|other| *other < attester).is_some() {}
+            listed.peek() == Some(&attester)
+        };
         // The lists are up to two seconds old, and empty at the start.
         let signs_here = |attester: &Address| {
             let keystore = self.sources.chain.as_ref().map(|chain| &chain.keystore);
             keystore.is_some_and(|keystore| keystore.holds(attester) && keystore.signer_fault(attester).is_none())
         };
-        status.attesters.iter().filter(|attester| !listed.contains(*attester) && !signs_here(attester)).copied().collect()
+        status.attesters.iter().filter(|attester| !is_listed(attester) && !signs_here(attester)).copied().collect()
     }
 
     fn archiver(&self) -> Option<&ArchiverHandle> {
