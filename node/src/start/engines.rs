@@ -29,7 +29,7 @@ use super::p2p::P2pResources;
 use super::task::{Tasks, ok, spawn};
 use super::transactions::Transactions;
 
-/// The time allowed for one claim. After that its outcome counts as unknown.
+/// The time allowed for one claim in a quick cluster, which the pace stretches. After that its outcome counts as unknown.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The context for spawning the tasks that use L1 and the keys.

@@ -480,6 +480,6 @@ impl Publisher {
     }
 
     fn deadline(&self) -> Instant {
-        Instant::now() + self.config.claim_timeout
+        Instant::now() + self.log.pace().stretch(self.config.claim_timeout)
     }
 }
