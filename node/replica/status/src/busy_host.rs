@@ -2,7 +2,7 @@
 //! network or L1 for that.
 
 use ollin_consensus::Slowness;
-use ollin_schema::view::{ClusterStatus, L1Section, StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterStatus, L1Section, RestartEffect, StatusWarning, WarningCode};
 
 /// The greatest age of L1's head, in seconds, that waits for the processor explain. An older head is a fault of its own.
 const MAX_EXPLAINED_HEAD_AGE_S: i64 = 60;
@@ -12,7 +12,8 @@ pub(crate) fn explains_l1_delays(slowness: &Slowness, l1: &L1Section) -> bool {
     slowness.waits_for_processor && l1.clock_skew_s.is_some_and(|age_s| (0..=MAX_EXPLAINED_HEAD_AGE_S).contains(&age_s))
 }
 
-/// Puts the warning `busy_host` in the place of the warnings that it explains, if this replica waits for the processor.
+/// Puts one warning in the place of those that it explains, if this replica waits for the processor. A fault behind them may be real,
+/// so the new warning holds a restart of the other replicas if one of them did.
 pub(crate) fn replace_warnings(status: &mut ClusterStatus, slowness: &Slowness) {
     use WarningCode::{
         L1Endpoint, NoSuccessor, NotReached, PathFails, SignerSearch, SlashingUnreadable, TimeBorrowed, Unreachable,
@@ -21,11 +22,13 @@ pub(crate) fn replace_warnings(status: &mut ClusterStatus, slowness: &Slowness) 
         return;
     }
     let is_l1_explained = explains_l1_delays(slowness, &status.l1);
-    status.warnings.retain(|StatusWarning { code, .. }| {
+    let explained = Vec::from_iter(status.warnings.extract_if(.., |StatusWarning { code, .. }| {
         let blames_network = matches!(code, PathFails | NotReached | Unreachable | NoSuccessor);
         let blames_l1 = matches!(code, L1Endpoint | TimeBorrowed | SignerSearch | SlashingUnreadable);
-        !(blames_network || (blames_l1 && is_l1_explained))
-    });
+        blames_network || (blames_l1 && is_l1_explained)
+    }));
+    let holds_restart = explained.iter().any(|warning| warning.code.meaning().restart == RestartEffect::HoldsRestart);
+    let code = if holds_restart { WarningCode::StarvedHost } else { WarningCode::BusyHost };
     // Without its warning `unreachable`, a member that does not answer needs its own line among the reasons.
     status.unreachable_members.clear();
     let message = format!(
@@ -33,14 +36,16 @@ pub(crate) fn replace_warnings(status: &mut ClusterStatus, slowness: &Slowness) 
          of the processor, or move other work off its host",
         slowness.stall.as_millis()
     );
-    status.warnings.insert(0, StatusWarning { code: WarningCode::BusyHost, message });
+    status.warnings.insert(0, StatusWarning { code, message });
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use super::WarningCode::{BusyHost, Frozen, L1Endpoint, NotReached, PathFails, PortsClosed, TimeBorrowed, Unreachable};
+    use super::WarningCode::{
+        BusyHost, Frozen, L1Endpoint, NotReached, PathFails, PortsClosed, StarvedHost, TimeBorrowed, Unreachable,
+    };
     use super::*;
     use crate::failover::tests::healthy;
 
@@ -58,7 +63,7 @@ mod tests {
     #[test]
     fn a_busy_replica_shows_one_warning_in_place_of_those_that_blame_the_network_or_l1() {
         let blaming = [PathFails, NotReached, Unreachable, L1Endpoint, TimeBorrowed];
-        assert_eq!(shown(&blaming, &BUSY, Some(14)), [BusyHost]);
+        assert_eq!(shown(&blaming, &BUSY, Some(14)), [StarvedHost], "a restart must still wait");
         assert_eq!(shown(&[], &BUSY, Some(14)), [BusyHost]);
         assert_eq!(shown(&blaming, &Slowness { waits_for_processor: false, ..BUSY }, Some(14)), blaming);
     }

@@ -96,7 +96,7 @@ async fn stall_again_and_again(world: &World) -> Result<()> {
 
 async fn observe_busy_hosts(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
     sleep_until_ms(now_ms() + ADAPTATION_MS).await;
-    let is_busy = |status: &Value| status["warnings"][0]["code"] == "busy_host";
+    let is_busy = |status: &Value| matches!(status["warnings"][0]["code"].as_str(), Some("busy_host" | "starved_host"));
     for id in world.ids() {
         let status = world.wait_for_status(id, "the warning busy_host", is_busy).await?;
         let warnings = status["warnings"].to_string();

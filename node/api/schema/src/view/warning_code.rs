@@ -138,9 +138,13 @@ warning_codes! {
     Drained = "drained":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// This replica [waits for the processor](#a-replica-is-slow) again and again. Give it a larger share, or move other work
-    /// off its host. The warning replaces those about the network and L1 that such waits cause.
+    /// off its host.
     BusyHost = "busy_host":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
+    /// This replica [waits for the processor](#a-replica-is-slow), and its checks of the network or of L1 fail. Relieve its host
+    /// first, and see whether they still do.
+    StarvedHost = "starved_host":
+        Ready, CanSign, DoctorWarns, HoldsRestart, Public, BothModes, ["OllinWarning"];
     /// The L1 node is still syncing, or has not responded since this replica started. A drop-in replica
     /// [goes on with another replica's time](clocks.md#time-without-l1) if it can, as the message says. Otherwise it only
     /// votes in Raft until L1 is ready.

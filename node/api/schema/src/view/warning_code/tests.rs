@@ -82,8 +82,8 @@ fn the_warnings_keep_their_released_verdicts() {
     );
     assert_eq!(
         codes_where(|row| row.restart == HoldsRestart),
-        "not_created not_reached unreachable path_fails behind recovering doubtful diverged l1_missing time_borrowed \
-         certificate secrets_revoked catching_up signer ports_closed key_removed hardware_module"
+        "not_created not_reached unreachable path_fails behind recovering doubtful diverged starved_host l1_missing \
+         time_borrowed certificate secrets_revoked catching_up signer ports_closed key_removed hardware_module"
     );
     assert_eq!(
         codes_where(|row| row.audience == AdminOnly),
