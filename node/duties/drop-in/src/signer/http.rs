@@ -106,7 +106,7 @@ pub(crate) async fn serve_http(arrival: AcceptedConnection, access: &AccessContr
             _ = serving.as_mut() => return,
             () = backend.wants_closed(*kind) => {}
         }
-    } else if login.is_some() {
+    } else if access.login_keys.is_some() && login.is_some() {
         // Otherwise one login's unfinished requests could use up the file descriptors of all others.
         return tracing::debug!(%peer, "a login has too many connections to the signer port");
     }
