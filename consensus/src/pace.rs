@@ -46,6 +46,9 @@ impl Pace {
     /// The pace of a cluster for which the configured timers suffice.
     pub const QUICK: Self = Self { step: Duration::ZERO };
 
+    /// The ceiling of the pace.
+    pub(crate) const SLOWEST: Self = Self { step: SLOWEST_STEP };
+
     /// Returns the pace at which a round trip and a sync together may take `step`.
     pub fn of_step(step: Duration) -> Self {
         Self { step: step.min(SLOWEST_STEP) }

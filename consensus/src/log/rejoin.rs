@@ -11,6 +11,7 @@ use ollin_planted::{Fault, planted};
 use ollin_text::comma_separated;
 use tokio_util::sync::CancellationToken;
 
+use crate::pace::Pace;
 use crate::primitives::error_chain::format_error_chain;
 use crate::primitives::incarnation::RaftId;
 use crate::raft::Raft;
@@ -143,8 +144,9 @@ impl RecoveryTask {
                 RollCallOutcome::Ready(terms) => {
                     self.recovery.set_missing(Default::default());
                     let since = *enough_since.get_or_insert_with(runtime::now);
-                    let in_flight = terms.unheard.iter().map(|id| self.shared.patience_with(*id, IN_FLIGHT_TIMEOUT)).max();
-                    if terms.unheard.is_subset(&excuses) || Some(runtime::elapsed(since)) >= in_flight {
+                    // The pace of a silent voter is unknown.
+                    let in_flight = Pace::SLOWEST.extend(IN_FLIGHT_TIMEOUT);
+                    if terms.unheard.is_subset(&excuses) || runtime::elapsed(since) >= in_flight {
                         return Ok(terms);
                     }
                 }
@@ -182,7 +184,7 @@ impl RecoveryTask {
             known.flat_map(|known| &known.membership.members).map(|(id, member)| (*id, member.name)).collect();
         self.recovery.learn_names(&listed);
         let asked = listed.into_iter().filter(|(id, _)| *id != own).map(|(id, name)| async move {
-            match self.client.call(id, Lane::Heartbeat, request(), self.shared.patience_with(id, REQUEST_TIMEOUT)).await {
+            match self.client.call(id, Lane::Heartbeat, request(), self.shared.timeout_for(id, REQUEST_TIMEOUT)).await {
                 Ok(FrameResponse::RollCall(answer)) => Ok((id, answer)),
                 Ok(_) => Err(format!("replica {name} sent an unexpected response")),
                 Err(error) => Err(error.to_string()),

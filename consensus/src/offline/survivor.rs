@@ -48,7 +48,8 @@ pub use error::RecoverError;
 use log::SurvivorState;
 
 /// The timeout for another member to respond to the survivor's query.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// It allows for a new connection at the slowest pace, because a member that is only slow must not count as lost.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 const CLUSTER_FILE: &str = "cluster.json";
 
 /// The facts that the operator confirms for a recovery from a survivor, because the command cannot check them.

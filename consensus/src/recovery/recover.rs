@@ -28,7 +28,8 @@ use crate::state::entry::StoredMembership;
 use crate::store::StateMachine;
 
 /// The longest time that a vote or acknowledgement sent before a restart is assumed to stay in flight. It matters for voters that
-/// did not answer the restarted replica's roll call, because they may still receive such a message. The pace extends it.
+/// did not answer the restarted replica's roll call, because they may still receive such a message. A receiver extends it by
+/// its pace, so the restarted replica extends it by the slowest one.
 pub(crate) const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time for which this replica keeps campaigning, even if the leader policy holds it back, after a candidate with a shorter
 /// log requested its vote. Such a candidate repeats its request within this time.
@@ -216,8 +217,8 @@ impl Recovery {
     /// Changes the recent limits, and writes them beside the anchor for the next process. `change` gets the uptime at the moment
     /// `aged_at`, and returns whether it has changed anything.
     pub(crate) fn update_limits(&self, aged_at: Instant, change: impl FnOnce(&mut RecentLimits, Duration) -> bool) {
-        // The uptime is read first, so that a pause between the two readings makes a limit older. A limit that seemed younger
-        // would cause a needless closing.
+        // The uptime is read first, so that a pause between the two readings makes a limit older. One that seemed younger by a
+        // long pause would cause a needless closing.
         let uptime = runtime::uptime().saturating_sub(runtime::elapsed(aged_at));
         if !self.inner.limits.send_if_modified(|known| change(known, uptime)) {
             return;

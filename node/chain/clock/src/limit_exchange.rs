@@ -115,8 +115,8 @@ async fn ask_one(log: &SigningLog, schedule: &Schedule, link: &ServiceLink, repl
 
 /// Returns the moment at which the limits of a response are taken to have had their ages.
 ///
-/// The latest one is safe, because a limit that seems older hides a lag of its clock. One that seems younger by a slot would cause a
-/// needless closing, so only a part of a slot is added.
+/// An early moment makes a limit seem older, which hides a lag of its clock. A late moment makes it seem younger, which causes a
+/// needless closing once the error reaches a slot. The moment is therefore the arrival, but at most a part of a slot after the request.
 fn assumed_moment(sent: Instant, received: Instant, slot: Duration) -> Instant {
     received.min(sent + slot / 4)
 }
