@@ -17,7 +17,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ollin_link::{Lane, transfer_timeout};
+use ollin_link::transfer_timeout;
 use ollin_protocol::units::ReplicaId;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
@@ -37,7 +37,7 @@ use crate::raft::Raft;
 use crate::recovery::RecoveryStatus;
 use crate::runtime;
 use crate::store::{SharedState, StateMachine, SyncClock};
-use crate::transport::{FrameRequest, TransportClient, TransportState};
+use crate::transport::{TransportClient, TransportState};
 use crate::view::MemberView;
 
 /// The number of recent hand-overs to a fitter replica whose times are kept. The leader policy uses those times to pause longer
@@ -155,14 +155,6 @@ impl Leadership {
         hand_overs.truncate(MAX_RECORDED_HAND_OVERS);
     }
 
-    /// Measures the round-trip time to the member `to`, with one request on the heartbeat connection. Returns `None` if the
-    /// request fails or takes longer than `wait`.
-    pub async fn round_trip(&self, to: &MemberView, wait: Duration) -> Option<Duration> {
-        let started = runtime::now();
-        self.inner.client.call(to.raft_id, Lane::Heartbeat, FrameRequest::Hello, wait).await.ok()?;
-        Some(runtime::elapsed(started))
-    }
-
     /// Returns true if this replica may start work on a new slot. This is false while a hand-over is being prepared, but a slot
     /// already in progress is still finished.
     pub fn may_start_slots(&self) -> bool {
@@ -194,7 +186,9 @@ impl Leadership {
             .into_iter()
             .filter_map(|voter| self.inner.shared.contacts.append_timeout(voter))
             .min()
-            .unwrap_or_else(|| transfer_timeout(0))
+            .unwrap_or_default()
+            // The pace may have risen since these entries were sent.
+            .max(self.pace().extend(transfer_timeout(0)))
     }
 
     /// Returns the leader if this replica has relayed requests to it for `timeout` without a result.

@@ -10,6 +10,7 @@ mod append_order;
 mod client;
 mod contact;
 mod divergence;
+mod election_state;
 mod frame;
 #[cfg(test)]
 mod fuzz;
@@ -22,11 +23,11 @@ mod network;
 mod peers;
 mod permission;
 mod server;
-mod standing;
 mod validation;
 
 pub(crate) use client::{CertificateReportError, Responder, TransportCallError, TransportClient, request_certificate_report};
 pub(crate) use contact::RelayKind;
+pub(crate) use election_state::{ElectionState, EndedLease};
 pub use frame::FRAME_VERSION;
 #[cfg(test)]
 pub(crate) use frame::{AppendRequestBody, VoteRequestBody};
@@ -39,4 +40,3 @@ pub use link::{LinkError, ServiceLink};
 pub(crate) use network::RaftClientFactory;
 pub(crate) use peers::{LocalProcess, TransportState};
 pub(crate) use server::{ForwardedRequest, ForwardedResponder, FrameServer, FrameServerParts};
-pub(crate) use standing::{EndedLease, Standing};

@@ -347,7 +347,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Chaos, "simulation::slow_cluster::tests::a_slow_cluster_signs_at_the_stated_limits", "SlowClusterStops"),
     ] },
     Exhibit { fault: Switch(Fault::OneHostSetsPace), rule: "V", place: "consensus/src/pace/estimate.rs", catchers: &[
-        Test(Consensus, "pace::estimate::tests::one_host_raises_no_pace", "this host's link is slow"),
+        Test(Consensus, "pace::estimate::tests::one_host_raises_no_pace", "another host is slow"),
     ] },
     Exhibit { fault: Switch(Fault::SpareEndpointDeposes), rule: "V", place: "node/duties/leader-policy/src/selector.rs", catchers: &[
         LastingSeeds(25..35, "hands over for a spare L1 endpoint"),

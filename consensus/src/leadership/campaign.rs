@@ -1,7 +1,7 @@
 //! Decides when this replica campaigns, by timers that follow the pace. openraft's own election timer is only the last resort.
 //!
-//! Every campaign begins with a pre-vote, which changes nothing and fails while a quorum has a working leader. The answers to a
-//! pre-vote count for as long as the term stays, so a new round does not undo a slow one.
+//! Every campaign begins with a pre-vote, which changes nothing and fails while a quorum has a working leader. A late answer
+//! counts in the next round, but a new round discards the answers that have arrived.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use super::{Leadership, LeadershipHandles};
 use crate::config::RaftTimers;
 use crate::raft::{Raft, Vote};
 use crate::runtime;
-use crate::transport::Standing;
+use crate::transport::ElectionState;
 
 /// The number of pre-votes that follow each other closely after the leader's exit. The others refuse until they have noticed it too.
 const QUICK_ROUNDS: u32 = 8;
@@ -31,7 +31,7 @@ struct Rounds {
     /// The earliest time of the next round.
     next: Instant,
     /// The place of this replica's election timeout between the shortest and the longest, in thousandths.
-    luck: u32,
+    jitter_permille: u32,
 }
 
 /// Starts a pre-vote whenever this replica has been without a working leader for long enough. Runs until `stop` is cancelled.
@@ -42,12 +42,12 @@ pub(crate) async fn campaign_when_due(leadership: Arc<Leadership>, stop: Cancell
 
 impl Rounds {
     fn new(vote: Vote) -> Self {
-        Self { vote, count: 0, next: runtime::now(), luck: draw_luck() }
+        Self { vote, count: 0, next: runtime::now(), jitter_permille: draw_jitter() }
     }
 
     fn election_timeout(&self, timers: RaftTimers) -> Duration {
         let RaftTimers { election_timeout_min: min, election_timeout_max: max, .. } = timers;
-        min + max.saturating_sub(min) * self.luck / 1_000
+        min + max.saturating_sub(min) * self.jitter_permille / 1_000
     }
 }
 
@@ -57,45 +57,45 @@ impl Leadership {
         let (mut votes, mut ended) = (raft.watch_vote_progress(), shared.ended_lease.subscribe());
         let mut rounds = Rounds::new(self.metrics().vote);
         loop {
-            let standing = Standing::read(raft, shared).await?;
-            if standing.vote != rounds.vote {
-                rounds = Rounds::new(standing.vote);
+            let current = ElectionState::read(raft, shared).await?;
+            if current.vote != rounds.vote {
+                rounds = Rounds::new(current.vote);
                 shared.pace.follow_own_step(false);
             }
-            let due = self.first_round(&standing, &rounds).max(rounds.next);
-            if standing.state != ServerState::Leader && due <= runtime::now() {
-                self.start_round(&standing, &mut rounds).await?;
+            let due = self.first_round(&current, &rounds).max(rounds.next);
+            if current.state != ServerState::Leader && due <= runtime::now() {
+                self.start_round(&current, &mut rounds).await?;
                 continue;
             }
             tokio::select! {
                 biased;
                 changed = votes.changed() => if changed.is_err() { return Ok(()) },
-                Ok(()) = ended.changed() => rounds = Rounds::new(standing.vote),
-                () = runtime::sleep_until(due), if standing.state != ServerState::Leader => {}
+                Ok(()) = ended.changed() => rounds = Rounds::new(current.vote),
+                () = runtime::sleep_until(due), if current.state != ServerState::Leader => {}
             }
         }
     }
 
     /// Returns the time of this replica's first pre-vote, if it hears nothing more.
-    fn first_round(&self, standing: &Standing, rounds: &Rounds) -> Instant {
+    fn first_round(&self, current: &ElectionState, rounds: &Rounds) -> Instant {
         let pace = &self.inner.shared.pace;
         let timers = pace.timers();
         // An election is under way, or a hand-over. Its syncs must be awaited too.
         let election = || self.limit_after_exit(rounds.election_timeout(timers)) + pace.get().excess();
-        let first = match (standing.ended, standing.lease_end) {
+        let first = match (current.ended, current.lease_end) {
             (Some(ended), _) if ended.has_exited => ended.at,
             (Some(ended), _) => ended.at + election(),
             // The other followers' leases must have ended too.
             (None, Some(end)) => end + timers.election_timeout_min.min(SHORT_WAIT.max(pace.floor.election_timeout_min)),
-            (None, None) => standing.since + election(),
+            (None, None) => current.since + election(),
         };
         // Voters campaign one after another, best first, because two simultaneous candidates can split the vote.
-        let (ahead, round) = self.place_in_line(standing);
+        let (ahead, round) = self.place_in_line(current);
         first + round * ahead * 2
     }
 
     /// Starts a pre-vote if this replica is able to lead, and sets the time of the next one.
-    async fn start_round(&self, standing: &Standing, rounds: &mut Rounds) -> Result<(), Fatal<Raft>> {
+    async fn start_round(&self, current: &ElectionState, rounds: &mut Rounds) -> Result<(), Fatal<Raft>> {
         let LeadershipHandles { raft, shared, stalled, .. } = &self.inner;
         // After an exit, a replica that prefers not to lead campaigns too. It is the last in line.
         let is_willing = shared.recovery.campaigns() || self.is_soon_after_exit() && shared.recovery.could_lead();
@@ -103,20 +103,26 @@ impl Leadership {
             rounds.next = runtime::now() + shared.pace.floor.heartbeat;
             return Ok(());
         }
-        if standing.state == ServerState::Candidate && rounds.count == 0 {
+        if current.state == ServerState::Candidate && rounds.count == 0 {
             shared.pace.note_failed_election();
         }
-        let leader = standing.vote.leader_id.voted_for;
-        if standing.vote.committed && leader != shared.me.raft_id {
+        let leader = current.vote.leader_id.voted_for;
+        if current.vote.committed && leader != shared.me.raft_id {
             // A transfer to the leader itself ends openraft's lease, which would prevent the pre-vote, and starts no campaign.
-            drop(raft.handle_transfer_leader(TransferLeaderRequest::new(standing.vote, leader, None)).await?);
+            drop(raft.handle_transfer_leader(TransferLeaderRequest::new(current.vote, leader, None)).await?);
         }
         raft.trigger().elect(true).await?;
-        (rounds.count, rounds.luck) = (rounds.count.saturating_add(1), draw_luck());
-        let pause = if standing.ended.is_some_and(|ended| ended.has_exited) && rounds.count < QUICK_ROUNDS {
-            self.place_in_line(standing).1
+        (rounds.count, rounds.jitter_permille) = (rounds.count.saturating_add(1), draw_jitter());
+        let pause = if current.ended.is_some_and(|ended| ended.has_exited) && rounds.count < QUICK_ROUNDS {
+            self.place_in_line(current).1
         } else {
-            self.limit_after_exit(rounds.election_timeout(shared.pace.floor))
+            // Where one answer makes a quorum, no round needs to wait for it.
+            let needs_one_answer = matches!(&shared.voters()[..], [voters] if voters.len() <= 3);
+            self.limit_after_exit(rounds.election_timeout(if needs_one_answer {
+                shared.pace.floor
+            } else {
+                shared.pace.timers()
+            }))
         };
         rounds.next = runtime::now() + pause;
         Ok(())
@@ -137,9 +143,9 @@ impl Leadership {
 
     /// Returns the number of voters that should campaign before this replica, and the time of a pre-vote among them. These are the
     /// better-ranked voters, and equally ranked voters with smaller Raft ids. The failed leader is left out.
-    fn place_in_line(&self, standing: &Standing) -> (u32, Duration) {
+    fn place_in_line(&self, current: &ElectionState) -> (u32, Duration) {
         let shared = &self.inner.shared;
-        let failed = (standing.vote.committed || standing.ended.is_some()).then_some(standing.vote.leader_id.voted_for);
+        let failed = (current.vote.committed || current.ended.is_some()).then_some(current.vote.leader_id.voted_for);
         let mut voters = Vec::from_iter(shared.voters().into_iter().flatten().filter(|id| Some(*id) != failed));
         voters.sort_unstable();
         voters.dedup();
@@ -152,6 +158,6 @@ impl Leadership {
     }
 }
 
-fn draw_luck() -> u32 {
+fn draw_jitter() -> u32 {
     u32::try_from(runtime::random() % 1_000).unwrap_or_default()
 }

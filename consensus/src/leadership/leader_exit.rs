@@ -80,7 +80,7 @@ impl LeaderExitDetector {
         while runtime::elapsed(started) < shared.pace.timers().election_timeout_max
             && self.leadership.metrics().vote.leader_id == seen.leader_id
         {
-            match client.hello(leader, shared.patience_with(leader, PROBE_TIMEOUT)).await {
+            match client.hello(leader, shared.timeout_for(leader, PROBE_TIMEOUT)).await {
                 Ok(_) => return None,
                 Err(TransportCallError::Unreachable { reason, .. }) => return Some(reason),
                 // The network may be at fault, or this host may be busy, or the leader's process may still be ending.

@@ -278,7 +278,7 @@ impl SigningLog {
         let own = self.inner.shared.me.raft_id;
         let members = self.inner.shared.members().into_iter();
         let asked = members.filter(|(id, member)| is_asked(member) && *id != own).map(|(id, _)| async move {
-            let answering = match self.inner.client.hello(id, self.inner.shared.patience_with(id, PROBE_TIMEOUT)).await {
+            let answering = match self.inner.client.hello(id, self.inner.shared.timeout_for(id, PROBE_TIMEOUT)).await {
                 Ok(Responder { memory: RecoveryStatus::Recovering, .. }) => MemberProbeStatus::Recovers,
                 Ok(_) => MemberProbeStatus::Serves,
                 Err(TransportCallError::Refused { refused: FrameRefusal::Halted { reason, has_id }, .. }) => {
@@ -302,7 +302,7 @@ impl SigningLog {
         let Some((id, old)) = newest else { return BTreeMap::new() };
         let new = Member { address: address.clone(), ..old.clone() };
         let asked = [old, new].map(|member| async move {
-            let wait = self.inner.shared.patience_with(id, PROBE_TIMEOUT);
+            let wait = self.inner.shared.timeout_for(id, PROBE_TIMEOUT);
             Some((member.address.clone(), self.inner.client.boot_nonce_at(id, member, wait).await?))
         });
         join_all(asked).await.into_iter().flatten().collect()

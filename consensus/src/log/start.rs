@@ -340,7 +340,7 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
 
 fn raft_config(config: &ConsensusConfig) -> Result<Config, OpenError> {
     let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    // openraft's timers cannot follow the pace. `Standing` keeps the lease in their place, and `campaign_when_due` the elections.
+    // openraft's timers cannot follow the pace. `ElectionState` keeps the lease in their place, and `campaign_when_due` the elections.
     let election_timeout = LAST_RESORT_ELECTION_TIMEOUT.max(config.timers().longest_time_to_election());
     let raft = Config {
         cluster_name: "ollin".to_owned(),

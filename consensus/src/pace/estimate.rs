@@ -15,9 +15,9 @@ const HALF_LIFE: Duration = Duration::from_secs(30);
 /// The time for which another voter's report holds. A voter without one is quick, because only a slow voter sends them.
 const REPORT_LIFETIME: Duration = Duration::from_secs(5);
 /// The delay from which a wake-up counts as late.
-const LATE_WAKE_UP: Duration = Duration::from_millis(100);
+const LATE_WAKE_UP: Duration = Duration::from_millis(150);
 /// The number of late wake-ups, among the number of latest ones, at which the process waits for the processor.
-const LATE_WAKE_UPS: (usize, usize) = (3, 16);
+const LATE_WAKE_UPS: (usize, usize) = (4, 16);
 
 /// What a replica observes at one moment.
 #[derive(Clone, Debug)]
@@ -42,7 +42,8 @@ pub(super) struct PaceEstimate {
     reports: BTreeMap<RaftId, (Duration, Instant)>,
     /// The time for which the oldest unfinished write or sync has waited. An idle cluster has no other sign of a slow disk.
     pub(super) disk_wait: Duration,
-    /// True while this replica leads although it is slower than a quorum, because that quorum elects nobody.
+    /// True while this replica leads although it is slower than a quorum, because that quorum elects nobody. The pace then covers
+    /// its most distant voter, and this ends once that needs no pace.
     pub(super) follows_own_step: bool,
     slowness: Slowness,
 }
@@ -108,8 +109,12 @@ impl PaceEstimate {
         self.reports.retain(|_, (_, at)| now.saturating_duration_since(*at) < REPORT_LIFETIME);
         let reported = |id: &RaftId| (*id, self.reports.get(id).map_or(Duration::ZERO, |(step, _)| *step));
         let of_quorum = with_own(seen.round_trips.keys().map(reported).collect(), self.own_step());
+        let is_voter = |id: &RaftId| seen.configurations.iter().any(|voters| voters.contains(id));
+        let farthest = seen.round_trips.iter().filter(|(id, _)| is_voter(id)).map(|(_, round_trip)| *round_trip).max();
+        let step_to_farthest = self.own_step().max(farthest.unwrap_or_default());
+        self.follows_own_step &= self.is_slow(step_to_farthest);
         let follows_own_step = self.follows_own_step || planted(Fault::OneHostSetsPace);
-        let needed = of_quorum.map(|step| if follows_own_step { step.max(self.own_step()) } else { step });
+        let needed = of_quorum.map(|step| if follows_own_step { step.max(step_to_farthest) } else { step });
         let half_lives = now.saturating_duration_since(self.updated_at).div_duration_f64(HALF_LIFE);
         self.step = self.step.mul_f64(0.5_f64.powf(half_lives)).max(needed.unwrap_or_default()).min(SLOWEST_STEP);
         self.updated_at = now;
@@ -183,7 +188,9 @@ mod tests {
     fn a_leader_that_nobody_replaces_follows_its_own_step() {
         let mut replica = Replica::new();
         replica.0.follows_own_step = true;
-        assert_eq!(replica.second(0, 0, &[(600, 0), (600, 0)]), Pace::of_step(ms(600)));
+        assert_eq!(replica.second(0, 0, &[(1, 0), (600, 0)]), Pace::of_step(ms(600)), "the near voter may be of no use");
+        replica.second(0, 0, &[(1, 0), (1, 0)]);
+        assert!(replica.second(2_000, 0, &[(1, 0), (1, 0)]) < Pace::of_step(ms(600)), "a later fault of its own raises no pace");
     }
 
     #[test]
@@ -191,7 +198,7 @@ mod tests {
         let mut replica = Replica::new();
         let mut stall = |late_ms| (replica.second(0, late_ms, &[(0, 0)]), replica.0.slowness().waits_for_processor);
         assert_eq!([stall(0), stall(20_000), stall(0)], [(Pace::QUICK, false); 3]);
-        assert_eq!([stall(400), stall(400)], [(Pace::of_step(ms(400)), false), (Pace::of_step(ms(400)), true)]);
+        assert_eq!([(); 3].map(|()| stall(400)), [false, false, true].map(|is_named| (Pace::of_step(ms(400)), is_named)));
     }
 
     #[test]

@@ -251,6 +251,7 @@ impl TransportClient {
             shared.compare(sender, position).map_err(|refused| TransportCallError::Refused { callee, refused })?;
         }
         shared.confirm_process(sender);
+        shared.contacts.note_takes_part(to, frame.counts_for_raft());
         Ok((Responder { boot: frame.boot, has_log: frame.last.is_some(), memory: frame.memory }, frame.body))
     }
 }

@@ -16,9 +16,6 @@ use crate::view::MemberView;
 
 /// The gap between relayed requests up to which they count as one wait.
 const MAX_RELAY_GAP: Duration = Duration::from_secs(1);
-/// The time, beyond its round trip, after which a member that has not answered no longer counts for the pace. It is greeted every
-/// second.
-const ANSWER_LIFETIME: Duration = Duration::from_millis(1_500);
 
 /// The contact statistics for each member. The lock is held for one lookup or update.
 #[derive(Clone, Default)]
@@ -37,6 +34,8 @@ struct Contact {
     answered: Option<Instant>,
     /// True if no connection to the member could be opened since its last answer.
     is_unreachable: bool,
+    /// True if the member's last answer showed that it takes no part in Raft, as during its recovery.
+    is_passive: bool,
     appended: Option<Instant>,
     /// The time since which relayed requests of each kind have waited without a result, up to the deadline of the latest one.
     unanswered_relays: BTreeMap<RelayKind, Range<Instant>>,
@@ -55,6 +54,10 @@ impl Contacts {
         let mut contacts = self.0.lock();
         let contact = contacts.entry(member).or_default();
         (contact.answered, contact.is_unreachable) = (Some(runtime::now()), false);
+    }
+
+    pub(super) fn note_takes_part(&self, member: RaftId, takes_part: bool) {
+        self.0.lock().entry(member).or_default().is_passive = !takes_part;
     }
 
     /// Records that no connection to `member` could be opened, and returns true if that is news.
@@ -122,12 +125,12 @@ impl Contacts {
         self.0.lock().get(&member)?.round_trips.recurring(runtime::now())
     }
 
-    /// Returns the members that answer, each with its recurring round trip, or with zero before there is one.
+    /// Returns the members that answer and take part in Raft, each with its recurring round trip, or with zero before there is one.
     pub(crate) fn round_trips_of_answering(&self) -> BTreeMap<RaftId, Duration> {
         let of_answering = |(id, contact): (&RaftId, &Contact)| {
             let round_trip = contact.round_trips.recurring(runtime::now()).unwrap_or_default();
-            let answers = !contact.is_unreachable && runtime::elapsed(contact.answered?) < ANSWER_LIFETIME + round_trip;
-            answers.then_some((*id, round_trip))
+            let answers = !contact.is_unreachable && runtime::elapsed(contact.answered?) < MemberView::SILENCE_TIMEOUT;
+            (answers && !contact.is_passive).then_some((*id, round_trip))
         };
         self.0.lock().iter().filter_map(of_answering).collect()
     }
@@ -163,5 +166,19 @@ impl Contacts {
     pub(super) fn program(&self, process: Incarnation) -> Option<ReleaseInfo> {
         let (boot, program) = self.0.lock().get(&process.raft_id)?.program.clone()?;
         (boot == process.boot).then_some(program)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_members_that_could_be_part_of_a_quorum_count_for_the_pace() {
+        let (contacts, [working, recovering, ended]) = (Contacts::default(), [1, 2, 3].map(RaftId::new));
+        [working, recovering, ended].into_iter().for_each(|member| contacts.note_answer(member));
+        contacts.note_takes_part(recovering, false);
+        contacts.note_unreachable(ended);
+        assert!(contacts.round_trips_of_answering().into_keys().eq([working]));
     }
 }

@@ -172,7 +172,7 @@ impl RaftClient {
     /// snapshot.
     async fn send_snapshot(&self, vote: Vote, snapshot: Bytes, wait: Duration) -> RpcOutcome<FrameResponse> {
         let greet =
-            || self.send(FrameRequest::Hello, RPCTypes::InstallSnapshot, self.shared.patience_with(self.target, HELLO_TIMEOUT));
+            || self.send(FrameRequest::Hello, RPCTypes::InstallSnapshot, self.shared.timeout_for(self.target, HELLO_TIMEOUT));
         if let Err(error) = greet().await {
             drop(snapshot);
             while greet().await.is_err() {

@@ -15,9 +15,9 @@ use tokio::sync::watch;
 
 use super::contact::Contacts;
 use super::divergence::Divergence;
+use super::election_state::EndedLease;
 use super::frame::{FrameRefusal, ReplicaFrame};
 use super::known_members::{KnownMembers, SetBy};
-use super::standing::EndedLease;
 use crate::config::RaftTimers;
 use crate::membership::{Member, MembershipRecord};
 use crate::pace::{Pace, PaceKeeper};
@@ -102,7 +102,7 @@ impl TransportState {
 
     /// Returns the timeout for a request that needs the answer of this very `member`, and gets `timeout` in a quick cluster. The
     /// member may be further away than the pace allows for.
-    pub(crate) fn patience_with(&self, member: RaftId, timeout: Duration) -> Duration {
+    pub(crate) fn timeout_for(&self, member: RaftId, timeout: Duration) -> Duration {
         let of_link = Pace::of_step(self.contacts.recurring_round_trip(member).unwrap_or_default());
         self.pace.get().max(of_link).extend(timeout)
     }

@@ -20,6 +20,7 @@ use tokio::sync::{OnceCell, mpsc, oneshot};
 
 use super::append_order::AppendOrder;
 use super::client::TransportClient;
+use super::election_state::EndedLease;
 use super::frame::{
     AppendRequestBody, Appended, FRAME_VERSION, FrameError, FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame,
     TransferRefused,
@@ -27,7 +28,6 @@ use super::frame::{
 use super::inline::{ASKS, DRAFTS, InlineMessage, REPORTS};
 use super::network::{id, place};
 use super::peers::TransportState;
-use super::standing::EndedLease;
 use super::validation;
 use crate::log_error::LogError;
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberRefusal, MemberRequest};
@@ -284,7 +284,11 @@ impl FrameServer {
             }
             FrameRequest::TransferLeader { vote, to, last } => {
                 let ended = EndedLease { vote: vote.into_raft(), at: runtime::now(), has_exited: false };
-                self.inner.shared.ended_lease.send_replace(Some(ended));
+                self.inner.shared.ended_lease.send_if_modified(|known| {
+                    let is_later = known.is_none_or(|known| known.vote.leader_id.term < vote.term);
+                    *known = if is_later { Some(ended) } else { *known };
+                    is_later
+                });
                 let request = TransferLeaderRequest::new(vote.into_raft(), to, last.map(id));
                 let answer = raft.handle_transfer_leader(request).await.map_err(|error| request_refused(&error))?;
                 Ok(FrameResponse::TransferLeader(answer.map_err(|error| match error {

@@ -33,6 +33,8 @@ const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of times that a connection's handshake is added to `PING_TIMEOUT`. A connection that is closed because the link has
 /// become slow is thus followed by one that outlasts the delay.
 const HANDSHAKES_PER_PING: u32 = 3;
+/// The most that is added, because a single pause during the handshake counts for the connection's whole life.
+const MAX_PING_EXTENSION: Duration = Duration::from_secs(4);
 
 /// The pool of outgoing connections to the other replicas.
 #[derive(Clone)]
@@ -138,7 +140,7 @@ impl Dialer {
         stream.set_nodelay(true).map_err(|error| text(&error))?;
         let (connected_at, handshake) = (Instant::now(), TlsConnector::from(Arc::new(config)).connect(name, stream));
         let tls = timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(late)?.map_err(|error| text(&error))?;
-        let ping_timeout = PING_TIMEOUT + connected_at.elapsed() * HANDSHAKES_PER_PING;
+        let ping_timeout = PING_TIMEOUT + MAX_PING_EXTENSION.min(connected_at.elapsed() * HANDSHAKES_PER_PING);
         let mut builder = Builder::new(TokioExecutor::new());
         builder.timer(TokioTimer::new()).initial_stream_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
         builder.keep_alive_interval(PING_INTERVAL).keep_alive_timeout(ping_timeout).keep_alive_while_idle(true);

@@ -145,7 +145,7 @@ impl FrameServer {
         if unasked || shared.is_confirmed(frame.sender()) {
             return Ok(());
         }
-        let answered = self.inner.client.identify(frame.from, shared.patience_with(frame.from, DIAL_BACK_TIMEOUT)).await;
+        let answered = self.inner.client.identify(frame.from, shared.timeout_for(frame.from, DIAL_BACK_TIMEOUT)).await;
         let confirmed = answered.is_ok_and(|answered| answered.boot == frame.boot);
         if confirmed {
             return Ok(());
@@ -158,7 +158,7 @@ impl FrameServer {
     /// Refuses a new process that uses `raft_id` if the previous process, whose boot nonce is `earlier`, still answers at the
     /// member's address.
     async fn refuse_duplicate(&self, raft_id: RaftId, earlier: u64, address: String) -> Result<(), FrameRefusal> {
-        match self.inner.client.identify(raft_id, self.inner.shared.patience_with(raft_id, DIAL_BACK_TIMEOUT)).await {
+        match self.inner.client.identify(raft_id, self.inner.shared.timeout_for(raft_id, DIAL_BACK_TIMEOUT)).await {
             Ok(answered) if answered.boot == earlier => {
                 tracing::error!(member = %self.inner.shared.label(raft_id), address, "a second process with this replica id was refused");
                 Err(FrameRefusal::Duplicate { raft_id, address })

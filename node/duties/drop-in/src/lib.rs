@@ -24,7 +24,7 @@
 //! - With a login keys file, a request for a key of another login is refused before it reaches the signing log or the keystore.
 //! - The preference for a healthy node (`standby`) only delays a claim.
 //! - No SQL statement removes slashing protection.
-//! - A replica waits less than four seconds in total for one request.
+//! - A replica of a quick cluster waits less than four seconds in total for one request, and any replica less than its companion.
 //! - A running replica never closes a node's idle connection at the database port, because that crashes a 4.x node.
 //! - No secret appears in an error or a log line.
 //!

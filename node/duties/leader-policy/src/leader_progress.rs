@@ -61,15 +61,14 @@ impl LeaderProgress {
         }
         let is_unreached = log.is_quorum(&followers) && !planted(Fault::UnreachedLeaderStays);
         self.unreached_since = is_unreached.then(|| self.unreached_since.unwrap_or(now));
-        let problem =
-            if self.is_stuck(log.leadership().uncommitted_entries(), pace.extend(log.leadership().append_timeout()), now)
-                && !planted(Fault::StuckLeaderStays)
-            {
-                NetworkProblem::EntriesStuck
-            } else {
-                (now.saturating_duration_since(self.unreached_since?) >= pace.extend(UNREACHED_TIMEOUT))
-                    .then_some(NetworkProblem::Unreached)?
-            };
+        let problem = if self.is_stuck(log.leadership().uncommitted_entries(), log.leadership().append_timeout(), now)
+            && !planted(Fault::StuckLeaderStays)
+        {
+            NetworkProblem::EntriesStuck
+        } else {
+            (now.saturating_duration_since(self.unreached_since?) >= pace.extend(UNREACHED_TIMEOUT))
+                .then_some(NetworkProblem::Unreached)?
+        };
         Some(LeaderFailure { problem, successors })
     }
 

@@ -29,7 +29,7 @@ pub(crate) struct EndedLease {
 
 /// This replica's place in Raft at one moment.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Standing {
+pub(crate) struct ElectionState {
     pub(crate) vote: Vote,
     pub(crate) state: ServerState,
     /// The last entry of the log.
@@ -44,8 +44,8 @@ pub(crate) struct Standing {
     is_acknowledged: bool,
 }
 
-impl Standing {
-    /// Reads the standing from Raft itself. Its metrics lack a vote for as long as that is being synced.
+impl ElectionState {
+    /// Reads the state from Raft itself. Its metrics lack a vote for as long as that is being synced.
     pub(crate) async fn read(raft: &openraft::Raft<Raft, StateMachine>, shared: &TransportState) -> Result<Self, Fatal<Raft>> {
         let read = |state: &openraft::RaftState<Raft>| {
             (*state.vote_ref(), state.server_state, state.log_ids.last().copied(), state.vote_last_modified())
