@@ -16,7 +16,7 @@ use crate::scenario::SETTLE_TIMEOUT;
 use crate::scenario::leader_kill::{FAILOVER_TIMEOUT, hold_leader_at};
 use crate::world::World;
 
-/// The maximum time from SIGTERM to the exit of the process. `docs/reference.md#timers` promises this limit, and Docker's
+/// The maximum time from SIGTERM to the exit of the process. `docs/reference.md#pace` promises this limit, and Docker's
 /// `stop_grace_period` allows it.
 const MAX_SHUTDOWN_TIME: Duration = Duration::from_secs(30);
 /// The time for which the test keeps the leader blocked at a failpoint after sending it SIGTERM. The leader has claimed a block
