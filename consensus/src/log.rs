@@ -84,6 +84,9 @@ pub use unknown_attester::UnknownAttester;
 
 /// The maximum time to wait for the store to close at shutdown.
 const STORE_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time that a replica which shuts down waits for its successor. The pace does not stretch it, because a service manager's limit
+/// does not follow the pace.
+const SHUTDOWN_HAND_OVER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A handle to one replica of the signing log. It is cheap to clone, and all clones refer to the same replica.
 ///
@@ -430,8 +433,10 @@ impl SigningLog {
             return;
         }
         let Some(to) = self.leadership().best_successor() else { return };
-        if let Err(error) = self.leadership().hand_over(to).await {
-            tracing::warn!(%error, "leadership was not handed over");
+        match runtime::timeout(SHUTDOWN_HAND_OVER_TIMEOUT, self.leadership().hand_over(to)).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "leadership was not handed over"),
+            Err(_) => tracing::warn!(%to, "leadership was not handed over in the time that is left for stopping"),
         }
     }
 
