@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Leadership, LeadershipHandles};
 use crate::config::RaftTimers;
+use crate::pace::Pace;
 use crate::raft::{Raft, Vote};
 use crate::runtime;
 use crate::transport::ElectionState;
@@ -27,6 +28,8 @@ const SHORT_WAIT: Duration = Duration::from_secs(1);
 /// This replica's campaigns while its vote stays the same.
 struct Rounds {
     vote: Vote,
+    /// The pace at which that vote was cast.
+    pace: Pace,
     count: u32,
     /// The earliest time of the next round.
     next: Instant,
@@ -41,8 +44,8 @@ pub(crate) async fn campaign_when_due(leadership: Arc<Leadership>, stop: Cancell
 }
 
 impl Rounds {
-    fn new(vote: Vote) -> Self {
-        Self { vote, count: 0, next: runtime::now(), jitter_permille: draw_jitter() }
+    fn new(vote: Vote, pace: Pace) -> Self {
+        Self { vote, pace, count: 0, next: runtime::now(), jitter_permille: draw_jitter() }
     }
 
     fn election_timeout(&self, timers: RaftTimers) -> Duration {
@@ -55,11 +58,11 @@ impl Leadership {
     async fn keep_campaigning(&self) -> Result<(), Fatal<Raft>> {
         let LeadershipHandles { raft, shared, .. } = &self.inner;
         let (mut votes, mut ended) = (raft.watch_vote_progress(), shared.ended_lease.subscribe());
-        let mut rounds = Rounds::new(self.metrics().vote);
+        let mut rounds = Rounds::new(self.metrics().vote, self.pace());
         loop {
             let current = ElectionState::read(raft, shared).await?;
             if current.vote != rounds.vote {
-                rounds = Rounds::new(current.vote);
+                rounds = Rounds::new(current.vote, self.pace());
                 shared.pace.follow_own_step(false);
             }
             let due = self.first_round(&current, &rounds).max(rounds.next);
@@ -70,7 +73,7 @@ impl Leadership {
             tokio::select! {
                 biased;
                 changed = votes.changed() => if changed.is_err() { return Ok(()) },
-                Ok(()) = ended.changed() => rounds = Rounds::new(current.vote),
+                Ok(()) = ended.changed() => rounds = Rounds::new(current.vote, self.pace()),
                 () = runtime::sleep_until(due), if current.state != ServerState::Leader => {}
             }
         }
@@ -104,7 +107,7 @@ impl Leadership {
             return Ok(());
         }
         if current.state == ServerState::Candidate && rounds.count == 0 {
-            shared.pace.note_failed_election();
+            shared.pace.note_failed_election(rounds.pace);
         }
         let leader = current.vote.leader_id.voted_for;
         if current.vote.committed && leader != shared.me.raft_id {

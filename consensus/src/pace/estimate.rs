@@ -88,9 +88,9 @@ impl PaceEstimate {
         self.reports.insert(member, (step, now));
     }
 
-    /// Doubles the pace, for an election that has elected nobody. This covers a delay that nothing measures.
-    pub(super) fn double(&mut self) {
-        self.step = SLOWEST_STEP.min(self.step.max(self.floor) * 2);
+    /// Raises the pace to twice `too_quick`, at which an election has elected nobody. This covers a delay that nothing measures.
+    pub(super) fn double(&mut self, too_quick: Pace) {
+        self.step = self.step.max(SLOWEST_STEP.min(too_quick.step.max(self.floor) * 2));
     }
 
     /// Raises the pace to what a quorum needs now, or lets it fall. Silent members raise nothing, because no timeout helps them.
@@ -205,7 +205,7 @@ mod tests {
     fn failed_elections_double_the_pace_up_to_its_ceiling_and_it_falls_back_within_five_minutes() {
         let mut replica = Replica::new();
         let factors = [(); 5].map(|()| {
-            replica.0.double();
+            replica.0.double(replica.0.pace());
             replica.0.pace().stretch(ms(1))
         });
         assert_eq!(factors, [2, 4, 8, 16, 16].map(ms));

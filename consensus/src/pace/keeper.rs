@@ -60,9 +60,9 @@ impl PaceKeeper {
         }
     }
 
-    /// Records that an election has elected nobody.
-    pub(crate) fn note_failed_election(&self) {
-        self.estimate.lock().double();
+    /// Records that an election that began at `pace` has elected nobody.
+    pub(crate) fn note_failed_election(&self, pace: Pace) {
+        self.estimate.lock().double(pace);
     }
 
     /// Sets whether the pace covers this replica's own step, even if a quorum is quicker.
