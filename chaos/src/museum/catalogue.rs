@@ -304,25 +304,27 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Clock, "verified_clock::tests::an_endpoint_that_alternates_between_old_blocks_gives_no_undisputed_time_to_a_clock_that_was_set_back", "an old block gives an undisputed time"),
     ] },
     Exhibit { fault: Switch(Fault::LaggingLimitKept), rule: "R36", place: "node/chain/clock/src/lagging_limit.rs", catchers: &[
-        Test(Chaos, "simulation::drop_in::scripts::the_slots_that_had_begun_when_a_key_was_added_by_a_lagging_clock_are_closed", "last slot is open"),
-        DropInSeeds(0..10, "S3:"),
+        Test(Chaos, "simulation::slow_cluster::tests::a_slow_cluster_corrects_a_lagging_floor_although_only_a_rebooted_follower_gets_the_right_time", "last slot is open"),
     ] },
     Exhibit { fault: Switch(Fault::LimitsLostAtRestart), rule: "R36", place: "consensus/src/recovery/recover.rs", catchers: &[
-        DropInSeeds(50..56, "S3:"),
+        Test(Chaos, "simulation::slow_cluster::tests::a_slow_cluster_corrects_a_lagging_floor_although_only_a_rebooted_follower_gets_the_right_time", "last slot is open"),
     ] },
     Exhibit { fault: Switch(Fault::LimitsNotShared), rule: "R36", place: "consensus/src/log/slot_limit.rs", catchers: &[
-        DropInSeeds(30..36, "S3:"),
+        Test(Chaos, "simulation::slow_cluster::tests::a_slow_cluster_corrects_a_lagging_floor_although_only_a_rebooted_follower_gets_the_right_time", "last slot is open"),
     ] },
     Exhibit { fault: Switch(Fault::LimitsUncheckedWithoutL1), rule: "R36", place: "node/chain/clock/src/lagging_limit.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::a_floor_from_a_lagging_leader_is_corrected_while_l1_is_late_for_the_right_clocks", "no slot is closed"),
+        Test(Chaos, "simulation::slow_cluster::tests::a_slow_cluster_corrects_the_floor_of_a_lagging_leader_while_l1_is_late", "no slot is closed"),
     ] },
     Exhibit { fault: Switch(Fault::OutvotedTimeKept), rule: "R36", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_clocks_drift_ahead_costs_no_slot_with_or_without_l1", "the key is not added"),
         LastingSeeds(0..20, "V4:"),
+        Test(Chaos, "simulation::slow_cluster::tests::a_slow_cluster_outvotes_a_follower_whose_clocks_drift_ahead", "the key is not added"),
     ] },
     Exhibit { fault: Switch(Fault::LimitMadeYounger), rule: "R36", place: "consensus/src/recovery/recent_limits.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::a_follower_whose_machine_is_paused_after_a_floor_costs_no_slot", "no claim was lost"),
         LastingSeeds(0..20, "V4:"),
+        Test(Chaos, "simulation::slow_cluster::tests::a_slow_cluster_closes_nothing_for_a_follower_whose_machine_is_paused_after_a_floor", "no claim was lost"),
     ] },
     Exhibit { fault: Switch(Fault::ClockJumpForgotten), rule: "R38", place: "consensus/src/recovery/boot_record.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::hosts_that_are_restored_with_their_memory_close_the_forgotten_slots_in_whatever_order_their_clocks_are_stepped", "Forgotten"),

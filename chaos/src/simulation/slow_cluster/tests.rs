@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::SlownessCause::{Disks, Links, Stalls};
 use super::SlownessCourse::{LeaderKilled, Steady};
-use super::{FOREVER, SlowCluster, SlownessCause, SlownessCourse};
+use super::{SlowCluster, SlownessCause, SlownessCourse};
 use crate::simulation::drop_in::rollup::{FIRST, START};
 use crate::simulation::drop_in::{ENDPOINT_COUNT, NEW_KEYS};
 use crate::simulation::plan::{FaultGenerator, founding_hosts};
@@ -30,7 +30,7 @@ fn a_slow_cluster_signs_at_the_stated_limits() {
 fn closes_after_floor(added_at: u64, faults: impl IntoIterator<Item = (u64, SimulatedFault)>) -> bool {
     let seconds = Duration::from_secs;
     let mut plan = plan(SimulatedMode::DropIn, Links, Steady);
-    plan.slow_cluster = plan.slow_cluster.map(|slow| SlowCluster { until: seconds(added_at + 30), ..slow });
+    plan.slow_cluster = plan.slow_cluster.map(|slow| SlowCluster { until: seconds(added_at + 40), ..slow });
     plan.faults.iter_mut().for_each(|(at, _)| *at = seconds(8));
     let add_key = (added_at, SimulatedFault::Command(OperatorCommand::AddKey(NEW_KEYS[0])));
     plan.faults.extend(faults.into_iter().chain([add_key]).map(|(second, fault)| (seconds(second), fault)));
@@ -44,27 +44,28 @@ fn endpoints(host: Option<HostId>, fault: EndpointFault, seconds: u64) -> Simula
     SimulatedFault::Endpoints { selection, fault, down: Duration::from_secs(seconds) }
 }
 
-/// Checks that a floor from clocks that all lag is corrected, although `kills` happen before the clocks and L1 are right again.
-fn assert_lagging_floor_closed(kills: impl IntoIterator<Item = SimulatedFault>) {
-    let clocks = |second, by_ms| founding_hosts().map(move |host| (second, SimulatedFault::WrongClock { host, by_ms }));
-    let faults = clocks(20, -14_000).chain([(20, endpoints(None, EndpointFault::FollowsClock, 40))]).chain(clocks(60, 0));
-    assert!(closes_after_floor(50, faults.chain(kills.into_iter().map(|kill| (58, kill)))), "the last slot is open");
-}
-
 #[test]
-fn a_slow_cluster_corrects_a_lagging_floor_without_the_replica_that_computed_it() {
-    assert_lagging_floor_closed([SimulatedFault::KillLeader { down: FOREVER }]);
-}
-
-#[test]
-fn a_slow_cluster_corrects_a_lagging_floor_after_all_its_replicas_have_restarted() {
-    assert_lagging_floor_closed(founding_hosts().map(|host| SimulatedFault::Kill { host, down: Duration::from_millis(10) }));
+fn a_slow_cluster_corrects_a_lagging_floor_although_only_a_rebooted_follower_gets_the_right_time() {
+    let (informed, down) = (HostId(3), Duration::from_millis(10));
+    let mut faults = Vec::new();
+    for host in founding_hosts() {
+        let l1_lags_for = if host == informed { 48 } else { 600 };
+        faults.push((20, SimulatedFault::WrongClock { host, by_ms: -14_000 }));
+        faults.push((20, endpoints(Some(host), EndpointFault::FollowsClock, l1_lags_for)));
+        faults.push((56, SimulatedFault::Kill { host, down }));
+    }
+    // After the reboot, that host has neither a record of the floor nor one of its clock's jump.
+    faults.push((68, SimulatedFault::Crash { host: informed, kept: 0, down }));
+    faults.push((68, SimulatedFault::WrongClock { host: informed, by_ms: 0 }));
+    assert!(closes_after_floor(50, faults), "the last slot is open");
 }
 
 #[test]
 fn a_slow_cluster_corrects_the_floor_of_a_lagging_leader_while_l1_is_late() {
     let lagging = SimulatedFault::WrongClock { host: HostId(1), by_ms: -14_000 };
-    assert!(closes_after_floor(40, [(20, endpoints(None, EndpointFault::Lags(14), 600)), (39, lagging)]), "no slot is closed");
+    let faults =
+        [(20, endpoints(None, EndpointFault::Lags(14), 600)), (30, SimulatedFault::Transfer { to: HostId(1) }), (39, lagging)];
+    assert!(closes_after_floor(40, faults), "no slot is closed");
 }
 
 #[test]
@@ -72,4 +73,11 @@ fn a_slow_cluster_outvotes_a_follower_whose_clocks_drift_ahead() {
     let drift = SimulatedFault::Drift { host: HostId(3), by: Duration::from_secs(24), one_in: 1 };
     let faults = [(20, drift), (20, endpoints(Some(HostId(3)), EndpointFault::Down, 600))];
     assert!(!closes_after_floor(48, faults), "slots are closed although no claim was lost");
+}
+
+#[test]
+fn a_slow_cluster_closes_nothing_for_a_follower_whose_machine_is_paused_after_a_floor() {
+    let pause = SimulatedFault::MachinePause { host: HostId(3), down: Duration::from_secs(12) };
+    let correction = SimulatedFault::WrongClock { host: HostId(3), by_ms: 0 };
+    assert!(!closes_after_floor(24, [(30, pause), (43, correction)]), "slots are closed although no claim was lost");
 }
