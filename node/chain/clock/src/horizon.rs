@@ -158,7 +158,7 @@ impl HorizonUpdater {
         let Some(comparison) = self.compare_with_responses(&mut clock, responses) else { return };
         // A replica that is cut off has compared nothing. The only voter of a cluster needs no response.
         let has_compared = !responses.is_empty() || comparison == TimeComparison::Agreed;
-        if has_compared && clock.record_comparison(comparison, self.log.pace()) {
+        if has_compared && clock.record_comparison(comparison, crate::lending::pace_of_links(&self.log)) {
             self.log.forget_slot_horizon();
             self.log.forget_unconfirmed_slots();
         }

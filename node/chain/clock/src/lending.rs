@@ -52,7 +52,7 @@ pub(crate) async fn exchange_time(horizon: &HorizonUpdater, lacks_confirmation: 
     let (link, requests) = horizon.log.link(TIME);
     let (relay_link, relay_requests) = horizon.log.link(RELAYED_TIME);
     let asking = ask(horizon, &link, &relay_link, lacks_confirmation);
-    tokio::join!(asking, lend(horizon, requests), relay(&link, relay_requests)).0
+    tokio::join!(asking, lend(horizon, requests), relay(&horizon.log, &link, relay_requests)).0
 }
 
 async fn lend(horizon: &HorizonUpdater, mut requests: mpsc::Receiver<ServiceRequest>) {
@@ -67,10 +67,10 @@ async fn lend(horizon: &HorizonUpdater, mut requests: mpsc::Receiver<ServiceRequ
 }
 
 /// Asks third replicas for their times, on behalf of replicas that cannot reach them.
-async fn relay(link: &ServiceLink, mut requests: mpsc::Receiver<ServiceRequest>) {
+async fn relay(log: &SigningLog, link: &ServiceLink, mut requests: mpsc::Receiver<ServiceRequest>) {
     while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
         if let Some((nonce, replica)) = RELAYED_TIME.decode::<(u64, ReplicaId)>(&bytes).filter(|_| !reply.is_closed()) {
-            let time = ask_directly(link, replica, RELAY_TIMEOUT).await.and_then(|response| response.time);
+            let time = ask_directly(link, replica, RELAY_TIMEOUT, pace_of_links(log)).await.and_then(|response| response.time);
             drop(reply.send(TIME.encode(&(nonce, time))));
         }
     }
@@ -84,12 +84,18 @@ async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, relay_link: &ServiceL
         let mut responses = Vec::from_iter(responses.into_iter().flatten());
         // One broken path must not keep a drifted clock from being outvoted.
         if let Some(via) = responses.first().map(|response| response.replica).filter(|_| horizon.is_undecided(&responses)) {
-            let silent = silent_replicas(&horizon.log, &responses);
-            let relayed = join_all(silent.into_iter().map(|replica| ask_through(relay_link, via, replica))).await;
+            let (silent, pace) = (silent_replicas(&horizon.log, &responses), pace_of_links(&horizon.log));
+            let relayed = join_all(silent.into_iter().map(|replica| ask_through(relay_link, via, replica, pace))).await;
             responses.extend(relayed.into_iter().flatten());
         }
         horizon.compare_time(&responses);
     }
+}
+
+/// Returns the pace that the round trips to a quorum need. An exchange of times waits for no disk, and a slower pace would only let a
+/// silent replica delay the comparison that finds a drifting clock.
+pub(crate) fn pace_of_links(log: &SigningLog) -> Pace {
+    log.pace().min(Pace::of_step(log.leadership().slowness().round_trip.unwrap_or_default()))
 }
 
 /// Returns the other full replicas that have given none of the `responses`.
@@ -100,25 +106,25 @@ fn silent_replicas(log: &SigningLog, responses: &[TimeResponse]) -> BTreeSet<Rep
 
 /// Asks one replica for its time, and borrows that time if this replica has none.
 async fn ask_and_borrow(horizon: &HorizonUpdater, link: &ServiceLink, replica: ReplicaId) -> Option<TimeResponse> {
-    let response = ask_directly(link, replica, RESPONSE_TIMEOUT).await?;
+    let response = ask_directly(link, replica, RESPONSE_TIMEOUT, pace_of_links(&horizon.log)).await?;
     if let Some(time) = response.time.filter(|_| horizon.log.rules() >= RulesVersion::LOGINS_AND_TIME) {
         horizon.borrow(time);
     }
     Some(response)
 }
 
-async fn ask_directly(link: &ServiceLink, replica: ReplicaId, timeout: Duration) -> Option<TimeResponse> {
+async fn ask_directly(link: &ServiceLink, replica: ReplicaId, timeout: Duration, pace: Pace) -> Option<TimeResponse> {
     let nonce = runtime::random();
-    request_time(replica, nonce, link.pace(), link.ask(replica, &TIME.encode(&nonce), timeout)).await
+    request_time(replica, nonce, (timeout, pace), link.ask(replica, &TIME.encode(&nonce), timeout)).await
 }
 
 /// Asks `via` for the time of `replica`. A `via` of release 0.4.0 or earlier does not respond.
-async fn ask_through(relay_link: &ServiceLink, via: ReplicaId, replica: ReplicaId) -> Option<TimeResponse> {
+async fn ask_through(relay_link: &ServiceLink, via: ReplicaId, replica: ReplicaId, pace: Pace) -> Option<TimeResponse> {
     let nonce = runtime::random();
     request_time(
         replica,
         nonce,
-        relay_link.pace(),
+        (RESPONSE_TIMEOUT, pace),
         relay_link.ask(via, &RELAYED_TIME.encode(&(nonce, replica)), RESPONSE_TIMEOUT),
     )
     .await
@@ -128,11 +134,11 @@ async fn ask_through(relay_link: &ServiceLink, via: ReplicaId, replica: ReplicaI
 async fn request_time(
     replica: ReplicaId,
     nonce: u64,
-    pace: Pace,
+    (timeout, pace): (Duration, Pace),
     request: impl Future<Output = Result<Bytes, LinkError>>,
 ) -> Option<TimeResponse> {
     let sent = runtime::now();
-    let response = request.await.ok()?;
+    let response = runtime::timeout(pace.extend(timeout), request).await.ok()?.ok()?;
     let received = runtime::now();
     let time = lent_time(&response, nonce, received.saturating_duration_since(sent), pace);
     Some(TimeResponse { replica, time, sent, received })
