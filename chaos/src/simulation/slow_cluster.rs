@@ -40,18 +40,18 @@ pub enum SlownessCause {
     Stalls,
 }
 
-/// What else happens to a slow cluster.
+/// The further events in the run of a slow cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlownessCourse {
     /// All hosts become slow, and nothing else happens.
     Steady,
     /// All hosts are slow already when the cluster is created.
     FromCreation,
-    /// One host goes down when the others become slow.
+    /// A host goes down when the others become slow.
     ThirdDown,
-    /// One follower is slow, and is needed from the moment at which the leader is killed. The pace gets no time to adapt.
+    /// A follower is slow, and is needed from the moment at which the leader is killed. The pace gets no time to adapt.
     LeaderKilled,
-    /// One replica is restarted after all have become slow.
+    /// A replica is restarted after all have become slow.
     Restart,
 }
 

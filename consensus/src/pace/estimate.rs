@@ -19,7 +19,7 @@ const LATE_WAKE_UP: Duration = Duration::from_millis(150);
 /// The number of late wake-ups, among the number of latest ones, at which the process waits for the processor.
 const LATE_WAKE_UPS: (usize, usize) = (4, 16);
 
-/// What a replica observes at one moment.
+/// The observations of a replica at one moment.
 #[derive(Clone, Debug)]
 pub(super) struct Observation {
     pub(super) own: RaftId,

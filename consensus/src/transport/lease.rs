@@ -30,7 +30,7 @@ pub(crate) struct LeaseMonitor {
     tenure: Mutex<Option<Tenure>>,
 }
 
-/// What a leader may send to one replica.
+/// The requests that a leader may send to one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Clearance {
     Appends,

@@ -1,4 +1,4 @@
-//! One cluster of Ollin or etcd with its client. A proxy in front of each member delays the connections from the other members.
+//! A cluster of Ollin or etcd with its client. A proxy in front of each member delays the connections from the other members.
 
 use std::path::PathBuf;
 use std::time::Duration;

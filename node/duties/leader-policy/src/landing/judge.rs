@@ -22,7 +22,7 @@ const DOUBT_SLOTS: u64 = 64;
 /// The number of slots until a replica that did not take over is tried again. Each failed transfer costs an election.
 const RETRY_SLOTS: u64 = 4;
 
-/// One replica's knowledge of which replicas have given way, and of what has landed since.
+/// A replica's knowledge of which replicas have given way, and of what has landed since.
 #[derive(Debug)]
 pub(super) struct LandingJudge {
     own: ReplicaId,

@@ -28,7 +28,7 @@ pub struct LandingReports {
     others: watch::Sender<BTreeMap<ReplicaId, LandingReport>>,
 }
 
-/// One replica's report. Replicas send it to each other, so its fields never change.
+/// A replica's report. Replicas send it to each other, so its fields never change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LandingReport {
     pub(super) history: LandingHistory,

@@ -13,7 +13,7 @@ const HANGS: (u64, CopyOutcome) = (60_000, CopyOutcome::Unreachable);
 /// The record of one simulated request: when it was sent to which replica, and the time at which `Dispatch` stopped.
 #[derive(Debug, Default)]
 struct DispatchTrace {
-    /// One entry for each time that the request was sent, with the time in milliseconds and the replica's index.
+    /// An entry for each time that the request was sent, with the time in milliseconds and the replica's index.
     copies: Vec<(u128, usize)>,
     answered_by: Vec<usize>,
     stopped_at: Duration,
