@@ -11,8 +11,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use ollin_consensus::simulation::{ProcessId, SimulatedWorld};
 use ollin_consensus::{
-    ClaimRequest, Disk, DiskBatch, DiskError, RecoveryStatus, SigningLog, SigningLogParts, StoreTable, TableRecord,
-    format_error_chain,
+    ClaimRequest, Disk, DiskBatch, DiskError, RecoveryStatus, SigningLog, SigningLogParts, StoreTable, SupportedRules,
+    TableRecord, format_error_chain,
 };
 use ollin_guard::{Binding, Refusal};
 use ollin_protocol::units::{ReplicaId, Slot};
@@ -258,11 +258,28 @@ impl ScriptedCluster {
             self.wait_until_recovered(replica).await?;
         }
         let Some(log) = self.running.get(&by).map(|running| running.log.clone()) else { return Ok(()) };
+        self.raise_rules(&log).await?;
         let (chain_id, rollup) = (31337, Address::repeat_byte(0xcc));
         let binding = Binding::native(chain_id, rollup, [ATTESTER]);
         let created = log.create_cluster(binding, FLOOR).await;
         self.poll()?;
         created.map_err(|error| stuck(format!("creation: {}", format_error_chain(&error))))
+    }
+
+    /// Raises the rules to the newest version, as `ollin cluster create` does.
+    async fn raise_rules(&self, log: &SigningLog) -> StepResult {
+        let deadline = now_ms() + STEP_TIMEOUT_MS;
+        while log.rules() < SupportedRules::RELEASED.newest() {
+            let raised = log.upgrade().await;
+            self.poll()?;
+            if let Err(error) = raised
+                && now_ms() > deadline
+            {
+                return Err(stuck(format!("the upgrade of the rules: {}", format_error_chain(&error))));
+            }
+            pause(POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     async fn start(&mut self, replica: ReplicaId) -> StepResult {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ollin_builder::claims::{PendingClaim, SlotClaims};
 use ollin_clock::latest_slot;
-use ollin_consensus::{ClaimError, ClaimRequest, CreateError, Grant, SigningLog};
+use ollin_consensus::{ClaimError, ClaimRequest, CreateError, Grant, SigningLog, SupportedRules};
 use ollin_guard::{Binding, Duty, DutyKind};
 use ollin_leader_policy::SelectorSettings;
 use ollin_leader_policy::fitness::{DebounceDelays, HealthReport};
@@ -108,13 +108,17 @@ async fn run_leader_policy(site: Arc<ProcessContext>, log: SigningLog) {
     SimulatedLeaderPolicy::new(&site, &log, POLICY).run(readings, wall_clock).await;
 }
 
-/// Creates the cluster, retrying until all replicas are available or the cluster already exists.
+/// Creates the cluster under the newest rules, retrying until all replicas are available or the cluster already exists.
 ///
 /// Each try uses the slot after the horizon as the floor. If all disks were rolled back to before an earlier creation, the new floor thus
 /// covers every slot that the earlier cluster may have signed in.
 async fn create(site: Arc<ProcessContext>, log: SigningLog) {
     loop {
         pause(POLL_INTERVAL).await;
+        if log.rules() < SupportedRules::RELEASED.newest() {
+            drop(log.upgrade().await);
+            continue;
+        }
         let Some(floor) = site.horizon().and_then(Slot::next) else { continue };
         let binding = Binding::native(31337, ROLLUP, [ATTESTER]);
         if let Ok(()) | Err(CreateError::Exists { .. }) = log.create_cluster(binding, floor).await {

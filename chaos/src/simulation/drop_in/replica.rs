@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use ollin_clock::{HorizonUpdater, TimeSources};
 use ollin_consensus::simulation::ProcessId;
-use ollin_consensus::{LoginName, RulesVersion, SetupPhase, SigningLog};
+use ollin_consensus::{LoginName, SetupPhase, SigningLog, SupportedRules};
 use ollin_drop_in::{
     AllowedKeys, AnswerKind, ClaimContext, ClaimService, InsertOutcome, InsertRequest, NodeTimetable, PortActivity, RequestError,
 };
@@ -121,7 +121,7 @@ impl SigningReplica {
     }
 
     async fn create(&self) {
-        if self.log.rules() < RulesVersion::ROLLUPS {
+        if self.log.rules() < SupportedRules::RELEASED.newest() {
             drop(self.log.upgrade().await);
         } else if self.log.drop_in().declare_family(Family::V5).await.is_ok()
             && let Ok(floor) = self.horizon.slot_limit(Usage::DropIn)
