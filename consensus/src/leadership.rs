@@ -3,7 +3,7 @@
 //!
 //! Safety does not depend on this module. Raft decides which replica leads, and every path here ends in an ordinary election. A
 //! wrong hint or timer costs only a change of leader, because neither grants nor outgoing signatures and transactions depend on a
-//! lease (see "Absent on purpose" in `docs/ARCHITECTURE.md`).
+//! lease (see "Absent on purpose" in `docs/dev/ARCHITECTURE.md`).
 
 mod campaign;
 mod hand_over;

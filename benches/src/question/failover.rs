@@ -2,8 +2,8 @@
 //! timers.
 //!
 //! The leader fails in two ways. After `SIGKILL` its connections are reset, so the followers start an election at once (see
-//! "Leadership" in `docs/ARCHITECTURE.md`). After `SIGSTOP` the connections stay open but silent, as when a host is lost, so the
-//! followers wait for the election timeout.
+//! "Leadership" in `docs/dev/ARCHITECTURE.md`). After `SIGSTOP` the connections stay open but silent, as when a host is lost, so
+//! the followers wait for the election timeout.
 
 use std::time::{Duration, Instant};
 

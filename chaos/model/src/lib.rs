@@ -4,7 +4,8 @@
 //! [`exhaust`] visits every state and checks the invariants S1, S2 and S3 (`docs/reliability.md`). If a [`ModelRule`] is dropped,
 //! it finds a counterexample, which is saved as a [`Counterexample`].
 //!
-//! [`ledger`] does the same for the transactions sent to L1. `docs/testing.md#models` describes what is modelled and what is not.
+//! [`ledger`] does the same for the transactions sent to L1. `docs/dev/testing.md#models` describes what is modelled and what is
+//! not.
 
 mod action;
 mod check;

@@ -15,7 +15,7 @@ use crate::member::{Member, MemberKind};
 /// The description of one crate's protocol between replicas. The crate declares it as a constant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Service {
-    /// The service's number, which is never reused for another service. `docs/ARCHITECTURE.md` lists the numbers in use.
+    /// The service's number, which is never reused for another service. `docs/dev/ARCHITECTURE.md` lists the numbers in use.
     pub number: u8,
     /// The version of the service's message format. A release that raises it must still read the previous version, or replicas
     /// cannot be upgraded one at a time.

@@ -1,5 +1,5 @@
-//! Checks that leadership moves to a fitter replica when needed, and does not move back and forth. `docs/testing.md` calls this
-//! property V3.
+//! Checks that leadership moves to a fitter replica when needed, and does not move back and forth. `docs/dev/testing.md` calls
+//! this property V3.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

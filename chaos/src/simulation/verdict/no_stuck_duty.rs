@@ -1,5 +1,5 @@
 //! Checks that the cluster completes its slots again once all faults are repaired, so that no duty stays blocked by a dead
-//! process. `docs/testing.md` calls this property V2.
+//! process. `docs/dev/testing.md` calls this property V2.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Checks that the cluster signs without help while one host's faults stay. `docs/testing.md` calls this property V4.
+//! Checks that the cluster signs without help while one host's faults stay. `docs/dev/testing.md` calls this property V4.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

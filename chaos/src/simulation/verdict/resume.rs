@@ -1,5 +1,5 @@
 //! Checks that if the leader dies while no other fault is active, a new leader is active within one second (with the `one-region`
-//! timer profile). `docs/testing.md` calls this property V1.
+//! timer profile). `docs/dev/testing.md` calls this property V1.
 
 use std::time::Duration;
 

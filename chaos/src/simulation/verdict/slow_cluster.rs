@@ -1,4 +1,4 @@
-//! Checks that a cluster that is slow everywhere keeps its leader and signs. `docs/testing.md` calls this property V5.
+//! Checks that a cluster that is slow everywhere keeps its leader and signs. `docs/dev/testing.md` calls this property V5.
 
 use std::ops::Range;
 use std::time::Duration;
