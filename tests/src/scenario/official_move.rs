@@ -107,7 +107,7 @@ impl ManualRunner<'_> {
         self.set("POSTGRES", old.url());
         self.set("KEYSTORE", "host-2/keys".to_owned());
         let ([commands], begun_s) = (section.blocks("sh")?, now_ms() / 1000);
-        let said = self.run_shell(&commands).await?;
+        self.run_shell(&commands).await?;
         let (bound_s, created_s) = (self.pause_end_s()?, now_ms() / 1000);
         let status = self.cluster.wait_for_status(2, "the open log", |status| status["phase"] == "open").await?;
         let first = status["floor"].as_u64().context("an open log without a floor")? + 1;
@@ -118,7 +118,7 @@ impl ManualRunner<'_> {
         );
 
         self.stop(pair).await;
-        let companions = [self.companion(PAIR[0], &said).await?, self.companion(PAIR[1], &said).await?];
+        let companions = [self.companion(PAIR[0]).await?, self.companion(PAIR[1]).await?];
         let setup = |index: usize| {
             SigningSetup::on_companion(
                 &companions[index].access,
@@ -200,23 +200,20 @@ impl ManualRunner<'_> {
         );
     }
 
-    /// Starts the companion of `node` in the folder that the manual's commands have created. Uses exactly the settings in
-    /// `created`, which is the output of `ollin cluster create`.
-    async fn companion(&self, node: &str, created: &str) -> Result<CompanionProcess> {
+    /// Starts the companion of `node` in the folder that the manual's commands have created. It gets those settings of that folder
+    /// which the page shows, with the test's ports.
+    async fn companion(&self, node: &str) -> Result<CompanionProcess> {
         let folder = self.cluster.directory.join(node).join("companion");
-        let settings: BTreeMap<_, _> =
-            variables(created, &[]).into_iter().filter(|(name, _)| name.starts_with("OLLIN_")).collect();
+        let replicas = self.cluster.access(node, &[1]);
         let of_page = ManualSection::read("Set up the companions")?.settings(&[])?;
-        ensure!(settings.keys().eq(of_page.keys()), "`create` prints other settings than the page shows: {created}");
+        let mut settings = variables(&std::fs::read_to_string(folder.join("companion.env"))?, &[]);
+        settings.retain(|name, _| of_page.contains_key(name));
+        ensure!(settings.keys().eq(of_page.keys()), "companion.env lacks a setting that the page shows: {settings:?}");
+        settings.insert("OLLIN_REPLICA_DATABASE_PORT".to_owned(), replicas.database_port.to_string());
+        settings.insert("OLLIN_REPLICA_SIGNER_PORT".to_owned(), replicas.signer_port.context("no signer port")?.to_string());
         let database = settings["OLLIN_DATABASE_NAME"].clone();
-        let url = format!("VALIDATOR_HA_DATABASE_URL=postgresql://NAME:SECRET@127.0.0.1:15432/{database}\n");
-        ensure!(
-            created.contains(&url) && created.contains("http://127.0.0.1:19000/TOKEN"),
-            "other URLs than the page's: {created}"
-        );
         let secret = std::fs::read_to_string(folder.join("secret"))?.split_whitespace().nth(1).context("no secret")?.to_owned();
-        let companion =
-            CompanionProcess::launch(&NodeAccess { secret, database, ..self.cluster.access(node, &[1]) }, &folder, settings)?;
+        let companion = CompanionProcess::launch(&NodeAccess { secret, database, ..replicas }, &folder, settings)?;
         companion.wait_for_replicas().await?;
         Ok(companion)
     }
