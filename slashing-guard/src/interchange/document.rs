@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, keccak256};
-use ollin_units::{BlockIndex, SigningRoot, Slot};
+use ollin_units::{BlockIndex, DutyName, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
 use super::{ExportedAttester, Interchange, InterchangeError};
-use crate::{Duty, DutyKind, Usage};
+use crate::{Duty, Usage};
 
 /// The value of the file's `format` field.
 pub const FORMAT: &str = "ollin-interchange";
@@ -55,22 +55,10 @@ struct AttesterLine {
 struct DutyLine {
     attester: Address,
     slot: Slot,
-    kind: DutyKindName,
+    kind: DutyName,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     index: Option<BlockIndex>,
     root: SigningRoot,
-}
-
-/// A duty kind as written in the file. The names are the same as in outlet records and status pages.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum DutyKindName {
-    BlockProposal,
-    CheckpointProposal,
-    Attestation,
-    AttestationsAndSigners,
-    GovernanceVote,
-    SlashingVote,
 }
 
 impl Interchange {
@@ -157,40 +145,12 @@ impl InterchangeDocument {
 
 impl DutyLine {
     fn of(duty: &Duty, root: &SigningRoot) -> Self {
-        let (kind, index) = match duty.kind {
-            DutyKind::BlockProposal { index } => (DutyKindName::BlockProposal, Some(index)),
-            DutyKind::CheckpointProposal => (DutyKindName::CheckpointProposal, None),
-            DutyKind::Attestation => (DutyKindName::Attestation, None),
-            DutyKind::AttestationsAndSigners => (DutyKindName::AttestationsAndSigners, None),
-            DutyKind::GovernanceVote => (DutyKindName::GovernanceVote, None),
-            DutyKind::SlashingVote => (DutyKindName::SlashingVote, None),
-        };
-        Self { attester: duty.attester, slot: duty.slot, kind, index, root: *root }
+        Self { attester: duty.attester, slot: duty.slot, kind: duty.kind.name(), index: duty.kind.block_index(), root: *root }
     }
 
     fn record(self) -> Result<(Duty, SigningRoot), InterchangeError> {
-        let kind = match (self.kind, self.index) {
-            (DutyKindName::BlockProposal, Some(index)) => DutyKind::BlockProposal { index },
-            (DutyKindName::CheckpointProposal, None) => DutyKind::CheckpointProposal,
-            (DutyKindName::Attestation, None) => DutyKind::Attestation,
-            (DutyKindName::AttestationsAndSigners, None) => DutyKind::AttestationsAndSigners,
-            (DutyKindName::GovernanceVote, None) => DutyKind::GovernanceVote,
-            (DutyKindName::SlashingVote, None) => DutyKind::SlashingVote,
-            (kind, index) => return Err(InterchangeError::Index { kind: kind.word(), indexed: index.is_some() }),
-        };
+        let wrong_index = InterchangeError::Index { kind: self.kind, indexed: self.index.is_some() };
+        let kind = self.kind.with_index(self.index).ok_or(wrong_index)?;
         Ok((Duty { slot: self.slot, kind, attester: self.attester }, self.root))
-    }
-}
-
-impl DutyKindName {
-    const fn word(self) -> &'static str {
-        match self {
-            Self::BlockProposal => "block_proposal",
-            Self::CheckpointProposal => "checkpoint_proposal",
-            Self::Attestation => "attestation",
-            Self::AttestationsAndSigners => "attestations_and_signers",
-            Self::GovernanceVote => "governance_vote",
-            Self::SlashingVote => "slashing_vote",
-        }
     }
 }

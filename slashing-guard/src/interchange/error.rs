@@ -117,7 +117,7 @@ pub enum InterchangeError {
     #[error("{kind} must have {} index", if *indexed { "no" } else { "an" })]
     Index {
         /// The duty kind, as written in the file.
-        kind: &'static str,
+        kind: ollin_units::DutyName,
         /// True if the file gives a block index for the duty.
         indexed: bool,
     },

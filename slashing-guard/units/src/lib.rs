@@ -12,8 +12,10 @@ use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 
 mod duty_kind;
+mod duty_name;
 
 pub use duty_kind::DutyKind;
+pub use duty_name::DutyName;
 
 /// Declares a `u64` newtype with checked arithmetic and deliberately no `From<u64>`.
 macro_rules! number {

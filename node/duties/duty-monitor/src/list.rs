@@ -4,9 +4,9 @@
 use alloy_primitives::Address;
 use ollin_consensus::RollupView;
 use ollin_consensus::state::audit::AuditHead;
-use ollin_guard::{AttesterState, Duty, DutyKind, SetupPhase, Usage};
-use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
-use ollin_schema::view::{AttesterSummary, AuditPosition, DutyList, DutyName, ListedDuty, LogPhase};
+use ollin_guard::{AttesterState, Duty, SetupPhase, Usage};
+use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
+use ollin_schema::view::{AttesterSummary, AuditPosition, DutyList, ListedDuty, LogPhase};
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
@@ -98,19 +98,7 @@ impl SigningStateView {
     }
 }
 
-/// Converts a duty kind into the name and block index that the status output uses.
-pub fn duty_name(kind: DutyKind) -> (DutyName, Option<BlockIndex>) {
-    match kind {
-        DutyKind::BlockProposal { index } => (DutyName::BlockProposal, Some(index)),
-        DutyKind::CheckpointProposal => (DutyName::CheckpointProposal, None),
-        DutyKind::Attestation => (DutyName::Attestation, None),
-        DutyKind::AttestationsAndSigners => (DutyName::AttestationsAndSigners, None),
-        DutyKind::GovernanceVote => (DutyName::GovernanceVote, None),
-        DutyKind::SlashingVote => (DutyName::SlashingVote, None),
-    }
-}
-
 fn listed(duty: &Duty, root: Option<&SigningRoot>) -> ListedDuty {
-    let (kind, index) = duty_name(duty.kind);
-    ListedDuty { slot: duty.slot, kind, index, attester: duty.attester, root: root.map(|root| *root.get()) }
+    let index = duty.kind.block_index();
+    ListedDuty { slot: duty.slot, kind: duty.kind.name(), index, attester: duty.attester, root: root.map(|root| *root.get()) }
 }

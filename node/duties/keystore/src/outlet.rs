@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::{AccountedSignature, Duty, DutyKind, Grant};
+use ollin_consensus::{AccountedSignature, Duty, Grant};
 use ollin_protocol::signature::Signature;
-use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
+use ollin_protocol::units::{BlockIndex, DutyName, ReplicaId, SigningRoot, Slot};
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use serde::Serialize;
@@ -148,8 +148,8 @@ struct SignatureLine<'a> {
     #[serde(flatten)]
     context: OutletContext,
     attester: Address,
-    kind: &'static str,
-    index: Option<u64>,
+    kind: DutyName,
+    index: Option<BlockIndex>,
     slot: Slot,
     root: &'a SigningRoot,
     signature: String,
@@ -215,14 +215,13 @@ impl OutletWriter {
         signature: &Signature,
     ) -> Result<(), OutletError> {
         let Some(record) = &self.record else { return Ok(()) };
-        let (kind, index) = kind_name_and_index(&duty.kind);
         record.append(&SignatureLine {
             time_ms: now_ms(),
             outlet,
             context: OutletContext { rollup, ..self.context },
             attester: duty.attester,
-            kind,
-            index,
+            kind: duty.kind.name(),
+            index: duty.kind.block_index(),
             slot: duty.slot,
             root,
             signature: signature.to_string(),
@@ -259,17 +258,6 @@ impl OutletWriter {
             root: place.root,
             content: place.content,
         })
-    }
-}
-
-fn kind_name_and_index(kind: &DutyKind) -> (&'static str, Option<u64>) {
-    match kind {
-        DutyKind::BlockProposal { index } => ("block_proposal", Some(index.get())),
-        DutyKind::CheckpointProposal => ("checkpoint_proposal", None),
-        DutyKind::Attestation => ("attestation", None),
-        DutyKind::AttestationsAndSigners => ("attestations_and_signers", None),
-        DutyKind::GovernanceVote => ("governance_vote", None),
-        DutyKind::SlashingVote => ("slashing_vote", None),
     }
 }
 

@@ -50,7 +50,6 @@ use ollin_consensus::{
 };
 use ollin_doppelganger::OtherSigners;
 use ollin_drop_in::PortActivity;
-use ollin_duty_monitor::list::duty_name;
 use ollin_duty_monitor::streak::{AttesterCountsFeed, LastDutiesFeed, StreakFeed};
 use ollin_keystore::CertificateValidity;
 use ollin_l1::L1Block;
@@ -493,7 +492,7 @@ impl StatusFeed {
     fn note_released(&mut self, current: Option<Slot>) {
         let Some(current) = current else { return };
         for slot in (1..=SETTLING_SLOTS).map(|ago| current.saturating_sub(ago)).filter(|slot| *slot < current) {
-            let mut kinds: Vec<_> = self.sources.log.duties_in_slot(slot).iter().map(|duty| duty_name(duty.kind).0).collect();
+            let mut kinds: Vec<_> = self.sources.log.duties_in_slot(slot).iter().map(|duty| duty.kind.name()).collect();
             kinds.sort_unstable();
             kinds.dedup();
             if !kinds.is_empty() {
@@ -571,7 +570,7 @@ fn versions(supported: SupportedRules) -> (u16, u16) {
 
 fn frozen(evidence: &ForeignSignature) -> FrozenAttester {
     let ForeignSignature { duty, root, seen } = evidence;
-    let kind = duty_name(duty.kind).0;
+    let kind = duty.kind.name();
     FrozenAttester { attester: duty.attester, slot: duty.slot, kind, root: *root.get(), seen: seen.to_string() }
 }
 

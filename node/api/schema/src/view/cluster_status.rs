@@ -1,7 +1,7 @@
 //! The response of `GET /cluster/status`, which describes the cluster as one replica sees it.
 
 use alloy_primitives::{Address, B256};
-use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
+use ollin_protocol::units::{DutyName, L1BlockNumber, ReplicaId, Slot};
 use serde::{Deserialize, Serialize};
 
 use super::P2pSection;
@@ -369,18 +369,6 @@ pub struct LeaderChange {
     pub at_ms: u64,
     /// The time from the last observation of the old leader to the first observation of the new leader, in milliseconds.
     pub gap_ms: u64,
-}
-
-/// The name of a kind of duty, without a block index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum DutyName {
-    BlockProposal,
-    CheckpointProposal,
-    Attestation,
-    AttestationsAndSigners,
-    GovernanceVote,
-    SlashingVote,
 }
 
 /// A problem that needs an operator's attention.

@@ -33,9 +33,8 @@ pub use admin_config::AdminConfig;
 pub use attester_list::{AttesterList, AttesterRow, AttesterStake, AttesterStateName, CommitteeSeat, DutyTotals};
 pub use catch_up::{CatchUpSection, CatchUpStep};
 pub use cluster_status::{
-    ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, MemberStatus,
-    ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, SigningAbility,
-    StatusWarning,
+    ClusterStatus, DutyState, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, MemberStatus, ProtectionName,
+    PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, SigningAbility, StatusWarning,
 };
 pub use duties::{
     AttesterChanged, AttesterSummary, AttestersChanged, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason,
@@ -48,6 +47,7 @@ pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness};
 pub use next_duties::{ComingDuty, EpochDuties, NextDuties, RollupDuties, SlotDuties};
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{AttestersWithoutNode, KnownNode, OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
+pub use ollin_protocol::units::DutyName;
 pub use p2p::{AttestationTally, P2pSection};
 pub use phase::{ClusterPhase, LogPhase};
 pub use publishers::{NativePublisher, PendingContent, PendingTransaction, PublisherRefusal};

@@ -8,7 +8,6 @@ use ollin_protocol::units::Slot;
 use ollin_schema::view::{DutyName, MissReason, MissedDuty};
 
 use super::evaluation::FinishedSlot;
-use crate::list::duty_name;
 
 /// A checkpoint that an official node has claimed for the slot's proposer.
 pub(super) struct ClaimedCheckpoint<'a> {
@@ -56,7 +55,7 @@ pub(super) fn unrequested(facts: &FinishedSlot, kind: DutyKind, attesters: &[Add
     let unbound = attesters.iter().filter(|attester| facts.is_bound_as(attester, Usage::DropIn) && !is_bound(**attester));
     let missed = |attester: &Address| {
         let (reason, detail) = facts.not_permitted(attester, kind).unwrap_or_else(|| unrequested_reason(facts));
-        facts.missed(duty_name(kind).0, vec![*attester], reason, detail)
+        facts.missed(kind.name(), vec![*attester], reason, detail)
     };
     unbound.map(missed).collect()
 }
@@ -68,7 +67,7 @@ pub(super) fn unsigned(facts: &FinishedSlot, record: impl Fn(&Duty) -> Option<Du
         let record = record(duty).filter(|record| record.signature.is_none())?;
         let outcome = if record.given_back { "its signer failed" } else { "showed no signature" };
         let detail = format!("node {} asked for it, and {outcome}", record.holder?.node);
-        Some(facts.missed(duty_name(duty.kind).0, vec![duty.attester], MissReason::NotSigned, detail))
+        Some(facts.missed(duty.kind.name(), vec![duty.attester], MissReason::NotSigned, detail))
     };
     facts.bound.iter().filter(|duty| facts.is_bound_as(&duty.attester, Usage::DropIn)).filter_map(missed).collect()
 }
