@@ -14,6 +14,7 @@
 //!
 //! Other crates store the Merkle trees on disk, execute transactions, and compress and transport messages.
 
+pub mod amount;
 pub mod attestations;
 pub mod blob;
 mod bytes;

@@ -5,7 +5,7 @@
 #[cfg(test)]
 mod tests;
 
-use alloy_primitives::utils::format_units;
+use ollin_protocol::amount::as_gwei;
 
 use crate::source::env_file::EnvVariables;
 
@@ -107,8 +107,4 @@ pub(crate) fn generated_ceilings(transaction_fee_wei: u128, own: &EnvVariables, 
         ceiling.wei_in(own).is_none_or(|own| own >= wei).then(|| (ceiling.variable().to_owned(), as_gwei(wei)))
     };
     FeeCeiling::ALL.into_iter().filter_map(generated).collect()
-}
-
-pub(crate) fn as_gwei(wei: u128) -> String {
-    format_units(wei, "gwei").expect("gwei is a known unit").trim_end_matches('0').trim_end_matches('.').to_owned()
 }

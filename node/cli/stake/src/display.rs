@@ -2,16 +2,17 @@
 
 use alloy::primitives::U256;
 use ollin_l1::staking::StakingTerms;
+use ollin_protocol::amount::format_amount;
 use time::OffsetDateTime;
 
 /// Formats an amount of the staking token with its symbol, without rounding.
 pub fn stake(amount: U256, terms: &StakingTerms) -> String {
-    format!("{} {}", with_decimal_point(amount, terms.decimals.into()), terms.symbol)
+    format!("{} {}", format_amount(amount, terms.decimals), terms.symbol)
 }
 
 /// Formats an amount of wei as ether, rounded down to whole gwei.
 pub fn ether(wei: U256) -> String {
-    format!("{} ETH", with_decimal_point(wei / U256::from(1_000_000_000), 9))
+    format!("{} ETH", format_amount(wei / U256::from(1_000_000_000), 9))
 }
 
 /// Formats a Unix timestamp as an RFC 3339 date and time in UTC.
@@ -25,10 +26,4 @@ pub fn date(timestamp: u64) -> String {
 /// Serializes an amount as a decimal string, because JSON parsers round numbers of this size.
 pub(crate) fn decimal<S: serde::Serializer>(amount: &U256, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(amount)
-}
-
-fn with_decimal_point(amount: U256, places: usize) -> String {
-    let digits = format!("{:0>width$}", amount.to_string(), width = places + 1);
-    let (whole, fraction) = digits.split_at(digits.len() - places);
-    format!("{whole}.{}", fraction.trim_end_matches('0')).trim_end_matches('.').to_owned()
 }

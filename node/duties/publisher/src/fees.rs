@@ -4,6 +4,7 @@
 use alloy::primitives::U256;
 use ollin_consensus::Fees;
 use ollin_planted::{Fault, planted};
+use ollin_protocol::amount::as_gwei;
 
 /// The current gas prices at the L1 head, in wei per gas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +90,7 @@ impl Default for FeeCaps {
 
 /// An error reporting that the next attempt would cost more than the operator's fee cap allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a unit of {what} costs the next attempt {} gwei, {setting} allows {}", gwei(*needed_wei), gwei(*cap_wei))]
+#[error("a unit of {what} costs the next attempt {} gwei, {setting} allows {}", as_gwei(*needed_wei), as_gwei(*cap_wei))]
 pub struct AboveCap {
     /// The resource whose price is too high, either "gas" or "blob gas".
     pub what: &'static str,
@@ -103,14 +104,6 @@ pub struct AboveCap {
 }
 
 const GWEI: u128 = 1_000_000_000;
-
-/// Formats `wei` as gwei without trailing zeros, the way operators write it in settings.
-fn gwei(wei: u128) -> String {
-    let decimals = format!("{:09}", wei % GWEI);
-    let decimals = decimals.trim_end_matches('0');
-    let point = if decimals.is_empty() { "" } else { "." };
-    format!("{}{point}{decimals}", wei / GWEI)
-}
 
 /// Computes [`next_fees`], and also applies the cap on the total fee of a transaction with `gas_limit`.
 ///
@@ -243,6 +236,5 @@ mod tests {
         let refused = next_fees(&MARKET, &earlier, &FeeCaps::default()).unwrap_err();
         assert_eq!((refused.needed_wei, refused.cap_wei), (3_000 * GWEI, 2_000 * GWEI));
         assert_eq!(refused.to_string(), "a unit of gas costs the next attempt 3000 gwei, L1_GAS_PRICE_MAX allows 2000");
-        assert_eq!((gwei(1), gwei(1_500_000_000)), ("0.000000001".to_owned(), "1.5".to_owned()));
     }
 }

@@ -11,7 +11,6 @@ use super::builder::StatusTextBuilder;
 use super::publishers::append_transactions;
 use super::{duty_label, members};
 
-const WEI_PER_ETHER: u128 = 1_000_000_000_000_000_000;
 /// The number of wei in a millionth of an ether, which is the smallest amount shown.
 const WEI_PER_MICROETHER: u128 = 1_000_000_000_000;
 /// The number of most recent slots for which `ollin status` lists the released signatures.
@@ -70,7 +69,7 @@ pub(super) fn append(text: &mut StatusTextBuilder, status: &ClusterStatus) {
         transactions(text, section);
     }
 
-    let publishers = status.publishers.iter().map(|publisher| vec![publisher.address.to_string(), ether(publisher.balance_wei)]);
+    let publishers = status.publishers.iter().map(|publisher| vec![publisher.address.to_string(), tokens(publisher.balance_wei)]);
     text.table("publishers", &["address", "ETH"], &publishers.collect::<Vec<_>>());
     append_transactions(text, status);
 
@@ -250,12 +249,7 @@ fn or_dash(text: &str) -> &str {
     if text.is_empty() { "-" } else { text }
 }
 
-/// Formats wei as ether, truncated to six decimals.
-fn ether(wei: u128) -> String {
-    format!("{}.{:06}", wei / WEI_PER_ETHER, wei % WEI_PER_ETHER / WEI_PER_MICROETHER)
-}
-
-/// Formats an amount of the staking token, which has 18 decimals as ether does.
+/// Formats an amount of ether or of the staking token, which both have 18 decimals. It is truncated to six of them.
 pub(super) fn tokens(amount: u128) -> String {
-    ether(amount).trim_end_matches('0').trim_end_matches('.').to_owned()
+    ollin_protocol::amount::as_ether(amount - amount % WEI_PER_MICROETHER)
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use anyhow::{Context, Result, bail};
 use ollin_drop_in::{CompanionConfig, database_name, signer_token};
+use ollin_protocol::amount::as_gwei;
 
 use super::description::write_variables;
 use super::env_file::{self, EnvVariables};
@@ -12,7 +13,7 @@ use super::keys::{FolderKeys, missing_file_message};
 use super::node_keystore::{KeyHolder, KeystoreRecipient, distribute_funders, distribute_publishers};
 use super::render::GENERATED_NOTICE;
 use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
-use crate::fee_ceilings::{FeeCeiling, as_gwei, generated_ceilings};
+use crate::fee_ceilings::{FeeCeiling, generated_ceilings};
 use crate::runtime::Runtime;
 
 /// The name of Ollin's Compose file in the folder and in the hosts' records. Compose reads a file of this name by default.

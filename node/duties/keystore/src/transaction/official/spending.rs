@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use alloy_primitives::utils::{format_ether, format_units};
 use ollin_planted::{Fault, planted};
+use ollin_protocol::amount::{as_ether, as_gwei};
 use parking_lot::Mutex;
 
 use super::replacement::ProposerTransaction;
@@ -69,7 +69,7 @@ pub enum SpendingRefusal {
     #[error(
         "{what} of {account} could reach {} ETH, and {setting} is {}: raise that setting, or replace the node's secret if the node \
          did not send this",
-        ether(*wei), ether(*limit_wei)
+        as_ether(*wei), as_ether(*limit_wei)
     )]
     Amount { account: Address, what: &'static str, setting: &'static str, wei: u128, limit_wei: u128 },
     #[error(
@@ -85,7 +85,7 @@ pub enum SpendingRefusal {
     #[error(
         "the tip of {account} is {} gwei, and L1's fees allow {} gwei without a proposer's duty: lower the node's \
          L1_MINIMUM_PRIORITY_FEE_PER_GAS_GWEI if it is set, or replace the node's secret if the node did not send this",
-        gwei(*tip_wei), gwei(*limit_wei)
+        as_gwei(*tip_wei), as_gwei(*limit_wei)
     )]
     Tip { account: Address, tip_wei: u128, limit_wei: u128 },
 }
@@ -148,7 +148,7 @@ impl SpendingLedger {
         let charged_at = kept.map_or(now, |earlier| earlier.charged_at);
         charges.insert(nonce, NonceCharge { cost, proposer_transaction, charged_at });
         if total.fee_wei > self.limits.daily_fees_wei / 2 {
-            let fees_eth = ether(total.fee_wei);
+            let fees_eth = as_ether(total.fee_wei);
             tracing::warn!(%account, fees_eth, "an account has used over half of OLLIN_MAX_DAILY_FEES_ETH: raise it before a checkpoint is refused");
         }
         Ok(())
@@ -186,18 +186,6 @@ impl Cost {
             value_wei: with(self.value_wei, other.value_wei),
         }
     }
-}
-
-fn ether(wei: u128) -> String {
-    without_trailing_zeros(&format_ether(wei))
-}
-
-fn gwei(wei: u128) -> String {
-    without_trailing_zeros(&format_units(wei, "gwei").expect("gwei is a known unit"))
-}
-
-fn without_trailing_zeros(decimal: &str) -> String {
-    decimal.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 #[cfg(test)]
