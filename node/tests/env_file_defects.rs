@@ -150,12 +150,14 @@ fn command_output_redacts_mnemonics() {
 }
 
 #[test]
-fn duties_verify_ignores_a_utf_8_byte_order_mark_and_reports_utf_16() {
+fn duties_verify_follows_a_byte_order_mark() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let verdict = |path: &Path, bytes: &[u8]| {
         std::fs::write(path, bytes).unwrap();
         format!("{:?}", ollin(&["duties", "verify"]).arg(path).output().unwrap())
     };
     assert_eq!(verdict(file.path(), "\u{feff}{}".as_bytes()), verdict(file.path(), b"{}"));
-    assert!(verdict(file.path(), b"\xff\xfe{\0}\0").contains("saved as UTF-16"));
+    assert_eq!(verdict(file.path(), b"\xff\xfe{\0}\0"), verdict(file.path(), b"{}"));
+    assert!(verdict(file.path(), b"{\0}\0").contains("line 1 is not text"));
+    assert!(format!("{:?}", ollin(&["duties", "verify", "/dev/zero"]).output().unwrap()).contains("64 MiB"));
 }

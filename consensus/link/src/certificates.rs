@@ -232,14 +232,12 @@ fn make_directory(path: &Path) -> Result<(), CertificatesError> {
 
 fn read(out: &Path, file: &str) -> Result<String, CertificatesError> {
     let path = out.join(file);
-    ollin_text::read(&path).map_err(|source| CertificatesError::Read { path, source })
+    ollin_text::read(&path, ollin_text::limit::CERTIFICATE).map_err(|source| CertificatesError::Read { path, source })
 }
 
 /// Replaces a file in one step, so that an interrupted command leaves either the old or the new contents.
 fn replace(path: &Path, mode: u32, text: &str) -> Result<(), CertificatesError> {
-    let fresh = path.with_extension(format!("{:08x}.new", rand::random::<u32>()));
-    write(&fresh, mode, text)?;
-    rename(&fresh, path)
+    ollin_text::replace(path, mode, text.as_bytes()).map_err(|source| CertificatesError::Write { path: path.to_owned(), source })
 }
 
 /// Renames a file or directory, and syncs the directory that now holds it.

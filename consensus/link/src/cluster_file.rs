@@ -77,7 +77,8 @@ impl ClusterFile {
     /// [`ClusterFileError`] names the file, the field and what was expected.
     pub fn load(path: &Path) -> Result<Self, ClusterFileError> {
         let name = path.display().to_string();
-        let text = ollin_text::read(path).map_err(|source| ClusterFileError::Read { path: name.clone(), source })?;
+        let text = ollin_text::read(path, ollin_text::limit::SETTINGS)
+            .map_err(|source| ClusterFileError::Read { path: name.clone(), source })?;
         Self::parse(text.as_bytes(), name)
     }
 

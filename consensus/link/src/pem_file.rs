@@ -8,15 +8,13 @@ mod error;
 
 use std::path::{Path, PathBuf};
 
+use ollin_text::limit;
 use rustls::RootCertStore;
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 pub use self::error::PemError;
-
-/// The size limit of a file. A bundle of all public authorities has about 250 kB.
-const MAX_FILE_BYTES: usize = 8 << 20;
 
 /// The contents of a PEM file. The type does not implement `Debug`, because the file may hold a private key.
 pub struct PemFile {
@@ -26,14 +24,17 @@ pub struct PemFile {
 
 impl PemFile {
     pub fn read(path: &Path) -> Result<Self, PemError> {
-        Self::parse(path, &ollin_text::read_bytes(path, MAX_FILE_BYTES)?)
+        Self::parse(path, &ollin_text::read_bytes(path, limit::CERTIFICATE)?)
     }
 
     /// Takes the bytes of a file. Byte-order marks are skipped wherever they are, because a chain may have been joined from several
     /// files.
     pub fn parse(path: &Path, bytes: &[u8]) -> Result<Self, PemError> {
         // The comments between the sections may have any encoding.
-        let text = String::from_utf8_lossy(bytes).replace('\u{feff}', "").replace("\r\n", "\n").replace('\r', "\n");
+        let text = String::from_utf8_lossy(&ollin_text::to_utf8(bytes))
+            .replace('\u{feff}', "")
+            .replace("\r\n", "\n")
+            .replace('\r', "\n");
         if !text.contains("-----") {
             if matches!(bytes[..], [0x30, 0x80..=0x83, ..] | [0x30, _, 0x02, 0x01, ..]) {
                 return Err(PemError::Binary);

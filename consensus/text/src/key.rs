@@ -12,7 +12,6 @@ pub fn trimmed(text: &str) -> &str {
 pub fn stray_characters(text: &str) -> Option<String> {
     text.chars().find_map(|character| match character {
         '\u{feff}' => Some("a byte-order mark (U+FEFF)".to_owned()),
-        '\0' => Some("zero bytes, as text in UTF-16 has".to_owned()),
         _ if is_invisible(character) => Some(format!("the invisible character U+{:04X}", u32::from(character))),
         _ => QUOTES.contains(&character).then(|| "quotes".to_owned()),
     })

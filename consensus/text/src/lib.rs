@@ -2,60 +2,51 @@
 //!
 //! An operator's input goes through these steps:
 //!
-//! 1. [`read`] or [`decode`] converts a file to a string. It skips a UTF-8 byte-order mark, which some editors and shells add.
-//!    For UTF-16 or UTF-32, the error names the encoding.
+//! 1. [`read`] takes a file up to one of the sizes in [`limit`], and converts it to a string. [`lines`] splits a file of lines.
 //! 2. [`unquoted`] removes quotes that were left around the value of a setting. [`key`] does so for a file that holds one key.
+//!
+//! [`replace`] writes a file so that an interruption leaves either its old or its new contents.
 
 mod count;
+mod file;
 pub mod key;
+pub mod limit;
 mod similar;
 
-use std::fs::File;
-use std::io::{Error, ErrorKind, Read, Result};
+use std::borrow::Cow;
+use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
 
 pub use count::{counted, counted_as};
+pub use file::{read, read_bytes, read_from, replace};
 pub use similar::summarise_similar;
 
-/// Decodes a file's bytes as UTF-8, skipping a byte-order mark.
+/// Decodes a file's bytes as UTF-8, or as the encoding that its byte-order mark names.
 ///
 /// # Errors
-/// [`ErrorKind::InvalidData`] if the bytes are not UTF-8. For a recognised encoding, the message names it and gives the command
-/// that converts it. The message never quotes the bytes, which may be keys.
-pub fn decode(bytes: &[u8]) -> Result<&str> {
-    let encoding = match bytes {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => "UTF-32",
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "UTF-16",
-        [1..=0x7f, 0, 1..=0x7f, 0, ..] => "UTF-16LE",
-        [0, 1..=0x7f, 0, 1..=0x7f, ..] => "UTF-16BE",
-        _ => {
-            let text = str::from_utf8(bytes)
-                .map_err(|error| invalid(format!("byte {} is not UTF-8: save the file as UTF-8", error.valid_up_to())))?;
-            return Ok(text.strip_prefix('\u{feff}').unwrap_or(text));
-        }
-    };
-    Err(invalid(format!("it is saved as {encoding}, expected UTF-8: convert it with `iconv -f {encoding} -t UTF-8`")))
+/// [`ErrorKind::InvalidData`] if the bytes are no such text. The message never quotes them, because they may be keys.
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>> {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    // Zero bytes are valid UTF-8, but only a binary file or a wider encoding has them.
+    let fault = text.find('\0').or_else(|| text.find(char::REPLACEMENT_CHARACTER).filter(|_| is_malformed));
+    let Some(fault) = fault else { return Ok(text) };
+    let line = 1 + text[..fault].matches('\n').count();
+    let message = format!("line {line} is not text in UTF-8, or in UTF-16 with a byte-order mark: save the file as UTF-8");
+    Err(Error::new(ErrorKind::InvalidData, message))
 }
 
-/// Reads a file as UTF-8 text, skipping a byte-order mark.
-///
-/// # Errors
-/// An IO error from reading the file, or an error from [`decode`].
-pub fn read(path: &Path) -> Result<String> {
-    decode(&std::fs::read(path)?).map(str::to_owned)
-}
-
-/// Reads a file of at most `max_bytes`. The buffer never grows, so it leaves no copies of a secret in freed memory.
-///
-/// # Errors
-/// An IO error from reading the file, or [`ErrorKind::FileTooLarge`].
-pub fn read_bytes(path: &Path, max_bytes: usize) -> Result<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(max_bytes + 1);
-    if File::open(path)?.take(max_bytes as u64 + 1).read_to_end(&mut bytes)? > max_bytes {
-        let message = format!("it has more than {max_bytes} bytes: check that this is the right file");
-        return Err(Error::new(ErrorKind::FileTooLarge, message));
+/// Converts text in UTF-16 to UTF-8, for a file that is passed on. Any other contents keep every byte.
+pub fn to_utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
+    match decode(bytes) {
+        Ok(Cow::Owned(text)) => Cow::Owned(text.into_bytes()),
+        Ok(Cow::Borrowed(_)) | Err(_) => Cow::Borrowed(bytes),
     }
-    Ok(bytes)
+}
+
+/// Splits a file into lines. Unlike [`str::lines`], it also ends a line at a lone carriage return, which would otherwise turn all
+/// that follows a comment into a part of that comment.
+pub fn lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r'))
 }
 
 /// Removes the quotes around a value, or around each item of a comma-separated list. Unlike a shell, `docker run --env-file`,
@@ -76,10 +67,6 @@ pub fn unquoted(text: &str) -> String {
     }
 }
 
-fn invalid(message: String) -> Error {
-    Error::new(ErrorKind::InvalidData, message)
-}
-
 /// Joins values with commas for a message or a log field. An empty list becomes `none`.
 pub fn comma_separated(values: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
     let texts: Vec<String> = values.into_iter().map(|value| value.to_string()).collect();
@@ -90,18 +77,38 @@ pub fn comma_separated(values: impl IntoIterator<Item = impl std::fmt::Display>)
 mod tests {
     use super::*;
 
+    const TEXT: &str = "# café \u{fffd}\r\nkey = 1\n";
+
+    fn utf16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(to_bytes).collect()
+    }
+
     #[test]
-    fn text_decoding_skips_a_utf8_byte_order_mark_and_names_other_encodings_in_its_error() {
-        assert_eq!(["\u{feff}{}", "{}", ""].map(|text| decode(text.as_bytes()).unwrap()), ["{}", "{}", ""]);
-        let others: [(&[u8], &str); 5] = [
-            (b"\xff\xfe{\0", "UTF-16,"),
-            (b"\xff\xfe\0\0", "UTF-32,"),
-            (b"{\0}\0", "UTF-16LE"),
-            (b"\0{\0}", "UTF-16BE"),
-            (b"caf\xe9", "byte 3"),
-        ];
-        for (bytes, named) in others {
-            assert!(decode(bytes).unwrap_err().to_string().contains(named), "{named}");
+    fn a_byte_order_mark_selects_the_encoding() {
+        let marked = format!("\u{feff}{TEXT}");
+        for bytes in [TEXT.as_bytes(), marked.as_bytes()] {
+            assert_eq!((&*decode(bytes).unwrap(), &*to_utf8(bytes)), (TEXT, bytes));
+        }
+        for bytes in [utf16(&marked, u16::to_le_bytes), utf16(&marked, u16::to_be_bytes)] {
+            assert_eq!((&*decode(&bytes).unwrap(), &*to_utf8(&bytes)), (TEXT, TEXT.as_bytes()));
+        }
+    }
+
+    #[test]
+    fn other_bytes_are_refused_with_their_line_and_are_not_converted() {
+        let unmarked = utf16("{}", u16::to_le_bytes);
+        let others: [(&[u8], usize); 4] =
+            [(&unmarked, 1), (b"\xff\xfe\0\0{\0\0\0", 1), (b"\xff\xfe\n\0{", 2), (b"\n\ncaf\xe9", 3)];
+        for (bytes, line) in others {
+            assert!(decode(bytes).unwrap_err().to_string().starts_with(&format!("line {line} is not text")), "{bytes:?}");
+            assert_eq!(to_utf8(bytes), bytes);
+        }
+    }
+
+    #[test]
+    fn every_kind_of_line_end_gives_the_same_lines() {
+        for end in ["\n", "\r\n", "\r"] {
+            assert_eq!(Vec::from_iter(lines(&["a", "", "b", ""].join(end))), ["a", "", "b"]);
         }
     }
 }

@@ -126,9 +126,7 @@ fn options(arguments: &DevL1Args) -> Options {
 fn announce(l1: &DevL1, out: Option<&Path>) -> anyhow::Result<()> {
     let json = serde_json::to_string_pretty(l1.info())?;
     if let Some(out) = out {
-        let new = out.with_extension("new");
-        std::fs::write(&new, &json).with_context(|| format!("cannot write {}", new.display()))?;
-        std::fs::rename(&new, out).with_context(|| format!("cannot write {}", out.display()))?;
+        ollin_text::replace(out, 0o666, json.as_bytes()).with_context(|| format!("cannot write {}", out.display()))?;
     }
     println!("{json}");
     Ok(())

@@ -31,7 +31,7 @@ fn assert_faults_of_files_are_named(server: &PostgresTestServer) {
         ("sslrootcert=FILE", &format!("{}{stranger}", &root[200..]), "no complete BEGIN line"),
         ("sslrootcert=root.pem&sslcert=FILE&sslkey=key.pem", &format!("{stranger}{}", fixture("version-1")), "wrong order"),
         ("sslrootcert=root.pem&sslcert=key.pem&sslkey=FILE", &root, "swapped"),
-        ("ssl=no-verify", "*\0:\0", "is ignored: it is saved as UTF-16"),
+        ("ssl=no-verify", "*\0:\0", "is ignored: line 1 is not text"),
     ] {
         std::fs::write(path, text).unwrap();
         let message = import(server, &query.replace("FILE", path), &[("PGPASSFILE", path)]).unwrap_err();

@@ -3,7 +3,7 @@
 /// A fault of a PEM file, with its remedy. The caller names the file. No message quotes the file, which may hold a private key.
 #[derive(Debug, thiserror::Error)]
 pub enum PemError {
-    /// The file cannot be read, is too large, or is not in UTF-8.
+    /// The file cannot be read, is too large, or is not text.
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error("it is empty: copy the whole file again")]

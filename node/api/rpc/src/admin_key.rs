@@ -7,13 +7,14 @@
 //! Source: npm @aztec/aztec 4.1.2, `src/cli/admin_api_key_store.ts`; npm @aztec/foundation 4.1.2,
 //! `src/json-rpc/server/api_key_auth.ts`.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::DirBuilder;
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
+use ollin_text::limit;
 use rand::TryRngCore;
 use rand::rngs::OsRng;
 use secrecy::{ExposeSecret, SecretString};
@@ -26,8 +27,6 @@ const DIRECTORY: &str = "admin";
 const FILE: &str = "api_key_hash";
 /// The name of the file that holds a generated admin key.
 const KEY_FILE: &str = "api_key";
-/// The size limit of the hash file. A valid file is much shorter.
-const MAX_FILE_BYTES: usize = 1 << 16;
 
 /// The SHA-256 hash of the admin API key or of the metrics key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -166,13 +165,12 @@ fn generate() -> Result<SecretString, AdminKeyError> {
 }
 
 fn read(file: &Path) -> Result<Option<KeyHash>, AdminKeyError> {
-    let failed = |source| AdminKeyError::Read { file: file.to_owned(), source };
-    let bytes = match ollin_text::read_bytes(file, MAX_FILE_BYTES) {
-        Ok(bytes) => bytes,
+    let text = match ollin_text::read(file, limit::KEY) {
+        Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(failed(error)),
+        Err(source) => return Err(AdminKeyError::Read { file: file.to_owned(), source }),
     };
-    let text = ollin_text::key::trimmed(ollin_text::decode(&bytes).map_err(failed)?);
+    let text = ollin_text::key::trimmed(&text);
     let hash = KeyHash::from_hex(text);
     hash.map(Some).ok_or_else(|| AdminKeyError::Damaged { file: file.to_owned(), found: ollin_text::key::describe(text) })
 }
@@ -181,20 +179,12 @@ fn read(file: &Path) -> Result<Option<KeyHash>, AdminKeyError> {
 fn write(file: &Path, text: &str) -> io::Result<()> {
     let directory = file.parent().unwrap_or(Path::new("."));
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    let fresh = file.with_extension("new");
-    match fs::remove_file(&fresh) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        Ok(()) | Err(_) => {}
-    }
-    let mut handle = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&fresh)?;
-    handle.write_all(text.as_bytes())?;
-    handle.sync_all()?;
-    fs::rename(&fresh, file)?;
-    File::open(directory)?.sync_all()
+    ollin_text::replace(file, 0o600, text.as_bytes())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
     use axum::http::HeaderValue;

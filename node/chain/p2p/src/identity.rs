@@ -1,10 +1,9 @@
 //! A node's peer key, and the signed records (ENR) by which nodes are found.
 
 use std::fmt;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::net::SocketAddrV4;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -13,12 +12,11 @@ use enr::{CombinedKey, EnrPublicKey};
 use libp2p::PeerId;
 use libp2p::identity::{Keypair, PublicKey, secp256k1};
 use ollin_protocol::gossip::ProtocolVersion;
+use ollin_text::limit;
 use zeroize::Zeroizing;
 
 /// The first bytes of a secp256k1 private key in libp2p's protobuf form.
 const KEY_PREFIX: &str = "08021220";
-/// The size limit of a key file.
-const MAX_KEY_FILE_BYTES: usize = 1 << 16;
 /// The key of the ENR entry in which a node states its Aztec network.
 const NETWORK_KEY: &str = "aztec";
 
@@ -45,7 +43,7 @@ pub enum PeerKeyError {
          restore it, or move it to a backup to get a new key"
     )]
     Content { path: PathBuf, found: String },
-    /// The file is not in UTF-8.
+    /// The file is not text.
     #[error("the peer key's file {path} cannot be read")]
     Encoding { path: PathBuf, source: io::Error },
     /// The file cannot be read or written.
@@ -87,13 +85,13 @@ impl PeerKey {
     /// # Errors
     /// [`PeerKeyError`].
     pub fn load(path: &Path) -> Result<Option<Self>, PeerKeyError> {
-        let bytes = match ollin_text::read_bytes(path, MAX_KEY_FILE_BYTES) {
+        let bytes = match ollin_text::read_bytes(path, limit::KEY) {
             Ok(bytes) => Zeroizing::new(bytes),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(source) => return Err(PeerKeyError::File { path: path.to_owned(), source }),
         };
         let text = ollin_text::decode(&bytes).map_err(|source| PeerKeyError::Encoding { path: path.to_owned(), source })?;
-        let text = ollin_text::key::trimmed(text);
+        let text = ollin_text::key::trimmed(&text);
         text.parse()
             .map(Some)
             .map_err(|_| PeerKeyError::Content { path: path.to_owned(), found: ollin_text::key::describe(text) })
@@ -129,16 +127,11 @@ impl PeerKey {
         CombinedKey::secp256k1_from_bytes(&mut self.0.secret().to_bytes()).expect("both libraries take the same keys")
     }
 
-    /// Writes the key to a temporary file and renames the file to `path`, so that a crash cannot leave a partial key.
     fn write(&self, path: &Path) -> io::Result<()> {
         if let Some(folder) = path.parent() {
             std::os::unix::fs::DirBuilderExt::mode(fs::DirBuilder::new().recursive(true), 0o700).create(folder)?;
         }
-        let draft = path.with_added_extension("new");
-        let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
-        file.write_all(self.expose().as_bytes())?;
-        file.sync_all()?;
-        fs::rename(draft, path)
+        ollin_text::replace(path, 0o600, self.expose().as_bytes())
     }
 }
 

@@ -4,6 +4,8 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::time::SystemTime;
 
+use ollin_text::limit::SizeLimit;
+
 use crate::call::VerifyCall;
 use crate::error::VerifierError;
 use crate::process::{Bb, Priority, VerifyExit};
@@ -60,12 +62,10 @@ pub(crate) fn ignore_missing(removal: io::Result<()>) -> io::Result<()> {
 
 fn restore_bn254_points(bb: &Bb) -> io::Result<()> {
     let (directory, path) = (bb.points_directory(), bb.points_directory().join(BN254_FILE));
-    if fs::read(&path).is_ok_and(|points| points == BN254_POINTS) {
+    if ollin_text::read_bytes(&path, SizeLimit::of_own_file(1)).is_ok_and(|points| points == BN254_POINTS) {
         return Ok(());
     }
     fs::create_dir_all(&directory)?;
-    // The file is renamed into place, because a `bb` that found it half written would try to download the rest.
-    let temporary = path.with_extension("new");
-    fs::write(&temporary, BN254_POINTS)?;
-    fs::rename(temporary, path)
+    // A `bb` that found the file half written would try to download the rest.
+    ollin_text::replace(&path, 0o666, BN254_POINTS)
 }

@@ -34,7 +34,7 @@ use ollin_guard::interchange::Interchange;
 use ollin_node_table::{ReplayRequest, TableImport, replay};
 use ollin_protocol::units::Slot;
 use ollin_schema::{DropInRequest, DutiesRequest, DutiesResponse, RefusalCode};
-use ollin_text::{counted, counted_as};
+use ollin_text::{counted, counted_as, limit};
 use serde::Serialize;
 
 use crate::cli::AdminAccess;
@@ -203,9 +203,12 @@ fn keystore_attesters(arguments: &ImportArgs) -> Result<BTreeSet<Address>, CliEr
     attesters.map_err(|fault| CliError::new(RefusalCode::Keystore, format!("--keystore cannot be used: {:#}", anyhow!(fault))))
 }
 
+const _: () = assert!(limit::INTERCHANGE.bytes() == ollin_guard::interchange::MAX_BYTES);
+
 /// Reads the text of an interchange file. An empty file and the output of `pg_dump` are refused here, with advice.
 fn read_interchange(file: &Path) -> Result<String, CliError> {
-    let text = ollin_text::read(file).with_context(|| format!("{} cannot be read{}", file.display(), sought_in(file)))?;
+    let text = ollin_text::read(file, limit::INTERCHANGE)
+        .with_context(|| format!("{} cannot be read{}", file.display(), sought_in(file)))?;
     let fault = if text.trim().is_empty() {
         "is empty"
     } else if text.lines().any(|line| line.starts_with("-- PostgreSQL database")) {

@@ -83,7 +83,7 @@ impl FolderSession {
     pub(crate) fn has_been_moved(&self, node: &ObservedNode) -> bool {
         let mut logins = self.observed.cluster.iter().flat_map(|cluster| cluster.heard_logins.union(&cluster.silent_logins));
         let secrets = text_of(&node.host.files, COMPANION_SECRET);
-        let has_connected = logins.any(|login| secrets.lines().any(|line| line.split(' ').next() == Some(login)));
+        let has_connected = logins.any(|login| ollin_text::lines(&secrets).any(|line| line.split(' ').next() == Some(login)));
         has_connected || node.has_files_of(self.cluster_id()) || !node.host.record.accounts.is_empty()
     }
 

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use ollin_console::path::sought_in;
 use ollin_text::key::describe;
+use ollin_text::limit;
 use reqwest::RequestBuilder;
 use reqwest::header::HeaderValue;
 
 const FILE_VARIABLE: &str = "OLLIN_ADMIN_KEY_FILE";
-const MAX_FILE_BYTES: usize = 1 << 16;
 
 /// The admin key, or the metrics key for a public port.
 #[derive(Clone)]
@@ -32,8 +32,8 @@ impl AdminKey {
     /// If the file cannot be read, or holds more than a key.
     pub fn read(file: &Path) -> Result<Self> {
         let value = || {
-            let bytes = ollin_text::read_bytes(file, MAX_FILE_BYTES)?;
-            let text = ollin_text::decode(&bytes)?.trim();
+            let text = ollin_text::read(file, limit::KEY)?;
+            let text = text.trim();
             HeaderValue::from_str(text).ok().with_context(|| format!("it holds {}, expected only the key", describe(text)))
         };
         // The operator may have given the key in place of its file.

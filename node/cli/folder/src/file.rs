@@ -10,16 +10,14 @@ use crate::assignment::Assignment;
 use crate::runtime::Runtime;
 use crate::settings::Objection;
 
-/// The maximum size of a file that is copied. It is the limit of the largest such file, which is the network's.
-const MAX_COPIED_BYTES: u64 = 1 << 20;
-
 /// Returns the file that `assignment` names, if it is on this machine and the hosts may have a copy. A path in the replica's own
 /// folder `cluster` is meant for the hosts, even if this machine has such a folder too.
 pub(crate) fn to_copy(assignment: &Assignment, runtime: Runtime) -> Option<PathBuf> {
     let (nature, source) = (assignment.nature(), path_of(assignment));
     let may_copy = (nature == SettingNature::InputFile && !source.starts_with(runtime.cluster_directory()))
         || (nature == SettingNature::IdentityFile && assignment.host.is_some());
-    let is_small_file = source.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_COPIED_BYTES);
+    let is_small_file =
+        source.metadata().is_ok_and(|file| file.is_file() && file.len() <= ollin_text::limit::CERTIFICATE.bytes() as u64);
     (may_copy && is_small_file).then_some(source)
 }
 

@@ -1,17 +1,14 @@
 //! Reads the secrets that an operator gives in files.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use alloy::primitives::hex;
 use alloy::signers::local::PrivateKeySigner;
+use ollin_text::limit;
 use zeroize::Zeroizing;
 
 use crate::error::KeysError;
-
-/// The maximum size of an input file. A staker output for a thousand attesters fits within it.
-const FILE_BYTES_MAX: usize = 1 << 20;
 
 /// Reads a hex private key from the file at `path`. `flag` is the command-line flag to name in errors.
 ///
@@ -31,16 +28,15 @@ pub fn private_key(flag: &'static str, path: &Path) -> Result<PrivateKeySigner, 
 /// Reads the text of the file at `path`, or of standard input if the path is `-`. `flag` is the command-line flag to name in
 /// errors.
 pub(crate) fn text(flag: &'static str, path: &Path) -> Result<Zeroizing<String>, KeysError> {
-    let text = if path == Path::new("-") { read(io::stdin()) } else { File::open(path).and_then(read) };
-    text.map_err(|error| KeysError::Read(flag, path.to_owned(), error))
+    let bytes = if path == Path::new("-") {
+        ollin_text::read_from(io::stdin(), limit::KEYS_INPUT)
+    } else {
+        ollin_text::read_bytes(path, limit::KEYS_INPUT)
+    };
+    bytes.and_then(secret_text).map_err(|error| KeysError::Read(flag, path.to_owned(), error))
 }
 
-/// Reads at most `FILE_BYTES_MAX` bytes of text into a string that is zeroed when dropped. Longer input is an error.
-pub(crate) fn read(source: impl Read) -> io::Result<Zeroizing<String>> {
-    // Allocate the full capacity now, because growing the buffer would leave copies of the secret in freed memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_BYTES_MAX + 1));
-    if source.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)? > FILE_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("more than {FILE_BYTES_MAX} bytes")));
-    }
-    Ok(Zeroizing::new(ollin_text::decode(&bytes)?.to_owned()))
+/// Decodes a file's bytes into a string that is zeroed when dropped, and zeroes the bytes.
+pub(crate) fn secret_text(bytes: Vec<u8>) -> io::Result<Zeroizing<String>> {
+    Ok(Zeroizing::new(ollin_text::decode(&Zeroizing::new(bytes))?.into_owned()))
 }

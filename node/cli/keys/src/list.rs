@@ -2,13 +2,13 @@
 //! attesters' staker output.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::path::Path;
 
 use alloy::primitives::Address;
 use ollin_console::path::{PathArgument, sought_in};
 use ollin_console::secret;
 use ollin_keystore::{AttesterEntry, BareAddresses, BlsSource, Keystore, KeystorePurpose, UnboundKeystore};
+use ollin_text::limit;
 use serde_json::{Value, json};
 
 use crate::bls::BlsKey;
@@ -66,8 +66,8 @@ fn bls_key(keystore: &UnboundKeystore, attester: Address) -> Result<BlsKey, Keys
         BlsSource::File { path, password } => {
             let fault = |what: &str| fault(&format!("is in {}, which {what}", secret::hide(&path.to_string_lossy())));
             let password = password.as_ref().ok_or_else(|| fault("has no password in the keystore"))?;
-            let text = File::open(path)
-                .and_then(input::read)
+            let text = ollin_text::read_bytes(path, limit::KEYSTORE)
+                .and_then(input::secret_text)
                 .map_err(|error| fault(&format!("cannot be read ({error}){}", sought_in(path))))?;
             key_file::decrypt_bls(&text, password, key_file::ROUNDS_MAX).map_err(|error| fault(&error.to_string()))
         }

@@ -13,15 +13,13 @@ use std::sync::Arc;
 
 use alloy_primitives::{Address, B256, Keccak256};
 use ollin_console::path::sought_in;
+use ollin_text::limit;
 use parking_lot::Mutex;
 
 pub(crate) use comparison::compare_forever;
 pub use comparison::report_absent_ports;
 pub use consistency::LoginMismatch;
 pub(crate) use consistency::check_forever;
-
-/// The size limit of the file, which is enough for 20,000 addresses.
-const MAX_FILE_BYTES: usize = 1 << 20;
 
 type KeysByLogin = BTreeMap<String, Arc<BTreeSet<Address>>>;
 
@@ -171,7 +169,7 @@ impl KeyRefusal {
 
 impl FileVersion {
     fn of(content: Vec<u8>) -> Result<Self, FileFault> {
-        let (keys, mut hash) = (parse(ollin_text::decode(&content)?)?, Keccak256::new());
+        let (keys, mut hash) = (parse(&ollin_text::decode(&content)?)?, Keccak256::new());
         for (name, addresses) in &keys {
             hash.update(format!("{name} {} ", addresses.len()));
             addresses.iter().for_each(|address| hash.update(address));
@@ -185,12 +183,14 @@ fn read(path: &Path) -> Result<Vec<u8>, FileFault> {
     if !path.metadata()?.is_file() {
         return Err(FileFault::NotAFile);
     }
-    Some(ollin_text::read_bytes(path, MAX_FILE_BYTES)?).filter(|content| !content.trim_ascii().is_empty()).ok_or(FileFault::Empty)
+    Some(ollin_text::read_bytes(path, limit::ADDRESS_LIST)?)
+        .filter(|content| !content.trim_ascii().is_empty())
+        .ok_or(FileFault::Empty)
 }
 
 fn parse(text: &str) -> Result<KeysByLogin, FileFault> {
     let mut keys = BTreeMap::<&str, BTreeSet<Address>>::new();
-    for (line, text) in (1..).zip(crate::secrets::lines(text)) {
+    for (line, text) in (1..).zip(ollin_text::lines(text)) {
         let text = text.split_once('#').map_or(text, |(before, _)| before);
         let words: Vec<_> =
             text.split(|next: char| next.is_whitespace() || next == ',').filter(|word| !word.is_empty()).collect();

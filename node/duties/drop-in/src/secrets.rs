@@ -1,21 +1,19 @@
 //! Loads the secrets file, which authorises official nodes to use the ports. It has one `NAME SECRET` line for each node.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use alloy_primitives::{B256, hex, keccak256};
 use ollin_consensus::LoginName;
+use ollin_text::{limit, lines};
 use parking_lot::{Mutex, RwLock};
 use pgwire::api::auth::sasl::scram::{SCRAM_ITERATIONS, ScramSecret, gen_salted_password};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-/// The size limit of the secrets file, which is enough for hundreds of nodes.
-const MAX_FILE_BYTES: u16 = u16::MAX;
 /// The text that is hashed together with a secret to give its signer token. Tokens are in operators' keystores, so it must never
 /// change.
 const TOKEN_LABEL: &str = "ollin-signer-token:";
@@ -56,8 +54,6 @@ pub(crate) struct Login {
 pub enum SecretsError {
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("it has {MAX_FILE_BYTES} bytes or more: name the file with the nodes' secrets")]
-    TooLong,
     #[error("it names no node: write a line `NAME SECRET` for each")]
     Empty,
     #[error("it has {found} secrets, expected at most {most}: keep only the line of this companion's node")]
@@ -89,10 +85,7 @@ impl Secrets {
     /// that is still being written may so far consist of its first comment.
     pub(crate) fn refresh(&self) -> Result<(), SecretsError> {
         let before = self.without_logins.lock().take();
-        let mut bytes = Vec::new();
-        if File::open(&self.path)?.take(MAX_FILE_BYTES.into()).read_to_end(&mut bytes)? == usize::from(MAX_FILE_BYTES) {
-            return Err(SecretsError::TooLong);
-        }
+        let bytes = ollin_text::read_bytes(&self.path, limit::NODE_LIST)?;
         if bytes.is_empty() {
             return Err(SecretsError::Empty);
         }
@@ -103,7 +96,8 @@ impl Secrets {
             let known = self.login(name).filter(|known| known.digest == keccak256(secret));
             (name.to_owned(), known.unwrap_or_else(|| Login::new(name, secret)))
         };
-        let lines = parse(ollin_text::decode(&bytes)?)?;
+        let text = ollin_text::decode(&bytes)?.into_owned();
+        let lines = parse(&text)?;
         if lines.len() > self.max_logins {
             return Err(SecretsError::TooMany { found: lines.len(), most: self.max_logins });
         }
@@ -245,12 +239,6 @@ pub(crate) fn is_name(word: &str) -> bool {
     is_plain(word) && word.len() <= 63
 }
 
-/// Splits a file into lines. Unlike [`str::lines`], it also ends a line at a lone carriage return, which would otherwise turn all
-/// that follows a comment into a part of that comment.
-pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
-    text.split("\r\n").flat_map(|lines| lines.split(['\r', '\n']))
-}
-
 fn is_plain(word: &str) -> bool {
     word.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'))
 }
@@ -343,7 +331,6 @@ mod tests {
             (format!("a {OLD}\nb \"{OLD}\""), "line 2 has quotes"),
             (format!("a {NEW}\n\u{feff}b {OLD}"), "line 2 has a byte-order mark"),
             (format!("a {OLD}\u{200b}"), "line 1 has the invisible character U+200B"),
-            (format!("a {OLD}\nb\0 \0"), "UTF-16"),
             (format!("a: {OLD}"), "line 1: a name"),
             (format!("a {NEW}\na {OLD}"), "line 2: its name"),
         ];
@@ -351,7 +338,9 @@ mod tests {
             let said = parse(&text).unwrap_err().to_string();
             assert!(said.contains(expected) && !said.contains(OLD), "{said}");
         }
-        assert!(matches!(Secrets::open(Path::new("/dev/zero"), 1), Err(SecretsError::TooLong)));
+        assert!(
+            matches!(Secrets::open(Path::new("/dev/zero"), 1), Err(SecretsError::Io(error)) if error.kind() == io::ErrorKind::FileTooLarge)
+        );
     }
 }
 

@@ -1,17 +1,14 @@
 //! Merges flags, environment, configuration file and defaults into one value per setting, and records where each value came from.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
+
+use ollin_text::limit;
 
 use crate::fault::{ConfigError, ConfigFault};
 use crate::origin::SettingOrigin;
 use crate::request::Environment;
 use crate::setting::{SettingFlags, SettingSpec, SettingsTable};
-
-/// The maximum size of a configuration file. A larger file is assumed to be the wrong file.
-const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
 /// The unparsed value of a setting, with its origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,14 +75,11 @@ impl MergedSettings {
 }
 
 fn load(path: &Path) -> Result<toml::Table, ConfigFault> {
-    let fault = |problem: String| ConfigFault::plain(format!("the configuration file {} {problem}", path.display()));
-    let failed = |error| fault(format!("cannot be read: {error}{}", ollin_console::sandbox::advice(path, &error)));
-    let mut bytes = Vec::new();
-    let length = File::open(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)).map_err(failed)?;
-    if length as u64 > MAX_FILE_BYTES {
-        return Err(fault(format!("has more than {MAX_FILE_BYTES} bytes: check that it is the right file")));
-    }
-    parse(path, ollin_text::decode(&bytes).map_err(failed)?)
+    let text = ollin_text::read(path, limit::SETTINGS).map_err(|error| {
+        let advice = ollin_console::sandbox::advice(path, &error);
+        ConfigFault::plain(format!("the configuration file {} cannot be read: {error}{advice}", path.display()))
+    })?;
+    parse(path, &text)
 }
 
 fn parse(path: &Path, text: &str) -> Result<toml::Table, ConfigFault> {

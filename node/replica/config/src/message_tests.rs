@@ -43,7 +43,7 @@ fn a_settings_file_that_cannot_be_read_is_the_only_fault() {
         (file("syntax", b"[rpc\n"), "not TOML at line 1"),
         (file("twice", b"a = 1\na = 2\n"), "not TOML at line 2"),
         (file("address", format!("a = 0x{}\n", "5f".repeat(20)).as_bytes()), "in quotes"),
-        (file("utf-16", b"\xff\xfea\0"), "cannot be read"),
+        (file("utf-16", b"a\0=\0"), "line 1 is not text"),
         (folder.path().join("missing"), "cannot be read"),
         (folder.path().to_owned(), "cannot be read"),
         ("/dev/zero".into(), "more than 1048576 bytes"),

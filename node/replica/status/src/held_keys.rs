@@ -2,21 +2,20 @@
 //! that stays on the official nodes on purpose.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::SigningLog;
 use ollin_leader_policy::ChainHandles;
+use ollin_text::limit;
 use tokio::sync::watch;
 
 use crate::key_comparison::KeyComparison;
 
 /// The name of the file in the data directory. It has one address on each line.
 pub(crate) const FILE: &str = "held-keys";
-const MAX_FILE_BYTES: usize = 1 << 20;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of a rollup's latest duties that are searched for a signature by a node. It covers several slots.
 const SEARCHED_DUTIES: usize = 512;
@@ -45,13 +44,13 @@ struct KeyFacts {
 impl HeldKeys {
     /// Reads the file. A fault is only logged, because the replicas list their keys again.
     pub(crate) fn load(path: &Path) -> Self {
-        let bytes = ollin_text::read_bytes(path, MAX_FILE_BYTES).unwrap_or_else(|error| {
+        let bytes = ollin_text::read_bytes(path, limit::ADDRESS_LIST).unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 tracing::warn!(path = %path.display(), %error, "the list of held keys cannot be read, and will be written anew");
             }
             Vec::new()
         });
-        let attesters = String::from_utf8_lossy(&bytes).lines().filter_map(|line| line.trim().parse().ok()).collect();
+        let attesters = ollin_text::lines(&String::from_utf8_lossy(&bytes)).filter_map(|line| line.trim().parse().ok()).collect();
         Self { attesters, ..Self::default() }
     }
 
@@ -127,11 +126,8 @@ fn signed_duties(log: &SigningLog, chain: &ChainHandles) -> Vec<(Address, u64)> 
 }
 
 fn save(path: &Path, attesters: &BTreeSet<Address>) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    let mut file = File::create(&temporary)?;
-    file.write_all(String::from_iter(attesters.iter().map(|attester| format!("{attester:#x}\n"))).as_bytes())?;
-    file.sync_all()?;
-    fs::rename(temporary, path)
+    let text = String::from_iter(attesters.iter().map(|attester| format!("{attester:#x}\n")));
+    ollin_text::replace(path, 0o666, text.as_bytes())
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 #[cfg(test)]
 mod tests;
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
@@ -11,7 +10,7 @@ use anyhow::{Context, bail};
 use ollin_consensus::state::audit::file::{AuditCheck, AuditFault, AuditSummary, FORMAT};
 use ollin_duty_monitor::audit_file::segments;
 use ollin_guard::interchange::Interchange;
-use ollin_text::{counted, counted_as};
+use ollin_text::{counted, counted_as, limit};
 use serde::Serialize;
 use serde_json::json;
 
@@ -68,10 +67,10 @@ pub(super) fn verify(paths: &[PathBuf], head: Option<&[u8; 32]>) -> anyhow::Resu
     let (mut reports, mut audits, mut faults) = (Vec::new(), Vec::new(), Vec::new());
     for path in paths {
         let finding = match read(path)? {
-            VerifyInput::Audit(texts) => match check(&texts) {
+            VerifyInput::Audit(checked) => match checked {
                 Ok(check) => {
                     let finding = PathFinding::of(&check.summary());
-                    audits.push((path.clone(), check));
+                    audits.push((path.clone(), *check));
                     finding
                 }
                 Err(fault) => PathFinding::Fault { fault: ollin_consensus::format_error_chain(&fault) },
@@ -101,7 +100,7 @@ pub(super) fn verify(paths: &[PathBuf], head: Option<&[u8; 32]>) -> anyhow::Resu
 }
 
 enum VerifyInput {
-    Audit(Vec<String>),
+    Audit(Result<Box<AuditCheck>, AuditFault>),
     Interchange(Vec<u8>),
 }
 
@@ -115,14 +114,14 @@ fn read(path: &Path) -> anyhow::Result<VerifyInput> {
         if segments.is_empty() {
             bail!("{} holds no audit: it has no segment such as {:020}.jsonl", directory.display(), 0);
         }
-        let texts = segments.iter().map(|path| text(path)).collect::<anyhow::Result<_>>()?;
-        return Ok(VerifyInput::Audit(texts));
+        return Ok(VerifyInput::Audit(check_segments(&segments)?.map(Box::new)));
     }
-    let bytes = fs::read(path).with_context(|| format!("{} cannot be read", path.display()))?;
+    let bytes = contents(path)?;
     let first = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
     let format = serde_json::from_slice::<serde_json::Value>(first).ok();
     if format.is_some_and(|header| header["format"] == json!(FORMAT)) {
-        return Ok(VerifyInput::Audit(vec![text(path)?]));
+        let mut check = Box::<AuditCheck>::default();
+        return Ok(VerifyInput::Audit(check.add_segment(&String::from_utf8_lossy(&bytes)).map(|()| check)));
     }
     Ok(VerifyInput::Interchange(bytes))
 }
@@ -136,23 +135,24 @@ pub(crate) fn read_audit(directory: &Path) -> anyhow::Result<Result<Option<Audit
     if segments.is_empty() {
         return Ok(Ok(None));
     }
-    let texts = segments.iter().map(|path| text(path)).collect::<anyhow::Result<Vec<_>>>()?;
-    Ok(check(&texts).map(Some))
+    Ok(check_segments(&segments)?.map(Some))
 }
 
-/// Reads an audit segment as text. Invalid UTF-8 is replaced rather than rejected, so that the audit check can report where the
+fn contents(path: &Path) -> anyhow::Result<Vec<u8>> {
+    let bytes = ollin_text::read_bytes(path, limit::INTERCHANGE).with_context(|| format!("{} cannot be read", path.display()))?;
+    Ok(ollin_text::to_utf8(&bytes).into_owned())
+}
+
+/// Checks one segment after the other. Invalid UTF-8 is replaced rather than rejected, so that the check can report where the
 /// damage is.
-fn text(path: &Path) -> anyhow::Result<String> {
-    let bytes = fs::read(path).with_context(|| format!("{} cannot be read", path.display()))?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
-}
-
-fn check(texts: &[String]) -> Result<AuditCheck, AuditFault> {
+fn check_segments(segments: &[PathBuf]) -> anyhow::Result<Result<AuditCheck, AuditFault>> {
     let mut check = AuditCheck::default();
-    for text in texts {
-        check.add_segment(text)?;
+    for path in segments {
+        if let Err(fault) = check.add_segment(&String::from_utf8_lossy(&contents(path)?)) {
+            return Ok(Err(fault));
+        }
     }
-    Ok(check)
+    Ok(Ok(check))
 }
 
 impl PathFinding {

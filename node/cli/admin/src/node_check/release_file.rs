@@ -1,14 +1,12 @@
 //! Finds and reads the file in which a release of the official node keeps its SQL statements.
 
-use std::fs::File;
-use std::io::Read;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
+use ollin_text::limit;
 
 pub(super) const FILE_IN_RELEASE: &str = "validator-ha-signer/dest/db/schema.js";
-/// The size limit of the checked file. A release's file has about 7 KiB.
-const MAX_FILE_BYTES: u64 = 1 << 20;
 /// The file's path in a package's archive.
 const FILE_IN_PACKAGE: &str = "package/dest/db/schema.js";
 /// The folders that hold the packages of an installation, or of the node's image.
@@ -37,12 +35,13 @@ pub(super) fn find_in(folder: &Path) -> Result<PathBuf> {
 }
 
 pub(super) fn read(file: &Path) -> Result<String> {
-    let (mut reader, mut bytes) = (File::open(file)?.take(MAX_FILE_BYTES), Vec::new());
-    reader.read_to_end(&mut bytes)?;
-    ensure!(
-        !bytes.starts_with(GZIP_MAGIC) && !bytes.get(TAR_MAGIC_OFFSET..).is_some_and(|rest| rest.starts_with(TAR_MAGIC)),
-        "it is an archive: unpack the package validator-ha-signer with `tar -xf`, and run `ollin node check {FILE_IN_PACKAGE}`"
-    );
-    ensure!(reader.limit() > 0, "it has {MAX_FILE_BYTES} bytes or more");
-    Ok(ollin_text::decode(&bytes)?.to_owned())
+    let remedy = format!("unpack the package validator-ha-signer with `tar -xf`, and run `ollin node check {FILE_IN_PACKAGE}`");
+    let bytes = match ollin_text::read_bytes(file, limit::SETTINGS) {
+        Err(error) if error.kind() == ErrorKind::FileTooLarge => bail!("{error}. If it is an archive, {remedy}"),
+        bytes => bytes?,
+    };
+    let is_archive =
+        bytes.starts_with(GZIP_MAGIC) || bytes.get(TAR_MAGIC_OFFSET..).is_some_and(|rest| rest.starts_with(TAR_MAGIC));
+    ensure!(!is_archive, "it is an archive: {remedy}");
+    Ok(ollin_text::decode(&bytes)?.into_owned())
 }

@@ -6,6 +6,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, ensure};
+use ollin_text::lines;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -127,7 +128,7 @@ impl SourceFolder {
         // A secret that only this copy has may have been applied and revoked by the other one.
         let has_further_secret = path == SECRETS_FILE && {
             let valid = String::from_utf8_lossy(contents.map_or(&[], Vec::as_slice));
-            !BTreeSet::from_iter(self.text(path).lines()).is_subset(&valid.lines().collect())
+            !BTreeSet::from_iter(lines(&self.text(path))).is_subset(&lines(&valid).collect())
         };
         if own.as_ref() == theirs || (is_only_changed_here && !has_further_secret) {
             return None;

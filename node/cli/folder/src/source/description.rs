@@ -103,7 +103,7 @@ impl Description {
     pub(super) fn parse(bytes: &[u8]) -> Result<Self> {
         let text = ollin_text::decode(bytes).map_err(|error| anyhow!("{DESCRIPTION_FILE}: {error}"))?;
         // The parser's whole message would quote the line, which may hold an API key.
-        let description: Self = toml::from_str(text).map_err(|error| {
+        let description: Self = toml::from_str(&text).map_err(|error| {
             let line = text.bytes().take(error.span().map_or(0, |span| span.start)).filter(|byte| *byte == b'\n').count() + 1;
             anyhow!("correct line {line} of {DESCRIPTION_FILE}: {}", ollin_console::secret::hide(error.message()))
         })?;

@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use ollin_drop_in::CompanionConfig;
 use ollin_keystore::document::REFERENCED_FOLDER;
+use ollin_text::limit;
 use tempfile::TempDir;
 
-use super::{Files, random_secret, sha256};
+use super::{Files, sha256};
 
 const FILE_MODE: u32 = 0o600;
 /// The mode of scripts and folders.
@@ -20,12 +21,11 @@ const PUBLIC_FILES: [&str; 2] = ["cluster.json", CompanionConfig::HOSTS_FILE_NAM
 const PUBLIC_MODE: u32 = 0o644;
 /// The number of levels of subfolders that are searched. Links may form a loop.
 const MAX_DEPTH: usize = 4;
-/// The size limit of a file, which is a replica's limit for a keystore.
-const MAX_FILE_BYTES: usize = 16 << 20;
 
+/// Reads a file. Text in UTF-16 becomes UTF-8, because the hosts' programs and the official node get copies of it.
 pub(super) fn read(path: &Path) -> Result<Vec<u8>> {
-    let bytes = ollin_text::read_bytes(path, MAX_FILE_BYTES).with_context(|| format!("{} cannot be read", path.display()))?;
-    Ok(bytes.to_vec())
+    let bytes = ollin_text::read_bytes(path, limit::KEYSTORE).with_context(|| format!("{} cannot be read", path.display()))?;
+    Ok(ollin_text::to_utf8(&bytes).into_owned())
 }
 
 /// Reads the files directly in `root/folder`, except for an editor's leftovers. A missing folder has none.
@@ -35,12 +35,16 @@ pub(super) fn read_folder(root: &Path, folder: &str) -> Result<Files> {
     if !path.exists() {
         return Ok(files);
     }
-    for entry in fs::read_dir(&path).with_context(|| format!("{} cannot be read", path.display()))? {
+    let (unreadable, mut total_bytes) = (|| format!("{} cannot be read", path.display()), 0);
+    for entry in fs::read_dir(&path).with_context(unreadable)? {
         let file = entry?.path();
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         // A broken link is read too, so that it causes an error.
         if !is_leftover(&name) && (file.is_file() || !file.exists()) {
-            files.insert(format!("{folder}/{name}"), read(&file)?);
+            let contents = read(&file)?;
+            total_bytes += contents.len();
+            limit::check_folder(total_bytes).with_context(unreadable)?;
+            files.insert(format!("{folder}/{name}"), contents);
         }
     }
     Ok(files)
@@ -81,12 +85,10 @@ pub(super) fn visible_files(folder: &Path) -> Vec<PathBuf> {
 pub(super) fn replace(path: &Path, contents: Option<&Vec<u8>>) -> Result<()> {
     let unwritable = || format!("{} cannot be written", path.display());
     let Some(contents) = contents else { return fs::remove_file(path).with_context(unwritable) };
-    let partial = path.with_file_name(format!(".{:.16}.partial", random_secret()));
     let is_public = PUBLIC_FILES.iter().any(|name| path.ends_with(name));
     let private_mode = if contents.starts_with(b"#!") { EXECUTABLE_MODE } else { FILE_MODE };
-    let file = create(&partial, if is_public { PUBLIC_MODE } else { private_mode }, contents);
-    file.and_then(|file| file.sync_all()).with_context(unwritable)?;
-    fs::rename(&partial, path).with_context(unwritable)
+    let mode = if is_public { PUBLIC_MODE } else { private_mode };
+    create_folder_of(path).and_then(|()| ollin_text::replace(path, mode, contents)).with_context(unwritable)
 }
 
 /// Copies a file, if it exists, into the folder `.replaced`.
@@ -112,17 +114,27 @@ pub(super) fn temporary_copy<'a>(root: &Path, files: impl IntoIterator<Item = (&
 
 /// Creates files that need not survive a power cut.
 pub(super) fn write_unsynced<'a>(root: &Path, files: impl IntoIterator<Item = (&'a String, &'a Vec<u8>)>) -> Result<()> {
-    let written = files.into_iter().try_for_each(|(path, contents)| create(&root.join(path), FILE_MODE, contents).map(drop));
+    let written = files.into_iter().try_for_each(|(path, contents)| create(&root.join(path), contents));
     written.with_context(|| format!("the folder {} cannot be written", root.display()))
 }
 
 /// Creates a file that does not exist yet, with the folders above it.
-fn create(path: &Path, mode: u32, contents: &[u8]) -> io::Result<File> {
-    DirBuilder::new().recursive(true).mode(EXECUTABLE_MODE).create(path.parent().unwrap_or(path))?;
-    let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
-    file.write_all(contents).map(|()| file)
+fn create(path: &Path, contents: &[u8]) -> io::Result<()> {
+    create_folder_of(path)?;
+    File::options().write(true).create_new(true).mode(FILE_MODE).open(path)?.write_all(contents)
+}
+
+fn create_folder_of(file: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(EXECUTABLE_MODE).create(file.parent().unwrap_or(file))
 }
 
 fn is_leftover(name: &str) -> bool {
-    ["~", ".swp", ".partial", ".DS_Store"].iter().any(|end| name.ends_with(end))
+    // An interrupted `replace` leaves `.NAME.` with six random letters and digits, which are rarely a word in lower case.
+    let is_random = |end: &str| {
+        end.len() == 6
+            && end.bytes().all(|byte| byte.is_ascii_alphanumeric())
+            && !end.bytes().all(|byte| byte.is_ascii_lowercase())
+    };
+    let is_unfinished = name.strip_prefix('.').and_then(|name| name.rsplit_once('.')).is_some_and(|(_, end)| is_random(end));
+    is_unfinished || ["~", ".swp", ".partial", ".DS_Store"].iter().any(|end| name.ends_with(end))
 }

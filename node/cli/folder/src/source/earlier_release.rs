@@ -7,6 +7,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use ollin_consensus::{ClusterFile, MemberKind};
 use ollin_drop_in::CompanionConfig;
 use ollin_keystore::document::KeystoreFolder;
+use ollin_text::limit;
 use toml_edit::{Item, value};
 
 use super::absorb::CERTIFICATE_FILES;
@@ -60,9 +61,12 @@ impl SourceFolder {
         let mut folder = Self::from_generated(root)?;
         folder.files.retain(|path, _| !path.ends_with("/docker-compose.yml"));
         // Only the companions' lists show which hosts an earlier command has replaced.
-        let list_of = |node| ollin_text::read(&root.join(node).join("companion").join(CompanionConfig::HOSTS_FILE_NAME)).ok();
+        let list_of = |node| {
+            ollin_text::read(&root.join(node).join("companion").join(CompanionConfig::HOSTS_FILE_NAME), limit::NODE_LIST).ok()
+        };
         let lists = Vec::from_iter(folder.description.nodes.keys().filter_map(list_of)).join("\n");
-        let is_listed = |id: &u64| folder.address(*id).is_ok_and(|host| lists.lines().any(|line| line.trim() == host.name));
+        let is_listed =
+            |id: &u64| folder.address(*id).is_ok_and(|host| ollin_text::lines(&lists).any(|line| line.trim() == host.name));
         let (listed, replaced): (Vec<_>, Vec<_>) = folder.hosts_in_use().into_iter().partition(is_listed);
         if listed.len() >= MIN_HOSTS {
             replaced.into_iter().try_for_each(|id| folder.set_standing(id, Standing::Removed))?;

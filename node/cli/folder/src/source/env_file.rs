@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
+use ollin_text::lines;
 
 use crate::settings::CONTAINER_KEYSTORE;
 
@@ -27,7 +28,7 @@ pub fn parse(text: &str) -> EnvVariables {
 
 /// Returns the last value of each variable, even if it is empty.
 pub(super) fn parse_all(text: &str) -> EnvVariables {
-    let assignments = text.lines().filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
+    let assignments = lines(text).filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
     let assignments = assignments.filter(|(name, _)| is_name(name.trim()));
     assignments.map(|(name, value)| (name.trim().to_owned(), value_in(value))).collect()
 }
@@ -68,7 +69,7 @@ pub(super) fn format(variables: &EnvVariables) -> Result<String> {
 /// Makes the changes from `old` to `new` in a file's text. Its other lines stay as they are.
 pub(super) fn with_changes(text: &str, old: &EnvVariables, new: &EnvVariables) -> Result<String> {
     let is_changed = |name: &String| old.get(name) != new.get(name);
-    let kept = text.lines().filter(|line| !parse(line).keys().any(is_changed)).flat_map(|line| [line, "\n"]);
+    let kept = lines(text).filter(|line| !parse(line).keys().any(is_changed)).flat_map(|line| [line, "\n"]);
     Ok(String::from_iter(kept) + &format(&new.clone().into_iter().filter(|(name, _)| is_changed(name)).collect())?)
 }
 

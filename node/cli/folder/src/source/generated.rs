@@ -1,7 +1,6 @@
 //! Writes the generated files into the operator's folder, and records their hashes, so that an edit can be told from an old version.
 
 use std::collections::BTreeMap;
-use std::fs;
 
 use anyhow::Result;
 use ollin_drop_in::CompanionConfig;
@@ -77,7 +76,7 @@ impl<'a> GeneratedFiles<'a> {
     }
 
     pub(super) fn read(&self, path: &str) -> Option<Vec<u8>> {
-        fs::read(self.folder.root.join(path)).ok()
+        disk::read(&self.folder.root.join(path)).ok()
     }
 
     /// Checks whether somebody has changed, added or deleted a file.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
+use ollin_text::lines;
 
 use super::generated::{GeneratedFiles, is_hosts_list};
 use super::members::NewHost;
@@ -133,9 +134,9 @@ impl GeneratedFiles<'_> {
             Some(_) => return self.write_unless_edited(path, versions[1]),
             None => {
                 self.warnings.push(format!("{path} differs from the description, and its other lines were kept: check them"));
-                let has = |text: &str, line: &str| text.lines().any(|other| other.trim() == line.trim());
-                let kept = edited.lines().filter(|line| has(&new, line) || !has(&old, line));
-                let added = new.lines().filter(|line| !has(&old, line) && !has(&edited, line));
+                let has = |text: &str, line: &str| lines(text).any(|other| other.trim() == line.trim());
+                let kept = lines(&edited).filter(|line| has(&new, line) || !has(&old, line));
+                let added = lines(&new).filter(|line| !has(&old, line) && !has(&edited, line));
                 kept.chain(added).flat_map(|line| [line, "\n"]).collect()
             }
         };

@@ -37,7 +37,7 @@ fn path_in(host: &Files, variable: &str) -> Option<String> {
 }
 
 fn entries(text: &str) -> impl Iterator<Item = (String, Vec<&str>)> {
-    text.split(['\n', '\r']).filter_map(|line| {
+    ollin_text::lines(text).filter_map(|line| {
         let mut words = line.split('#').next()?.split([' ', '\t', ',']).filter(|word| !word.is_empty());
         Some((words.next()?.to_owned(), words.collect()))
     })

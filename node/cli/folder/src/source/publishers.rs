@@ -50,7 +50,7 @@ impl SourceFolder {
     /// Returns a request to fund each publisher that was made since the last call of [`Self::clear_funding_requests`].
     pub fn funding_requests(&self) -> Vec<String> {
         let request = |(node, address)| format!("{node} has the new publisher {address}: send it ether before the node uses it");
-        self.text(UNFUNDED_FILE).lines().filter_map(|line| line.split_once(' ')).map(request).collect()
+        ollin_text::lines(&self.text(UNFUNDED_FILE)).filter_map(|line| line.split_once(' ')).map(request).collect()
     }
 
     /// Notes that a finished command reports the requests.
@@ -115,7 +115,7 @@ impl SourceFolder {
     /// Returns the name in each account's line.
     pub(super) fn account_lines(&self) -> Result<AccountOwners> {
         let mut owners = AccountOwners::new();
-        for (number, line) in (1..).zip(lines_of(&self.text(PUBLISHERS_FILE))) {
+        for (number, line) in (1..).zip(trimmed_lines(&self.text(PUBLISHERS_FILE))) {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -152,7 +152,7 @@ impl RenderedCluster {
 impl AppliedFolder {
     /// Returns the node that has got each account.
     pub fn account_owners(&self) -> BTreeMap<Address, String> {
-        let lines = self.texts.get(PUBLISHERS_FILE).into_iter().flat_map(|text| lines_of(text));
+        let lines = self.texts.get(PUBLISHERS_FILE).into_iter().flat_map(|text| trimmed_lines(text));
         lines
             .filter(|line| !line.starts_with('#'))
             .filter_map(parse_line)
@@ -161,9 +161,8 @@ impl AppliedFolder {
     }
 }
 
-/// Returns the trimmed lines of a text. A lone carriage return ends a line too.
-fn lines_of(text: &str) -> impl Iterator<Item = &str> {
-    text.lines().flat_map(|line| line.split('\r')).map(str::trim)
+fn trimmed_lines(text: &str) -> impl Iterator<Item = &str> {
+    ollin_text::lines(text).map(str::trim)
 }
 
 fn parse_line(line: &str) -> Option<(&str, Address)> {

@@ -3,7 +3,7 @@
 /// Returns the password of the first line that matches the host, port, database and user in `wanted`. A `*` matches anything.
 pub(super) fn find(file: &str, wanted: [&str; 4]) -> Option<String> {
     let matches = |fields: &Vec<String>| fields.iter().zip(wanted).all(|(field, wanted)| field == "*" || field == wanted);
-    file.lines().map(fields).filter(|fields| fields.len() == 5).find(matches)?.pop()
+    ollin_text::lines(file).map(fields).filter(|fields| fields.len() == 5).find(matches)?.pop()
 }
 
 /// Splits a line at its first four colons. A backslash escapes a colon or another backslash.

@@ -172,7 +172,7 @@ fn password_from_file(config: &Config, variable: Environment<'_>) -> Option<Stri
         Host::Unix(folder) => folder.display().to_string(),
     };
     let (port, user) = (config.get_ports().first().unwrap_or(&DEFAULT_PORT).to_string(), config.get_user()?);
-    let file = ollin_text::read(Some(path.as_path()).filter(|path| path.is_file())?);
+    let file = ollin_text::read(Some(path.as_path()).filter(|path| path.is_file())?, ollin_text::limit::SETTINGS);
     let file = file.inspect_err(|error| errln!("warning: the password file {} is ignored: {error}", path.display())).ok()?;
     password_file::find(&file, [&host, &port, config.get_dbname().unwrap_or(user), user])
 }

@@ -1,23 +1,20 @@
 //! Reads and replaces the files that `ollin sequencer rewards` keeps in the current folder.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 
+use ollin_text::limit::SizeLimit;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Reads a file, or returns the default value if the file is missing.
-pub(super) fn read<T: DeserializeOwned + Default>(name: &str, max_bytes: usize) -> io::Result<T> {
-    match ollin_text::read_bytes(name.as_ref(), max_bytes) {
+pub(super) fn read<T: DeserializeOwned + Default>(name: &str, limit: SizeLimit) -> io::Result<T> {
+    match ollin_text::read(name.as_ref(), limit) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(T::default()),
-        bytes => Ok(serde_json::from_str(ollin_text::decode(&bytes?)?)?),
+        text => Ok(serde_json::from_str(&text?)?),
     }
 }
 
 /// Replaces a file in one step, so that an interruption leaves the earlier version.
 pub(super) fn replace(name: &str, value: &impl Serialize) -> io::Result<()> {
-    let partial = format!("{name}.{}.partial", std::process::id());
-    let mut file = File::create(&partial)?;
-    let written = file.write_all(&serde_json::to_vec(value)?).and_then(|()| file.sync_all());
-    written.and_then(|()| fs::rename(&partial, name)).inspect_err(|_| drop(fs::remove_file(&partial)))
+    ollin_text::replace(name.as_ref(), 0o666, &serde_json::to_vec(value)?)
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use alloy::primitives::{Address, keccak256};
 use ollin_keys::KeysError;
 use ollin_keystore::document::KeystoreFolder;
+use ollin_text::limit;
 
 use crate::error::StakeError;
 
@@ -44,7 +45,7 @@ impl KeystoreTexts {
 /// the file, the new text, the copy. The last two do not end in `.json`, so no node reads them.
 fn stage_file(path: &Path, old: &[u8], new: &[u8]) -> io::Result<[PathBuf; 3]> {
     let path = path.canonicalize()?;
-    if fs::read(&path)? != old {
+    if *ollin_text::to_utf8(&ollin_text::read_bytes(&path, limit::KEYSTORE)?) != *old {
         return Err(io::Error::other("it has changed meanwhile, so run the command again"));
     }
     let metadata = path.metadata()?;

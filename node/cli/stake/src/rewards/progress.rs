@@ -7,6 +7,7 @@ use alloy::primitives::B256;
 use ollin_console::errln;
 use ollin_l1::diagnostics::DepositEvent;
 use ollin_schema::RefusalCode;
+use ollin_text::limit::SizeLimit;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -15,7 +16,7 @@ use super::target::ScanTarget;
 use crate::error::StakeError;
 
 const FILE: &str = ".ollin-delegations";
-const MAX_FILE_BYTES: usize = 256 << 20;
+const FILE_LIMIT: SizeLimit = SizeLimit::of_own_file(256);
 
 /// The file's entries by [`entry_name`]. Those of 0.6.0 have other names and stay unused, because they lack the rollups' events.
 type ProgressFile = BTreeMap<String, Box<RawValue>>;
@@ -75,7 +76,7 @@ impl ScanProgress {
 
     pub(super) fn save(&self, target: &ScanTarget) {
         // `resume` has already reported a damaged file.
-        let mut file: ProgressFile = json_file::read(FILE, MAX_FILE_BYTES).unwrap_or_default();
+        let mut file: ProgressFile = json_file::read(FILE, FILE_LIMIT).unwrap_or_default();
         file.insert(entry_name(target), to_raw_value(self).expect("the progress has only numbers, strings and lists"));
         if let Err(error) = json_file::replace(FILE, &file) {
             errln!("warning: {FILE} cannot be written ({error}), so the next scan reads these blocks again");
@@ -83,7 +84,7 @@ impl ScanProgress {
     }
 
     fn load(target: &ScanTarget) -> io::Result<Option<Self>> {
-        let file: ProgressFile = json_file::read(FILE, MAX_FILE_BYTES)?;
+        let file: ProgressFile = json_file::read(FILE, FILE_LIMIT)?;
         Ok(file.get(&entry_name(target)).map(|entry| serde_json::from_str(entry.get())).transpose()?)
     }
 

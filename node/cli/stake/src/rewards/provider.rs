@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use alloy::primitives::Address;
 use ollin_console::errln;
 use ollin_schema::RefusalCode;
-use ollin_text::comma_separated;
+use ollin_text::{comma_separated, limit};
 use serde::{Deserialize, Serialize};
 
 use super::{RewardsArgs, json_file};
 use crate::error::StakeError;
 
 const FILE: &str = ".ollin-provider";
-const MAX_FILE_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Provider {
@@ -28,7 +27,7 @@ pub(super) struct RememberedProviders(BTreeMap<u64, BTreeMap<u64, Option<Address
 
 impl RememberedProviders {
     pub(super) fn read() -> Result<Self, StakeError> {
-        json_file::read(FILE, MAX_FILE_BYTES).map_err(|error| {
+        json_file::read(FILE, limit::SETTINGS).map_err(|error| {
             StakeError::refused(
                 RefusalCode::Folder,
                 format!("{FILE} cannot be read ({error}): delete it, and give --provider and any --wallet again"),

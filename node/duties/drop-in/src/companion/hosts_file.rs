@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
+use ollin_text::limit;
 use tokio_rustls::TlsConnector;
 
 use super::config::{CompanionConfig, CompanionError, ReplicaHost};
@@ -13,7 +14,6 @@ use super::replica::ReplicaClient;
 use crate::secrets::Secrets;
 
 const READ_INTERVAL: Duration = Duration::from_secs(1);
-const MAX_FILE_BYTES: usize = 1 << 16;
 
 /// The hosts in the file, `None` if there is no file, or the reason why it cannot be used.
 type Reading = Result<Option<Vec<ReplicaHost>>, String>;
@@ -81,8 +81,8 @@ impl HostsFile {
 }
 
 fn read(path: &Path) -> Reading {
-    match ollin_text::read_bytes(path, MAX_FILE_BYTES) {
-        Ok(bytes) => ReplicaHost::parse_file(ollin_text::decode(&bytes).map_err(|error| error.to_string())?).map(Some),
+    match ollin_text::read(path, limit::NODE_LIST) {
+        Ok(text) => ReplicaHost::parse_file(&text).map(Some),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error.to_string()),
     }
@@ -94,7 +94,7 @@ impl ReplicaHost {
     /// # Errors
     /// A description of the fault. It does not quote an invalid entry, which may be a secret.
     pub fn parse_file(text: &str) -> Result<Vec<Self>, String> {
-        let entries = text.split(['\n', '\r']).filter_map(|line| line.split('#').next()).flat_map(|line| line.split(','));
+        let entries = ollin_text::lines(text).filter_map(|line| line.split('#').next()).flat_map(|line| line.split(','));
         let mut hosts = Vec::new();
         for (number, entry) in (1..).zip(entries.map(str::trim).filter(|entry| !entry.is_empty())) {
             let host = entry.parse().map_err(|_| format!("entry {number} is not a host name or an IP address"))?;

@@ -4,16 +4,15 @@
 //! has a line `NAME VERSION` for each node of a later schema than its family's first.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use ollin_protocol::official::Family;
+use ollin_text::limit;
 use parking_lot::Mutex;
 
 use crate::secrets::Secrets;
 
-const MAX_FILE_BYTES: u16 = u16::MAX;
 /// The name that stands for every node without a line of its own.
 const ALL_OTHERS: &str = "*";
 
@@ -65,8 +64,8 @@ pub struct SchemaFileError {
 enum SchemaFileFault {
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("expected a regular file of less than {MAX_FILE_BYTES} bytes")]
-    NotASmallFile,
+    #[error("expected a regular file")]
+    NotAFile,
     #[error("line {line}: {rule}")]
     Line { line: usize, rule: &'static str },
     #[error("this cluster signs for nodes of 4.x, which all have schema 1: remove the file's lines")]
@@ -135,14 +134,11 @@ impl NodeSchema {
 }
 
 fn read(path: &Path) -> Result<BTreeMap<String, SchemaEntry>, SchemaFileFault> {
-    let mut bytes = Vec::new();
     // Check the kind of file first, because opening a named pipe would block.
-    if !fs::metadata(path)?.is_file()
-        || File::open(path)?.take(MAX_FILE_BYTES.into()).read_to_end(&mut bytes)? == usize::from(MAX_FILE_BYTES)
-    {
-        return Err(SchemaFileFault::NotASmallFile);
+    if !fs::metadata(path)?.is_file() {
+        return Err(SchemaFileFault::NotAFile);
     }
-    parse(ollin_text::decode(&bytes)?)
+    parse(&ollin_text::read(path, limit::NODE_LIST)?)
 }
 
 fn parse(text: &str) -> Result<BTreeMap<String, SchemaEntry>, SchemaFileFault> {
@@ -151,7 +147,7 @@ fn parse(text: &str) -> Result<BTreeMap<String, SchemaEntry>, SchemaFileFault> {
     let is_migration =
         |word: &&str| is_plain(word) && word.split_once('_').is_some_and(|(number, _)| number.parse::<u64>().is_ok());
     let mut entries = BTreeMap::new();
-    for (line, text) in (1..).zip(crate::secrets::lines(text)) {
+    for (line, text) in (1..).zip(ollin_text::lines(text)) {
         let fault = |rule| SchemaFileFault::Line { line, rule };
         let words: Vec<_> = text.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
         let (name, version, migrations) = match &words[..] {

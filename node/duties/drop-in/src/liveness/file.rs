@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use ollin_text::limit::SizeLimit;
 use parking_lot::Mutex;
 
 use crate::exchange::SharedRecord;
 
-const MAX_FILE_BYTES: usize = 4 << 20;
+const FILE_LIMIT: SizeLimit = SizeLimit::of_own_file(4);
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Merges the file at `path` into `nodes`, and returns the task that saves each change. A fault of the file is only logged,
@@ -50,7 +51,7 @@ fn load<R: SharedRecord>(path: &Path) -> io::Result<R> {
     if !path.try_exists()? {
         return Ok(R::default());
     }
-    Ok(serde_json::from_slice(&ollin_text::read_bytes(path, MAX_FILE_BYTES)?)?)
+    Ok(serde_json::from_slice(&ollin_text::read_bytes(path, FILE_LIMIT)?)?)
 }
 
 /// Replaces the file. It is not synced, because that would compete with the signing log for the disk.

@@ -4,14 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
+use ollin_text::limit;
 
 use super::references::{FileSearch, ReferencedFiles};
 use super::{Account, KeystoreDocument, ValidatorFields};
 use crate::fault::{FieldLocation, KeystoreError};
 use crate::file::inspect;
-
-/// The size limit of a file, which is the loader's.
-pub(super) const MAX_FILE_BYTES: usize = 16 << 20;
 
 #[derive(Clone, Default)]
 pub struct KeystoreFolder {
@@ -30,7 +28,7 @@ impl KeystoreFolder {
     pub fn read(path: &Path) -> Result<Self, KeystoreError> {
         let mut files = BTreeMap::new();
         for path in inspect::list_keystores(path)? {
-            match ollin_text::read_bytes(&path, MAX_FILE_BYTES) {
+            match ollin_text::read_bytes(&path, limit::KEYSTORE) {
                 Ok(bytes) => files.insert(path, bytes),
                 Err(source) => return Err(KeystoreError::Unreadable { path, source }),
             };
@@ -58,9 +56,9 @@ impl KeystoreFolder {
     fn parse_files(files: &BTreeMap<PathBuf, &[u8]>, search: &FileSearch<'_>) -> Result<Self, KeystoreError> {
         let mut folder = Self::default();
         for path in inspect::check_keystores(files)? {
-            folder.set_text(&path, String::from_utf8_lossy(files[&path]).into_owned())?;
+            folder.set_text(&path, String::from_utf8_lossy(&ollin_text::to_utf8(files[&path])).into_owned())?;
         }
-        folder.referenced = search.find_all(folder.documents.values());
+        folder.referenced = search.find_all(folder.documents.values())?;
         Ok(folder)
     }
 

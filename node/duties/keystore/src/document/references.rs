@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use alloy_primitives::{hex, keccak256};
+use ollin_text::limit;
 
-use super::folder::MAX_FILE_BYTES;
 use super::{Account, Accounts, KeystoreDocument, KeystoreFolder, SignerField};
+use crate::fault::KeystoreError;
 use crate::file::inspect::is_encrypted_key;
 
 /// The subfolder of a folder of keystores that takes the files which they refer to. The official loader would refuse those files
@@ -97,7 +98,10 @@ impl ReferencedFiles {
 }
 
 impl FileSearch<'_> {
-    pub(super) fn find_all<'a>(&self, documents: impl Iterator<Item = &'a KeystoreDocument>) -> ReferencedFiles {
+    pub(super) fn find_all<'a>(
+        &self,
+        documents: impl Iterator<Item = &'a KeystoreDocument>,
+    ) -> Result<ReferencedFiles, KeystoreError> {
         let mut found = ReferencedFiles::default();
         let all = BTreeMap::from_iter(documents.flat_map(references));
         let ambiguous = ambiguous_endings(all.keys());
@@ -110,7 +114,9 @@ impl FileSearch<'_> {
                     found.contents.insert(path, contents);
                     break;
                 }
-                if let Some(files) = self.read_key_directory(&place).filter(|_| kind == ReferenceKind::EthKey) {
+                if kind == ReferenceKind::EthKey
+                    && let Some(files) = self.read_key_directory(&place)?
+                {
                     let files = BTreeMap::from_iter(files.into_iter().map(|(name, file)| (format!("{path}/{name}"), file)));
                     found.directories.insert(path, files.keys().cloned().collect());
                     found.contents.extend(files);
@@ -118,7 +124,7 @@ impl FileSearch<'_> {
                 }
             }
         }
-        found
+        Ok(found)
     }
 
     /// Returns the places that `path` may stand for, the likeliest first. A node's container has the directory at another path, so
@@ -139,20 +145,25 @@ impl FileSearch<'_> {
 
     fn read(&self, path: &Path) -> Option<Vec<u8>> {
         let known = path.strip_prefix(self.directory).ok().and_then(|name| self.in_memory.get(name.to_str()?));
-        known.cloned().or_else(|| path.is_file().then(|| ollin_text::read_bytes(path, MAX_FILE_BYTES).ok())?)
+        let contents =
+            known.cloned().or_else(|| path.is_file().then(|| ollin_text::read_bytes(path, limit::KEYSTORE).ok())?)?;
+        Some(ollin_text::to_utf8(&contents).into_owned())
     }
 
     /// Returns the JSON files of a directory that has key files. One that cannot be read is empty, and so becomes a fault later.
-    fn read_key_directory(&self, path: &Path) -> Option<BTreeMap<String, Vec<u8>>> {
-        let mut files = BTreeMap::new();
-        for entry in path.read_dir().ok()? {
-            let name = entry.ok()?.file_name().to_string_lossy().into_owned();
+    fn read_key_directory(&self, path: &Path) -> Result<Option<BTreeMap<String, Vec<u8>>>, KeystoreError> {
+        let Ok(entries) = path.read_dir().and_then(Iterator::collect::<std::io::Result<Vec<_>>>) else { return Ok(None) };
+        let (mut files, mut total_bytes) = (BTreeMap::new(), 0);
+        for name in entries.iter().map(|entry| entry.file_name().to_string_lossy().into_owned()) {
             if KeystoreFolder::is_keystore_name(&name) && !path.join(&name).is_dir() {
-                files.insert(name.clone(), self.read(&path.join(name)).unwrap_or_default());
+                let contents = self.read(&path.join(&name)).unwrap_or_default();
+                total_bytes += contents.len();
+                limit::check_folder(total_bytes).map_err(|source| KeystoreError::Unreadable { path: path.to_owned(), source })?;
+                files.insert(name, contents);
             }
         }
         files.retain(|name, contents| !name.starts_with('.') || is_encrypted_key(contents));
-        files.values().any(|contents| is_encrypted_key(contents)).then_some(files)
+        Ok(files.values().any(|contents| is_encrypted_key(contents)).then_some(files))
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use alloy_primitives::{Address, B256, keccak256};
 use ollin_consensus::certificates::{PemError, PemFile};
 use ollin_http::Verification;
+use ollin_text::limit;
 use p12_keystore::error::Error as Pkcs12Error;
 use p12_keystore::{KeyStore, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
@@ -23,7 +24,6 @@ use crate::remote::{self, CertifiedClient, RemoteSigner};
 use crate::signer_trust::trusting;
 use crate::{CertificateValidity, KeystoreWarningCode};
 
-const FILE_BYTES_MAX: usize = 1 << 20;
 const EXPECTED: &str = "a PKCS#12 file, or a PEM file with the certificate and its key";
 
 /// A certificate, followed by its issuers, and the certificate's key.
@@ -91,7 +91,7 @@ impl fmt::Debug for OpenedCertificates {
 fn open(place: &FieldLocation, path: &Path, password: &str, reading: &mut LoadDiagnostics) -> Option<CertifiedClient> {
     reading.stamps.add(path);
     let read = fs::metadata(path).and_then(|metadata| match metadata.is_file() {
-        true => Ok((metadata, Zeroizing::new(ollin_text::read_bytes(path, FILE_BYTES_MAX)?))),
+        true => Ok((metadata, Zeroizing::new(ollin_text::read_bytes(path, limit::CERTIFICATE)?))),
         false => Err(std::io::Error::other("not a regular file")),
     });
     let unreadable = |error| place.fault(value::describe_unreadable(path, &error), EXPECTED, "check path and owner");

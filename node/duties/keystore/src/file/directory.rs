@@ -7,6 +7,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use ollin_text::limit;
 use zeroize::Zeroizing;
 
 use super::{KeystoreWarningCode, LoadDiagnostics, LoadMode};
@@ -36,7 +37,7 @@ impl DirectoryListing {
     /// Editors and archive tools leave hidden files such as `.#keystore.json` and `._keystore.json`. A hidden file therefore
     /// counts only if its text looks like a file of `kind`, or if the keys in use were read from it.
     pub(super) fn read(directory: &Path, kind: FileKind, reading: &mut LoadDiagnostics) -> io::Result<Self> {
-        let mut listing = Self::default();
+        let (mut listing, mut total_bytes) = (Self::default(), 0);
         for path in json_entries(directory)? {
             let was_in_use = reading.earlier_files.contains(&path);
             if !was_in_use && path.symlink_metadata().is_ok_and(|entry| entry.is_dir()) {
@@ -50,6 +51,8 @@ impl DirectoryListing {
                 reading.warn(KeystoreWarningCode::Unused, format!("{} is not used: it is hidden, and {reason}", path.display()));
                 continue;
             }
+            total_bytes += text.as_ref().map_or(0, |text| text.len());
+            limit::check_folder(total_bytes)?;
             reading.listed_files.insert(path.clone());
             match text {
                 // A fault of the content is reported when the file is parsed.

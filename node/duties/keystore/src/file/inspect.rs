@@ -64,5 +64,5 @@ pub(crate) fn key_file_address(contents: &[u8], password: &str) -> Result<Addres
 }
 
 fn json_in(contents: &[u8]) -> Option<Json> {
-    Json::parse(ollin_text::decode(contents).ok()?).ok()
+    Json::parse(&ollin_text::decode(contents).ok()?).ok()
 }

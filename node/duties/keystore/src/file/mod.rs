@@ -20,12 +20,14 @@ mod v3;
 mod value;
 mod warning;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File, Metadata};
-use std::io::{self, Read};
+use std::fs::{self, Metadata};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
+use ollin_text::limit;
 use zeroize::Zeroizing;
 
 use crate::attester::AttesterEntry;
@@ -44,9 +46,6 @@ use non_keystore::NonKeystoreFile;
 pub use purpose::{BareAddresses, KeystorePurpose};
 pub(crate) use stamps::FileStamps;
 pub use warning::{KeystoreWarning, KeystoreWarningCode};
-
-/// The maximum size of a keystore or key file. A keystore with hundreds of attesters is far smaller.
-const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// A loaded keystore that cannot sign yet, because it is not bound to a chain and rollup.
 #[derive(Debug, Default)]
@@ -176,7 +175,7 @@ fn parse(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldL
     for file in files {
         let place = FieldLocation::file(file);
         let json = match read(file, reading.mode) {
-            Ok((text, metadata)) => parse_json(&place, Ok(&text)).inspect(|json| {
+            Ok((text, metadata)) => parse_json(&place, Ok(Cow::Borrowed(text.as_str()))).inspect(|json| {
                 if NonKeystoreFile::detect(json).is_none() {
                     reading.warn_about_mode(file, &metadata);
                 }
@@ -190,10 +189,10 @@ fn parse(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldL
 }
 
 /// Parses the result of decoding a keystore file.
-fn parse_json(place: &FieldLocation, decoded: io::Result<&str>) -> Result<Json, KeystoreFault> {
-    let text = decoded.map_err(|error| place.fault("is not UTF-8", "a keystore file", error.to_string()))?;
+fn parse_json(place: &FieldLocation, decoded: io::Result<Cow<'_, str>>) -> Result<Json, KeystoreFault> {
+    let text = decoded.map_err(|error| place.fault("is not text", "a keystore file", error.to_string()))?;
     // The parser's message is safe to show, because it gives a position and a syntax rule but never a value.
-    Json::parse(text).map_err(|error| place.fault("is not JSON", "a keystore file", error.to_string()))
+    Json::parse(&text).map_err(|error| place.fault("is not JSON", "a keystore file", error.to_string()))
 }
 
 /// Skips encrypted key files and staker outputs with a warning. If no file is a keystore, they are reported as errors instead.
@@ -218,20 +217,13 @@ fn select_keystores(files: Vec<(FieldLocation, Json)>, reading: &mut LoadDiagnos
 
 /// Returns a file's text and metadata. The text is zeroed when dropped.
 fn read(path: &Path, mode: LoadMode) -> io::Result<(Zeroizing<String>, Metadata)> {
+    let metadata = fs::metadata(path)?;
     // Opening a pipe a second time would wait for a writer forever.
-    if mode == LoadMode::Reload && !fs::metadata(path)?.is_file() {
+    if mode == LoadMode::Reload && !metadata.is_file() {
         return Err(io::Error::other("not a regular file, so only a restart reads it"));
     }
-    let file = File::open(path)?;
-    let metadata = file.metadata()?;
-    if metadata.len() > FILE_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("more than {FILE_BYTES_MAX} bytes")));
-    }
-    // Allocate the full capacity now, because growing the buffer would leave copies of the keys in freed memory.
-    let room = usize::try_from(metadata.len()).unwrap_or_default().saturating_add(1);
-    let mut bytes = Zeroizing::new(Vec::with_capacity(room));
-    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-    Ok((Zeroizing::new(ollin_text::decode(&bytes)?.to_owned()), metadata))
+    let bytes = Zeroizing::new(ollin_text::read_bytes(path, limit::KEYSTORE)?);
+    Ok((Zeroizing::new(ollin_text::decode(&bytes)?.into_owned()), metadata))
 }
 
 #[cfg(test)]

@@ -510,15 +510,27 @@ fn key_files_and_staker_output_in_the_keystore_directory_are_skipped_with_a_warn
 }
 
 #[test]
-fn keystores_with_a_bom_and_ethers_key_files_load_but_utf16_is_rejected() {
+fn keystores_with_a_byte_order_mark_or_in_utf16_and_ethers_key_files_load() {
     let folder = Folder::new(&[]);
     let of_ethers = include_str!("../../fixtures/v3.json").replace(r#""crypto""#, r#""Crypto""#);
     let path = folder.write("key", &format!("\u{feff}{of_ethers}"));
     let marked = format!("\u{feff}{}", keystore(json!([validator(json!({"path": path, "password": "test"}))])));
     let file = folder.write("keystore.json", &marked);
     assert_eq!(folder.load().unwrap().attesters().next().unwrap().address, ATTESTER_0);
-    fs::write(file, marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
-    assert!(folder.faults()[0].remedy.contains("iconv -f UTF-16"));
+    for (path, text) in [(&file, marked), (&path, format!("\u{feff}{of_ethers}"))] {
+        fs::write(path, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    }
+    assert_eq!(folder.load().unwrap().attesters().next().unwrap().address, ATTESTER_0);
+    assert_eq!(crate::attester_addresses(&file).unwrap(), [ATTESTER_0].into());
+}
+
+#[test]
+fn a_folder_whose_keystores_together_pass_the_limit_is_refused() {
+    let folder = Folder::new(&[]);
+    for name in ["a.json", "b.json", "c.json"] {
+        folder.write(name, &" ".repeat(11 << 20));
+    }
+    assert!(matches!(folder.load(), Err(KeystoreError::Unreadable { source, .. }) if source.to_string().contains("32 MiB")));
 }
 
 #[test]

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use cryptoki::error::RvError;
 use cryptoki::types::AuthPin;
+use ollin_text::limit;
 use zeroize::Zeroizing;
 
 use super::ModuleError;
 use super::error::{SESSION_ERRORS, standard_name};
 
-const FILE_BYTES_MAX: usize = 1024;
 /// The file in the data directory that holds the version of the PIN's file that the token has refused.
 const REFUSAL_RECORD: &str = "refused-pin";
 
@@ -54,7 +54,7 @@ impl PinFile {
     /// Returns the PIN, unless the token has refused this version of the file, or its next try is not due yet.
     pub(super) fn read(&self) -> Result<(AuthPin, FileVersion), ModuleError> {
         let (pin, version) = read(&self.path).or_else(|error| self.accepted.clone().ok_or(ModuleError::PinFile(error)))?;
-        let recorded = self.record.as_ref().and_then(|record| fs::read_to_string(record).ok()).map(FileVersion);
+        let recorded = self.record.as_ref().and_then(|record| ollin_text::read(record, limit::PIN).ok()).map(FileVersion);
         if [&self.refused, &recorded].into_iter().flatten().any(|refused| *refused == version) {
             return Err(ModuleError::PinRefused);
         }
@@ -114,8 +114,9 @@ fn read(path: &Path) -> io::Result<(AuthPin, FileVersion)> {
     if !metadata.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
-    let bytes = Zeroizing::new(ollin_text::read_bytes(path, FILE_BYTES_MAX)?);
-    let pin = ollin_text::decode(&bytes)?.trim();
+    let bytes = Zeroizing::new(ollin_text::read_bytes(path, limit::PIN)?);
+    let text = Zeroizing::new(ollin_text::decode(&bytes)?.into_owned());
+    let pin = text.trim();
     if pin.is_empty() || pin.contains(['\r', '\n']) {
         return Err(io::Error::other(if pin.is_empty() { "it is empty" } else { "it has several lines" }));
     }
@@ -172,7 +173,7 @@ mod tests {
         for text in ["user:a b", "user:a b\n", "\u{feff}user:a b \r\n\r\n"] {
             assert_eq!(pin_in(text.as_bytes()).as_deref(), Some("user:a b"));
         }
-        for bytes in [&b""[..], b" \n", b"# the PIN\r1111", b"\xff\xfe1\x002\x00", &[b'1'; 2000]] {
+        for bytes in [&b""[..], b" \n", b"# the PIN\r1111", b"1\x002\x00", &[b'1'; 2000]] {
             assert_eq!(pin_in(bytes), None);
         }
     }

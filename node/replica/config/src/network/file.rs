@@ -38,7 +38,7 @@ impl NetworkFile {
     pub(crate) fn parse(bytes: &[u8], network: &'static str, description: String) -> Result<Self, ContentError> {
         let text = ollin_text::decode(bytes).map_err(|_| ContentError::NotJson { line: 1 })?;
         let networks: Map<String, Value> =
-            serde_json::from_str(text).map_err(|error| ContentError::NotJson { line: error.line() })?;
+            serde_json::from_str(&text).map_err(|error| ContentError::NotJson { line: error.line() })?;
         let entry = networks.get(network).and_then(Value::as_object).ok_or(ContentError::NoEntry { network })?;
         let address = |value: &Value| value.as_str()?.parse::<Address>().ok().filter(|address| !address.is_zero());
         let registry = required(entry, "registryAddress", "0x and 40 hex digits", address)?;

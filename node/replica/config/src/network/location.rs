@@ -1,13 +1,12 @@
 //! Reads the network's file from a URL or a path, within limits on size and time.
 
 use std::fmt;
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ollin_console::path::sought_in;
 use ollin_http::{client_with_proxy, proxy_name, redact_message, server_message};
+use ollin_text::limit;
 use reqwest::Url;
 
 use crate::fault::ExpectedValue;
@@ -20,8 +19,6 @@ const OFFICIAL_URLS: [&str; 2] = [
     "https://raw.githubusercontent.com/AztecProtocol/networks/refs/heads/main/network_config.json",
     "https://metadata.aztec.network/network_config.json",
 ];
-/// The maximum size of the file. The official one has a few kilobytes.
-const MAX_BYTES: usize = 1 << 20;
 /// The time allowed for one download. It is short, because a restarting replica does not vote meanwhile.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -36,11 +33,9 @@ pub(super) enum Location {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReadError {
     #[error("{0}")]
-    Disk(#[from] std::io::Error),
+    Io(#[from] std::io::Error),
     #[error("it is not a regular file")]
     NotAFile,
-    #[error("it has more than {MAX_BYTES} bytes")]
-    TooLarge,
     #[error("no complete answer within {} s", DOWNLOAD_TIMEOUT.as_secs())]
     Timeout,
     #[error("the server answers with HTTP {status}{}{said}", if said.is_empty() { "" } else { ": " })]
@@ -111,9 +106,7 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, ReadError> {
     if !std::fs::metadata(path)?.is_file() {
         return Err(ReadError::NotAFile);
     }
-    let mut bytes = Vec::new();
-    File::open(path)?.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes.len() > MAX_BYTES { Err(ReadError::TooLarge) } else { Ok(bytes) }
+    Ok(ollin_text::read_bytes(path, limit::SETTINGS)?)
 }
 
 async fn download(url: &Url) -> Result<Vec<u8>, ReadError> {
@@ -123,7 +116,7 @@ async fn download(url: &Url) -> Result<Vec<u8>, ReadError> {
     let (status, mut bytes) = (response.status(), Vec::new());
     // The status of a refusal is reported even if its body breaks off.
     let ignore_in_refusal = |error| if status.is_success() { Err(error) } else { Ok(None) };
-    while bytes.len() <= MAX_BYTES
+    while bytes.len() <= limit::SETTINGS.bytes()
         && let Some(chunk) = response.chunk().await.or_else(ignore_in_refusal)?
     {
         bytes.extend_from_slice(&chunk);
@@ -132,5 +125,6 @@ async fn download(url: &Url) -> Result<Vec<u8>, ReadError> {
         let said = redact_message(&server_message(&bytes), url, []);
         return Err(ReadError::Status { status: status.as_u16(), said });
     }
-    if bytes.len() > MAX_BYTES { Err(ReadError::TooLarge) } else { Ok(bytes) }
+    limit::SETTINGS.check(bytes.len())?;
+    Ok(bytes)
 }

@@ -3,8 +3,6 @@
 //! A replica's first start needs the file. Later starts must not depend on a web server, so they fall back on the copy whenever
 //! the file cannot be read or is refused.
 
-use std::fs::File;
-use std::io::Write;
 use std::path::PathBuf;
 
 use super::NetworkFile;
@@ -51,12 +49,7 @@ impl NetworkSettings {
     /// If the copy cannot be written. An earlier copy then stays whole.
     pub fn save_copy(&self) -> std::io::Result<()> {
         let Some((path, bytes)) = &self.new_copy else { return Ok(()) };
-        let temporary = path.with_extension("new");
-        let mut file = File::create(&temporary)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        std::fs::rename(&temporary, path)?;
-        File::open(path.with_file_name("."))?.sync_all()
+        ollin_text::replace(path, 0o666, bytes)
     }
 }
 

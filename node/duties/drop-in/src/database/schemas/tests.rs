@@ -86,7 +86,7 @@ fn a_schema_file_error_gives_the_line_and_rule_but_does_not_quote_the_file() {
         assert!(said.contains(expected) && !said.contains("abcdef"), "{said}");
     }
     let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("long"), "#".repeat(1 << 16)).unwrap();
+    fs::write(directory.path().join("long"), "#".repeat(limit::NODE_LIST.bytes() + 1)).unwrap();
     for name in ["missing", "long", "."] {
         assert!(NodeSchemas::new(SchemaFile::Named(directory.path().join(name))).refresh(None).is_err(), "{name}");
     }
