@@ -9,6 +9,8 @@
 //! - `NAME.slow` contains a delay in milliseconds, which is added on every pass. It applies only to failpoints that are not tied
 //!   to a slot.
 
+#![allow(clippy::disallowed_methods, reason = "only tests write the files of failpoints")]
+
 use ollin_protocol::units::{BlockIndex, Slot};
 
 /// Marks the failpoint `point` in the work for `slot`. Does nothing, because the `failpoints` feature is off.

@@ -49,6 +49,8 @@
 //! Other crates compute payloads, decide which duties to claim, sign (`ollin-keystore`) and send to L1 (`ollin-publisher`). This
 //! is the only crate that uses openraft, and no openraft type is public, stored or sent.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod config;
 pub mod failpoint;
 #[cfg(test)]

@@ -14,6 +14,8 @@
 //!
 //! Other crates store the Merkle trees on disk, execute transactions, and compress and transport messages.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 pub mod amount;
 pub mod attestations;
 pub mod blob;

@@ -19,6 +19,8 @@
 //!
 //! A frame of the signing log takes steps 2 and 3 too, and is then served by [`Handler::answer`].
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 pub mod certificates;
 mod cluster_file;
 mod envelope;

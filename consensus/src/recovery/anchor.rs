@@ -8,6 +8,8 @@
 //! - If the anchor's writer never used the store, the store was swapped, however much it holds.
 //! - If there is no anchor from the current boot, or the anchor is older than the store's last user, nothing can be concluded.
 
+#![allow(clippy::disallowed_methods, reason = "a store reads its own files")]
+
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};

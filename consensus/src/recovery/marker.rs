@@ -1,5 +1,7 @@
 //! The marker file, which detects that a data directory was copied or moved (safety rule R8).
 
+#![allow(clippy::disallowed_methods, reason = "a store reads its own files")]
+
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};

@@ -5,6 +5,8 @@
 //! such a record always means corruption.
 //! Source: RocksDB 11.8, `db/log_format.h`, `db/log_reader.cc`.
 
+#![allow(clippy::disallowed_methods, reason = "a store reads its own files")]
+
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};

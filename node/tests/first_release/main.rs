@@ -4,6 +4,7 @@
 //! The module `later_releases` does the same with the stores of later versions. `fixtures/README.md` describes what each cluster
 //! had done.
 
+#![allow(clippy::disallowed_methods, reason = "tests read their own files")]
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
 mod cluster;

@@ -1,5 +1,6 @@
 //! Tests `ollin duties import --from-postgres` against a real PostgreSQL server that holds the official signer's table.
 
+#![allow(clippy::disallowed_methods, reason = "tests read their own files")]
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
 #[allow(dead_code, reason = "the validator tests use the rest")]

@@ -1,5 +1,6 @@
 //! Tests `ollin keys`, `ollin sequencer` and `ollin doctor` as an operator runs them, against the real contracts.
 
+#![allow(clippy::disallowed_methods, reason = "tests read their own files")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod admin_access;

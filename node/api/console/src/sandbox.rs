@@ -1,6 +1,8 @@
 //! Names the setting of a systemd unit that keeps a process from a path. The operator's shell can use such a path, so the error of
 //! the operating system alone is misleading.
 
+#![allow(clippy::disallowed_methods, reason = "the kernel writes the files in /proc")]
+
 use std::error::Error;
 use std::fs;
 use std::io::{self, ErrorKind};

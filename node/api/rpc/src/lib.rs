@@ -29,6 +29,8 @@
 //! Sources: npm @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts`, `src/json-rpc/server/api_key_auth.ts`;
 //! npm @aztec/aztec 4.1.2, `src/cli/admin_api_key_store.ts`; npm @aztec/stdlib 4.1.2, `src/versioning/versioning.ts`.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod admin_api;
 mod admin_key;
 mod budget;

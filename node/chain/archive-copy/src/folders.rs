@@ -1,5 +1,7 @@
 //! The folders in which a copy waits beside the archive, and the renaming that makes it the archive.
 
+#![allow(clippy::disallowed_methods, reason = "a store reads its own files")]
+
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;

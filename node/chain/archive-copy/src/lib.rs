@@ -13,6 +13,8 @@
 //! The checks find damage, another rollup and another chain. They do not hash every leaf of the trees again, so a source that
 //! forges old rows on purpose is not detected. Replicas of one cluster hold the same keys, and trust each other that far.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod download;
 mod error;
 mod folders;

@@ -19,6 +19,8 @@
 //! The store can be rebuilt from L1 only while some source still has the blobs. It is therefore migrated or moved aside, and
 //! never deleted. [`SnapshotRequest`] copies it for a backup or for another replica, and [`check_copy`] checks such a copy.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod archiver;
 mod calldata;
 mod checkpoint_fetch;

@@ -6,6 +6,8 @@
 //!
 //! RocksDB's own checkpoints are not used, because only the process that has the database open can make one.
 
+#![allow(clippy::disallowed_methods, reason = "a store reads its own files")]
+
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};

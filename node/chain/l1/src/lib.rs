@@ -21,6 +21,8 @@
 //! [`diagnostics`] serve operator commands, which read an attester's stake and check each endpoint separately.
 //! [`HeadFollower`] follows L1's head for all periodic readers, and [`SlashingWatch`] follows the slashing votes on a rollup of any release.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod account;
 mod attestations;
 mod batch;

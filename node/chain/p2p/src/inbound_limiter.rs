@@ -1,5 +1,7 @@
 //! Limits inbound connections by address and by memory use, before any work is spent on their handshake.
 
+#![allow(clippy::disallowed_methods, reason = "the kernel writes the files in /proc")]
+
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::Ipv4Addr;

@@ -18,6 +18,8 @@
 //! The event loop itself responds to status handshakes, pings and goodbyes. The `peers` module decides scores, bans and dialling,
 //! without IO.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod behaviour;
 mod codec;
 mod config;

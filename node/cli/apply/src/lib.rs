@@ -15,6 +15,8 @@
 //! The other commands that work on the folder's hosts share its `session`: `migrate` for `cluster migrate` and `cluster migrate-back`,
 //! and [`FolderDiagnosis`] for `doctor`. They examine the real nodes through `node_check`.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 

@@ -1,5 +1,7 @@
 //! Checks the replica's p2p setup: its peer key, its ports and its peers.
 
+#![allow(clippy::disallowed_methods, reason = "the kernel writes the files in /proc")]
+
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 

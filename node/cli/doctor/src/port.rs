@@ -1,5 +1,7 @@
 //! Checks this replica's listening ports, its connections to and from the other replicas, and its external address.
 
+#![allow(clippy::disallowed_methods, reason = "the kernel writes the files in /proc")]
+
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;

@@ -30,6 +30,8 @@
 //!
 //! `ollin-consensus` decides the claims, `ollin-keystore` holds the keys, and the caller supplies the current time.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod activity;
 mod claim_service;
 mod client_kind;

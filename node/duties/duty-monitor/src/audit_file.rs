@@ -4,6 +4,8 @@
 //! gap, which the next segment's header shows. Files that are damaged or belong to another log history are moved aside and kept,
 //! so that a bad audit file never stops a replica.
 
+#![allow(clippy::disallowed_methods, reason = "a store reads its own files")]
+
 #[cfg(test)]
 mod tests;
 

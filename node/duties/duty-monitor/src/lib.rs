@@ -13,6 +13,8 @@
 //!
 //! Separately, [`list`] builds the list of bound duties, and [`audit_file`] copies the log's audit records to files.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 pub mod audit_file;
 pub mod list;
 pub mod missed;

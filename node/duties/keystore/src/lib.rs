@@ -28,6 +28,8 @@
 //!
 //! Sources: npm @aztec/node-keystore 4.1.2, `src/{schemas,loader,keystore_manager,signer}.ts`.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod attester;
 mod attester_faults;
 mod certificate_validity;

@@ -16,6 +16,8 @@
 //!
 //! All errors are reported at once, unless the TOML file cannot be read. Nothing that an operator sets is silently ignored.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod bracketed_list;
 mod certificate_files;
 mod cluster_listen;

@@ -1,5 +1,7 @@
 //! Tests of what a long sync and a copied archive need from the archiver.
 
+#![allow(clippy::disallowed_methods, reason = "tests read their own files")]
+
 use std::time::Duration;
 
 use ollin_archiver::{Archiver, CopyCheckError, DiskReserve, SnapshotRequest, check_copy};

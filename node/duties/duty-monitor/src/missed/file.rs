@@ -1,6 +1,8 @@
 //! Stores missed duties on disk, with one JSON line per evaluated slot or range of slots. The data is kept in two rotating files
 //! of bounded size.
 
+#![allow(clippy::disallowed_methods, reason = "a store reads its own files")]
+
 #[cfg(test)]
 mod fuzz;
 

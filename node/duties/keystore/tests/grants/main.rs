@@ -1,6 +1,7 @@
 //! Tests of signing, from a committed claim to the signed bytes. They use a real single-replica signing log, real grants and an
 //! outlet record.
 
+#![allow(clippy::disallowed_methods, reason = "tests read their own files")]
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
 mod client_certificate;
