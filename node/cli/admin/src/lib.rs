@@ -11,7 +11,6 @@
 //!    changed nothing, from a failure whose outcome may be unknown.
 
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
-
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 

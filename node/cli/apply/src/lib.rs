@@ -16,7 +16,6 @@
 //! and [`FolderDiagnosis`] for `doctor`. They examine the real nodes through `node_check`.
 
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
-
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 

@@ -21,8 +21,8 @@ pub(crate) async fn examine(l1: &L1, attesters: &[AttesterEntry], lines: &mut Ve
         lines.push(registration(attester.address, &l1.stake_status(&terms, attester.address).await?, &terms, &queue));
     }
     let (cost_wei, mut able) = (l1.head().await?.base_fee_wei.saturating_mul(PROPOSE_GAS_MIN), BTreeSet::<Address>::new());
-    for publisher in attesters.iter().flat_map(|attester| &attester.publishers).collect::<BTreeSet<_>>() {
-        let balance = l1.balance(*publisher).await?;
+    for publisher in AttesterEntry::publishers_of(attesters) {
+        let balance = l1.balance(publisher).await?;
         let holds = format!("publisher {publisher} holds {}", ether(balance));
         lines.push(if balance < PUBLISHER_BALANCE_MIN_WEI {
             Diagnosis::FundsLow.with_message(holds)

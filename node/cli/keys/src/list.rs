@@ -1,7 +1,7 @@
 //! The `ollin keys list` command, which shows the attesters of a keystore and the addresses in a token. It can also write the
 //! attesters' staker output.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use alloy::primitives::Address;
@@ -19,6 +19,8 @@ use crate::token::{self, TokenArgs};
 use crate::{input, key_file};
 
 const DEFAULT_KEYSTORE: &str = "keys";
+/// The length up to which a shared list of publishers is repeated under each attester.
+const MAX_REPEATED_PUBLISHERS: usize = 8;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct KeysListArgs {
@@ -52,7 +54,11 @@ pub(crate) fn run(arguments: &KeysListArgs, json: bool) -> Result<(), KeysError>
         let attesters: Vec<_> = keystore.attesters().map(|entry| as_json(&keystore, entry, &in_module)).collect();
         return files.print_and_keep(&json!({"attesters": attesters, "token": in_token, "staker_output": written}).to_string());
     }
-    let attesters = keystore.attesters().map(|entry| as_text(&keystore, entry, &in_module));
+    let mut first_with_list = BTreeMap::new();
+    let attesters = keystore.attesters().map(|entry| {
+        let first = *first_with_list.entry(entry.publishers.as_ptr()).or_insert(entry.address);
+        as_text(&keystore, entry, &in_module, first)
+    });
     let parts = attesters
         .chain(in_token.map(|in_token| token_as_text(&in_token, &in_module)))
         .chain(written.map(|path| format!("wrote {path}")));
@@ -80,13 +86,14 @@ fn as_json(keystore: &UnboundKeystore, entry: &AttesterEntry, in_module: &BTreeS
         "remote": keystore.is_remote(&entry.address),
         "in_module": in_module.contains(&entry.address),
         "bls": keystore.bls(&entry.address).is_some(),
-        "publishers": entry.publishers,
+        "publishers": &entry.publishers[..],
         "coinbase": entry.coinbase,
         "fee_recipient": entry.fee_recipient,
     })
 }
 
-fn as_text(keystore: &UnboundKeystore, entry: &AttesterEntry, in_module: &BTreeSet<Address>) -> String {
+/// Describes an attester. `first` is the first attester that shares its list of publishers.
+fn as_text(keystore: &UnboundKeystore, entry: &AttesterEntry, in_module: &BTreeSet<Address>, first: Address) -> String {
     let place = match (keystore.is_remote(&entry.address), in_module.contains(&entry.address)) {
         (true, _) => "at a remote signer",
         (false, true) => "in the hardware module",
@@ -94,7 +101,11 @@ fn as_text(keystore: &UnboundKeystore, entry: &AttesterEntry, in_module: &BTreeS
     };
     let bls = if keystore.bls(&entry.address).is_some() { "with" } else { "without" };
     let mut lines = vec![format!("attester       {} ({place}, {bls} a BLS key)", entry.address)];
-    lines.extend(entry.publishers.iter().map(|publisher| format!("publisher      {publisher}")));
+    if first == entry.address || entry.publishers.len() <= MAX_REPEATED_PUBLISHERS {
+        lines.extend(entry.publishers.iter().map(|publisher| format!("publisher      {publisher}")));
+    } else {
+        lines.push(format!("publishers     the {} of attester {first}", entry.publishers.len()));
+    }
     lines.extend([format!("coinbase       {}", entry.coinbase), format!("fee recipient  {}", entry.fee_recipient)]);
     lines.join("\n")
 }

@@ -146,7 +146,7 @@ async fn publishers(
 ) -> Result<Vec<PublisherFunds>, L1Error> {
     let entry = rollup.ours.iter().find(|entry| entry.address == attester && !entry.publishers.is_empty());
     let payer = past.and_then(|past| past.payers.get(&attester).copied());
-    let addresses = entry.map_or_else(|| Vec::from_iter(payer), |entry| entry.publishers.clone());
+    let addresses = entry.map_or_else(|| Vec::from_iter(payer), |entry| entry.publishers.to_vec());
     let mut publishers = Vec::new();
     for address in addresses {
         let balance_wei = match balances.get(&address) {

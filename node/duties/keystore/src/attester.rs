@@ -1,5 +1,8 @@
 //! The public settings of an attester, without its key.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use alloy_primitives::Address;
 use ollin_protocol::field::Fr;
 
@@ -14,6 +17,15 @@ pub struct AttesterEntry {
     /// The Aztec address that receives fees on L2.
     pub fee_recipient: Fr,
     /// The accounts that may pay for the attester's L1 transactions, in order of preference. The list can be empty only if the
-    /// keystore was loaded for a drop-in replica.
-    pub publishers: Vec<Address>,
+    /// keystore was loaded for a drop-in replica. All attesters with the default publishers share one list.
+    pub publishers: Arc<[Address]>,
+}
+
+impl AttesterEntry {
+    /// Returns the publishers of all `entries`. It visits a shared list once, because thousands of attesters may share a long one.
+    pub fn publishers_of<'a>(entries: impl IntoIterator<Item = &'a Self>) -> BTreeSet<Address> {
+        let mut visited = BTreeSet::new();
+        let lists = entries.into_iter().map(|entry| &entry.publishers).filter(|list| visited.insert(list.as_ptr()));
+        lists.flat_map(|list| list.iter().copied()).collect()
+    }
 }

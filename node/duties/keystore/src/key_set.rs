@@ -1,6 +1,7 @@
 //! The keys that one reading of the keystore's files has yielded.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use alloy_primitives::Address;
 
@@ -19,14 +20,16 @@ pub(crate) struct KeySet {
 #[derive(Debug)]
 pub(crate) struct Funder {
     pub(crate) key: SenderKey,
-    /// The publishers that this account may pay.
-    pub(crate) publishers: BTreeSet<Address>,
+    /// The publishers that this account may pay. Accounts that may pay the same ones share the set.
+    pub(crate) publishers: Arc<BTreeSet<Address>>,
 }
 
 impl KeySet {
     /// Allows the account of `key` to pay `publishers`, in addition to those that it may pay already.
-    pub(crate) fn add_funder(&mut self, key: SenderKey, publishers: &[Address]) {
-        let funder = self.funders.entry(key.address()).or_insert_with(|| Funder { key, publishers: BTreeSet::new() });
-        funder.publishers.extend(publishers);
+    pub(crate) fn add_funder(&mut self, key: SenderKey, publishers: &Arc<BTreeSet<Address>>) {
+        let funder = self.funders.entry(key.address()).or_insert_with(|| Funder { key, publishers: Arc::clone(publishers) });
+        if !Arc::ptr_eq(&funder.publishers, publishers) {
+            Arc::make_mut(&mut funder.publishers).extend(publishers.iter());
+        }
     }
 }

@@ -224,7 +224,7 @@ impl Keystore {
 
     /// Returns the accounts that may pay for this attester's L1 transactions, in order of preference.
     pub fn publishers_of(&self, attester: &Address) -> Vec<Address> {
-        self.attester(attester).map(|entry| entry.publishers).unwrap_or_default()
+        self.attester(attester).map(|entry| entry.publishers.to_vec()).unwrap_or_default()
     }
 
     /// Returns the addresses of all publishers, in ascending order.

@@ -37,7 +37,7 @@ pub struct KeystoreReloader {
     /// The entries of directories from which the keys in use were read.
     files_in_use: BTreeSet<PathBuf>,
     cache: KeyCache,
-    logged_warnings: Vec<KeystoreWarning>,
+    logged_warnings: BTreeSet<KeystoreWarning>,
 }
 
 /// The state of a keystore's files, for the replica's status.
@@ -62,7 +62,7 @@ impl KeystoreReloader {
             polls_since_failure: (!first.skipped_files.is_empty()).then_some(0),
             files_in_use: first.listed_files,
             cache: first.cache,
-            logged_warnings: first.warnings,
+            logged_warnings: first.distinct_warnings,
         }
     }
 
@@ -127,8 +127,8 @@ impl KeystoreReloader {
     }
 
     fn install(&mut self, loaded: UnboundKeystore, keystore: &Keystore) {
-        loaded.warnings().iter().filter(|warning| !self.logged_warnings.contains(warning)).for_each(KeystoreWarning::log);
-        (self.logged_warnings, self.polls_since_failure) = (loaded.warnings().to_vec(), None);
+        loaded.warnings().iter().filter(|warning| !self.logged_warnings.contains(*warning)).for_each(KeystoreWarning::log);
+        (self.logged_warnings, self.polls_since_failure) = (loaded.warnings().iter().cloned().collect(), None);
         let (earlier, attesters) = (keystore.keys(), &loaded.keys.attesters);
         let ever_held = keystore.reload_status().removed.into_iter().chain(earlier.attesters.keys().copied());
         let removed = ever_held.filter(|attester| !attesters.contains_key(attester)).collect();

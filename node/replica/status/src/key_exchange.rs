@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use alloy_primitives::{B256, keccak256};
 use futures::future::{join, join_all};
 use ollin_consensus::{MemberKind, ServiceLink, SigningLog};
-use ollin_keystore::Keystore;
+use ollin_keystore::{AttesterEntry, Keystore};
 use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::view::KeyRole;
@@ -104,16 +104,10 @@ fn decode_list(bytes: &[u8]) -> Option<HashedKeyList> {
 /// Lists the attesters that can sign here, and the publishers that can pay for an attester of the cluster.
 fn own_keys(keystore: &Keystore, log: &SigningLog) -> HashedKeyList {
     let in_use = BTreeSet::from_iter(crate::unreleased_attesters(log));
-    let mut keys = KeyList::new();
-    let mut publishers = BTreeSet::new();
-    for entry in keystore.attesters() {
-        if keystore.signer_fault(&entry.address).is_none() {
-            keys.insert((KeyRole::Attester, entry.address));
-        }
-        if in_use.contains(&entry.address) {
-            publishers.extend(entry.publishers);
-        }
-    }
+    let entries = Vec::from_iter(keystore.attesters());
+    let able = entries.iter().filter(|entry| keystore.signer_fault(&entry.address).is_none());
+    let mut keys = KeyList::from_iter(able.map(|entry| (KeyRole::Attester, entry.address)));
+    let mut publishers = AttesterEntry::publishers_of(entries.iter().filter(|entry| in_use.contains(&entry.address)));
     publishers.retain(|publisher| !keystore.holds(publisher) && keystore.check_publisher(*publisher).is_ok());
     keys.extend(publishers.into_iter().map(|publisher| (KeyRole::Publisher, publisher)));
     HashedKeyList { hash: keccak256(KEYS_SERVICE.encode(&keys)), keys: Arc::new(keys) }

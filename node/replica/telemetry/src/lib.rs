@@ -3,7 +3,6 @@
 //! [`init`] starts the logging, and [`flush`] precedes the end of the process. A reader of the log that hangs never blocks a task.
 
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
-
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 

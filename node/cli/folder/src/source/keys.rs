@@ -8,7 +8,7 @@ use anyhow::{Result, anyhow, ensure};
 use ollin_config::is_local_host;
 use ollin_console::{errln, secret};
 use ollin_keystore::document::{Account, KeystoreFolder, KeystoreTable, REFERENCED_FOLDER, TableAccount};
-use ollin_keystore::{BareAddresses, Keystore, KeystoreWarningCode};
+use ollin_keystore::{AttesterEntry, BareAddresses, Keystore, KeystoreWarningCode};
 use ollin_text::{comma_separated, counted, summarise_similar};
 use url::Url;
 
@@ -164,7 +164,7 @@ impl SourceFolder {
         let loaded = Keystore::load_for(Path::new(&directory), self.description.usage.keystore_purpose(), bare_addresses)
             .map_err(|error| anyhow!(format!("{:#}", anyhow!(error)).replace(&directory, name)))?;
         let opened =
-            BTreeSet::from_iter(loaded.attesters().flat_map(|entry| entry.publishers.clone()).chain(loaded.node_senders()));
+            BTreeSet::from_iter(AttesterEntry::publishers_of(loaded.attesters()).into_iter().chain(loaded.node_senders()));
         let encrypted =
             keys.table.publishers().chain(keys.table.funders()).filter(|key| matches!(key.account, Account::Encrypted { .. }));
         for TableAccount { address, .. } in encrypted.filter(|key| keys.senders.contains(&key.address)) {

@@ -2,7 +2,7 @@
 //!
 //! A node gets one file, because its loader drops the funding account when it merges several.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use alloy_primitives::Address;
@@ -15,6 +15,8 @@ use super::node_files::{NODE_KEYS, RenderedNode};
 use super::publishers::AccountOwners;
 
 const KEYSTORE_FILE: &str = "keystore.json";
+/// The most addresses that all entries together get by repeating the default publishers. Beyond it, those stand at the top level.
+const MAX_REPEATED_PUBLISHERS: usize = 10_000;
 
 /// A node that gets a keystore.
 pub(super) struct KeystoreRecipient<'a> {
@@ -51,17 +53,27 @@ impl<'a> KeystoreRecipient<'a> {
         };
         let mut document = self.top_level(owners);
         document.defaults.funding_account = funder_among(self.top_level_accounts(owners, |file| &file.funders));
-        for entry in table.entries.iter().filter(|entry| self.signs_for(entry)) {
-            let attesters = Vec::from_iter(entry.attesters.iter().filter(|key| self.may_use(&key.address)));
+        let entries = Vec::from_iter(table.entries.iter().filter(|entry| self.signs_for(entry)));
+        let mut publishers_of = |entry: &TableEntry| {
             let mut publishers = Vec::from_iter(entry.publishers.iter().filter(is_own));
             if publishers.is_empty() {
                 publishers.extend(spare);
             }
-            node.attesters.extend(attesters.iter().map(|key| key.address));
             node.publishers.extend(publishers.iter().map(|key| key.address));
+            Accounts::of(publishers.into_iter().map(|key| self.listed(key)))
+        };
+        let with_defaults = Vec::from_iter(entries.iter().filter(|entry| entry.has_default_publishers));
+        let mut defaults = with_defaults.first().and_then(|entry| publishers_of(entry));
+        let default_count = defaults.as_ref().map_or(0, |list| list.items().len());
+        if default_count > 1 && default_count * with_defaults.len() > MAX_REPEATED_PUBLISHERS {
+            document.defaults.publisher = defaults.take();
+        }
+        for entry in entries {
+            let attesters = Vec::from_iter(entry.attesters.iter().filter(|key| self.may_use(&key.address)));
+            node.attesters.extend(attesters.iter().map(|key| key.address));
             let funders = entry.funders.iter().filter(|key| owners.get(&key.address).is_none_or(|owner| owner == self.name));
             let fields = ValidatorFields {
-                publisher: Accounts::of(publishers.into_iter().map(|key| self.listed(key))),
+                publisher: if entry.has_default_publishers { defaults.clone() } else { publishers_of(entry) },
                 funding_account: funder_among(funders.collect()),
                 remote_signer: None,
                 ..keystores.documents[&entry.file].validators[entry.index].fields.clone()
@@ -146,8 +158,8 @@ impl<'a> KeystoreRecipient<'a> {
 
     /// Checks that a file is not another customer's, whose secrets it may hold.
     fn may_see(&self, file: &Path) -> bool {
-        let mut entries = self.keys.table.entries.iter().filter(|entry| entry.file == file).peekable();
-        entries.peek().is_none() || entries.any(|entry| self.signs_for(entry))
+        let entries = self.keys.table.entries_in(file);
+        entries.is_empty() || entries.iter().any(|entry| self.signs_for(entry))
     }
 
     /// Checks whether the node can pay with a key. Login keys restrict only the keys that the replicas hold.
@@ -171,20 +183,40 @@ pub(super) fn distribute_publishers(keys: &FolderKeys, recipients: &[KeystoreRec
             }
         }
     }
+    let mut totals = count_by_owner(owners.keys(), owners);
+    let mut usable = count_by_owner(keys.table.publishers().filter(|key| keys.can_pay(key)).map(|key| &key.address), owners);
+    let mut served_by_defaults = BTreeSet::new();
     for entry in &keys.table.entries {
-        for new in &entry.publishers {
+        let signers = Vec::from_iter(recipients.iter().filter(|recipient| recipient.signs_for(entry)));
+        if entry.has_default_publishers && !served_by_defaults.insert(Vec::from_iter(signers.iter().map(|signer| signer.name))) {
+            continue;
+        }
+        let mut in_entry =
+            count_by_owner(entry.publishers.iter().filter(|key| keys.can_pay(key)).map(|key| &key.address), owners);
+        for new in entry.publishers.iter() {
             if owners.contains_key(&new.address) {
                 continue;
             }
-            let users = recipients.iter().filter(|recipient| recipient.signs_for(entry) && recipient.can_pay_with(new));
-            let neediest = users.min_by_key(|recipient| {
-                let in_entry = entry.publishers.iter().filter(|key| recipient.owns(key, owners) && keys.can_pay(key)).count();
-                let has_any = keys.table.publishers().any(|key| recipient.owns(key, owners) && keys.can_pay(key));
-                (in_entry, has_any, owners.values().filter(|owner| *owner == recipient.name).count())
-            });
-            owners.extend(neediest.map(|recipient| (new.address, recipient.name.to_owned())));
+            let users = signers.iter().filter(|signer| signer.can_pay_with(new)).map(|signer| signer.name);
+            let Some(neediest) = users.min_by_key(|name| (in_entry.get(*name), usable.contains_key(*name), totals.get(*name)))
+            else {
+                continue;
+            };
+            owners.insert(new.address, neediest.to_owned());
+            for counts in [&mut in_entry, &mut usable, &mut totals] {
+                *counts.entry(neediest.to_owned()).or_default() += 1;
+            }
         }
     }
+}
+
+/// Counts how many of `accounts` each node owns. A node that owns none is absent.
+fn count_by_owner<'a>(accounts: impl Iterator<Item = &'a Address>, owners: &AccountOwners) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
+    for owner in accounts.filter_map(|address| owners.get(address)) {
+        *counts.entry(owner.clone()).or_default() += 1;
+    }
+    counts
 }
 
 /// Divides the funding accounts without an owner, if there are several, among the nodes that have none. A node first gets the one
@@ -197,10 +229,12 @@ pub(super) fn distribute_funders(keys: &FolderKeys, recipients: &[KeystoreRecipi
     }
     let mut pairs = Vec::from_iter(recipients.iter().flat_map(|recipient| funders.iter().map(move |funder| (recipient, funder))));
     pairs.sort_by_key(|(recipient, (path, _))| !recipient.has_name_of(path));
+    let mut served = BTreeSet::from_iter(funders.iter().filter_map(|(_, key)| owners.get(&key.address).cloned()));
     for (recipient, (path, key)) in pairs {
-        let has_one = funders.iter().any(|(_, other)| recipient.owns(other, owners));
-        if !has_one && recipient.may_see(path) && recipient.can_pay_with(key) {
-            owners.entry(key.address).or_insert_with(|| recipient.name.to_owned());
+        let is_wanted = !served.contains(recipient.name) && !owners.contains_key(&key.address);
+        if is_wanted && recipient.may_see(path) && recipient.can_pay_with(key) {
+            owners.insert(key.address, recipient.name.to_owned());
+            served.insert(recipient.name.to_owned());
         }
     }
 }

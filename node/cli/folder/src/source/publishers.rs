@@ -68,10 +68,10 @@ impl SourceFolder {
             let defaults =
                 BTreeSet::from_iter(table.files.values().flat_map(|file| &file.default_publishers).map(|key| key.address));
             for entry in &table.entries {
-                note(
-                    &entry.file,
-                    &Vec::from_iter(entry.publishers.iter().filter(|key| !defaults.contains(&key.address)).cloned()),
-                );
+                if !entry.has_default_publishers {
+                    let own = entry.publishers.iter().filter(|key| !defaults.contains(&key.address));
+                    note(&entry.file, &Vec::from_iter(own.cloned()));
+                }
                 note(&entry.file, &entry.funders);
             }
             for (path, file) in &table.files {

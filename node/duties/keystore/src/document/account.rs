@@ -79,7 +79,7 @@ impl Accounts {
         if list.len() > 1 { Some(Self::List(list)) } else { list.pop().map(Self::One) }
     }
 
-    pub(super) fn items(&self) -> &[Account] {
+    pub fn items(&self) -> &[Account] {
         match self {
             Self::List(list) => list,
             Self::One(account) => std::slice::from_ref(account),

@@ -3,16 +3,17 @@
 //! A replica refuses a folder that lists an attester twice. Each attester therefore stays only in the first file that lists it, and
 //! its entry there gets the publishers and funding accounts of the later entries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use super::table::add_new;
+use super::table::new_among;
 use super::{Account, Accounts, KeystoreDocument, KeystoreFolder, TableAccount, TableEntry, Validator, ValidatorFields};
 use crate::fault::{FieldLocation, KeystoreError};
 
 /// An entry's publishers or funding accounts during the merge.
 #[derive(Clone)]
 struct SenderList {
-    known: Vec<TableAccount>,
+    known: Arc<[TableAccount]>,
     /// The accounts whose key files are missing, so that their addresses are unknown.
     unopened: Vec<Account>,
     has_grown: bool,
@@ -50,7 +51,7 @@ impl KeystoreFolder {
         let mut senders = original.clone();
         let mut kept = vec![Vec::new(); entries.len()];
         let mut firsts = BTreeMap::new();
-        let mut has_removed = false;
+        let mut merged_pairs = BTreeSet::new();
         for (position, entry) in entries.iter().enumerate() {
             for attester in &entry.attesters {
                 let (first, first_key) = *firsts.entry(attester.address).or_insert((position, attester));
@@ -60,8 +61,9 @@ impl KeystoreFolder {
                     continue;
                 }
                 require_agreement((first_key, &entries[first]), (attester, entry))?;
-                senders[first].iter_mut().zip(&original[position]).for_each(|(list, further)| list.add(further));
-                has_removed = true;
+                if merged_pairs.insert((first, position)) {
+                    senders[first].iter_mut().zip(&original[position]).for_each(|(list, further)| list.add(further));
+                }
             }
         }
         for (position, validator) in self.documents.values_mut().flat_map(|document| &mut document.validators).enumerate() {
@@ -73,13 +75,14 @@ impl KeystoreFolder {
             funders.write_to(&mut validator.fields.funding_account);
         }
         self.remove_leftovers();
-        self.require_one_prover().map(|()| has_removed)
+        self.require_one_prover().map(|()| !merged_pairs.is_empty())
     }
 
     /// Returns an entry's publishers and its funding accounts.
     fn senders_of(&self, entry: &TableEntry, fields: &ValidatorFields) -> [SenderList; 2] {
-        [(&entry.publishers, &fields.publisher), (&entry.funders, &fields.funding_account)].map(|(known, field)| SenderList {
-            known: known.clone(),
+        let lists = [(Arc::clone(&entry.publishers), &fields.publisher), (entry.funders[..].into(), &fields.funding_account)];
+        lists.map(|(known, field)| SenderList {
+            known,
             unopened: field.iter().flat_map(Accounts::items).filter(|account| self.referenced.lacks(account)).cloned().collect(),
             has_grown: false,
         })
@@ -127,7 +130,9 @@ impl KeystoreFolder {
 impl SenderList {
     fn add(&mut self, further: &Self) {
         let count = self.known.len();
-        add_new(&mut self.known, &further.known);
+        if !Arc::ptr_eq(&self.known, &further.known) {
+            self.known = self.known.iter().chain(new_among(&self.known, further.known.iter())).cloned().collect();
+        }
         let new = Vec::from_iter(further.unopened.iter().filter(|account| !self.unopened.contains(account)).cloned());
         self.has_grown |= self.known.len() > count || !new.is_empty();
         self.unopened.extend(new);

@@ -1,7 +1,8 @@
 //! The meaning of a folder of keystores: each attester's coinbase, fee recipient, publishers and signer, and the other accounts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use alloy_primitives::{Address, B256};
 use ollin_console::secret;
@@ -26,7 +27,9 @@ pub struct TableEntry {
     pub attesters: Vec<TableAccount>,
     coinbase: Option<Address>,
     pub fee_recipient: Option<B256>,
-    pub publishers: Vec<TableAccount>,
+    pub publishers: Arc<[TableAccount]>,
+    /// True if `publishers` is the list of all files' top-level publishers, which such entries share.
+    pub has_default_publishers: bool,
     /// The funding accounts inside this entry, which official nodes ignore.
     pub funders: Vec<TableAccount>,
 }
@@ -77,8 +80,8 @@ impl KeystoreFolder {
             };
             table.files.insert(path.clone(), accounts);
         }
-        let mut default_publishers = Vec::new();
-        table.files.values().for_each(|file| add_new(&mut default_publishers, &file.default_publishers));
+        let default_publishers: Arc<[_]> =
+            new_among(&[], table.files.values().flat_map(|file| &file.default_publishers)).cloned().collect();
         for (path, document) in &self.documents {
             for (index, validator) in document.validators.iter().enumerate() {
                 let place = FieldLocation::file(path).key("validators").index(index);
@@ -95,7 +98,8 @@ impl KeystoreFolder {
                         .as_ref()
                         .or(defaults.fee_recipient.as_ref())
                         .and_then(|text| text.parse().ok()),
-                    publishers: if own.publisher.is_some() { publishers } else { default_publishers.clone() },
+                    publishers: if own.publisher.is_some() { publishers.into() } else { Arc::clone(&default_publishers) },
+                    has_default_publishers: own.publisher.is_none(),
                     funders: reader.senders(&place.key("fundingAccount"), own.funding_account.as_ref(), signer)?,
                 });
             }
@@ -110,9 +114,17 @@ impl KeystoreTable {
         self.entries.iter().flat_map(|entry| entry.attesters.iter().map(move |attester| (attester, entry)))
     }
 
-    /// Returns each entry's publishers, so an account may be repeated.
+    /// Returns the entries of one file.
+    pub fn entries_in(&self, file: &Path) -> &[TableEntry] {
+        let later = &self.entries[self.entries.partition_point(|entry| entry.file.as_path() < file)..];
+        &later[..later.partition_point(|entry| entry.file == file)]
+    }
+
+    /// Returns the entries' publishers. The default list comes once, but an account may be in several lists.
     pub fn publishers(&self) -> impl Iterator<Item = &TableAccount> {
-        self.entries.iter().flat_map(|entry| &entry.publishers)
+        let mut has_defaults = false;
+        let is_new = move |entry: &&TableEntry| !entry.has_default_publishers || !std::mem::replace(&mut has_defaults, true);
+        self.entries.iter().filter(is_new).flat_map(|entry| entry.publishers.iter())
     }
 
     /// Returns the funding accounts of all files and entries.
@@ -227,11 +239,11 @@ impl<'a> AccountReader<'a> {
     }
 }
 
-/// Appends those of `further` whose addresses `accounts` lacks.
-pub(super) fn add_new(accounts: &mut Vec<TableAccount>, further: &[TableAccount]) {
-    for new in further {
-        if accounts.iter().all(|known| known.address != new.address) {
-            accounts.push(new.clone());
-        }
-    }
+/// Returns those of `further` whose addresses `known` lacks, each once.
+pub(super) fn new_among<'a, I: Iterator<Item = &'a TableAccount>>(
+    known: &[TableAccount],
+    further: I,
+) -> impl Iterator<Item = &'a TableAccount> + use<'a, I> {
+    let mut addresses = BTreeSet::from_iter(known.iter().map(|key| key.address));
+    further.filter(move |key| addresses.insert(key.address))
 }

@@ -28,7 +28,9 @@ pub(crate) struct LoadDiagnostics {
     pub(crate) listed_files: BTreeSet<PathBuf>,
     /// The `listed_files` of the reading whose keys are in use, during a reload.
     pub(crate) earlier_files: BTreeSet<PathBuf>,
-    pub(crate) warnings: Vec<KeystoreWarning>,
+    /// The warnings in the order in which they were found.
+    pub(super) warnings: Vec<KeystoreWarning>,
+    pub(crate) distinct_warnings: BTreeSet<KeystoreWarning>,
     pub(super) notes: Vec<KeystoreWarning>,
     pub(crate) stamps: FileStamps,
     pub(crate) cache: KeyCache,
@@ -83,7 +85,7 @@ impl LoadDiagnostics {
 
     pub(super) fn warn(&mut self, code: KeystoreWarningCode, message: String) {
         let warning = KeystoreWarning { code, message };
-        if !self.warnings.contains(&warning) {
+        if self.distinct_warnings.insert(warning.clone()) {
             self.warnings.push(warning);
         }
     }

@@ -4,8 +4,9 @@
 //! come from JSON V3 files or mnemonics. It rejects files that contradict each other, whereas the official loader uses the last
 //! file's value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use alloy_primitives::Address;
 use ollin_protocol::field::Fr;
@@ -29,6 +30,15 @@ pub(super) struct ResolvedKeys {
     pub(super) keys: KeySet,
     pub(super) bls: BTreeMap<Address, BlsSource>,
     places: BTreeMap<Address, FieldLocation>,
+    /// The default publishers, once a validator has used them.
+    default_publishers: Option<PublisherList>,
+}
+
+/// The addresses of a validator's publishers. A clone shares them.
+#[derive(Clone)]
+struct PublisherList {
+    in_order: Arc<[Address]>,
+    set: Arc<BTreeSet<Address>>,
 }
 
 /// The top-level defaults for validators, merged from all keystore files with schema version 2.
@@ -77,7 +87,7 @@ pub(super) fn resolve(mut documents: Vec<ParsedFile>, purpose: KeystorePurpose, 
     for validator in validators {
         resolved.add(validator, &shared, purpose, reading);
     }
-    let publishers = Vec::from_iter(resolved.keys.publishers.keys().copied());
+    let publishers = Arc::new(BTreeSet::from_iter(resolved.keys.publishers.keys().copied()));
     for funder in open_senders(funders, reading).iter().filter_map(Signer::sender_key) {
         resolved.keys.add_funder(funder, &publishers);
     }
@@ -225,9 +235,12 @@ impl ResolvedKeys {
         let ValidatorEntry { place, attesters, coinbase, publishers, fee_recipient, funders } = validator;
         let attesters: Vec<_> = attesters.into_iter().flat_map(|account| account.resolve(reading)).collect();
         let payers = match publishers {
-            Some(own) => resolve_publishers(own, purpose, reading),
-            None if !shared.publishers.is_empty() || purpose == KeystorePurpose::Signing => shared.publishers.clone(),
-            None => check_publishers(attesters.clone(), purpose, reading),
+            Some(own) => self.add_publishers(&resolve_publishers(own, purpose, reading)),
+            None if !shared.publishers.is_empty() || purpose == KeystorePurpose::Signing => {
+                let defaults = self.default_publishers.take().unwrap_or_else(|| self.add_publishers(&shared.publishers));
+                self.default_publishers.insert(defaults).clone()
+            }
+            None => self.add_publishers(&check_publishers(attesters.clone(), purpose, reading)),
         };
         let recipient = match (fee_recipient, shared.fee_recipient) {
             (FeeRecipientField::Given(recipient), _) | (FeeRecipientField::Absent, Some(recipient)) => recipient,
@@ -243,17 +256,8 @@ impl ResolvedKeys {
                 format!("{} is zero, which loses nothing: Aztec pays the fees to the coinbase", place.key("feeRecipient"));
             reading.note(KeystoreWarningCode::Recipient, message);
         }
-        let mut addresses: Vec<Address> = Vec::new();
-        for payer in &payers {
-            if !addresses.contains(&payer.address()) {
-                addresses.push(payer.address());
-            }
-            if let Some(key) = payer.sender_key() {
-                self.keys.publishers.entry(key.address()).or_insert(key);
-            }
-        }
         for funder in open_senders(funders, reading).iter().filter_map(Signer::sender_key) {
-            self.keys.add_funder(funder, &addresses);
+            self.keys.add_funder(funder, &payers.set);
         }
         let coinbase_place = coinbase.map(|_| place.key("coinbase")).or_else(|| shared.coinbase_place.clone());
         let coinbase = coinbase.or(shared.coinbase);
@@ -267,10 +271,20 @@ impl ResolvedKeys {
                 coinbase: coinbase.unwrap_or(address),
                 names_coinbase: coinbase.is_some(),
                 fee_recipient: recipient,
-                publishers: addresses.clone(),
+                publishers: Arc::clone(&payers.in_order),
             };
             self.add_attester(entry, attester, reading);
         }
+    }
+
+    /// Adds the keys of `payers`, and returns their addresses without repetitions.
+    fn add_publishers(&mut self, payers: &[Signer]) -> PublisherList {
+        for key in payers.iter().filter_map(Signer::sender_key) {
+            self.keys.publishers.entry(key.address()).or_insert(key);
+        }
+        let mut set = BTreeSet::new();
+        let in_order = payers.iter().map(Signer::address).filter(|address| set.insert(*address)).collect();
+        PublisherList { in_order, set: Arc::new(set) }
     }
 
     /// Adds an attester, or records a validation error if it is listed twice. A second entry is either a mistake, or would give

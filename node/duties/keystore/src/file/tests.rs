@@ -97,7 +97,7 @@ fn the_keystore_from_the_official_guide_loads_without_warnings() {
         coinbase: ATTESTER_2,
         names_coinbase: true,
         fee_recipient: ollin_protocol::field::Fr::from_u64(7),
-        publishers: vec![ATTESTER_1],
+        publishers: [ATTESTER_1].into(),
     };
     assert_eq!(entries, [expected]);
     assert_eq!(keystore.warnings(), []);
@@ -107,7 +107,7 @@ fn the_keystore_from_the_official_guide_loads_without_warnings() {
 #[test]
 fn publishers_and_coinbase_default_to_the_attesters_of_the_validator_entry() {
     let keystore = load_one(&keystore(json!([validator(json!([KEY_0, KEY_1])), validator(json!(KEY_2))])));
-    let entries: Vec<_> = keystore.attesters().map(|entry| (entry.address, entry.coinbase, entry.publishers.clone())).collect();
+    let entries: Vec<_> = keystore.attesters().map(|entry| (entry.address, entry.coinbase, entry.publishers.to_vec())).collect();
     let both = vec![ATTESTER_0, ATTESTER_1];
     let mut expected =
         vec![(ATTESTER_0, ATTESTER_0, both.clone()), (ATTESTER_1, ATTESTER_1, both), (ATTESTER_2, ATTESTER_2, vec![ATTESTER_2])];
@@ -429,7 +429,7 @@ fn schema_2_top_level_defaults_apply_to_validators_and_must_agree_across_files()
     });
     let keystore = load_one(&document);
     let entry = keystore.attesters().next().unwrap();
-    assert_eq!((entry.coinbase, entry.publishers.as_slice()), (ATTESTER_1, [ATTESTER_2].as_slice()));
+    assert_eq!((entry.coinbase, &entry.publishers[..]), (ATTESTER_1, [ATTESTER_2].as_slice()));
 
     let other = json!({"schemaVersion": 2, "coinbase": ATTESTER_2.to_string(), "validators": [{"attester": KEY_1}]});
     let folder = Folder::new(&[("a.json", &document), ("b.json", &other)]);
@@ -525,6 +525,19 @@ fn keystores_with_a_byte_order_mark_or_in_utf16_and_ethers_key_files_load() {
 }
 
 #[test]
+fn the_default_publishers_of_all_files_are_kept_once_for_all_attesters() {
+    let file =
+        |attester, publisher| json!({"schemaVersion": 2, "validators": [validator(json!(attester))], "publisher": publisher});
+    let folder = Folder::new(&[("a.json", &file(KEY_0, [KEY_2, KEY_1])), ("b.json", &file(KEY_1, [KEY_1, KEY_0]))]);
+    let entries = Vec::from_iter(folder.load().unwrap().attesters().cloned());
+    assert_eq!(*entries[0].publishers, [ATTESTER_2, ATTESTER_1, ATTESTER_0]);
+    assert!(std::sync::Arc::ptr_eq(&entries[0].publishers, &entries[1].publishers));
+    assert_eq!(AttesterEntry::publishers_of(&entries), [ATTESTER_0, ATTESTER_1, ATTESTER_2].into());
+    let table = crate::document::KeystoreFolder::read(folder.0.path()).unwrap().table().unwrap();
+    assert_eq!((table.publishers().count(), table.entries[1].publishers.len()), (3, 3));
+}
+
+#[test]
 fn a_folder_whose_keystores_together_pass_the_limit_is_refused() {
     let folder = Folder::new(&[]);
     for name in ["a.json", "b.json", "c.json"] {
@@ -556,7 +569,7 @@ fn a_replica_that_only_signs_opens_the_publishers_and_funding_accounts_that_it_c
     let folder = Folder::new(&[("keystore.json", &document)]);
     let loaded = super::load(folder.0.path(), KeystorePurpose::Signing, LoadMode::Start, BareAddresses::Refused).unwrap();
     assert!(!loaded.is_incomplete);
-    assert_eq!(loaded.keys.funders[&ATTESTER_2].publishers, [ATTESTER_1].into());
+    assert_eq!(*loaded.keys.funders[&ATTESTER_2].publishers, [ATTESTER_1].into());
     assert_eq!(Vec::from_iter(loaded.warnings().iter().map(|warning| warning.code)), [KeystoreWarningCode::Publisher]);
 }
 

@@ -1,14 +1,14 @@
 //! The problems in keystore files that do not prevent loading.
 
 /// A problem in the keystore files that does not prevent loading. It contains no secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeystoreWarning {
     pub code: KeystoreWarningCode,
     pub message: String,
 }
 
 /// The kind of a [`KeystoreWarning`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeystoreWarningCode {
     /// A file's permissions give other users access.
     Mode,

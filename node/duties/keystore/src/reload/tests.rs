@@ -162,7 +162,7 @@ fn an_unreadable_entry_is_named_keeps_the_earlier_keys_and_does_not_prevent_a_st
 
             let mut restarted = Reloading::start(&keys);
             assert_eq!(restarted.poll(2), Err(1));
-            assert!(restarted.reloader.logged_warnings[0].message.contains("second.json"));
+            assert!(restarted.reloader.logged_warnings.first().unwrap().message.contains("second.json"));
             fs::remove_file(&second).unwrap();
             write(&second, text);
             assert_eq!([running.poll(2), restarted.poll(2)], [Ok(2), Ok(2)]);

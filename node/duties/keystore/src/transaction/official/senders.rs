@@ -8,6 +8,7 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::multicall::MULTICALL3;
 
 use super::{NodeTransaction, NodeTransactionError, funding};
+use crate::attester::AttesterEntry;
 use crate::key_set::{Funder, KeySet};
 use crate::signer::SenderKey;
 
@@ -35,12 +36,10 @@ impl<'a> NodeSenders<'a> {
     pub(super) fn new(keys: &'a KeySet, logged: &'a LoggedAccounts) -> Self {
         let publishers_of = |usage: Usage| {
             let attesters = keys.attesters.iter().filter(|(address, _)| logged.attesters.get(*address) == Some(&usage));
-            // Hundreds of attesters may share one long list, so equal lists are merged first.
-            let lists: BTreeSet<&[Address]> = attesters.map(|(_, (entry, _))| entry.publishers.as_slice()).collect();
-            lists.into_iter().flatten().copied()
+            AttesterEntry::publishers_of(attesters.map(|(_, (entry, _))| entry))
         };
-        let native = publishers_of(Usage::Native).chain(logged.publishers.iter().copied()).collect();
-        Self { keys, logged, drop_in: publishers_of(Usage::DropIn).collect(), native }
+        let native = publishers_of(Usage::Native).into_iter().chain(logged.publishers.iter().copied()).collect();
+        Self { keys, logged, drop_in: publishers_of(Usage::DropIn), native }
     }
 
     /// Returns the accounts that may send some transaction, in ascending order.
