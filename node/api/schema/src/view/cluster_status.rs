@@ -12,7 +12,7 @@ use super::keys::KeysSection;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
 use super::next_duties::{NextDuties, SlotDuties};
-use super::official_nodes::{KnownNode, OfficialNodesSection};
+use super::official_nodes::OfficialNodesSection;
 use super::phase::ClusterPhase;
 use super::publishers::NativePublisher;
 use super::rollup::{RollupSummary, SearchProgress};
@@ -21,7 +21,6 @@ use super::stake::{CheckpointReward, StakeSection};
 use super::transactions::TransactionsSection;
 use super::votes::VotesSection;
 use super::warning_code::WarningCode;
-use super::warning_meaning::MessageAudience;
 
 /// The maximum number of slots in [`ClusterStatus::released`].
 pub const RECENT_SLOTS: usize = 32;
@@ -140,59 +139,6 @@ pub struct ClusterStatus {
     pub last_failover: Option<LeaderChange>,
     /// The replicas' fitness to lead, and this replica's pace.
     pub leadership: LeadershipSection,
-}
-
-impl ClusterStatus {
-    /// Returns the status for the public port, with replica addresses, endpoint URLs, error texts and the attesters that slashing
-    /// votes name removed.
-    pub fn summary(&self) -> Self {
-        let mut summary = Self { stake: None, wrong_coinbases: Vec::new(), next_duties: None, ..self.clone() };
-        summary.native_publishers.clear();
-        for member in &mut summary.members {
-            member.address = None;
-        }
-        for endpoint in &mut summary.l1.endpoints {
-            endpoint.url = None;
-            endpoint.error = None;
-        }
-        // Hide the refusals, because they quote client input and contain client addresses.
-        if let Some(official) = &mut summary.official_nodes {
-            official.nodes.clear();
-            official.drained.clear();
-            official.standby.clear();
-            official.refusals.clear();
-            official.without_node.iter_mut().for_each(|without| without.attesters.clear());
-            official
-                .liveness
-                .iter_mut()
-                .for_each(|known| *known = KnownNode { node: None, login: None, heard_at: None, ..known.clone() });
-        }
-        for section in &mut summary.slashing {
-            section.error = None;
-            section.targets.iter_mut().for_each(|target| target.attester = None);
-        }
-        let official_advice = summary.official_nodes.iter_mut().flat_map(|section| &mut section.advice);
-        for warning in summary.warnings.iter_mut().chain(&mut summary.advice).chain(official_advice) {
-            if warning.code.meaning().audience == MessageAudience::AdminOnly {
-                "the details need the admin key: give it with --api-key-file, or on the page".clone_into(&mut warning.message);
-            }
-        }
-        // The reasons quote the warnings, so they are derived again from what this reader may see.
-        summary.health = self.health.is_some().then(|| ClusterHealth::from_status(&summary));
-        summary
-    }
-
-    /// Returns the status for a reader with the metrics key, which adds the coming duties, the nodes' names and the publishers'
-    /// transactions to the summary.
-    pub fn for_monitoring(&self) -> Self {
-        let mut shown = Self { next_duties: self.next_duties.clone(), ..self.summary() };
-        shown.native_publishers = self.native_publishers.iter().map(NativePublisher::for_monitoring).collect();
-        shown.next_duties.iter_mut().flat_map(|next| &mut next.rollups).for_each(|rollup| rollup.error = None);
-        if let Some((shown, full)) = shown.official_nodes.as_mut().zip(self.official_nodes.as_ref()) {
-            shown.liveness = full.liveness.iter().map(|known| KnownNode { login: None, ..known.clone() }).collect();
-        }
-        shown
-    }
 }
 
 /// One replica's judgement of whether the cluster can sign for all of its attesters now.
@@ -375,7 +321,7 @@ pub struct LeaderChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusWarning {
     pub code: WarningCode,
-    /// The human-readable message. It contains no secret, and hosts or paths only if the code is [`MessageAudience::AdminOnly`].
+    /// The human-readable message. It contains no secret, and hosts or paths only if the code is [`super::MessageAudience::AdminOnly`].
     pub message: String,
 }
 

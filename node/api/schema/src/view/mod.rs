@@ -16,6 +16,7 @@ mod node_description;
 mod official_nodes;
 mod p2p;
 mod phase;
+mod public_status;
 mod publishers;
 mod quorum;
 mod rollup;
