@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
+mod routes;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -60,10 +62,14 @@ impl RpcTestServer {
         Self::showing(views(limits)).await
     }
 
-    async fn showing((views, senders): (Views, Senders)) -> Self {
+    async fn showing(views: (Views, Senders)) -> Self {
+        Self::with_keys(views, ReaderKeys::default()).await
+    }
+
+    async fn with_keys((views, senders): (Views, Senders), keys: ReaderKeys) -> Self {
         let (listener, address) = bind().await;
         let shutdown = CancellationToken::new();
-        let task = tokio::spawn(serve_public(listener, views, ReaderKeys::default(), shutdown.clone()));
+        let task = tokio::spawn(serve_public(listener, views, keys, shutdown.clone()));
         Self { address, shutdown, task, senders }
     }
 
