@@ -7,7 +7,7 @@
 //! A wallet's JSON-RPC request passes through these steps:
 //!
 //! 1. [`serve_public`] accepts the connection within the configured [`Limits`].
-//! 2. `HttpRoute` matches the path and the method. The body is read and charged to the port's `MemoryBudget`.
+//! 2. The port's router matches the path and the method. The body is read and charged to the port's `MemoryBudget`.
 //! 3. `envelope` splits a batch into calls, and `NodeApi` looks up each method.
 //! 4. A method about the node itself is answered from [`Views`], which the `ollin` binary fills with the `ollin_schema::view` types, mostly
 //!    through `watch` channels.

@@ -1,16 +1,14 @@
-//! Routes HTTP requests, and reads their bodies within the size and time limits.
+//! Reads the bodies of HTTP requests within the size and time limits.
 
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::header::{ACCESS_CONTROL_REQUEST_METHOD, CONTENT_TYPE};
-use axum::http::{HeaderMap, Method};
-use axum::response::Response;
+use axum::http::HeaderMap;
+use axum::http::header::CONTENT_TYPE;
 use http_body_util::BodyExt;
 use ollin_http::{ContentEncoding, DecodeError};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::response;
 use crate::budget::MemoryReservation;
 use crate::limit::Limits;
 
@@ -30,138 +28,6 @@ const JSON_TYPES: [&str; 5] = [
 pub(super) const NOT_JSON: &str = "the request's content type is not JSON: with curl, add -H 'Content-Type: application/json'";
 /// The maximum size of a body that counts as blank.
 const MAX_BLANK_BYTES: usize = 64;
-
-/// An HTTP endpoint of the public port or the admin port.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HttpRoute {
-    JsonRpc,
-    Status,
-    Ready,
-    Metrics,
-    AttesterMetrics,
-    ClusterStatus,
-    ClusterHealth,
-    ClusterAttesters,
-    ClusterPage,
-    ClusterCreate,
-    Duties,
-    ClusterLeadership,
-    ClusterMembers,
-    ClusterUpgrade,
-    NodeDrain,
-}
-
-impl HttpRoute {
-    pub(super) const PUBLIC: &'static [Self] = &[
-        Self::JsonRpc,
-        Self::Status,
-        Self::Ready,
-        Self::Metrics,
-        Self::AttesterMetrics,
-        Self::ClusterStatus,
-        Self::ClusterHealth,
-        Self::ClusterAttesters,
-        Self::ClusterPage,
-    ];
-    pub(super) const ADMIN: &'static [Self] = &[
-        Self::JsonRpc,
-        Self::Status,
-        Self::Ready,
-        Self::Metrics,
-        Self::AttesterMetrics,
-        Self::ClusterStatus,
-        Self::ClusterHealth,
-        Self::ClusterAttesters,
-        Self::ClusterPage,
-        Self::ClusterCreate,
-        Self::ClusterLeadership,
-        Self::Duties,
-        Self::ClusterMembers,
-        Self::ClusterUpgrade,
-        Self::NodeDrain,
-    ];
-
-    /// Returns the route of a request. The error is the response to send instead, for an unknown path, a wrong method or a CORS
-    /// preflight.
-    pub(super) fn of(request: &Request, served: &[Self]) -> Result<Self, Box<Response>> {
-        let (method, headers) = (request.method(), request.headers());
-        if method == Method::OPTIONS && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD) {
-            return Err(Box::new(response::preflight(headers)));
-        }
-        let Some(route) = Self::at(request.uri().path()).filter(|route| served.contains(route)) else {
-            return Err(Box::new(response::not_found()));
-        };
-        if route.methods().contains(method) {
-            return Ok(route);
-        }
-        Err(Box::new(response::not_allowed(method, route.allow())))
-    }
-
-    /// Checks whether the request may skip the admin key check, which only `GET /status` may.
-    pub(super) fn is_exempt_from_key(request: &Request) -> bool {
-        request.method() == Method::GET && request.uri().path() == "/status"
-    }
-
-    fn at(path: &str) -> Option<Self> {
-        Some(match path {
-            "/" => Self::JsonRpc,
-            "/status" | "/status/" => Self::Status,
-            "/ready" | "/ready/" => Self::Ready,
-            "/metrics" | "/metrics/" => Self::Metrics,
-            "/metrics/attesters" | "/metrics/attesters/" => Self::AttesterMetrics,
-            "/cluster/status" | "/cluster/status/" => Self::ClusterStatus,
-            "/cluster/health" | "/cluster/health/" => Self::ClusterHealth,
-            "/cluster/attesters" | "/cluster/attesters/" => Self::ClusterAttesters,
-            "/cluster" | "/cluster/" => Self::ClusterPage,
-            "/cluster/create" | "/cluster/create/" => Self::ClusterCreate,
-            "/duties" | "/duties/" => Self::Duties,
-            "/cluster/leadership" | "/cluster/leadership/" => Self::ClusterLeadership,
-            "/cluster/members" | "/cluster/members/" => Self::ClusterMembers,
-            "/cluster/upgrade" | "/cluster/upgrade/" => Self::ClusterUpgrade,
-            "/nodes/drain" | "/nodes/drain/" => Self::NodeDrain,
-            _ => return None,
-        })
-    }
-
-    fn methods(self) -> &'static [Method] {
-        match self {
-            Self::JsonRpc
-            | Self::ClusterCreate
-            | Self::ClusterLeadership
-            | Self::Duties
-            | Self::NodeDrain
-            | Self::ClusterMembers
-            | Self::ClusterUpgrade => &[Method::POST],
-            Self::Status
-            | Self::Metrics
-            | Self::AttesterMetrics
-            | Self::ClusterStatus
-            | Self::ClusterAttesters
-            | Self::ClusterPage => &[Method::HEAD, Method::GET],
-            // HAProxy checks with `OPTIONS` unless it is told otherwise, and judges the status code.
-            Self::Ready | Self::ClusterHealth => &[Method::HEAD, Method::GET, Method::OPTIONS],
-        }
-    }
-
-    fn allow(self) -> &'static str {
-        match self {
-            Self::JsonRpc
-            | Self::ClusterCreate
-            | Self::ClusterLeadership
-            | Self::Duties
-            | Self::NodeDrain
-            | Self::ClusterMembers
-            | Self::ClusterUpgrade => "POST",
-            Self::Status
-            | Self::Metrics
-            | Self::AttesterMetrics
-            | Self::ClusterStatus
-            | Self::ClusterAttesters
-            | Self::ClusterPage => "HEAD, GET",
-            Self::Ready | Self::ClusterHealth => "HEAD, GET, OPTIONS",
-        }
-    }
-}
 
 /// An error from reading or parsing a request body.
 #[derive(Debug)]
