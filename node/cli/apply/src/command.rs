@@ -1,7 +1,7 @@
 //! Leads one run from the folder to the report.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
 use ollin_console::errln;
@@ -9,8 +9,9 @@ use ollin_folder::source::{DESCRIPTION_FILE, RenderedCluster, SourceFolder, Stan
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;
-use crate::bypass::BypassCache;
 use crate::changes::Comparison;
+use crate::examination::ExaminedHosts;
+use crate::examination::cache::BypassCache;
 use crate::execute::{AccessLost, StepExecutor};
 use crate::fetch::{Fetch, FetchScope};
 use crate::fleet::{POLL_INTERVAL, SETTLING_TIMEOUT};
@@ -157,17 +158,17 @@ impl ApplyRun<'_> {
                 .warnings
                 .push(format!("Docker on this machine has no image {image}, so the hosts must have or pull it"));
         }
-        self.session.find_bypasses(&rendered).await;
+        let mut hosts = self.session.examine_hosts(&rendered).await;
         let mut wanted = self.wanted(&rendered, release.as_ref());
-        let held_back = self.planner(&wanted).partly_held_back();
+        let held_back = self.planner(&wanted, &hosts).partly_held_back();
         for (name, (attesters, _)) in &held_back {
             self.session.folder.hold_back(&mut rendered, name, attesters)?;
             wanted = self.wanted(&rendered, release.as_ref());
         }
-        if self.planner(&wanted).has_untried_change() {
-            self.session.fleet.find_cut_off_nodes(&mut self.session.observed).await;
+        if self.planner(&wanted, &hosts).has_untried_change() {
+            hosts.find_cut_off_nodes(&mut self.session.fleet).await;
         }
-        let mut plan = self.first_plan(&wanted).await?;
+        let mut plan = self.first_plan(&wanted, &mut hosts).await?;
         let filter = SecretFilter::of(&rendered);
         if wanted.only_repairs() && plan.steps.iter().all(ApplyStep::only_records) {
             let mut refusal = moved_back();
@@ -201,14 +202,14 @@ impl ApplyRun<'_> {
             }
             self.session.folder.save()?;
             self.report.findings.warnings.extend(self.session.folder.write_generated(&rendered)?);
-            plan = self.perform(plan, (&wanted, &rendered), release.as_ref()).await.unwrap_or_else(|error| {
+            plan = self.perform(plan, (&wanted, &rendered), release.as_ref(), &mut hosts).await.unwrap_or_else(|error| {
                 let mut failed = ApplyPlan::default();
                 failed.findings.errors.push(format!("{error:#}"));
                 failed
             });
         }
         self.report.findings.errors = plan.findings.errors.iter().map(|error| filter.hide(error)).collect();
-        let keystore_tasks = self.planner(&wanted).own_keystore_tasks(&self.report.steps);
+        let keystore_tasks = self.planner(&wanted, &hosts).own_keystore_tasks(&self.report.steps);
         let held_back_tasks = held_back.into_values().map(|(_, task)| task).collect();
         self.report.findings.remaining = [plan.findings.remaining, held_back_tasks, keystore_tasks].concat();
         self.report.findings.warnings.extend(plan.findings.warnings.iter().map(|warning| filter.hide(warning)));
@@ -229,8 +230,8 @@ impl ApplyRun<'_> {
         wanted
     }
 
-    fn planner<'a>(&'a self, wanted: &'a Wanted) -> Planner<'a> {
-        Planner { wanted, observed: &self.session.observed, consent: &self.arguments.consent }
+    fn planner<'a>(&'a self, wanted: &'a Wanted, hosts: &'a ExaminedHosts) -> Planner<'a> {
+        Planner::new(wanted, hosts, &self.arguments.consent)
     }
 
     /// Counts the folder's changes as applied once a host's record has them. Until then, a fetch takes them for this copy's own.
@@ -243,23 +244,23 @@ impl ApplyRun<'_> {
         self.session.folder.save()
     }
 
-    fn plan(&self, wanted: &Wanted) -> Result<ApplyPlan, CommandRefused> {
-        self.planner(wanted).plan()
+    async fn examine_again(&mut self, wanted: &Wanted) -> ExaminedHosts {
+        self.session.observe_again().await;
+        self.session.examine_hosts(&wanted.rendered).await
     }
 
     /// Returns the plan that the operator approves. It waits a while for a restart that is held back for a reason that may pass,
     /// because a run takes no step that was not approved.
-    async fn first_plan(&mut self, wanted: &Wanted) -> Result<ApplyPlan, CommandRefused> {
+    async fn first_plan(&mut self, wanted: &Wanted, hosts: &mut ExaminedHosts) -> Result<ApplyPlan, CommandRefused> {
         let started = Instant::now();
-        let mut plan = self.plan(wanted)?;
+        let mut plan = self.planner(wanted, hosts).plan()?;
         if let Some(obstacle) = &plan.temporary_obstacle {
             errln!("waiting up to {} s: {obstacle}", SETTLING_TIMEOUT.as_secs());
         }
         while plan.temporary_obstacle.is_some() && started.elapsed() < SETTLING_TIMEOUT {
             tokio::time::sleep(POLL_INTERVAL).await;
-            self.session.observe_again().await;
-            self.session.find_bypasses(&wanted.rendered).await;
-            plan = self.plan(wanted)?;
+            *hosts = self.examine_again(wanted).await;
+            plan = self.planner(wanted, hosts).plan()?;
         }
         Ok(plan)
     }
@@ -293,6 +294,7 @@ impl ApplyRun<'_> {
         plan: ApplyPlan,
         (wanted, rendered): (&Wanted, &RenderedCluster),
         release: Option<&LocalRelease>,
+        hosts: &mut ExaminedHosts,
     ) -> Result<ApplyPlan> {
         if plan.steps.is_empty() {
             return Ok(plan);
@@ -302,7 +304,7 @@ impl ApplyRun<'_> {
         let timeout = self.arguments.timeout();
         loop {
             // Even the first step needs a new observation, because the operator's answer or a slow host may have taken long.
-            let mut plan = self.plan_again(wanted, &approved, timeout).await?;
+            let mut plan = self.plan_again(wanted, hosts, &approved).await?;
             let Some(step) = plan.steps.first().cloned() else { return Ok(plan) };
             let Some(position) = approved.iter().position(|known| known.covers(&step)) else {
                 plan.findings.remaining = vec![format!("apply again, because another step has become due ({step})")];
@@ -315,7 +317,7 @@ impl ApplyRun<'_> {
                 wanted,
                 rendered,
                 observed: &self.session.observed,
-                guard: self.planner(wanted).key_guard(),
+                guard: self.planner(wanted, hosts).key_guard(),
                 release,
                 run: &self.id,
                 finished: &self.report.steps,
@@ -345,19 +347,18 @@ impl ApplyRun<'_> {
     }
 
     /// Observes the hosts and plans again. If an approved restart is held up, it waits for the others to hear the last one.
-    async fn plan_again(&mut self, wanted: &Wanted, approved: &[ApplyStep], timeout: Duration) -> Result<ApplyPlan> {
+    async fn plan_again(&mut self, wanted: &Wanted, hosts: &mut ExaminedHosts, approved: &[ApplyStep]) -> Result<ApplyPlan> {
         let started = Instant::now();
         loop {
-            self.session.observe_again().await;
-            self.session.find_bypasses(&wanted.rendered).await;
+            *hosts = self.examine_again(wanted).await;
             self.note_applied(wanted)?;
-            let plan = self.plan(wanted)?;
+            let plan = self.planner(wanted, hosts).plan()?;
             let is_at_replica = |step: &ApplyStep| matches!(step.host(), Some(HostName::Replica(id)) if self.session.observed.replicas.contains_key(&id));
             let awaits_restart = approved.iter().any(|step| is_at_replica(step) && matches!(step, ApplyStep::Restart { .. }));
             if !awaits_restart
                 || plan.steps.iter().any(is_at_replica)
                 || plan.findings.errors.is_empty()
-                || started.elapsed() > timeout
+                || started.elapsed() > self.arguments.timeout()
             {
                 return Ok(plan);
             }

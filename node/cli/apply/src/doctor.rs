@@ -57,7 +57,7 @@ impl FolderDiagnosis {
 }
 
 async fn examine_cluster(session: &mut FolderSession, rendered: &RenderedCluster) -> Result<Vec<Finding>> {
-    session.find_bypasses(rendered).await;
+    session.examine_hosts(rendered).await;
     let replicas = join_all(rendered.replicas.keys().map(|id| examine_replica(session, *id)));
     let (replicas, nodes) = join(replicas, examine_nodes(NodeChecks { session, rendered })).await;
     let mut checks = [replicas.concat(), nodes?].concat();

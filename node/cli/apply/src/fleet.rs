@@ -14,6 +14,7 @@ use ollin_schema::view::{AttesterSummary, ClusterPhase, ClusterStatus, KeyRole, 
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::admin_port::{AdminPort, admin_address};
+use crate::bypass::Bypass;
 use crate::fallback::Fallback;
 use crate::health::{ReplicaHealth, fault, halt};
 use crate::observed::{
@@ -245,7 +246,7 @@ impl Fleet {
             layout: setup.layout(),
             settings_file: setup.settings_file_use(),
             is_cut_off: false,
-            bypass: None,
+            bypass: Some(Bypass::Unexamined),
             fallback: Fallback::Unexamined,
             runs_without_keys: setup.runs_without_keys(),
             has_preferred_peers: setup.has_preferred_peers(),

@@ -28,6 +28,7 @@ mod companion_files;
 mod companion_view;
 mod discovery;
 mod doctor;
+mod examination;
 mod execute;
 mod fallback;
 mod fetch;

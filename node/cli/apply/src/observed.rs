@@ -104,7 +104,7 @@ pub(crate) struct ObservedNode {
     pub(crate) settings_file: SettingsFileUse,
     /// True if the companion was asked, and reaches no replica.
     pub(crate) is_cut_off: bool,
-    /// The way in which the node may sign beside the cluster, once the session has looked for one.
+    /// The way in which the node may sign beside the cluster, or `None` if the examination has found none.
     pub(crate) bypass: Option<Bypass>,
     pub(crate) fallback: Fallback,
     /// True if the node runs, and has neither a keystore nor an attester in its variables.

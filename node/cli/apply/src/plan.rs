@@ -15,6 +15,7 @@ use ollin_schema::CommandRefused;
 use serde::Serialize;
 pub(crate) use step::{ApplyStep, first_few, records_for};
 
+use crate::examination::ExaminedHosts;
 use crate::observed::{HostName, Observed};
 use crate::wanted::Wanted;
 
@@ -71,12 +72,17 @@ pub(crate) struct ApplyFindings {
 /// The inputs of one decision.
 #[derive(Clone, Copy)]
 pub(crate) struct Planner<'a> {
-    pub(crate) wanted: &'a Wanted,
-    pub(crate) observed: &'a Observed,
-    pub(crate) consent: &'a Consent,
+    wanted: &'a Wanted,
+    /// The examined hosts, or the state that is expected of them after some steps.
+    observed: &'a Observed,
+    consent: &'a Consent,
 }
 
-impl Planner<'_> {
+impl<'a> Planner<'a> {
+    pub(crate) fn new(wanted: &'a Wanted, hosts: &'a ExaminedHosts, consent: &'a Consent) -> Self {
+        Self { wanted, observed: hosts, consent }
+    }
+
     /// Returns the steps, on the assumption that each one succeeds.
     pub(crate) fn plan(self) -> Result<ApplyPlan, CommandRefused> {
         self.check()?;

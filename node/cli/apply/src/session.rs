@@ -8,7 +8,7 @@ use ollin_console::errln;
 use ollin_folder::source::{OVERRIDE_FILE, RenderedCluster, SourceFolder};
 use ollin_schema::{CommandRefused, RefusalCode};
 
-use crate::bypass::BypassCache;
+use crate::examination::cache::BypassCache;
 use crate::fleet::{Fleet, POLL_INTERVAL};
 use crate::observed::{Observed, ObservedNode};
 
