@@ -14,9 +14,10 @@ use ollin_folder::source::{RenderedCluster, text_of};
 use crate::bypass::Bypass;
 use crate::companion_files::COMPANION_SECRET;
 use crate::fleet::Fleet;
-use crate::observed::{NodePresence, Observed, ObservedNode};
+use crate::observed::{Observed, ObservedNode};
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
 use crate::session::FolderSession;
+use crate::setup::NodePresence;
 
 /// An observation after the complete examination of its nodes. Only [`FolderSession::examine_hosts`] creates one, and the planner
 /// takes nothing else.

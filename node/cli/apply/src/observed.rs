@@ -12,7 +12,7 @@ use ollin_folder::source::{
     WayBackStage, has_way_back_notice, node_variables, text_of,
 };
 use ollin_protocol::official::Family;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::bypass::Bypass;
 use crate::companion_files::COMPANION_SETTINGS;
@@ -20,7 +20,7 @@ use crate::fallback::Fallback;
 use crate::health::ReplicaHealth;
 use crate::old_keys::OwnKeysRecord;
 use crate::record::{AppliedRecord, is_keystore};
-use crate::setup::{NodeCommands, SettingsFileUse};
+use crate::setup::{NodeCommands, NodePresence, SettingsFileUse};
 
 /// A replica's or a node's place on a machine. One machine may have both.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -121,20 +121,6 @@ pub(crate) struct ObservedNode {
     pub(crate) is_drained_by_apply: bool,
     /// The hashes of the private keys and mnemonics in the node's own files.
     pub(crate) raw_keys: BTreeSet<String>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum NodePresence {
-    Running,
-    /// The node does not run now, but a restart or a boot can bring it back.
-    Dormant,
-    /// The node's container does not run now, and can come back with other settings than the generated files have.
-    Outdated,
-    /// An earlier run has seen the node, and now its container is removed or its unit is disabled.
-    Stopped,
-    #[default]
-    Unknown,
 }
 
 #[derive(Clone, Default)]

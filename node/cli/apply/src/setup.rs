@@ -16,15 +16,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use compose::ComposeProject;
-pub(crate) use facts::RawFacts;
+pub(crate) use facts::{NodePresence, RawFact, RawFacts, RawFile};
 pub(crate) use file_list::ListChange;
 pub(crate) use obstacle::Obstacle;
 use ollin_folder::SeenCeilings;
 use ollin_folder::source::env_file::{self, EnvVariables};
 use ollin_folder::source::{FlagEffect, NodeFlag, NodeLayout, NodeVariables, has_way_back_notice};
 use unit::NodeUnit;
-
-use crate::observed::NodePresence;
 
 const DEFAULT_PORT: u16 = 8080;
 
@@ -66,7 +64,7 @@ pub(crate) struct SettingsFileUse {
 
 impl<'a> NodeSetup<'a> {
     pub(crate) fn of(facts: &'a RawFacts) -> Self {
-        let runner = if facts.has("project-folder") {
+        let runner = if facts.has(RawFact::ProjectFolder) {
             NodeRunner::Compose(Box::new(ComposeProject::of(facts)))
         } else {
             NodeRunner::Systemd(NodeUnit { facts })
@@ -88,9 +86,10 @@ impl<'a> NodeSetup<'a> {
         };
         let delivered = match &self.runner {
             NodeRunner::Compose(project) => project.delivered.variables.clone(),
-            NodeRunner::Systemd(_) => env_file::parse(self.facts.text("settings")),
+            NodeRunner::Systemd(_) => env_file::parse(self.facts.text(RawFact::Settings)),
         };
-        let ceilings = SeenCeilings::of(self.own_variables().as_ref(), self.facts.variables("variables").as_ref(), &delivered);
+        let ceilings =
+            SeenCeilings::of(self.own_variables().as_ref(), self.facts.variables(RawFact::Variables).as_ref(), &delivered);
         NodeLayout { network, port: self.port(), ceilings }
     }
 
@@ -98,28 +97,28 @@ impl<'a> NodeSetup<'a> {
     fn own_variables(&self) -> Option<EnvVariables> {
         match &self.runner {
             NodeRunner::Compose(project) => project.own_variables(),
-            NodeRunner::Systemd(_) => self.facts.variables("unit-variables"),
+            NodeRunner::Systemd(_) => self.facts.variables(RawFact::UnitVariables),
         }
     }
 
     /// Returns the running node's public port. A node with an invalid one does not start, which must not hold up the other hosts.
     fn port(&self) -> Option<u16> {
-        let variables = self.facts.variables("variables")?;
-        let words = self.facts.text("arguments").split(['\0', ' ', '=']);
+        let variables = self.facts.variables(RawFact::Variables)?;
+        let words = self.facts.text(RawFact::Arguments).split(['\0', ' ', '=']);
         let flag = words.skip_while(|word| *word != "--port").nth(1);
         flag.or(NodeVariables(&variables).get("AZTEC_PORT"))
             .map_or(Some(DEFAULT_PORT), |port| port.trim().parse().ok().filter(|port| *port > 0))
     }
 
     pub(crate) fn runs_without_keys(&self) -> bool {
-        self.facts.variables("variables").is_some_and(|variables| {
+        self.facts.variables(RawFact::Variables).is_some_and(|variables| {
             let variables = NodeVariables(&variables);
             variables.keystore_path().is_none() && variables.all_attesters().next().is_none()
         })
     }
 
     pub(crate) fn has_preferred_peers(&self) -> bool {
-        let variables = self.facts.variables("variables").or_else(|| match &self.runner {
+        let variables = self.facts.variables(RawFact::Variables).or_else(|| match &self.runner {
             NodeRunner::Compose(project) => project.configured_variables(),
             NodeRunner::Systemd(_) => None,
         });
@@ -145,7 +144,7 @@ impl<'a> NodeSetup<'a> {
         match &self.runner {
             NodeRunner::Compose(project) => {
                 let list = project.file_list();
-                let has_notice = has_way_back_notice(self.facts.text("former-settings").as_bytes());
+                let has_notice = has_way_back_notice(self.facts.text(RawFact::FormerSettings).as_bytes());
                 SettingsFileUse {
                     is_unread: !list.is_read(),
                     is_ignored: list.is_ignored(),
@@ -157,7 +156,7 @@ impl<'a> NodeSetup<'a> {
             }
             NodeRunner::Systemd(unit) => SettingsFileUse {
                 is_unread: unit.skips_settings(),
-                obstacle: self.flag_before_move(self.facts.text("command")),
+                obstacle: self.flag_before_move(self.facts.text(RawFact::Command)),
                 ..SettingsFileUse::default()
             },
         }
@@ -165,7 +164,7 @@ impl<'a> NodeSetup<'a> {
 
     /// Returns a flag that keeps a node from getting its first settings. A further node has passed no check of the move.
     fn flag_before_move(&self, command: &str) -> Option<Obstacle> {
-        let has_settings = self.facts.text("settings").contains("VALIDATOR_HA_");
+        let has_settings = self.facts.text(RawFact::Settings).contains("VALIDATOR_HA_");
         self.flags(command).pop_first().filter(|_| !has_settings).map(Obstacle::Flag)
     }
 
@@ -173,7 +172,7 @@ impl<'a> NodeSetup<'a> {
     pub(crate) fn obstacles(&self) -> BTreeSet<Obstacle> {
         let (command, mut obstacles) = match &self.runner {
             NodeRunner::Compose(project) => (project.command(), project.obstacles()),
-            NodeRunner::Systemd(unit) => (self.facts.text("command").to_owned(), unit.obstacles()),
+            NodeRunner::Systemd(unit) => (self.facts.text(RawFact::Command).to_owned(), unit.obstacles()),
         };
         obstacles.extend(self.flags(&command).into_iter().map(Obstacle::Flag));
         obstacles.extend(self.loaded_files(&command).into_iter().map(Obstacle::LoadedFile));
@@ -182,13 +181,13 @@ impl<'a> NodeSetup<'a> {
 
     /// Returns the flags of the running node and of its configured `command` that defeat the move, or that the move would defeat.
     pub(crate) fn flags(&self, command: &str) -> BTreeSet<NodeFlag> {
-        let variables = self.facts.variables("variables").or_else(|| match &self.runner {
+        let variables = self.facts.variables(RawFact::Variables).or_else(|| match &self.runner {
             NodeRunner::Compose(project) => project.configured_variables(),
-            NodeRunner::Systemd(_) => self.facts.variables("unit-variables").filter(|_| !self.facts.has("settings")),
+            NodeRunner::Systemd(_) => self.facts.variables(RawFact::UnitVariables).filter(|_| !self.facts.has(RawFact::Settings)),
         });
         let lacks_keystore = variables.is_some_and(|variables| NodeVariables(&variables).keystore_path().is_none());
-        let mut flags = NodeFlag::all_in(&format!("{} {command}", self.facts.text("arguments")));
-        let environments = [self.facts.variables("variables"), self.own_variables()];
+        let mut flags = NodeFlag::all_in(&format!("{} {command}", self.facts.text(RawFact::Arguments)));
+        let environments = [self.facts.variables(RawFact::Variables), self.own_variables()];
         flags.extend(environments.iter().flatten().filter_map(|variables| NodeFlag::among(NodeVariables(variables))));
         flags.retain(|flag| flag.effect == FlagEffect::SelectsSigning || lacks_keystore);
         flags
@@ -196,19 +195,19 @@ impl<'a> NodeSetup<'a> {
 
     /// Returns the node's project folder if the host has no Compose file of the node there.
     pub(crate) fn foreign_project(&self) -> Option<&str> {
-        let has_no_file = self.facts.has("project-folder") && self.facts.lines("own-files").is_empty();
-        has_no_file.then(|| self.facts.text("project-folder"))
+        let has_no_file = self.facts.has(RawFact::ProjectFolder) && self.facts.lines(RawFact::OwnFiles).is_empty();
+        has_no_file.then(|| self.facts.text(RawFact::ProjectFolder))
     }
 
     /// Returns the files with signing variables that the node's command, or a script that it names, loads with a shell.
     fn loaded_files(&self, command: &str) -> Vec<String> {
-        let texts = self.facts.texts("script").into_values().chain([command]);
+        let texts = self.facts.texts(RawFile::Script).into_values().chain([command]);
         let loaded = Vec::from_iter(texts.flat_map(shell_words::loaded_files));
         if loaded.iter().any(|path| path.contains("ollin-node") && path.ends_with("/node.env")) {
             return Vec::new();
         }
-        let directory = Path::new(self.facts.text("directory"));
-        let assignments = self.facts.texts("assignments");
+        let directory = Path::new(self.facts.text(RawFact::Directory));
+        let assignments = self.facts.texts(RawFile::Assignments);
         let sets_variables = |path: &String| {
             let text = assignments.iter().find(|(known, _)| Path::new(known) == directory.join(path));
             text.is_some_and(|(_, text)| env_file::parse(text).values().any(|value| !value.is_empty()))

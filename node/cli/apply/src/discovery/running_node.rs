@@ -7,7 +7,7 @@ use ollin_folder::source::{Files, NodeVariables, text_of};
 use ollin_keystore::document::KeystoreFolder;
 use ollin_text::{comma_separated, counted};
 
-use crate::setup::{NodeSetup, RawFacts};
+use crate::setup::{NodeSetup, RawFact, RawFacts};
 
 #[derive(Clone, Default)]
 pub(super) struct RunningNode {
@@ -31,14 +31,14 @@ impl RunningNode {
 
     fn parse(handle: &str, facts: &Files) -> Self {
         let prefix = format!("{handle}/");
-        let own = facts.keys().filter_map(|name| Some((name.strip_prefix(&prefix)?.to_owned(), text_of(facts, name))));
-        let facts = RawFacts(own.collect());
-        let fact = |name: &str| facts.0.get(name).filter(|text| !text.is_empty()).cloned();
+        let own = facts.keys().filter_map(|name| Some((name.strip_prefix(&prefix)?, text_of(facts, name))));
+        let facts = RawFacts::from_iter(own);
+        let fact = |fact| facts.get(fact).filter(|text| !text.is_empty()).map(str::to_owned);
         Self {
             handle: handle.to_owned(),
-            folder: fact("folder"),
-            service: fact("service"),
-            variables: facts.variables("variables").unwrap_or_default(),
+            folder: fact(RawFact::Folder),
+            service: fact(RawFact::Service),
+            variables: facts.variables(RawFact::Variables).unwrap_or_default(),
             facts,
         }
     }

@@ -47,10 +47,11 @@ pub use report::WayBackReport;
 use super::order::{BackStep, BackWork, WayBackSteps, go_back};
 use super::stage::{BackStage, MoveStage};
 use crate::node_check::NodeChecks;
-use crate::observed::{HostName, NodePresence};
+use crate::observed::HostName;
 use crate::plan::ApplyFindings;
 use crate::probe::TableView;
 use crate::session::FolderSession;
+use crate::setup::NodePresence;
 
 const RELEASED: &str = "An earlier run has released the keys, so the cluster signs no more";
 

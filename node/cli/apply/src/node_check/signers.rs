@@ -4,8 +4,9 @@ use ollin_node_table::TableMark;
 
 use super::NodeChecks;
 use crate::finding::{CheckTopic, Finding};
-use crate::observed::{NodePresence, ObservedNode};
+use crate::observed::ObservedNode;
 use crate::probe::{NodeState, ProbeReply, ProbeRequest, TableView};
+use crate::setup::NodePresence;
 
 impl NodeChecks<'_> {
     /// Checks that each node is stopped, has this cluster's settings, or signs through the marked table.

@@ -16,6 +16,7 @@ use super::{KeyPart, OldKeyFile, OldKeys, is_variable};
 use crate::observed::{HostName, ObservedNode};
 use crate::remote::{HostAction, HostReport};
 use crate::session::FolderSession;
+use crate::setup::{RawFact, RawFile};
 
 /// The inputs of the decision, which needs no IO.
 struct KeySearch<'a> {
@@ -100,9 +101,12 @@ impl KeySearch<'_> {
         attesters: &BTreeSet<Address>,
         prove: impl Fn(&Files) -> Result<()>,
     ) -> Result<Vec<(String, OldKeyFile)>> {
-        ensure!(!is_fixed(variable, attesters, self.raw("fixed-settings")), "its Compose file or its unit sets or demands that");
+        ensure!(
+            !is_fixed(variable, attesters, self.report.raw.text(RawFact::FixedSettings)),
+            "its Compose file or its unit sets or demands that"
+        );
         let mut files = Vec::new();
-        for (number, path) in self.raw("variable-files").lines().enumerate() {
+        for (number, path) in self.report.raw.text(RawFact::VariableFiles).lines().enumerate() {
             let file = self.report.files.get(&format!("variables/{number}")).with_context(|| format!("{path} cannot be read"))?;
             files.push((path, sha256(file), Assignment::all_in(&String::from_utf8_lossy(file))));
         }
@@ -135,7 +139,7 @@ impl KeySearch<'_> {
     /// Returns the path on the host of a file that the node sees at `path`. In a container, only a mount leads to the host.
     fn host_path(&self, path: &str) -> Result<String> {
         ensure!(!path.contains(char::is_control), "its path has a control character");
-        let whole = Path::new(self.raw("directory")).join(path).display().to_string();
+        let whole = Path::new(self.report.raw.text(RawFact::Directory)).join(path).display().to_string();
         let is_mounted = self.node.mounts.keys().any(|target| Path::new(&whole).starts_with(target));
         let on_host = self.node.path_on_host(&whole);
         match self.runtime {
@@ -151,13 +155,9 @@ impl KeySearch<'_> {
     }
 
     fn require_changeable(&self, path: &str) -> Result<()> {
-        let is_fixed = self.report.raw.0.contains_key(&format!("fixed {path}"));
+        let is_fixed = self.report.raw.texts(RawFile::Fixed).contains_key(path);
         ensure!(!is_fixed, "its folder is read-only, or holds the keys of Ollin itself");
         Ok(())
-    }
-
-    fn raw(&self, name: &str) -> &str {
-        self.report.raw.0.get(name).map_or("", |text| text.trim_end_matches('\n'))
     }
 }
 

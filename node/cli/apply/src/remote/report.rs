@@ -80,9 +80,7 @@ impl HostReport {
                     let fact = serde_json::from_value(name.into()).ok().context(DAMAGED)?;
                     report.facts.insert(fact, String::from_utf8_lossy(&decode(value)?).into_owned());
                 }
-                ["raw", value, name] => {
-                    drop(report.raw.0.insert(name.to_owned(), String::from_utf8_lossy(&decode(value)?).into_owned()))
-                }
+                ["raw", value, name] => report.raw.insert(name, String::from_utf8_lossy(&decode(value)?).into_owned()),
                 ["flag", _, name] => drop(report.flags.insert(serde_json::from_value(name.into()).ok().context(DAMAGED)?)),
                 _ => {}
             }

@@ -8,9 +8,11 @@ use ollin_folder::source::{
 };
 use serde_json::Value;
 
+use super::facts::{RawFact, RawFacts};
 use super::file_list::FileList;
+use super::obstacle::Obstacle;
 use super::shell_words::quoted;
-use super::{NodeCommands, Obstacle, RawFacts, differing_variables};
+use super::{NodeCommands, differing_variables};
 
 pub(super) struct ComposeProject<'a> {
     facts: &'a RawFacts,
@@ -22,12 +24,12 @@ pub(super) struct ComposeProject<'a> {
 
 impl<'a> ComposeProject<'a> {
     pub(super) fn of(facts: &'a RawFacts) -> Self {
-        let config = parse_yaml(facts.text("config")).unwrap_or_default();
-        Self { facts, config, delivered: NodeOverride::parse(facts.text("settings")).unwrap_or_default() }
+        let config = parse_yaml(facts.text(RawFact::Config)).unwrap_or_default();
+        Self { facts, config, delivered: NodeOverride::parse(facts.text(RawFact::Settings)).unwrap_or_default() }
     }
 
     fn service(&self) -> &Value {
-        &self.config["services"][self.facts.text("service")]
+        &self.config["services"][self.facts.text(RawFact::Service)]
     }
 
     pub(super) fn file_list(&self) -> FileList<'a> {
@@ -43,7 +45,7 @@ impl<'a> ComposeProject<'a> {
         let networks = service["networks"].as_object().filter(|networks| !networks.is_empty());
         // The override of release 0.6.0 has given the network the guide's name, even if the node's own file does not.
         let has_guides_name =
-            self.config["networks"]["aztec"]["name"] == "aztec" || self.facts.lines("networks").contains(&"aztec");
+            self.config["networks"]["aztec"]["name"] == "aztec" || self.facts.lines(RawFact::Networks).contains(&"aztec");
         Some(match networks {
             None => NodeNetwork::Default,
             Some(networks) if networks.contains_key("default") => NodeNetwork::Default,
@@ -75,25 +77,25 @@ impl<'a> ComposeProject<'a> {
 
     /// Checks whether the node's container lacks one of Ollin's signing variables. A boot would start it as it is.
     pub(super) fn has_outdated_container(&self) -> bool {
-        let Some(present) = self.facts.variables("container-variables") else { return false };
+        let Some(present) = self.facts.variables(RawFact::ContainerVariables) else { return false };
         let wanted = &self.delivered.variables;
         differing_variables(&present, wanted).into_iter().any(|name| wanted.contains_key(name))
     }
 
     pub(super) fn commands(&self) -> NodeCommands {
-        let mut flags = self.facts.lines("project-flags");
+        let mut flags = self.facts.lines(RawFact::ProjectFlags);
         if !self.file_list().suits_plain_command() {
-            let ollins = self.facts.has("settings").then(|| self.facts.text("settings-path"));
+            let ollins = self.facts.has(RawFact::Settings).then(|| self.facts.text(RawFact::SettingsPath));
             flags.extend(["--project-directory", "."]);
-            flags.extend(self.facts.lines("own-files").into_iter().chain(ollins).flat_map(|file| ["--file", file]));
+            flags.extend(self.facts.lines(RawFact::OwnFiles).into_iter().chain(ollins).flat_map(|file| ["--file", file]));
         }
-        let may_use_docker = self.facts.text("operator").is_empty()
-            || self.facts.text("operator-groups").split(' ').any(|group| group == "docker");
-        let mut compose = format!("cd {} && ", quoted(self.facts.text("project-folder")));
-        let program = if self.facts.text("program") == "docker-compose" { "docker-compose" } else { "docker compose" };
+        let may_use_docker = self.facts.text(RawFact::Operator).is_empty()
+            || self.facts.text(RawFact::OperatorGroups).split(' ').any(|group| group == "docker");
+        let mut compose = format!("cd {} && ", quoted(self.facts.text(RawFact::ProjectFolder)));
+        let program = if self.facts.text(RawFact::Program) == "docker-compose" { "docker-compose" } else { "docker compose" };
         compose.extend([if may_use_docker { "" } else { "sudo " }, program]);
         compose.extend(flags.into_iter().map(|flag| format!(" {}", quoted(flag))));
-        let service = quoted(self.facts.text("service"));
+        let service = quoted(self.facts.text(RawFact::Service));
         NodeCommands {
             stop: format!("{compose} rm --stop --force {service}"),
             restart: format!("{compose} up -d --force-recreate {service}"),
@@ -108,17 +110,17 @@ impl<'a> ComposeProject<'a> {
     }
 
     pub(super) fn obstacles(&self) -> Vec<Obstacle> {
-        let folder = self.facts.text("project-folder").to_owned();
+        let folder = self.facts.text(RawFact::ProjectFolder).to_owned();
         if !self.config.is_object() {
-            return vec![Obstacle::UnreadableFiles { program: self.facts.text("program").to_owned(), folder }];
+            return vec![Obstacle::UnreadableFiles { program: self.facts.text(RawFact::Program).to_owned(), folder }];
         }
         if !self.service().is_object() {
-            return vec![Obstacle::NoService { service: self.facts.text("service").to_owned(), folder }];
+            return vec![Obstacle::NoService { service: self.facts.text(RawFact::Service).to_owned(), folder }];
         }
         let mut obstacles = self.file_list().obstacles();
         let mode = self.service()["network_mode"].as_str().filter(|mode| *mode != "host");
         obstacles.extend(mode.map(|mode| Obstacle::NetworkMode(mode.to_owned())));
-        if self.facts.has("containers") {
+        if self.facts.has(RawFact::Containers) {
             obstacles.extend([self.container_obstacles(), self.variable_obstacles(), self.companion_obstacles()].concat());
         }
         obstacles
@@ -126,30 +128,30 @@ impl<'a> ComposeProject<'a> {
 
     fn container_obstacles(&self) -> Vec<Obstacle> {
         let mut obstacles = Vec::new();
-        let user = self.service()["user"].as_str().filter(|user| *user != self.facts.text("container-user"));
+        let user = self.service()["user"].as_str().filter(|user| *user != self.facts.text(RawFact::ContainerUser));
         obstacles.extend(user.map(|user| Obstacle::ContainerLacksUser(user.to_owned())));
-        if self.facts.lines("containers").len() > 1 {
-            obstacles.push(Obstacle::SeveralContainers(self.facts.text("service").to_owned()));
+        if self.facts.lines(RawFact::Containers).len() > 1 {
+            obstacles.push(Obstacle::SeveralContainers(self.facts.text(RawFact::Service).to_owned()));
         }
         obstacles
     }
 
     /// Names the variables that the node has got from a shell or from its entry point.
     fn variable_obstacles(&self) -> Vec<Obstacle> {
-        let of_container = self.facts.variables("container-variables").unwrap_or_default();
+        let of_container = self.facts.variables(RawFact::ContainerVariables).unwrap_or_default();
         let mut configured = environment_of(self.service());
         configured.retain(|_, value| value.contains(char::is_alphanumeric));
         configured.extend(self.delivered.variables.clone());
         // A container keeps a variable that Ollin has set aside until it is created anew.
-        let set_aside = self.facts.lines("variables-set-aside");
+        let set_aside = self.facts.lines(RawFact::VariablesSetAside);
         let is_from_shell = |name: &&str| {
             NodeVariables(&of_container).get(name).is_some() && !configured.contains_key(*name) && !set_aside.contains(name)
         };
-        let from_shell = unset_variables(self.facts.text("config-warnings")).filter(is_from_shell);
-        let file = self.facts.text("env-file");
+        let from_shell = unset_variables(self.facts.text(RawFact::ConfigWarnings)).filter(is_from_shell);
+        let file = self.facts.text(RawFact::EnvFile);
         let mut obstacles =
             Vec::from_iter(from_shell.map(|name| Obstacle::FromShell { variable: name.to_owned(), file: file.to_owned() }));
-        if let Some(running) = self.facts.variables("variables") {
+        if let Some(running) = self.facts.variables(RawFact::Variables) {
             obstacles.extend(differing_variables(&running, &of_container).into_iter().map(Obstacle::FromEntryPoint));
         }
         obstacles
@@ -161,7 +163,7 @@ impl<'a> ComposeProject<'a> {
         if matches!(network, Some(CompanionNetwork::Private { alias, .. }) if alias != COMPANION_SERVICE) {
             return Vec::new();
         }
-        self.facts.lines("other-companions").into_iter().map(|folder| Obstacle::OtherCompanion(folder.to_owned())).collect()
+        self.facts.lines(RawFact::OtherCompanions).into_iter().map(|folder| Obstacle::OtherCompanion(folder.to_owned())).collect()
     }
 }
 

@@ -9,9 +9,10 @@ use std::path::Path;
 use ollin_folder::source::{HOST_OVERRIDE_FILE, OVERRIDE_FILE};
 use serde::Serialize;
 
+use super::facts::{RawFact, RawFacts};
 use super::list_line::ListLine;
+use super::obstacle::Obstacle;
 use super::starter::{ComposeCall, compose_calls};
-use super::{Obstacle, RawFacts};
 
 /// The overrides that Compose reads by default, and thus those that other tools install.
 const DEFAULT_OVERRIDES: [&str; 4] =
@@ -40,24 +41,24 @@ pub(crate) enum ListChange {
 
 impl<'a> FileList<'a> {
     pub(super) fn of(facts: &'a RawFacts) -> Self {
-        let mut list = facts.text("list").chars();
+        let mut list = facts.text(RawFact::List).chars();
         let separator = list.next().unwrap_or(':');
         let listed = list.as_str().split(separator).filter(|entry| !entry.is_empty()).collect();
         let mut calls = compose_calls(facts);
-        let folder = Path::new(facts.text("project-folder"));
-        let (own_files, inner_projects) = (facts.lines("own-files"), facts.lines("inner-projects"));
+        let folder = Path::new(facts.text(RawFact::ProjectFolder));
+        let (own_files, inner_projects) = (facts.lines(RawFact::OwnFiles), facts.lines(RawFact::InnerProjects));
         calls.retain(|call| call.concerns(folder, &own_files) || call.starts_below(folder, &inner_projects));
         Self { facts, separator, listed, calls }
     }
 
     /// Checks whether an entry of a list is the file of this name in the project's folder.
     fn is(&self, entry: impl AsRef<Path>, name: &str) -> bool {
-        let folder = Path::new(self.facts.text("project-folder"));
+        let folder = Path::new(self.facts.text(RawFact::ProjectFolder));
         folder.join(entry) == folder.join(name)
     }
 
     fn has_former(&self) -> bool {
-        self.facts.has("former-settings")
+        self.facts.has(RawFact::FormerSettings)
     }
 
     fn is_former(&self, entry: impl AsRef<Path>) -> bool {
@@ -70,20 +71,20 @@ impl<'a> FileList<'a> {
     }
 
     pub(super) fn is_renamed(&self) -> bool {
-        self.is(self.facts.text("settings-path"), HOST_OVERRIDE_FILE)
+        self.is(self.facts.text(RawFact::SettingsPath), HOST_OVERRIDE_FILE)
     }
 
     /// Returns the files that Compose reads without any flag.
     fn plain(&self) -> Vec<&'a str> {
-        if self.listed.is_empty() { self.facts.lines("default-files") } else { self.listed.clone() }
+        if self.listed.is_empty() { self.facts.lines(RawFact::DefaultFiles) } else { self.listed.clone() }
     }
 
     fn started(&self) -> Vec<&'a str> {
-        self.facts.text("started-files").split(',').collect()
+        self.facts.text(RawFact::StartedFiles).split(',').collect()
     }
 
     fn is_started_with_flags(&self) -> bool {
-        self.facts.lines("own-files") != self.facts.lines("plain-files")
+        self.facts.lines(RawFact::OwnFiles) != self.facts.lines(RawFact::PlainFiles)
     }
 
     fn files_of_next_start(&self) -> Vec<&'a str> {
@@ -102,7 +103,7 @@ impl<'a> FileList<'a> {
 
     /// Checks whether somebody has put another version of Ollin's file beside it. Only that person knows which one is meant.
     fn has_two_versions(&self) -> bool {
-        self.has_former() && self.facts.text("former-settings") != self.facts.text("settings")
+        self.has_former() && self.facts.text(RawFact::FormerSettings) != self.facts.text(RawFact::Settings)
     }
 
     /// Checks whether Compose needs no `--file`, at the latest after the change.
@@ -113,21 +114,21 @@ impl<'a> FileList<'a> {
 
     /// Returns the listed files that do not exist, apart from Ollin's, which a delivery restores.
     fn missing(&self) -> Vec<&'a str> {
-        self.facts.lines("missing-files").into_iter().filter(|entry| !self.is(entry, HOST_OVERRIDE_FILE)).collect()
+        self.facts.lines(RawFact::MissingFiles).into_iter().filter(|entry| !self.is(entry, HOST_OVERRIDE_FILE)).collect()
     }
 
     /// Returns another tool's override that Compose would read if Ollin had not added the list. An operator's list stays theirs.
     fn hidden_override(&self) -> Option<&'a str> {
-        let other = self.facts.lines("default-files").into_iter().find(|name| DEFAULT_OVERRIDES.contains(name))?;
+        let other = self.facts.lines(RawFact::DefaultFiles).into_iter().find(|name| DEFAULT_OVERRIDES.contains(name))?;
         let is_listed = self.plain().iter().any(|entry| self.is(entry, other));
-        (self.facts.text("list-author") == "ollin" && !is_listed && !self.is_former(other)).then_some(other)
+        (self.facts.text(RawFact::ListAuthor) == "ollin" && !is_listed && !self.is_former(other)).then_some(other)
     }
 
     /// Returns the line as it is, or `None` if it cannot be edited.
     fn line(&self) -> Option<ListLine<'a>> {
-        match self.facts.text("list-line") {
+        match self.facts.text(RawFact::ListLine) {
             // Compose could not be asked, or has its list from elsewhere.
-            _ if self.facts.text("list").is_empty() => None,
+            _ if self.facts.text(RawFact::List).is_empty() => None,
             "" => self.listed.is_empty().then_some(ListLine::NEW),
             // Compose reads its default files while the variables of such a line are empty.
             line => ListLine::parse(line).filter(|line| !self.listed.is_empty() || line.entries(self.separator).is_empty()),
@@ -155,7 +156,7 @@ impl<'a> FileList<'a> {
 
     /// Returns a starter that runs Compose outside the project's folder, and would therefore miss the files of a new list.
     fn starter_from_elsewhere(&self) -> Option<&ComposeCall> {
-        let folder = Path::new(self.facts.text("project-folder"));
+        let folder = Path::new(self.facts.text(RawFact::ProjectFolder));
         self.calls
             .iter()
             .find(|call| self.listed.is_empty() && call.files.is_empty() && call.directory.as_deref() != Some(folder))
@@ -176,23 +177,23 @@ impl<'a> FileList<'a> {
         let is_written_out =
             self.line().is_some_and(|line| line.entries(self.separator).iter().any(|entry| self.is_former(entry)));
         let is_in_variable = self.listed.iter().any(|entry| self.is_former(entry)) && !is_written_out;
-        is_in_variable.then(|| self.facts.text("env-file").to_owned())
+        is_in_variable.then(|| self.facts.text(RawFact::EnvFile).to_owned())
     }
 
     pub(super) fn change(&self) -> Option<ListChange> {
-        if self.facts.text("config").is_empty() || self.has_two_versions() {
+        if self.facts.text(RawFact::Config).is_empty() || self.has_two_versions() {
             return None;
         }
         if self.user_of_former_name().is_some() {
-            return (!self.facts.has("link")).then_some(ListChange::Link);
+            return (!self.facts.has(RawFact::Link)).then_some(ListChange::Link);
         }
-        let old_line = self.facts.text("list-line").to_owned();
+        let old_line = self.facts.text(RawFact::ListLine).to_owned();
         // The plain files of a node that is started with others may be another project's.
         let concerns_node = !self.is_started_with_flags() || self.plain().iter().any(|entry| self.is_former(entry));
         if concerns_node && !self.has_right_list() && self.starter_from_elsewhere().is_none() {
             let line = self.wanted_line()?;
             if line != old_line {
-                return Some(ListChange::Write { file: self.facts.text("env-file").to_owned(), old_line, line });
+                return Some(ListChange::Write { file: self.facts.text(RawFact::EnvFile).to_owned(), old_line, line });
             }
         }
         self.has_former().then_some(ListChange::Rename { old_line })
@@ -206,13 +207,13 @@ impl<'a> FileList<'a> {
         if let Some(user) = self.user_of_former_name().filter(|_| self.is_read()) {
             return Some(Obstacle::FormerName { user });
         }
-        if self.is_read() || self.facts.text("config").is_empty() {
+        if self.is_read() || self.facts.text(RawFact::Config).is_empty() {
             return None;
         }
-        let file = self.facts.text("env-file").to_owned();
+        let file = self.facts.text(RawFact::EnvFile).to_owned();
         if self.is_started_with_flags() {
-            let folder = format!("{}/", self.facts.text("project-folder"));
-            let own = self.facts.lines("own-files").into_iter().map(|path| path.strip_prefix(&folder).unwrap_or(path));
+            let folder = format!("{}/", self.facts.text(RawFact::ProjectFolder));
+            let own = self.facts.lines(RawFact::OwnFiles).into_iter().map(|path| path.strip_prefix(&folder).unwrap_or(path));
             return Some(Obstacle::StartedWithOtherFiles { list: Vec::from_iter(own).join(&self.separator.to_string()), file });
         }
         match (self.change(), self.starter_from_elsewhere()) {
@@ -224,7 +225,7 @@ impl<'a> FileList<'a> {
 
     pub(super) fn obstacles(&self) -> Vec<Obstacle> {
         let mut obstacles = Vec::from_iter(self.operator_obstacle());
-        let file = self.facts.text("env-file").to_owned();
+        let file = self.facts.text(RawFact::EnvFile).to_owned();
         obstacles.extend(
             self.missing().into_iter().map(|entry| Obstacle::MissingFile { entry: entry.to_owned(), file: file.clone() }),
         );
@@ -236,14 +237,14 @@ impl<'a> FileList<'a> {
             }
             Some(_) | None => {}
         }
-        let path = self.facts.text("settings-path");
+        let path = self.facts.text(RawFact::SettingsPath);
         for call in self.calls.iter().filter(|call| call.creates_containers && !call.files.is_empty()) {
             if !call.files.iter().any(|file| self.is_ollins(file)) {
                 let starter = call.source.clone();
                 obstacles.push(Obstacle::StarterSkipsFile { starter, path: path.to_owned(), is_automatic: call.is_automatic });
             }
         }
-        let folder = Path::new(self.facts.text("project-folder"));
+        let folder = Path::new(self.facts.text(RawFact::ProjectFolder));
         for call in
             self.calls.iter().filter(|call| call.is_automatic && !self.listed.is_empty() && call.starts_below(folder, &[]))
         {
@@ -256,12 +257,15 @@ impl<'a> FileList<'a> {
     /// Checks whether the container was created without Ollin's file although Compose would have read it. That shows a starter
     /// which the search has not found.
     fn was_skipped_at_last_start(&self) -> bool {
-        let newest = |name| self.facts.lines(name).into_iter().filter_map(|time| time.parse::<u64>().ok()).max();
+        let newest = |fact| self.facts.lines(fact).into_iter().filter_map(|time| time.parse::<u64>().ok()).max();
         let has_file = self
             .started()
             .iter()
             .any(|file| file.ends_with(HOST_OVERRIDE_FILE) || (self.has_former() && file.ends_with(OVERRIDE_FILE)));
-        self.facts.has("settings") && self.is_read() && !has_file && newest("container-created") > newest("files-changed")
+        self.facts.has(RawFact::Settings)
+            && self.is_read()
+            && !has_file
+            && newest(RawFact::ContainerCreated) > newest(RawFact::FilesChanged)
     }
 }
 

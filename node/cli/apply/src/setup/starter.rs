@@ -10,7 +10,7 @@ use std::path::{Component, Path, PathBuf};
 
 use ollin_folder::source::OVERRIDE_FILE;
 
-use super::RawFacts;
+use super::facts::{RawFact, RawFacts, RawFile};
 use super::shell_words::commands;
 
 /// The greatest depth of scripts and quoted commands that is followed.
@@ -75,11 +75,11 @@ impl ComposeCall {
 
 /// Returns the calls in all files that the host has sent.
 pub(super) fn compose_calls(facts: &RawFacts) -> Vec<ComposeCall> {
-    let homes = facts.lines("homes").into_iter().filter_map(|line| line.split_once(':')).collect();
-    let folder = facts.text("project-folder");
-    let mut search = Search { folder, scripts: facts.texts("called"), homes, visited: BTreeSet::new(), calls: Vec::new() };
+    let homes = facts.lines(RawFact::Homes).into_iter().filter_map(|line| line.split_once(':')).collect();
+    let folder = facts.text(RawFact::ProjectFolder);
+    let mut search = Search { folder, scripts: facts.texts(RawFile::Called), homes, visited: BTreeSet::new(), calls: Vec::new() };
     let mut units = BTreeMap::<&str, String>::new();
-    for (path, text) in facts.texts("starter") {
+    for (path, text) in facts.texts(RawFile::Starter) {
         if path.contains("/systemd/") {
             // A drop-in sorts after its unit, and continues it.
             units.entry(path.split(".d/").next().unwrap_or(path)).or_default().extend([text, "\n"]);
@@ -90,8 +90,9 @@ pub(super) fn compose_calls(facts: &RawFacts) -> Vec<ComposeCall> {
         }
     }
     units.iter().for_each(|(path, text)| search.read_unit(path, text));
-    let operator = Some(facts.text("operator")).filter(|name| !name.is_empty()).unwrap_or("root");
-    for (path, text) in facts.texts("called").into_iter().filter(|(path, _)| Path::new(path).parent() == Some(Path::new(folder)))
+    let operator = Some(facts.text(RawFact::Operator)).filter(|name| !name.is_empty()).unwrap_or("root");
+    for (path, text) in
+        facts.texts(RawFile::Called).into_iter().filter(|(path, _)| Path::new(path).parent() == Some(Path::new(folder)))
     {
         if !search.calls.iter().any(|call| call.source == path) {
             search.run(text, &mut Shell { is_automatic: false, ..search.shell(path, operator).in_directory(folder) });

@@ -13,11 +13,15 @@ const ENV_FILE: &str = "/srv/recorded-node/.env";
 /// Returns the facts of a layout under each version of Compose, with `changes` in place of the recorded ones.
 fn recorded_with(layout: &str, changes: &[(&str, &str)]) -> [RawFacts; 2] {
     RECORDINGS.map(|text| {
-        let mut layouts: BTreeMap<String, BTreeMap<String, String>> = serde_json::from_str(text).unwrap();
-        let mut facts = layouts.remove(layout).unwrap();
-        facts.extend(changes.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())));
-        RawFacts(facts)
+        let mut facts = RawFacts::from_iter(recorded(text, layout));
+        changes.iter().for_each(|(name, text)| facts.insert(name, (*text).to_owned()));
+        facts
     })
+}
+
+fn recorded(recording: &str, layout: &str) -> BTreeMap<String, String> {
+    let mut layouts: BTreeMap<String, _> = serde_json::from_str(recording).unwrap();
+    layouts.remove(layout).unwrap()
 }
 
 /// Returns the verdict on a layout, which must be the same under both versions.
@@ -170,7 +174,7 @@ fn the_fee_ceiling_in_a_stopped_nodes_own_files_is_seen_below_ollins() {
     let settings = config.replace("20", "110");
     let in_compose = [("variables", ""), ("service", "node"), ("config", config), ("settings", &settings)];
     assert_eq!(verdict("moved", &in_compose, |setup| setup.layout().ceilings), expected);
-    let unit = RawFacts([("unit-variables", own), ("settings", ollins)].map(|(name, text)| (name.into(), text.into())).into());
+    let unit = RawFacts::from_iter([("unit-variables", own), ("settings", ollins)]);
     assert_eq!(NodeSetup::of(&unit).layout().ceilings, expected);
 }
 
@@ -181,7 +185,7 @@ fn a_coinbase_flag_is_an_obstacle_for_a_stopped_node_and_a_further_one_until_it_
     let obstacle = |changes: &[_]| verdict("coinbase-flag", changes, |setup| setup.settings_file_use().obstacle);
     assert!(matches!(obstacle(&[]), Some(Obstacle::Flag(_))));
     let [moved, _] = recorded_with("moved", &[]);
-    let moved = [stopped[0], stopped[1], ("settings", moved.text("settings"))];
+    let moved = [stopped[0], stopped[1], ("settings", moved.text(RawFact::Settings))];
     assert_eq!(obstacle(&moved), None);
     assert!(!obstacles("coinbase-flag", &moved).iter().any(|obstacle| matches!(obstacle, Obstacle::Flag(_))));
 }
@@ -264,7 +268,7 @@ fn a_unit_must_give_the_node_its_variables_and_read_ollins_file() {
             ("variables", "KEY_STORE_DIRECTORY=/k\0"),
             ("unit-variables", "KEY_STORE_DIRECTORY=/k\0"),
         ];
-        let facts = RawFacts(unit.iter().chain(changes).map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect());
+        let facts = RawFacts::from_iter(unit.iter().chain(changes).copied());
         Vec::from_iter(NodeSetup::of(&facts).obstacles())
     };
     assert_eq!(obstacles(&[]), []);
@@ -278,13 +282,14 @@ fn a_unit_must_give_the_node_its_variables_and_read_ollins_file() {
 
 #[test]
 fn no_fuzzed_fact_causes_a_panic_or_a_command_of_several_lines() {
-    let [facts, _] = recorded_with("former-name-in-script", &[]);
-    let names = Vec::from_iter(facts.0.keys());
-    let seeds = (0..).zip(facts.0.values()).map(|(index, text)| [&[index], text.as_bytes()].concat());
+    let reported = recorded(RECORDINGS[0], "former-name-in-script");
+    let facts = RawFacts::from_iter(&reported);
+    let names = Vec::from_iter(reported.keys());
+    let seeds = (0..).zip(reported.values()).map(|(index, text)| [&[index], text.as_bytes()].concat());
     Fuzz::new("node-facts").seeds(seeds).run(|bytes| {
         let Some((index, text)) = bytes.split_first() else { return };
         let mut changed = facts.clone();
-        changed.0.insert(names[usize::from(*index) % names.len()].clone(), String::from_utf8_lossy(text).into_owned());
+        changed.insert(names[usize::from(*index) % names.len()], String::from_utf8_lossy(text).into_owned());
         let setup = NodeSetup::of(&changed);
         let _verdicts = (setup.layout(), setup.presence(), setup.settings_file_use(), setup.obstacles());
         assert!(!setup.commands().unwrap().restart.contains(char::is_control));

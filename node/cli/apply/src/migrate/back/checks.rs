@@ -14,12 +14,13 @@ use super::decision::{first_record, forget_retired_hosts};
 use super::{WayBack, is_recipient, refusal};
 use crate::finding::{Finding, FindingVerdict};
 use crate::migrate::order::BackWork;
-use crate::observed::{HostName, Installation, NodePresence, ObservedNode};
+use crate::observed::{HostName, Installation, ObservedNode};
 use crate::plan::first_few;
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
 use crate::record::{differing, is_keystore, with_hashed_keys};
 use crate::report::SecretFilter;
 use crate::session::FolderSession;
+use crate::setup::NodePresence;
 
 const NO_QUORUM: &str = "no quorum can release the keys, and it is not proven that the cluster was never created: start all \
                          replicas. If they are lost, see docs/go-back.md, and --files-only";

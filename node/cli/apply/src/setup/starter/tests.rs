@@ -8,7 +8,7 @@ const CRONTAB: &str = "starter /var/spool/cron/crontabs/ann";
 
 fn calls_in(files: &[(&str, &str)]) -> Vec<ComposeCall> {
     let host = [("homes", "root:/root\nann:/home/ann\nbob:/home/bob"), ("project-folder", FOLDER)];
-    let facts = RawFacts(host.iter().chain(files).map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect());
+    let facts = RawFacts::from_iter(host.iter().chain(files).copied());
     let mut calls = compose_calls(&facts);
     calls.retain(|call| call.concerns(Path::new(FOLDER), &["/home/ann/aztec/a.yml"]));
     calls
