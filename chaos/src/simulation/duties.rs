@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ollin_builder::claims::{PendingClaim, SlotClaims};
 use ollin_clock::latest_slot;
-use ollin_consensus::{ClaimError, ClaimRequest, CreateError, Grant, SigningLog, SupportedRules};
+use ollin_consensus::{ClaimError, ClaimRequest, CreateError, Grant, RaftTimers, SigningLog, SupportedRules};
 use ollin_guard::{Binding, Duty, DutyKind};
 use ollin_leader_policy::SelectorSettings;
 use ollin_leader_policy::fitness::{DebounceDelays, HealthReport};
@@ -105,7 +105,13 @@ async fn run_leader_policy(site: Arc<ProcessContext>, log: SigningLog) {
     };
     // This is the true time plus the enlarged error of the clock.
     let wall_clock = || (site.clock.now(&world()) * POLICY_SCALE).saturating_sub(world().elapsed() * (POLICY_SCALE - 1));
-    SimulatedLeaderPolicy::new(&site, &log, POLICY).run(readings, wall_clock).await;
+    // The pace is measured against the default timers, so the limit that it stretches must be theirs.
+    let policy = if site.timers == RaftTimers::SHARED_HOSTS {
+        SelectorSettings { sync_limit: site.timers.election_timeout_min, ..POLICY }
+    } else {
+        POLICY
+    };
+    SimulatedLeaderPolicy::new(&site, &log, policy).run(readings, wall_clock).await;
 }
 
 /// Creates the cluster under the newest rules, retrying until all replicas are available or the cluster already exists.
