@@ -5,12 +5,11 @@ use std::ops::Deref;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use ollin_client::{AdminClient, AdminKey};
+use ollin_client::{AdminClient, AdminKey, ReplicaHealth};
 use ollin_folder::Runtime;
 use ollin_folder::source::env_file::EnvVariables;
 use ollin_folder::source::{SourceFolder, Standing};
 
-use crate::health::ReplicaHealth;
 use crate::ssh::{SshConnection, SshTunnel};
 
 /// A client together with its tunnel, which closes when this is dropped.

@@ -15,9 +15,10 @@ use crate::examination::cache::BypassCache;
 use crate::execute::{AccessLost, StepExecutor};
 use crate::fetch::{Fetch, FetchScope};
 use crate::fleet::{POLL_INTERVAL, SETTLING_TIMEOUT};
+use crate::migrate::repair::{forget_release, purpose_of_run};
 use crate::migrate::stage::{ApplyScope, moved_back};
 use crate::observed::HostName;
-use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner};
+use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner, require_cluster};
 use crate::record::new_run_id;
 use crate::recovery::{follow_recovery, is_recorded_as_retired};
 use crate::release::LocalRelease;
@@ -62,40 +63,39 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
         report.findings.warnings.extend(folder.write_generated(&rendered)?);
         return Ok(report);
     }
-    FolderSession::lock(folder).await?.apply(arguments).await
+    apply_to_hosts(&mut FolderSession::lock(folder).await?, arguments).await
 }
 
-impl FolderSession {
-    /// Brings the hosts in line with the folder, or fetches from them.
-    pub(crate) async fn apply(&mut self, arguments: &ApplyArgs) -> Result<ApplyReport> {
-        let is_described = self.folder.root().join(DESCRIPTION_FILE).exists();
-        let only_fetches = arguments.only_fetches();
-        // Retired hosts may belong to a new cluster by now, which the following checks would report instead.
-        ensure!(only_fetches || self.stage().apply_scope() != ApplyScope::Nothing, moved_back());
-        let recoveries = self.folder.history.retired_clusters.len();
-        if is_recorded_as_retired(&self.observed, self.cluster_id()) {
-            let message = "this copy is from before `cluster recover`: update it with --fetch";
-            ensure!(only_fetches, CommandRefused::new(RefusalCode::StaleFolder, message));
-        } else {
-            follow_recovery(&mut self.folder, &self.observed, &arguments.consent).map_err(invalid_folder)?;
-            self.observed.require_cluster(self.cluster_id(), &self.folder.history)?;
-        }
-        let purpose = self.purpose_of_run(arguments, self.folder.history.retired_clusters.len() > recoveries).await?;
-        let report = ApplyReport { dry_run: arguments.dry_run, ..ApplyReport::default() };
-        let mut run = ApplyRun { arguments, id: new_run_id(), purpose, session: self, report };
-        // In an outdated copy, a fetch would take these changes for the operator's own.
-        if !only_fetches || run.session.folder.history.runs.is_empty() {
-            run.update_members_and_logins()?;
-        }
-        // The hosts of an earlier release's folder have been edited by hand.
-        if only_fetches || !is_described {
-            run.fetch().await?;
-        }
-        if !only_fetches {
-            run.apply().await?;
-        }
-        Ok(run.report)
+/// Brings the hosts in line with the folder, or fetches from them.
+pub(crate) async fn apply_to_hosts(session: &mut FolderSession, arguments: &ApplyArgs) -> Result<ApplyReport> {
+    let is_described = session.folder.root().join(DESCRIPTION_FILE).exists();
+    let only_fetches = arguments.only_fetches();
+    // Retired hosts may belong to a new cluster by now, which the following checks would report instead.
+    ensure!(only_fetches || session.stage().apply_scope() != ApplyScope::Nothing, moved_back());
+    let recoveries = session.folder.history.retired_clusters.len();
+    if is_recorded_as_retired(&session.observed, session.cluster_id()) {
+        let message = "this copy is from before `cluster recover`: update it with --fetch";
+        ensure!(only_fetches, CommandRefused::new(RefusalCode::StaleFolder, message));
+    } else {
+        follow_recovery(&mut session.folder, &session.observed, &arguments.consent).map_err(invalid_folder)?;
+        require_cluster(&session.observed, session.cluster_id(), &session.folder.history)?;
     }
+    let is_recovered = session.folder.history.retired_clusters.len() > recoveries;
+    let purpose = purpose_of_run(session, arguments, is_recovered).await?;
+    let report = ApplyReport { dry_run: arguments.dry_run, ..ApplyReport::default() };
+    let mut run = ApplyRun { arguments, id: new_run_id(), purpose, session, report };
+    // In an outdated copy, a fetch would take these changes for the operator's own.
+    if !only_fetches || run.session.folder.history.runs.is_empty() {
+        run.update_members_and_logins()?;
+    }
+    // The hosts of an earlier release's folder have been edited by hand.
+    if only_fetches || !is_described {
+        run.fetch().await?;
+    }
+    if !only_fetches {
+        run.apply().await?;
+    }
+    Ok(run.report)
 }
 
 impl ApplyRun<'_> {
@@ -194,7 +194,7 @@ impl ApplyRun<'_> {
                 }
                 let starts_replica = plan.steps.iter().any(|step| matches!(step, ApplyStep::Start { .. }));
                 if wanted.only_repairs() && starts_replica && self.session.observed.cluster.is_none() {
-                    self.session.forget_release();
+                    forget_release(self.session);
                 }
                 self.session.folder.history.runs.insert(self.id.clone());
                 self.session.folder.history.is_old_database_closed |= self.session.observed.cluster.is_some()

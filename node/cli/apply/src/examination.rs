@@ -2,6 +2,7 @@
 
 pub(crate) mod cache;
 mod own_files;
+mod recording;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 pub(crate) use access::AccessLost;
 use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow, ensure};
+use ollin_client::ReplicaHealth;
 use ollin_console::errln;
 use ollin_folder::source::{FileChanges, Files, RenderedCluster};
 use ollin_folder::{ClusterUse, OLLIN_SCRIPT};
@@ -16,7 +17,7 @@ use ollin_schema::{AcceptedRisk, AddAttestersRequest, DropInRequest, DutiesReque
 
 use crate::companion_files::COMPANION_HOSTS;
 use crate::fleet::{Fleet, POLL_INTERVAL};
-use crate::health::{ReplicaHealth, fault};
+use crate::health::fault;
 use crate::key_guard::{KeyGuard, KeysCleared};
 use crate::observed::{HostName, Observed};
 use crate::plan::{ApplyStep, records_for};

@@ -6,9 +6,9 @@ use alloy_primitives::Address;
 use ollin_folder::source::RenderedNode;
 
 use crate::finding::{CheckTopic, Finding};
+use crate::list::first_few;
 use crate::observed::ObservedNode;
 use crate::old_keys::OldKeys;
-use crate::plan::first_few;
 
 /// The signing of which a node is capable with only its own files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -12,8 +12,9 @@ use ollin_folder::source::{AppliedFolder, DESCRIPTION_FILE, Files, SourceFolder,
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::fleet::Fleet;
+use crate::list::first_few;
 use crate::observed::{HostName, Installation, Observed};
-use crate::plan::{AcceptWord, ApplyFindings, Consent, first_few};
+use crate::plan::{AcceptWord, ApplyFindings, Consent, require_cluster};
 use crate::record::{is_keystore, with_hashed_keys};
 
 const UNDESCRIBED: &str = "this copy is outdated, and no replica that was read has the description of the newest one. Fetch while \
@@ -54,7 +55,7 @@ impl<'a> Fetch<'a> {
             None if is_stale => ensure!(is_declared_complete, CommandRefused::new(RefusalCode::StaleFolder, UNDESCRIBED)),
             None => {}
         }
-        observed.require_cluster(&self.folder.cluster().cluster_id, &self.folder.history)?;
+        require_cluster(observed, &self.folder.cluster().cluster_id, &self.folder.history)?;
         let is_unrelated = newer.is_none() && (is_stale || self.folder.history.runs.is_empty());
         self.take_edits(observed, if is_unrelated { EditedFiles::All } else { EditedFiles::Unrecorded }).await?;
         self.folder.require_kept_keys()?;

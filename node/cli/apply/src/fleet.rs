@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::future::{join, join_all};
-use ollin_client::StopRule;
+use ollin_client::{ReplicaHealth, StopRule};
 use ollin_folder::Runtime;
-use ollin_folder::source::{Description, FetchedEdits, Files, SourceFolder, env_file};
+use ollin_folder::source::{Description, FetchedEdits, FileChanges, Files, SourceFolder, env_file};
 use ollin_protocol::official::Family;
 use ollin_schema::view::{AttesterSummary, ClusterPhase, ClusterStatus, KeyRole, KnownNode};
 use ollin_schema::{CommandRefused, RefusalCode};
@@ -16,10 +16,12 @@ use ollin_schema::{CommandRefused, RefusalCode};
 use crate::admin_port::{AdminPort, admin_address};
 use crate::bypass::Bypass;
 use crate::fallback::Fallback;
-use crate::health::{ReplicaHealth, fault, halt};
+use crate::health::{fault, halt};
+use crate::list::first_few;
 use crate::observed::{
     HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica, PendingRestart, settings_in,
 };
+use crate::old_keys::OldKeys;
 use crate::release::printed_version;
 use crate::remote::{HostAction, HostFact, HostFlag, HostReport, HostUse, RemoteHost};
 use crate::setup::NodeSetup;
@@ -85,6 +87,15 @@ impl Fleet {
     /// Returns the contents of a replica's `keys` or a node's `ollin-keys`, including the subfolder `encrypted`.
     pub(crate) async fn read_keystores(&self, name: &HostName) -> Result<Files> {
         Ok(self.host(name)?.call(HostAction::ReadKeys).await?.files)
+    }
+
+    /// Renames a node's old keystores, and comments out the keys among its variables. The host notes that under `cluster_id`.
+    pub(crate) async fn set_aside(&self, name: &str, keys: &OldKeys, cluster_id: &str) -> Result<()> {
+        let action = HostAction::SetAside { cluster_id, service: self.service_of(name), name };
+        let facts = [("old-keys".to_owned(), keys.host_list().into_bytes())].into();
+        let sent = self.host(&HostName::Node(name.to_owned()))?.send(action, &FileChanges::new(), &facts).await;
+        sent.map(drop)
+            .with_context(|| format!("{name} must lose {}, and Ollin could not set that aside", first_few(&keys.places())))
     }
 
     /// Leaves a host out of the rest of this run.

@@ -1,6 +1,5 @@
 //! Describes the state of a running replica.
 
-pub(crate) use ollin_client::ReplicaHealth;
 use ollin_schema::view::ClusterStatus;
 
 use crate::observed::ObservedHalt;

@@ -10,8 +10,8 @@ use anyhow::{Result, ensure};
 use ollin_folder::source::{Description, FileChanges};
 
 use crate::fallback::Fallback;
+use crate::list::first_few;
 use crate::observed::Observed;
-use crate::plan::first_few;
 use crate::record::is_keystore;
 
 #[derive(Clone, Copy)]

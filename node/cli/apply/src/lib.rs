@@ -36,6 +36,7 @@ mod finding;
 mod fleet;
 mod health;
 mod key_guard;
+mod list;
 mod logs;
 mod migrate;
 mod node_check;

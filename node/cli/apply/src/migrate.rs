@@ -11,7 +11,7 @@ pub(crate) mod back;
 pub(crate) mod facts;
 pub(crate) mod forward;
 pub(crate) mod order;
-mod repair;
+pub(crate) mod repair;
 pub(crate) mod stage;
 mod text;
 

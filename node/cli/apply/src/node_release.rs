@@ -11,7 +11,7 @@ use ollin_rehearsal::{NodeRelease, RehearsalReport, ReleaseHost, StepResult, reh
 use ollin_schema::{CommandRefused, RefusalCode};
 use tokio::process::Command;
 
-use crate::migrate::forward::MoveConsent;
+use crate::migrate::forward::arguments::MoveConsent;
 use crate::remote::AS_ROOT;
 use crate::ssh::SshConnection;
 

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
-use ollin_client::NeededKey;
+use ollin_client::{NeededKey, ReplicaHealth};
 use ollin_folder::source::env_file::{self, EnvVariables};
 use ollin_folder::source::{
     ApplyHistory, Description, FetchedEdits, Files, HOST_OVERRIDE_FILE, NodeLayout, NodeVariables, OVERRIDE_FILE, RenderedNode,
@@ -17,8 +17,7 @@ use serde::Serialize;
 use crate::bypass::Bypass;
 use crate::companion_files::COMPANION_SETTINGS;
 use crate::fallback::Fallback;
-use crate::health::ReplicaHealth;
-use crate::old_keys::OwnKeysRecord;
+use crate::old_keys::record::OwnKeysRecord;
 use crate::record::{AppliedRecord, is_keystore};
 use crate::setup::{NodeCommands, NodePresence, SettingsFileUse};
 

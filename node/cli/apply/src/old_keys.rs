@@ -2,23 +2,18 @@
 //!
 //! `search` finds their files on the host, `variables` the lines that hold them, and `record` keeps what was seen of each node.
 
-mod record;
+pub(crate) mod record;
 mod search;
 mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use anyhow::{Context, Result};
-use ollin_folder::source::FileChanges;
 use ollin_text::comma_separated;
-pub(crate) use record::OwnKeysRecord;
 
 use crate::fallback::Fallback;
-use crate::fleet::Fleet;
-use crate::observed::{HostName, ObservedNode};
-use crate::plan::first_few;
-use crate::remote::HostAction;
+use crate::list::first_few;
+use crate::observed::ObservedNode;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct OldKeys {
@@ -81,17 +76,6 @@ impl OldKeys {
             KeyPart::Lines(numbers) => format!("{hash} {} {path}\n", comma_separated(numbers).replace(' ', "")),
         };
         self.files.iter().map(line).collect()
-    }
-}
-
-impl Fleet {
-    /// Renames a node's old keystores, and comments out the keys among its variables. The host notes that under `cluster_id`.
-    pub(crate) async fn set_aside(&self, name: &str, keys: &OldKeys, cluster_id: &str) -> Result<()> {
-        let action = HostAction::SetAside { cluster_id, service: self.service_of(name), name };
-        let facts = [("old-keys".to_owned(), keys.host_list().into_bytes())].into();
-        let sent = self.host(&HostName::Node(name.to_owned()))?.send(action, &FileChanges::new(), &facts).await;
-        sent.map(drop)
-            .with_context(|| format!("{name} must lose {}, and Ollin could not set that aside", first_few(&keys.places())))
     }
 }
 

@@ -12,8 +12,9 @@ mod tests;
 
 use clap::{Args, ValueEnum};
 use ollin_schema::CommandRefused;
+pub(crate) use refusals::require_cluster;
 use serde::Serialize;
-pub(crate) use step::{ApplyStep, first_few, records_for};
+pub(crate) use step::{ApplyStep, records_for};
 
 use crate::examination::ExaminedHosts;
 use crate::observed::{HostName, Observed};

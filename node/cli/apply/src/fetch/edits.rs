@@ -10,8 +10,8 @@ use ollin_text::comma_separated;
 
 use super::{Fetch, FetchScope};
 use crate::companion_files::COMPANION_SETTINGS;
+use crate::list::first_few;
 use crate::observed::{HostName, Installation, Observed};
-use crate::plan::first_few;
 use crate::record::{differing, digest, is_keystore, with_hashed_keys};
 
 /// The files on the hosts that count as edited.

@@ -20,63 +20,35 @@ mod limit;
 mod old_keys;
 mod progress;
 mod question;
+mod refusal;
 mod release;
 mod report;
 mod restored_table;
 mod retirement;
+mod state;
 mod steps;
 mod trial;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use alloy_primitives::Address;
 use anyhow::{Context, Result};
 pub use arguments::WayBackArgs;
 use checks::WayBackChecked;
 use limit::SlotsCleared;
 use ollin_client::CliError;
-use ollin_folder::source::{Destination, Files, RenderedCluster, SourceFolder, WayBackRecord};
+use ollin_folder::source::{Destination, SourceFolder};
 use ollin_node_table::{DatabaseSession, MarkedTable};
-use ollin_schema::{CommandRefused, RefusalCode};
+use ollin_schema::RefusalCode;
 pub use progress::WayBackProgress;
 pub(crate) use progress::{WAY_BACK_SUBJECT, way_back_findings};
 use release::SigningEnded;
 pub use report::WayBackReport;
+use state::WayBack;
 
-use super::order::{BackStep, BackWork, WayBackSteps, go_back};
-use super::stage::{BackStage, MoveStage};
-use crate::node_check::NodeChecks;
-use crate::observed::HostName;
-use crate::plan::ApplyFindings;
-use crate::probe::TableView;
+use super::order::{BackWork, WayBackSteps, go_back};
 use crate::session::FolderSession;
-use crate::setup::NodePresence;
 
 const RELEASED: &str = "An earlier run has released the keys, so the cluster signs no more";
-
-/// The state of one run.
-struct WayBack<'a> {
-    arguments: &'a WayBackArgs,
-    session: FolderSession,
-    rendered: RenderedCluster,
-    /// The stage at which this run has begun.
-    stage: MoveStage,
-    record: WayBackRecord,
-    /// False if a node has got another database than this copy of the folder has recorded.
-    knows_databases: bool,
-    /// The nodes' table, until it is unlocked.
-    table: Option<MarkedTable<'a>>,
-    /// The keystore of each node that will sign. It is empty for a node that keeps its own.
-    keystores: BTreeMap<String, Files>,
-    /// The attesters in each of those keystores that Ollin writes.
-    returned_keys: BTreeMap<String, BTreeSet<Address>>,
-    /// The URL and the role with which each node has reached the table.
-    databases: BTreeMap<String, TableView>,
-    findings: ApplyFindings,
-    /// The number of warnings that the question has shown.
-    shown_warnings: usize,
-}
 
 /// Runs the command in the current folder.
 ///
@@ -147,71 +119,4 @@ impl WayBackSteps for WayBack<'_> {
     async fn deliver(&mut self, cleared: SlotsCleared) -> Result<(), CliError> {
         Ok(self.deliver_files(cleared).await?)
     }
-}
-
-impl WayBack<'_> {
-    /// Checks whether this run would end the cluster's signing.
-    fn awaits_release(&self) -> bool {
-        matches!(BackWork::at(self.stage), BackWork::From(BackStep::Question | BackStep::Release))
-    }
-
-    /// Checks whether an earlier run has proven the same URLs for all nodes. A node that has failed since need not stop the others.
-    fn repeats_plan(&self) -> Result<bool> {
-        let folder = &self.session.folder;
-        Ok(self.is_resumed() && folder.history.way_back.is_some() && self.arguments.repeats_urls(&folder.before_move()?))
-    }
-
-    /// Goes on without a node that has failed a check, if that is safe. Returns `error` otherwise.
-    fn leave_out(&mut self, name: &str, error: anyhow::Error) -> Result<()> {
-        let node = &self.session.observed.nodes[name];
-        let stays_on_ollin = self.session.has_ollins_files(node)
-            && !self.session.runs_without_ollin(node)
-            && node.presence != NodePresence::Outdated;
-        // After a recovery, no companion reaches the cluster.
-        let is_released =
-            self.record.release.is_some() || (self.session.observed.cluster.is_some() && self.unreleased().is_empty());
-        let has_signing_stopped = is_released || !node.has_files_of(self.session.cluster_id());
-        if !stays_on_ollin || !self.repeats_plan()? || !has_signing_stopped {
-            return Err(error);
-        }
-        self.session.observed.nodes.remove(name);
-        self.session.observed.unreachable.insert(HostName::Node(name.to_owned()), format!("{error:#}"));
-        Ok(())
-    }
-
-    /// Checks whether an earlier run has got the operator's word.
-    fn is_resumed(&self) -> bool {
-        self.stage.back().is_some_and(|stage| stage != BackStage::Intended)
-    }
-
-    const fn was_created(&self) -> bool {
-        self.record.family.is_some()
-    }
-
-    const fn checks(&self) -> NodeChecks<'_> {
-        NodeChecks { session: &self.session, rendered: &self.rendered }
-    }
-
-    /// Returns a node's override or `node.env`, with the keystore that it has now. A probe thus gets no key.
-    fn staged_files(&self, name: &str, database_url: Option<&str>) -> Result<Files> {
-        let mut files = self.rendered.nodes[name].signing_files.clone();
-        files.extend(self.settings_file(name, database_url)?);
-        Ok(files)
-    }
-
-    fn settings_file(&self, name: &str, database_url: Option<&str>) -> Result<Files> {
-        self.session.folder.settings_without_ollin(name, &self.rendered.nodes[name], database_url)
-    }
-}
-
-fn is_recipient(destination: &Destination, node: &str) -> bool {
-    match destination {
-        Destination::Postgres => true,
-        Destination::Node(only) => only == node,
-        Destination::AsBefore(nodes) => nodes.contains_key(node),
-    }
-}
-
-fn refusal(message: impl Into<String>) -> CommandRefused {
-    CommandRefused::new(RefusalCode::WayBack, message)
 }

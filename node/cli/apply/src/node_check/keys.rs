@@ -12,8 +12,8 @@ use ollin_text::counted;
 
 use super::{NodeChecks, REPAIR_HOST};
 use crate::finding::{CheckTopic, Finding};
+use crate::list::first_few;
 use crate::observed::ObservedNode;
-use crate::plan::first_few;
 use crate::probe::{NodeState, ProbeRequest};
 
 const LOST_REMEDY: &str =

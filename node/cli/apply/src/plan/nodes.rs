@@ -7,7 +7,8 @@ use ollin_folder::source::logins::{login_keys, secrets};
 use ollin_folder::source::{HOST_OVERRIDE_FILE, OVERRIDE_FILE, is_generated_override};
 use ollin_text::counted;
 
-use super::{ApplyFindings, ApplyStep, Planner, first_few};
+use super::{ApplyFindings, ApplyStep, Planner};
+use crate::list::first_few;
 use crate::observed::{HostName, ObservedNode};
 use crate::record::is_keystore;
 use crate::wanted::{FileScope, RunPurpose};

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
+use ollin_client::ReplicaHealth;
 use ollin_folder::source::logins::{login_keys, secrets};
 use ollin_folder::source::{AppliedFolder, ApplyHistory, OVERRIDE_FILE};
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
-use super::step::first_few;
 use super::{AcceptWord, Planner};
 use crate::companion_files::{COMPANION_SETTINGS, companion_setting};
-use crate::health::ReplicaHealth;
+use crate::list::first_few;
 use crate::observed::{HostName, Observed, ObservedNode, ObservedReplica, settings_in};
 use crate::record::is_keystore;
 use crate::wanted::FileScope;
@@ -32,52 +32,47 @@ fn require_none<T: std::fmt::Display + Ord>(
     if culprits.is_empty() { Ok(()) } else { Err(CommandRefused::new(code, message(first_few(&culprits)))) }
 }
 
-impl Observed {
-    /// Refuses hosts that have another cluster's files, or another replica's.
-    pub(crate) fn require_cluster(&self, cluster_id: &str, history: &ApplyHistory) -> Result<(), CommandRefused> {
-        let own_ids = Vec::from_iter(history.retired_clusters.iter().map(String::as_str).chain([cluster_id]));
-        for (id, replica) in &self.replicas {
-            let ids = replica
-                .cluster_ids
-                .iter()
-                .filter(|other| !own_ids.contains(&other.as_str()))
-                .map(|other| format!("cluster {other}"));
-            let number = settings_in(&replica.host.files).remove("OLLIN_REPLICA_ID").filter(|other| *other != id.to_string());
-            require_none(RefusalCode::OtherCluster, ids.chain(number.map(|other| format!("replica {other}"))), |other| {
-                format!(
-                    "the host of replica {id} in cluster {cluster_id} has the files of {other}: correct its `ssh`, or after \
-                     `cluster recover` add `--accept recovered`"
-                )
-            })?;
-        }
-        self.require_retired_replicas_stopped(history)?;
-        let nodes = self.nodes.iter().filter(|(_, node)| {
-            node.host.files.contains_key(COMPANION_SETTINGS) && !own_ids.iter().any(|id| node.has_companion_of(id))
-        });
-        require_none(RefusalCode::OtherCluster, nodes.map(|(name, _)| name), |names| {
+/// Refuses hosts that have another cluster's files, or another replica's.
+pub(crate) fn require_cluster(observed: &Observed, cluster_id: &str, history: &ApplyHistory) -> Result<(), CommandRefused> {
+    let own_ids = Vec::from_iter(history.retired_clusters.iter().map(String::as_str).chain([cluster_id]));
+    for (id, replica) in &observed.replicas {
+        let ids =
+            replica.cluster_ids.iter().filter(|other| !own_ids.contains(&other.as_str())).map(|other| format!("cluster {other}"));
+        let number = settings_in(&replica.host.files).remove("OLLIN_REPLICA_ID").filter(|other| *other != id.to_string());
+        require_none(RefusalCode::OtherCluster, ids.chain(number.map(|other| format!("replica {other}"))), |other| {
             format!(
-                "the companion of {names} belongs to another cluster: check `ssh` and `folder` in cluster.toml, or after \
-                 `cluster recover` add `--accept recovered`"
+                "the host of replica {id} in cluster {cluster_id} has the files of {other}: correct its `ssh`, or after \
+                     `cluster recover` add `--accept recovered`"
             )
-        })
+        })?;
     }
+    require_retired_replicas_stopped(observed, history)?;
+    let nodes = observed.nodes.iter().filter(|(_, node)| {
+        node.host.files.contains_key(COMPANION_SETTINGS) && !own_ids.iter().any(|id| node.has_companion_of(id))
+    });
+    require_none(RefusalCode::OtherCluster, nodes.map(|(name, _)| name), |names| {
+        format!(
+            "the companion of {names} belongs to another cluster: check `ssh` and `folder` in cluster.toml, or after \
+                 `cluster recover` add `--accept recovered`"
+        )
+    })
+}
 
-    /// Refuses while a replica that `cluster recover` has given up could sign. Later, one alone must not hold up the other hosts.
-    fn require_retired_replicas_stopped(&self, history: &ApplyHistory) -> Result<(), CommandRefused> {
-        let has_old_companion =
-            self.nodes.values().any(|node| history.retired_clusters.iter().any(|id| node.has_companion_of(id)));
-        let is_recovering = self.cluster.is_none() || has_old_companion;
-        let running = self.replicas.iter().filter(|(_, replica)| replica.host.is_running && replica.is_retired(history));
-        let dangerous = running.filter(|(_, replica)| is_recovering || replica.health >= Some(ReplicaHealth::Voting));
-        require_none(RefusalCode::OtherCluster, dangerous.map(|(id, _)| HostName::Replica(*id)), |names| {
-            format!("the cluster that was given up still runs at {names}, which can get your stake slashed: stop it for good")
-        })
-    }
+/// Refuses while a replica that `cluster recover` has given up could sign. Later, one alone must not hold up the other hosts.
+fn require_retired_replicas_stopped(observed: &Observed, history: &ApplyHistory) -> Result<(), CommandRefused> {
+    let has_old_companion =
+        observed.nodes.values().any(|node| history.retired_clusters.iter().any(|id| node.has_companion_of(id)));
+    let is_recovering = observed.cluster.is_none() || has_old_companion;
+    let running = observed.replicas.iter().filter(|(_, replica)| replica.host.is_running && replica.is_retired(history));
+    let dangerous = running.filter(|(_, replica)| is_recovering || replica.health >= Some(ReplicaHealth::Voting));
+    require_none(RefusalCode::OtherCluster, dangerous.map(|(id, _)| HostName::Replica(*id)), |names| {
+        format!("the cluster that was given up still runs at {names}, which can get your stake slashed: stop it for good")
+    })
 }
 
 impl Planner<'_> {
     pub(super) fn check(self) -> Result<(), CommandRefused> {
-        self.observed.require_cluster(&self.wanted.cluster_id, &self.wanted.history)?;
+        require_cluster(self.observed, &self.wanted.cluster_id, &self.wanted.history)?;
         let newer =
             self.observed.hosts().filter(|(_, host)| !host.record.is_known_to(&self.wanted.history, &self.wanted.own_ids()));
         require_none(RefusalCode::StaleFolder, newer.map(|(name, _)| name), |names| {

@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_client::{NeededKey, StopRule, VoterState};
+use ollin_client::{NeededKey, ReplicaHealth, StopRule, VoterState};
 use ollin_folder::ClusterUse;
 use ollin_folder::source::logins::login_files;
 use ollin_schema::view::KeyRole;
 use ollin_text::counted;
 
-use super::step::first_few;
 use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
-use crate::health::ReplicaHealth;
+use crate::list::first_few;
 use crate::observed::{HostName, ObservedCluster, ObservedHalt, ObservedMember, ObservedReplica, settings_in};
 use crate::record::{differing, is_keystore};
 use crate::wanted::{FileScope, RunPurpose};

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use alloy_primitives::Address;
+use ollin_client::ReplicaHealth;
 use ollin_text::{comma_separated, counted};
 use serde::Serialize;
 
 use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS};
 use crate::fallback::Fallback;
-use crate::health::ReplicaHealth;
+use crate::list::first_few;
 use crate::observed::{HostName, Installation, Observed, PendingRestart};
 use crate::old_keys::OldKeys;
 use crate::record::{AppliedRecord, differing, is_keystore};
@@ -219,13 +220,6 @@ fn write_files(wanted: &Wanted, (name, scope): (&HostName, FileScope), paths: &B
     [_, host.record] = records_for(wanted, (name, scope), paths, host);
     host.files.retain(|path, _| !paths.contains(path));
     host.files.extend(files_for(&wanted.rendered, name, scope).into_iter().filter(|(path, _)| paths.contains(path)));
-}
-
-/// Lists a few names, and counts the others.
-pub(crate) fn first_few<T: fmt::Display>(names: &BTreeSet<T>) -> String {
-    const SHOWN: usize = 5;
-    let more = if names.len() > SHOWN { format!(" and {} more", names.len() - SHOWN) } else { String::new() };
-    comma_separated(names.iter().take(SHOWN)) + &more
 }
 
 impl fmt::Display for ApplyStep {

@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use ollin_client::ReplicaHealth;
 use ollin_folder::ClusterUse;
 use serde_json::json;
 
-use crate::health::ReplicaHealth;
 use crate::key_guard::KeysCleared;
 
 /// A call of the script that runs on a host. The script's function of the same name describes it.

@@ -8,9 +8,9 @@ use clap::{Args, ValueEnum};
 use ollin_console::address::AddressList;
 use ollin_folder::source::{BeforeMove, Destination, SourceFolder};
 
-use super::refusal;
+use super::refusal::refusal;
+use crate::list::first_few;
 use crate::migrate::order::RunMode;
-use crate::plan::first_few;
 
 /// The arguments of `ollin cluster migrate-back`.
 #[derive(Debug, Args)]

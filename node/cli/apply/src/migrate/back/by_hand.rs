@@ -5,7 +5,7 @@ use ollin_console::errln;
 use ollin_folder::source::FileChanges;
 use ollin_text::counted;
 
-use super::WayBack;
+use super::state::WayBack;
 
 impl WayBack<'_> {
     /// Records the way back, and releases the keys if a quorum can. Retiring the replicas ends the signing in any case.

@@ -11,11 +11,12 @@ use ollin_node_table::MarkedTable;
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use super::decision::{first_record, forget_retired_hosts};
-use super::{WayBack, is_recipient, refusal};
+use super::refusal::refusal;
+use super::state::{WayBack, is_recipient};
 use crate::finding::{Finding, FindingVerdict};
+use crate::list::first_few;
 use crate::migrate::order::BackWork;
 use crate::observed::{HostName, Installation, ObservedNode};
-use crate::plan::first_few;
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
 use crate::record::{differing, is_keystore, with_hashed_keys};
 use crate::report::SecretFilter;

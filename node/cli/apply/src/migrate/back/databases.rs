@@ -5,7 +5,8 @@ use futures::future::join_all;
 use ollin_folder::source::{Files, WayBackStage};
 use ollin_node_table::TableMark;
 
-use super::{WayBack, refusal};
+use super::refusal::refusal;
+use super::state::WayBack;
 use crate::finding::FindingVerdict;
 use crate::observed::ObservedNode;
 use crate::probe::{NodeState, ProbeRequest, TableView};

@@ -6,11 +6,13 @@ use alloy_primitives::Address;
 use anyhow::{Context, Result, ensure};
 use ollin_folder::source::{BeforeMove, Destination, WayBackRecord, WayBackStage};
 
-use super::{WayBack, WayBackArgs, refusal};
+use super::arguments::WayBackArgs;
+use super::refusal::refusal;
+use super::state::WayBack;
 use crate::migrate::order::BackWork;
 use crate::migrate::stage::BackStage;
 use crate::observed::ObservedNode;
-use crate::plan::ApplyFindings;
+use crate::plan::{ApplyFindings, require_cluster};
 use crate::session::FolderSession;
 
 impl<'a> WayBack<'a> {
@@ -23,7 +25,7 @@ impl<'a> WayBack<'a> {
         let runs = session.require_current_copy()?;
         let knows_databases = knows_databases(&session)?;
         forget_retired_hosts(&mut session);
-        session.observed.require_cluster(session.cluster_id(), &session.folder.history)?;
+        require_cluster(&session.observed, session.cluster_id(), &session.folder.history)?;
         let rendered = session.render().await?;
         let as_before = if earlier.is_none() && session.observed.cluster.is_none() {
             // The attesters of a node that has left cluster.toml would sign nowhere.

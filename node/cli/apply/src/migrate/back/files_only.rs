@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use ollin_folder::source::{Destination, HOST_OVERRIDE_FILE, OVERRIDE_FILE, SourceFolder, WAY_BACK_FOLDER, WayBackRecord};
 
+use super::arguments::WayBackArgs;
+use super::refusal::refusal;
 use super::report::{WayBackReport, WayBackState};
-use super::{WayBackArgs, is_recipient, refusal};
+use super::state::is_recipient;
 use crate::plan::ApplyFindings;
 use crate::session::invalid_folder;
 

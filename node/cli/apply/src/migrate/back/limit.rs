@@ -12,8 +12,8 @@ use ollin_node_table::{Reopening, TableLock};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::RollupSummary;
 
-use super::WayBack;
 use super::release::SigningEnded;
+use super::state::WayBack;
 use crate::fleet::POLL_INTERVAL;
 use crate::migrate::stage::BackStage;
 use crate::migrate::text::{now, time_of_day};

@@ -6,7 +6,8 @@ use anyhow::Result;
 use ollin_console::errln;
 
 use super::arguments::WayBackWord;
-use super::{WayBack, refusal};
+use super::refusal::refusal;
+use super::state::WayBack;
 use crate::key_guard::{Attesters, HeldBack, KeyGuard, KeysCleared};
 use crate::observed::{HostName, Observed};
 use crate::old_keys::OldKeys;

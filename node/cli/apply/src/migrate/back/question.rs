@@ -6,11 +6,11 @@ use ollin_folder::source::Destination;
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::counted;
 
-use super::WayBack;
 use super::arguments::WayBackWord;
 use super::checks::WayBackChecked;
+use super::state::WayBack;
+use crate::list::first_few;
 use crate::migrate::text::{database_name, time_of_day};
-use crate::plan::first_few;
 use crate::session::confirm;
 
 /// The number of changed coinbases up to which each is named.

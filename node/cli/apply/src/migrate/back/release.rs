@@ -13,8 +13,8 @@ use ollin_schema::view::{AttesterSummary, RollupSummary};
 use ollin_schema::{DutiesRequest, DutiesResponse};
 use ollin_text::counted;
 
-use super::WayBack;
 use super::checks::WayBackChecked;
+use super::state::WayBack;
 use crate::fleet::POLL_INTERVAL;
 use crate::migrate::text::now;
 

@@ -10,7 +10,8 @@ use ollin_folder::source::{Destination, ReleaseLimits, SLOTS_AHEAD};
 use ollin_node_table::{DatabaseSession, MarkedTable, TableLock};
 use ollin_protocol::units::Slot;
 
-use super::{WayBack, refusal};
+use super::refusal::refusal;
+use super::state::WayBack;
 use crate::migrate::text::{database_name, now};
 
 const BY_HAND: &str = "unlock it with steps 3 and 4 of \"Without a quorum\" in docs/go-back.md";

@@ -4,8 +4,8 @@ use futures::future::join_all;
 use ollin_console::errln;
 use ollin_folder::source::{FileChanges, Standing, WayBackRecord, WayBackStage};
 
-use super::WayBack;
 use super::report::{WayBackReport, WayBackState};
+use super::state::WayBack;
 use crate::observed::{HostName, ObservedNode};
 use crate::remote::{HostAction, HostFact};
 use crate::report::SecretFilter;

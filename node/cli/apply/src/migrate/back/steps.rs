@@ -5,8 +5,8 @@ use futures::future::join_all;
 use ollin_console::errln;
 use ollin_folder::source::{Destination, FileChanges, Files, OVERRIDE_FILE, WayBackRecord, WayBackStage, node_variables};
 
-use super::WayBack;
 use super::limit::SlotsCleared;
+use super::state::WayBack;
 use crate::execute::record_files;
 use crate::key_guard::KeysCleared;
 use crate::observed::{HostName, Installation};

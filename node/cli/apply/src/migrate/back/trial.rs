@@ -9,8 +9,9 @@ use ollin_console::errln;
 use ollin_folder::source::{Destination, WayBackStage};
 use ollin_schema::view::ClusterStatus;
 
+use super::refusal::refusal;
 use super::release::slot_times;
-use super::{WayBack, refusal};
+use super::state::WayBack;
 use crate::fleet::POLL_INTERVAL;
 use crate::migrate::text::now;
 

@@ -8,8 +8,10 @@ use ollin_console::errln;
 use ollin_node_table::{MarkedTable, TableMark};
 use ollin_schema::{CommandRefused, RefusalCode};
 
-use super::{CheckPass, NodeMove, replicas};
+use super::replicas;
+use super::state::{CheckPass, NodeMove};
 use crate::arguments::ApplyArgs;
+use crate::command::apply_to_hosts;
 use crate::finding::{Finding, FindingVerdict};
 use crate::node_release::rehearse_nodes;
 use crate::report::SecretFilter;
@@ -31,7 +33,7 @@ impl NodeMove<'_> {
             self.announce("Checking that each node is stopped, or signs through this table.");
             self.require_safe(mark).await?;
         }
-        let report = self.session.apply(&ApplyArgs::for_move().as_dry_run()).await?;
+        let report = apply_to_hosts(&mut self.session, &ApplyArgs::for_move().as_dry_run()).await?;
         if report.has_steps() || report.exit_code() != 0 {
             errln!("{report}");
             bail!(CommandRefused::new(RefusalCode::NotApplied, "the hosts are not ready: run `ollin cluster apply` first"));

@@ -7,11 +7,12 @@ use ollin_console::errln;
 use ollin_node_table::TableMark;
 use ollin_schema::{CommandRefused, RefusalCode};
 
-use super::NodeMove;
+use super::state::NodeMove;
 use crate::fallback::Fallback;
 use crate::key_guard::KeyGuard;
+use crate::list::first_few;
 use crate::observed::{Observed, ObservedNode};
-use crate::plan::{ApplyStep, first_few};
+use crate::plan::ApplyStep;
 use crate::report::SecretFilter;
 use crate::wanted::Wanted;
 

@@ -11,8 +11,8 @@ use serde_json::json;
 
 use crate::doctor::examine_replica;
 use crate::finding::{CheckTopic, Finding, FindingVerdict};
+use crate::list::first_few;
 use crate::node_check::NodeChecks;
-use crate::plan::first_few;
 use crate::probe::{NodeState, ProbeReply, ProbeRequest};
 
 /// Returns a failure if the created cluster could not sign, and otherwise a warning for each replica that could not.

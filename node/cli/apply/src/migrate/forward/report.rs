@@ -7,7 +7,7 @@ use ollin_node_table::DryRunReport;
 use ollin_schema::{ClusterCreated, RefusalExit};
 use serde_json::{Value, json};
 
-use super::NodeMove;
+use super::state::NodeMove;
 use crate::migrate::order::MoveOutcome;
 use crate::report::ApplyReport;
 

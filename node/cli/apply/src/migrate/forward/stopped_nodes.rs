@@ -6,7 +6,7 @@ use ollin_console::errln;
 use ollin_schema::{AcceptedRisk, RefusalCode};
 
 use super::checks::MoveChecked;
-use super::{MoveAgreed, NodeMove};
+use super::state::{MoveAgreed, NodeMove};
 use crate::arguments::ApplyArgs;
 use crate::execute::StepExecutor;
 use crate::migrate::order::MoveSteps;

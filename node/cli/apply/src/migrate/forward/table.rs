@@ -16,7 +16,7 @@ use ollin_schema::RefusalCode;
 use ollin_text::{comma_separated, counted};
 
 use super::checks::MoveChecked;
-use super::{CheckPass, MoveAgreed, NodeMove};
+use super::state::{CheckPass, MoveAgreed, NodeMove};
 use crate::migrate::order::MoveSteps;
 use crate::migrate::text::database_name;
 

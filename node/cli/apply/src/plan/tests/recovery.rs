@@ -1,11 +1,11 @@
 //! Checks the steps after `cluster recover` has made replica 3 the only member.
 
+use ollin_client::ReplicaHealth;
 use ollin_folder::source::{Standing, env_file};
 use ollin_schema::CommandRefused;
 
 use super::model::HostsModel;
 use crate::companion_files::COMPANION_SETTINGS;
-use crate::health::ReplicaHealth;
 use crate::observed::{HostName, Observed};
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Consent, Planner};
 
