@@ -8,19 +8,18 @@ mod recover;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
+pub(crate) use leadership::{AdminAccess, DrainArgs, ProceedWithoutArgs, TransferArgs, UpgradeArgs};
+pub(crate) use members::{
+    AddMemberArgs, DiscardArgs, MemberArgs, MembersCommand, MembershipOptions, NewReplicaArgs, ReplaceArgs,
+};
 use ollin_console::address::AddressList;
 use ollin_console::path::PathArgument;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::AcceptedRisk;
+pub(crate) use recover::RecoverArgs;
 use reqwest::Url;
 use rustls::pki_types::{InvalidDnsNameError, ServerName};
-
-pub(crate) use leadership::{AdminAccess, DrainArgs, ProceedWithoutArgs, TransferArgs, UpgradeArgs};
-pub(crate) use members::{
-    AddMemberArgs, DiscardArgs, MemberArgs, MembersCommand, MembershipOptions, NewReplicaArgs, ReplaceArgs,
-};
-pub(crate) use recover::RecoverArgs;
 
 /// An operator's command, as parsed from the command line.
 #[derive(Debug, Subcommand)]
@@ -81,9 +80,9 @@ pub struct ClusterStatusArgs {
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Bring the hosts in line with the folder of `cluster init`, over SSH and while the cluster keeps signing
-    Apply(ollin_apply::ApplyArgs),
+    Apply(ollin_apply::arguments::ApplyArgs),
     /// Show the end of a replica's or a companion's log, in the cluster's folder
-    Logs(ollin_apply::LogsArgs),
+    Logs(ollin_hosts::LogsArgs),
     /// Add a host or an official node to the folder of `cluster init`, or change a host's address, and print the remaining steps
     Extend(ollin_folder::ExtendArgs),
     /// Transfer leadership to another replica. The hand-over waits for a point in the slot at which no step is half done
@@ -98,7 +97,7 @@ pub enum ClusterCommand {
     /// Move official nodes to Ollin: check them, lock and import their table if they have one, and create the cluster
     Migrate(duties::MigrateArgs),
     /// Return the official nodes to PostgreSQL, or one node to its own keys, and retire the cluster
-    MigrateBack(ollin_apply::WayBackArgs),
+    MigrateBack(ollin_migrate::WayBackArgs),
     /// Create the cluster. Run this once, against the admin port of one running replica
     Create(CreateArgs),
     /// Generate the certificates and the cluster.json for new replicas

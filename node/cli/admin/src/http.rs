@@ -9,19 +9,19 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use ollin_apply::WayBackProgress;
 use ollin_console::address::AddressList;
 use ollin_console::{out, outln, output, secret};
 use ollin_folder::source::SourceFolder;
+use ollin_migrate::WayBackProgress;
 use ollin_schema::view::{ClusterStatus, not_created_message};
 use ollin_schema::{CompanionSetup, CreateRequest, RefusalCode};
 use serde::Serialize;
+use target::TargetPort;
+pub(crate) use target::{AdminConnection, connect, uses_folder};
 
 use crate::cli::{ClusterStatusArgs, CreateArgs};
 use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode, Verbosity};
-use target::TargetPort;
-pub(crate) use target::{AdminConnection, connect, uses_folder};
 
 /// The number of attesters up to which `ollin cluster create` prints their addresses.
 const MAX_NAMED_ATTESTERS: usize = 5;

@@ -4,17 +4,19 @@ use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitCode;
 
-use ollin_apply::{ApplyArgs, FolderDiagnosis, LogsArgs};
+use ollin_apply::arguments::ApplyArgs;
 use ollin_console::outln;
 use ollin_folder::source::SourceFolder;
 use ollin_folder::{ExtendArgs, InitArgs};
+use ollin_hosts::LogsArgs;
+use ollin_migrate::FolderDiagnosis;
 use ollin_schema::RefusalCode;
 use serde::Serialize;
 
 use crate::refusal::{CliError, exit};
 
 pub(crate) async fn run(arguments: &InitArgs) -> ExitCode {
-    let written = async { ollin_folder::run(arguments, ollin_apply::read_nodes(arguments).await?).await };
+    let written = async { ollin_folder::run(arguments, ollin_hosts::read_nodes(arguments).await?).await };
     print(written.await, arguments.json)
 }
 
@@ -23,12 +25,12 @@ pub(crate) async fn extend(arguments: &ExtendArgs) -> ExitCode {
 }
 
 pub(crate) async fn apply(arguments: &ApplyArgs) -> ExitCode {
-    let printed = ollin_apply::run(arguments).await.inspect(|report| print_report(report, arguments.json));
+    let printed = ollin_apply::command::run(arguments).await.inspect(|report| print_report(report, arguments.json));
     exit(arguments.json, printed.map(|report| report.exit_code().into()).map_err(CliError::from))
 }
 
 pub(crate) async fn logs(arguments: &LogsArgs) -> ExitCode {
-    let printed = ollin_apply::read_log(arguments).await.inspect(|log| outln!("{}", log.trim_end()));
+    let printed = ollin_hosts::read_log(arguments).await.inspect(|log| outln!("{}", log.trim_end()));
     exit(false, printed.map(|_| ExitCode::SUCCESS).map_err(CliError::from))
 }
 

@@ -10,13 +10,12 @@ mod publishers;
 #[cfg(test)]
 mod tests;
 
-use ollin_apply::WayBackProgress;
-use ollin_schema::view::{ClusterStatus, DutyName, HealthVerdict, LeaderChange, OfficialNodesSection, WarningCode};
-use ollin_text::counted;
-
 pub(crate) use attesters::render_attesters;
 use builder::StatusTextBuilder;
 pub(crate) use duties::render_next_duties;
+use ollin_migrate::WayBackProgress;
+use ollin_schema::view::{ClusterStatus, DutyName, HealthVerdict, LeaderChange, OfficialNodesSection, WarningCode};
+use ollin_text::counted;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ColourMode {

@@ -48,11 +48,11 @@ pub struct ApplyArgs {
 
 impl ApplyArgs {
     /// Makes the run ask before any step other than giving a node its first files.
-    pub(crate) fn asking_beyond_the_move(self) -> Self {
+    pub fn asking_beyond_the_move(self) -> Self {
         Self { yes: false, ..self }
     }
 
-    pub(crate) fn accepting(mut self, word: Option<AcceptWord>) -> Self {
+    pub fn accepting(mut self, word: Option<AcceptWord>) -> Self {
         self.consent.accept.extend(word);
         self
     }
@@ -61,16 +61,16 @@ impl ApplyArgs {
         self.fetch || self.fetch_keys
     }
 
-    pub(crate) fn timeout(&self) -> Duration {
+    pub fn timeout(&self) -> Duration {
         Duration::from_secs(self.timeout.into())
     }
 
-    pub(crate) fn as_dry_run(&self) -> Self {
+    pub fn as_dry_run(&self) -> Self {
         Self { dry_run: true, ..self.clone() }
     }
 
     /// Returns the arguments of `ollin cluster apply --yes` as a part of the move.
-    pub(crate) fn for_move() -> Self {
+    pub fn for_move() -> Self {
         Self {
             out: None,
             dry_run: false,

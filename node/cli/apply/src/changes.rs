@@ -13,20 +13,20 @@ use futures::future::join_all;
 use ollin_console::secret::hide_keys;
 use ollin_folder::source::logins::secrets;
 use ollin_folder::source::{Files, RenderedCluster, env_file, node_variables, text_of};
+use ollin_hosts::fleet::Fleet;
+use ollin_hosts::observed::{HostName, Installation, Observed, settings_in};
+use ollin_hosts::record::is_keystore;
+use ollin_hosts::release::LocalRelease;
+use ollin_hosts::ssh::last_lines;
 use ollin_keystore::document::{KeystoreFolder, KeystoreTable};
 use serde::Serialize;
 
-use crate::fleet::Fleet;
-use crate::observed::{HostName, Installation, Observed, settings_in};
 use crate::plan::ApplyStep;
-use crate::record::is_keystore;
-use crate::release::LocalRelease;
-use crate::ssh::last_lines;
 use crate::wanted::{FileScope, files_for};
 
 /// The changes of a run, each with the hosts that get it.
 #[derive(Debug, Default)]
-pub(crate) struct Changes(BTreeMap<Change, BTreeSet<HostName>>);
+pub struct Changes(BTreeMap<Change, BTreeSet<HostName>>);
 
 /// A change that a run of `apply` makes. No variant holds a secret, or a setting's value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -6,24 +6,24 @@ use std::time::Instant;
 use anyhow::{Result, bail, ensure};
 use ollin_console::errln;
 use ollin_folder::source::{DESCRIPTION_FILE, RenderedCluster, SourceFolder, Standing};
+use ollin_hosts::examination::ExaminedHosts;
+use ollin_hosts::examination::cache::BypassCache;
+use ollin_hosts::fleet::{POLL_INTERVAL, SETTLING_TIMEOUT};
+use ollin_hosts::observed::HostName;
+use ollin_hosts::record::new_run_id;
+use ollin_hosts::release::LocalRelease;
+use ollin_hosts::session::{FolderSession, confirm, invalid_folder};
+use ollin_hosts::stage::{ApplyScope, moved_back};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;
 use crate::changes::Comparison;
-use crate::examination::ExaminedHosts;
-use crate::examination::cache::BypassCache;
 use crate::execute::{AccessLost, StepExecutor};
 use crate::fetch::{Fetch, FetchScope};
-use crate::fleet::{POLL_INTERVAL, SETTLING_TIMEOUT};
-use crate::migrate::repair::{forget_release, purpose_of_run};
-use crate::migrate::stage::{ApplyScope, moved_back};
-use crate::observed::HostName;
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner, require_cluster};
-use crate::record::new_run_id;
 use crate::recovery::{follow_recovery, is_recorded_as_retired};
-use crate::release::LocalRelease;
+use crate::repair::{forget_release, purpose_of_run};
 use crate::report::{ApplyReport, SecretFilter, numbered};
-use crate::session::{FolderSession, confirm, invalid_folder};
 use crate::wanted::{RunPurpose, Wanted};
 
 /// A run of `cluster apply`, from the moment at which it holds the hosts' locks.
@@ -67,7 +67,7 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
 }
 
 /// Brings the hosts in line with the folder, or fetches from them.
-pub(crate) async fn apply_to_hosts(session: &mut FolderSession, arguments: &ApplyArgs) -> Result<ApplyReport> {
+pub async fn apply_to_hosts(session: &mut FolderSession, arguments: &ApplyArgs) -> Result<ApplyReport> {
     let is_described = session.folder.root().join(DESCRIPTION_FILE).exists();
     let only_fetches = arguments.only_fetches();
     // Retired hosts may belong to a new cluster by now, which the following checks would report instead.

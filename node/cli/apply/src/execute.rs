@@ -13,41 +13,41 @@ use ollin_client::ReplicaHealth;
 use ollin_console::errln;
 use ollin_folder::source::{FileChanges, Files, RenderedCluster};
 use ollin_folder::{ClusterUse, OLLIN_SCRIPT};
+use ollin_hosts::companion_files::COMPANION_HOSTS;
+use ollin_hosts::fleet::{Fleet, POLL_INTERVAL};
+use ollin_hosts::health::fault;
+use ollin_hosts::key_guard::{KeyGuard, KeysCleared};
+use ollin_hosts::observed::{HostName, Observed};
+use ollin_hosts::record::{AppliedRecord, ReachedHosts};
+use ollin_hosts::release::LocalRelease;
+use ollin_hosts::remote::{HostAction, HostFact, HostFlag};
+use ollin_hosts::setup::ListChange;
+use ollin_hosts::ssh::last_lines;
 use ollin_schema::{AcceptedRisk, AddAttestersRequest, DropInRequest, DutiesRequest, NodeDrainAction};
 
-use crate::companion_files::COMPANION_HOSTS;
-use crate::fleet::{Fleet, POLL_INTERVAL};
-use crate::health::fault;
-use crate::key_guard::{KeyGuard, KeysCleared};
-use crate::observed::{HostName, Observed};
 use crate::plan::{ApplyStep, records_for};
-use crate::record::{AppliedRecord, ReachedHosts};
-use crate::release::LocalRelease;
-use crate::remote::{HostAction, HostFact, HostFlag};
 use crate::report::SecretFilter;
-use crate::setup::ListChange;
-use crate::ssh::last_lines;
 use crate::wanted::{FileScope, Wanted, files_for};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The inputs of one step.
-pub(crate) struct StepExecutor<'a> {
-    pub(crate) fleet: &'a Fleet,
-    pub(crate) wanted: &'a Wanted,
+pub struct StepExecutor<'a> {
+    pub fleet: &'a Fleet,
+    pub wanted: &'a Wanted,
     /// The hosts' files with their real keys.
-    pub(crate) rendered: &'a RenderedCluster,
-    pub(crate) observed: &'a Observed,
-    pub(crate) guard: KeyGuard<'a>,
-    pub(crate) release: Option<&'a LocalRelease>,
-    pub(crate) run: &'a str,
+    pub rendered: &'a RenderedCluster,
+    pub observed: &'a Observed,
+    pub guard: KeyGuard<'a>,
+    pub release: Option<&'a LocalRelease>,
+    pub run: &'a str,
     /// The steps that this run has performed.
-    pub(crate) finished: &'a [ApplyStep],
-    pub(crate) timeout: Duration,
+    pub finished: &'a [ApplyStep],
+    pub timeout: Duration,
 }
 
 impl StepExecutor<'_> {
-    pub(crate) async fn execute(&self, step: &ApplyStep) -> Result<()> {
+    pub async fn execute(&self, step: &ApplyStep) -> Result<()> {
         match step {
             ApplyStep::SendRelease { host } => self.release.context("there is no release")?.send_to(self.fleet.host(host)?).await,
             ApplyStep::Deliver { host: host @ HostName::Replica(_), files, scope } => {
@@ -248,7 +248,7 @@ impl StepExecutor<'_> {
 }
 
 /// Returns the files from which the host's script takes its record during and after a change.
-pub(crate) fn record_files(records: [AppliedRecord; 2], run: &str) -> Result<Files> {
+pub fn record_files(records: [AppliedRecord; 2], run: &str) -> Result<Files> {
     let file =
         |(name, record): (&str, _)| Ok((name.to_owned(), serde_json::to_vec(&AppliedRecord { run: run.to_owned(), ..record })?));
     ["record-during", "record-after"].into_iter().zip(records).map(file).collect()

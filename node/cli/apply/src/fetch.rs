@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 use edits::EditedFiles;
 use ollin_folder::source::{AppliedFolder, DESCRIPTION_FILE, Files, SourceFolder, sha256};
+use ollin_hosts::fleet::Fleet;
+use ollin_hosts::list::first_few;
+use ollin_hosts::observed::{HostName, Installation, Observed};
+use ollin_hosts::record::{is_keystore, with_hashed_keys};
 use ollin_schema::{CommandRefused, RefusalCode};
 
-use crate::fleet::Fleet;
-use crate::list::first_few;
-use crate::observed::{HostName, Installation, Observed};
 use crate::plan::{AcceptWord, ApplyFindings, Consent, require_cluster};
-use crate::record::{is_keystore, with_hashed_keys};
 
 const UNDESCRIBED: &str = "this copy is outdated, and no replica that was read has the description of the newest one. Fetch while \
     all hosts can be reached. If 0.6.0 has applied that copy, apply it once with this release. If it is lost, add its hosts, \
@@ -167,7 +167,7 @@ fn files_by_hash(observed: &Observed) -> Files {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::AppliedRecord;
+    use ollin_hosts::record::AppliedRecord;
 
     /// Returns the record of the run with this number, which has applied this version of the folder.
     fn record(run: u8, version: &str) -> AppliedRecord {

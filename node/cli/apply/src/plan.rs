@@ -11,13 +11,14 @@ mod step;
 mod tests;
 
 use clap::{Args, ValueEnum};
+use ollin_hosts::examination::ExaminedHosts;
+use ollin_hosts::observed::{HostName, Observed};
 use ollin_schema::CommandRefused;
-pub(crate) use refusals::require_cluster;
+pub use refusals::require_cluster;
 use serde::Serialize;
-pub(crate) use step::{ApplyStep, records_for};
+pub use step::ApplyStep;
+pub(crate) use step::records_for;
 
-use crate::examination::ExaminedHosts;
-use crate::observed::{HostName, Observed};
 use crate::wanted::Wanted;
 
 /// The operator's permissions for steps that can do harm.
@@ -39,7 +40,7 @@ pub(crate) struct Consent {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum AcceptWord {
+pub enum AcceptWord {
     /// Nothing else signs with the new keys, so bind them
     Unheard,
     /// No official node signs without Ollin any more, so give the nodes Ollin's database
@@ -62,12 +63,12 @@ pub(crate) struct ApplyPlan {
 }
 
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct ApplyFindings {
+pub struct ApplyFindings {
     /// The reasons why some host cannot be brought up to date.
-    pub(crate) errors: Vec<String>,
+    pub errors: Vec<String>,
     /// The work that only the operator may do.
-    pub(crate) remaining: Vec<String>,
-    pub(crate) warnings: Vec<String>,
+    pub remaining: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The inputs of one decision.

@@ -2,9 +2,9 @@
 
 use anyhow::{Result, bail, ensure};
 use ollin_folder::source::SourceFolder;
+use ollin_hosts::observed::Observed;
 use ollin_schema::{CommandRefused, RefusalCode};
 
-use crate::observed::Observed;
 use crate::plan::{AcceptWord, Consent};
 
 const CLUSTER_FILE: &str = "cluster/cluster.json";

@@ -5,11 +5,11 @@ use std::fmt;
 
 use ollin_folder::source::RenderedCluster;
 use ollin_folder::source::logins::secrets;
+use ollin_hosts::observed::settings_in;
 use ollin_text::counted;
 use serde::Serialize;
 
 use crate::changes::Changes;
-use crate::observed::settings_in;
 use crate::plan::{ApplyFindings, ApplyStep};
 
 /// The exit code of a run that leaves work to the operator, such as a node's restart.
@@ -17,15 +17,15 @@ const EXIT_WORK_REMAINS: u8 = 5;
 
 #[derive(Debug, Default, Serialize)]
 pub struct ApplyReport {
-    pub(crate) dry_run: bool,
+    pub dry_run: bool,
     /// The steps that were performed, or in a dry run those that would be.
-    pub(crate) steps: Vec<ApplyStep>,
+    pub steps: Vec<ApplyStep>,
     /// The meaning of the planned steps.
-    pub(crate) changes: Changes,
+    pub changes: Changes,
     /// The files that this run changes in the operator's folder.
-    pub(crate) folder_changes: BTreeSet<String>,
+    pub folder_changes: BTreeSet<String>,
     #[serde(flatten)]
-    pub(crate) findings: ApplyFindings,
+    pub findings: ApplyFindings,
 }
 
 impl ApplyReport {
@@ -34,12 +34,12 @@ impl ApplyReport {
     }
 
     /// Adds work that only the operator can do.
-    pub(crate) fn add_task(&mut self, task: String) {
+    pub fn add_task(&mut self, task: String) {
         self.findings.remaining.push(task);
     }
 
     /// Checks whether there are steps that change more than a host's record.
-    pub(crate) fn has_steps(&self) -> bool {
+    pub fn has_steps(&self) -> bool {
         !self.steps.iter().all(ApplyStep::only_records)
     }
 }
@@ -61,7 +61,7 @@ impl fmt::Display for ApplyReport {
 }
 
 impl ApplyFindings {
-    pub(crate) fn exit_code(&self) -> u8 {
+    pub fn exit_code(&self) -> u8 {
         match (&self.errors[..], &self.remaining[..]) {
             ([], []) => 0,
             ([], _) => EXIT_WORK_REMAINS,
@@ -85,10 +85,10 @@ pub(crate) fn numbered(steps: &[ApplyStep]) -> String {
 }
 
 /// The secrets that a host's message may quote, for example from a file that Compose refuses.
-pub(crate) struct SecretFilter(BTreeSet<String>);
+pub struct SecretFilter(BTreeSet<String>);
 
 impl SecretFilter {
-    pub(crate) fn of(rendered: &RenderedCluster) -> Self {
+    pub fn of(rendered: &RenderedCluster) -> Self {
         let is_secret =
             |name: &str| ["KEY", "KEYS", "PIN", "PASSWORD", "SECRET", "HEADERS"].iter().any(|end| name.ends_with(end));
         let settings =
@@ -97,7 +97,7 @@ impl SecretFilter {
         Self(values.filter(|value| value.len() > 3).collect())
     }
 
-    pub(crate) fn hide(&self, message: &str) -> String {
+    pub fn hide(&self, message: &str) -> String {
         ollin_console::secret::hide_keys(&self.0.iter().fold(message.to_owned(), |text, secret| text.replace(secret, "<hidden>")))
     }
 }

@@ -6,33 +6,32 @@ use alloy_primitives::Address;
 use ollin_folder::source::{
     AppliedFolder, ApplyHistory, Description, Files, OVERRIDE_FILE, RenderedCluster, SourceFolder, Standing,
 };
-
-use crate::key_guard::Attesters;
-use crate::observed::{HostName, Observed, ObservedNode};
-use crate::record::{AppliedRecord, differing, is_keystore, with_hashed_keys};
+use ollin_hosts::key_guard::Attesters;
+use ollin_hosts::observed::{HostName, Observed, ObservedNode};
+use ollin_hosts::record::{AppliedRecord, differing, is_keystore, with_hashed_keys};
 
 #[derive(Clone)]
-pub(crate) struct Wanted {
-    pub(crate) cluster_id: String,
-    pub(crate) description: Description,
+pub struct Wanted {
+    pub cluster_id: String,
+    pub description: Description,
     /// Each replica's address in `cluster.json`.
-    pub(crate) addresses: BTreeMap<u64, String>,
-    pub(crate) history: ApplyHistory,
+    pub addresses: BTreeMap<u64, String>,
+    pub history: ApplyHistory,
     /// The description of the folder for the replicas' records.
-    pub(crate) folder: AppliedFolder,
+    pub folder: AppliedFolder,
     /// The hosts' files, with a hash in place of each keystore.
-    pub(crate) rendered: RenderedCluster,
+    pub rendered: RenderedCluster,
     /// The hash of the release on the operator's machine, if it has one.
-    pub(crate) release: Option<String>,
-    pub(crate) purpose: RunPurpose,
+    pub release: Option<String>,
+    pub purpose: RunPurpose,
     /// True if the folder has the files for a way back by hand.
-    pub(crate) has_way_back_files: bool,
+    pub has_way_back_files: bool,
     /// The attesters with which the move has seen each node.
-    pub(crate) attesters_before_move: BTreeMap<String, BTreeSet<Address>>,
+    pub attesters_before_move: BTreeMap<String, BTreeSet<Address>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RunPurpose {
+pub enum RunPurpose {
     Apply,
     /// The run is a part of `cluster migrate`, which has just explained why the nodes need a restart.
     Move,
@@ -44,7 +43,7 @@ pub(crate) enum RunPurpose {
 }
 
 impl Wanted {
-    pub(crate) fn new(folder: &SourceFolder, mut rendered: RenderedCluster, release: Option<String>) -> Self {
+    pub fn new(folder: &SourceFolder, mut rendered: RenderedCluster, release: Option<String>) -> Self {
         rendered.folder_files.clear();
         for files in rendered.replicas.values_mut().chain(rendered.nodes.values_mut().map(|node| &mut node.signing_files)) {
             *files = with_hashed_keys(files);
@@ -85,7 +84,7 @@ impl Wanted {
     }
 
     /// Returns the attesters for which a node can sign through the cluster only once it has all its files.
-    pub(crate) fn new_attesters(&self, name: &str, node: &ObservedNode) -> Attesters {
+    pub fn new_attesters(&self, name: &str, node: &ObservedNode) -> Attesters {
         let wanted = &self.rendered.nodes[name];
         if wanted.has_generated_keystore() {
             Attesters::These(&wanted.attesters - &node.host.record.accounts)
@@ -98,7 +97,7 @@ impl Wanted {
     }
 
     /// Returns the paths at which a node's host differs from the folder.
-    pub(crate) fn node_differences(&self, name: &str, scope: FileScope, node: &ObservedNode) -> BTreeSet<String> {
+    pub fn node_differences(&self, name: &str, scope: FileScope, node: &ObservedNode) -> BTreeSet<String> {
         let files = files_for(&self.rendered, &HostName::Node(name.to_owned()), scope);
         let has_keystore = files.keys().any(|path| is_keystore(path));
         let mut paths = differing(&files, &node.host.files);
@@ -130,7 +129,7 @@ impl Wanted {
     }
 
     /// Returns the addresses in a host's keystore.
-    pub(crate) fn accounts(&self, name: &HostName) -> BTreeSet<Address> {
+    pub fn accounts(&self, name: &HostName) -> BTreeSet<Address> {
         match name {
             HostName::Replica(_) => &self.rendered.attesters | &self.rendered.senders,
             HostName::Node(node) => &self.rendered.nodes[node].attesters | &self.rendered.nodes[node].publishers,
@@ -141,7 +140,7 @@ impl Wanted {
 /// The files that a node's host gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum FileScope {
+pub enum FileScope {
     /// The node's own settings and its keystore are left out.
     CompanionOnly,
     All,

@@ -148,7 +148,7 @@ pub struct ImportArgs {
 #[derive(Debug, Args)]
 pub struct MigrateArgs {
     #[command(flatten)]
-    pub(crate) order: ollin_apply::MoveArgs,
+    pub(crate) order: ollin_migrate::MoveArgs,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }

@@ -8,9 +8,9 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::error::ErrorKind;
-use ollin_apply::{WayBackArgs, create_cluster, raise_rules};
 use ollin_client::AdminClient;
 use ollin_console::{errln, outln};
+use ollin_migrate::{WayBackArgs, create_cluster, raise_rules};
 use ollin_schema::RefusalCode;
 use ollin_schema::view::LogPhase;
 use serde_json::json;
@@ -28,13 +28,13 @@ pub(crate) async fn run(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     if !uses_folder(admin.admin_url.as_ref()) {
         return move_by_hand(arguments).await;
     }
-    let report = ollin_apply::migrate(order, connect(admin)).await?;
+    let report = ollin_migrate::migrate(order, connect(admin)).await?;
     outln!("{}", if admin.json { report.to_json().to_string() } else { report.to_string() });
     Ok(report.exit_code().into())
 }
 
 pub(crate) async fn run_back(arguments: &WayBackArgs) -> Result<ExitCode, CliError> {
-    let report = ollin_apply::migrate_back(arguments).await?;
+    let report = ollin_migrate::migrate_back(arguments).await?;
     print_report(&report, arguments.json);
     Ok(report.exit_code().into())
 }

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use anyhow::{Result, anyhow, ensure};
-use ollin_apply::AdminTunnel;
 use ollin_client::{AdminClient, AdminKey};
 use ollin_folder::source::SourceFolder;
+use ollin_hosts::AdminTunnel;
 use reqwest::Url;
 
 use crate::cli::{AdminAccess, ClusterStatusArgs, parse_http_url};

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use ollin_hosts::observed::HostName;
 use ollin_text::{comma_separated, counted};
 
 use super::{Change, Changes};
-use crate::observed::HostName;
 
 /// The number of changes of one kind, at the same hosts, up to which each is shown.
 const MAX_LISTED: usize = 20;

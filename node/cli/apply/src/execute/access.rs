@@ -7,13 +7,13 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::future::join_all;
 use ollin_folder::source::logins::secrets;
 use ollin_folder::source::text_of;
+use ollin_hosts::companion_files::{COMPANION_HOSTS, COMPANION_SECRET};
+use ollin_hosts::companion_view::CompanionView;
+use ollin_hosts::probe::{NodeState, ProbeReply, ProbeRequest};
+use ollin_hosts::record::ReachedHosts;
 use serde::de::IgnoredAny;
 
 use super::StepExecutor;
-use crate::companion_files::{COMPANION_HOSTS, COMPANION_SECRET};
-use crate::companion_view::CompanionView;
-use crate::probe::{NodeState, ProbeReply, ProbeRequest};
-use crate::record::ReachedHosts;
 
 /// The longest wait for a changed companion to reach the replicas again. Its node may sign nothing meanwhile.
 const MAX_RECONNECT_TIME: Duration = Duration::from_secs(15);

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use ollin_folder::source::Files;
+use ollin_hosts::companion_files::reverted_files;
+use ollin_hosts::key_guard::KeysCleared;
+use ollin_hosts::observed::HostName;
+use ollin_hosts::record::AppliedRecord;
+use ollin_hosts::remote::{HostAction, HostFlag};
 
 use super::{StepExecutor, record_files};
-use crate::companion_files::reverted_files;
-use crate::key_guard::KeysCleared;
-use crate::observed::HostName;
 use crate::plan::ApplyStep;
-use crate::record::AppliedRecord;
-use crate::remote::{HostAction, HostFlag};
 
 /// The longest wait for a started companion. Its node signs nothing meanwhile.
 const MAX_START_TIME: Duration = Duration::from_secs(60);

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use ollin_folder::source::logins::secrets;
 use ollin_folder::source::{FileChanges, Files, Standing, must_be_equal, sha256};
+use ollin_hosts::companion_files::COMPANION_SETTINGS;
+use ollin_hosts::list::first_few;
+use ollin_hosts::observed::{HostName, Installation, Observed};
+use ollin_hosts::record::{differing, digest, is_keystore, with_hashed_keys};
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
 use super::{Fetch, FetchScope};
-use crate::companion_files::COMPANION_SETTINGS;
-use crate::list::first_few;
-use crate::observed::{HostName, Installation, Observed};
-use crate::record::{differing, digest, is_keystore, with_hashed_keys};
 
 /// The files on the hosts that count as edited.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,9 @@
 //! The rules that keep a node from starting with Ollin's settings while another may sign without them.
 
+use ollin_hosts::bypass::Bypass;
+use ollin_hosts::observed::ObservedNode;
+
 use super::{AcceptWord, ApplyFindings, Planner};
-use crate::bypass::Bypass;
-use crate::observed::ObservedNode;
 
 impl Planner<'_> {
     /// Checks whether a node must neither get Ollin's settings nor be told to start with them. The folder's note that the old

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use ollin_folder::source::logins::login_keys;
 use ollin_folder::source::{OVERRIDE_FILE, RenderedNode, node_variables};
+use ollin_hosts::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS, companion_image, companion_setting};
+use ollin_hosts::observed::{HostName, ObservedNode};
 
 use super::{ApplyStep, Planner};
-use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS, companion_image, companion_setting};
-use crate::observed::{HostName, ObservedNode};
 
 impl Planner<'_> {
     /// Returns the differences that take effect only when the node's running companion restarts.

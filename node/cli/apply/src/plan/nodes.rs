@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use ollin_folder::Runtime;
 use ollin_folder::source::logins::{login_keys, secrets};
 use ollin_folder::source::{HOST_OVERRIDE_FILE, OVERRIDE_FILE, is_generated_override};
+use ollin_hosts::list::first_few;
+use ollin_hosts::observed::{HostName, ObservedNode};
+use ollin_hosts::record::is_keystore;
 use ollin_text::counted;
 
 use super::{ApplyFindings, ApplyStep, Planner};
-use crate::list::first_few;
-use crate::observed::{HostName, ObservedNode};
-use crate::record::is_keystore;
 use crate::wanted::{FileScope, RunPurpose};
 
 impl<'a> Planner<'a> {

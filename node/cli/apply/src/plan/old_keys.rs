@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
+use ollin_hosts::fallback::{Fallback, fallback_finding};
+use ollin_hosts::key_guard::{Attesters, HeldBack, KeyGuard};
+use ollin_hosts::observed::ObservedNode;
+use ollin_hosts::record::is_keystore;
 
 use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
-use crate::fallback::{Fallback, fallback_finding};
-use crate::key_guard::{Attesters, HeldBack, KeyGuard};
-use crate::observed::ObservedNode;
-use crate::record::is_keystore;
 
 impl<'a> Planner<'a> {
     pub(crate) fn key_guard(self) -> KeyGuard<'a> {

@@ -6,14 +6,14 @@ use alloy_primitives::Address;
 use ollin_client::ReplicaHealth;
 use ollin_folder::source::logins::{login_keys, secrets};
 use ollin_folder::source::{AppliedFolder, ApplyHistory, OVERRIDE_FILE};
+use ollin_hosts::companion_files::{COMPANION_SETTINGS, companion_setting};
+use ollin_hosts::list::first_few;
+use ollin_hosts::observed::{HostName, Observed, ObservedNode, ObservedReplica, settings_in};
+use ollin_hosts::record::is_keystore;
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
 use super::{AcceptWord, Planner};
-use crate::companion_files::{COMPANION_SETTINGS, companion_setting};
-use crate::list::first_few;
-use crate::observed::{HostName, Observed, ObservedNode, ObservedReplica, settings_in};
-use crate::record::is_keystore;
 use crate::wanted::FileScope;
 
 /// The settings that other hosts rely on. A replica with another value looks healthy, so all would be changed in turn.
@@ -33,7 +33,7 @@ fn require_none<T: std::fmt::Display + Ord>(
 }
 
 /// Refuses hosts that have another cluster's files, or another replica's.
-pub(crate) fn require_cluster(observed: &Observed, cluster_id: &str, history: &ApplyHistory) -> Result<(), CommandRefused> {
+pub fn require_cluster(observed: &Observed, cluster_id: &str, history: &ApplyHistory) -> Result<(), CommandRefused> {
     let own_ids = Vec::from_iter(history.retired_clusters.iter().map(String::as_str).chain([cluster_id]));
     for (id, replica) in &observed.replicas {
         let ids =

@@ -6,13 +6,13 @@ use alloy_primitives::Address;
 use ollin_client::{NeededKey, ReplicaHealth, StopRule, VoterState};
 use ollin_folder::ClusterUse;
 use ollin_folder::source::logins::login_files;
+use ollin_hosts::list::first_few;
+use ollin_hosts::observed::{HostName, ObservedCluster, ObservedHalt, ObservedMember, ObservedReplica, settings_in};
+use ollin_hosts::record::{differing, is_keystore};
 use ollin_schema::view::KeyRole;
 use ollin_text::counted;
 
 use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
-use crate::list::first_few;
-use crate::observed::{HostName, ObservedCluster, ObservedHalt, ObservedMember, ObservedReplica, settings_in};
-use crate::record::{differing, is_keystore};
 use crate::wanted::{FileScope, RunPurpose};
 
 impl<'a> Planner<'a> {

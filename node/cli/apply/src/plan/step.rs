@@ -5,21 +5,21 @@ use std::fmt;
 
 use alloy_primitives::Address;
 use ollin_client::ReplicaHealth;
+use ollin_hosts::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS};
+use ollin_hosts::fallback::Fallback;
+use ollin_hosts::list::first_few;
+use ollin_hosts::observed::{HostName, Installation, Observed, PendingRestart};
+use ollin_hosts::old_keys::OldKeys;
+use ollin_hosts::record::{AppliedRecord, differing, is_keystore};
+use ollin_hosts::setup::ListChange;
 use ollin_text::{comma_separated, counted};
 use serde::Serialize;
 
-use crate::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS};
-use crate::fallback::Fallback;
-use crate::list::first_few;
-use crate::observed::{HostName, Installation, Observed, PendingRestart};
-use crate::old_keys::OldKeys;
-use crate::record::{AppliedRecord, differing, is_keystore};
-use crate::setup::ListChange;
 use crate::wanted::{FileScope, Wanted, files_for};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "action", rename_all = "snake_case")]
-pub(crate) enum ApplyStep {
+pub enum ApplyStep {
     SendRelease {
         host: HostName,
     },
@@ -178,7 +178,7 @@ impl ApplyStep {
     }
 
     /// Returns the host on which this step works.
-    pub(crate) fn host(&self) -> Option<HostName> {
+    pub fn host(&self) -> Option<HostName> {
         match self {
             Self::SendRelease { host } | Self::Deliver { host, .. } => Some(host.clone()),
             Self::Start { replica, .. } | Self::Restart { replica, .. } | Self::Confirm { replica } => {

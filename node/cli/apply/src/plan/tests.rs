@@ -10,12 +10,12 @@ mod repair;
 use alloy_primitives::Address;
 use model::{HostsModel, NODES, WRONG_SETTING};
 use ollin_client::{NeededKey, ReplicaHealth};
+use ollin_hosts::observed::{ObservedHalt, ObservedMember, ObservedReplica};
 use ollin_schema::view::KeyRole;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::*;
-use crate::observed::{ObservedHalt, ObservedMember, ObservedReplica};
 
 /// Lets the operator change the folder, or lets a host fail or recover.
 fn disturb(model: &mut HostsModel, random: &mut StdRng) {

@@ -1,10 +1,10 @@
 //! Checks that no node is brought onto Ollin beside one that may sign without it.
 
 use ollin_folder::source::{COMPANION_SETTINGS, OVERRIDE_FILE};
+use ollin_hosts::bypass::Bypass;
+use ollin_hosts::observed::{HostName, ObservedNode};
 
 use super::model::{HostsModel, NODES};
-use crate::bypass::Bypass;
-use crate::observed::{HostName, ObservedNode};
 use crate::plan::{AcceptWord, ApplyStep, Planner};
 
 const ON_POSTGRES: &str = "VALIDATOR_HA_SIGNING_ENABLED=true\nVALIDATOR_HA_DATABASE_URL=postgresql://aztec@old/aztec\n";

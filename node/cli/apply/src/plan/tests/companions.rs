@@ -1,11 +1,11 @@
 //! Checks that a change which may be faulty reaches one companion at a time.
 
 use ollin_folder::source::{CompanionNetwork, CompanionService, NodeOverride, OVERRIDE_FILE};
+use ollin_hosts::observed::HostName;
+use ollin_hosts::setup::NodeCommands;
 
 use super::model::HostsModel;
-use crate::observed::HostName;
 use crate::plan::{AcceptWord, Planner};
-use crate::setup::NodeCommands;
 
 fn with_setting(setting: &str) -> HostsModel {
     let mut model = HostsModel::signing();

@@ -6,11 +6,11 @@ use alloy_primitives::Address;
 use ollin_client::ReplicaHealth;
 use ollin_folder::source::logins::secrets;
 use ollin_folder::source::{AppliedFolder, ApplyHistory, Files, RenderedCluster, RenderedNode, env_file, text_of};
+use ollin_hosts::companion_files::COMPANION_SETTINGS;
+use ollin_hosts::observed::{HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica};
 use ollin_schema::CommandRefused;
 use serde_json::json;
 
-use crate::companion_files::COMPANION_SETTINGS;
-use crate::observed::{HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica};
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Consent, Planner, records_for};
 use crate::wanted::{FileScope, RunPurpose, Wanted, files_for};
 

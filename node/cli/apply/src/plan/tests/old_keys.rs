@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
+use ollin_hosts::bypass::Bypass;
+use ollin_hosts::fallback::Fallback;
+use ollin_hosts::observed::{HostName, ObservedNode};
+use ollin_hosts::old_keys::{KeyPart, OldKeyFile, OldKeys};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::model::{HostsModel, NODES};
-use crate::bypass::Bypass;
-use crate::fallback::Fallback;
-use crate::observed::{HostName, ObservedNode};
-use crate::old_keys::{KeyPart, OldKeyFile, OldKeys};
 use crate::plan::{AcceptWord, ApplyStep, Planner};
 
 const PATH: &str = "/keys/a.json";

@@ -2,11 +2,11 @@
 
 use ollin_client::ReplicaHealth;
 use ollin_folder::source::{Standing, env_file};
+use ollin_hosts::companion_files::COMPANION_SETTINGS;
+use ollin_hosts::observed::{HostName, Observed};
 use ollin_schema::CommandRefused;
 
 use super::model::HostsModel;
-use crate::companion_files::COMPANION_SETTINGS;
-use crate::observed::{HostName, Observed};
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Consent, Planner};
 
 const RETIRED: &str = "old";

@@ -1,9 +1,10 @@
 //! Checks the limits of a run while the way back is unfinished.
 
+use ollin_hosts::observed::HostName;
+use ollin_hosts::record::is_keystore;
+
 use super::model::HostsModel;
-use crate::observed::HostName;
 use crate::plan::{AcceptWord, ApplyStep};
-use crate::record::is_keystore;
 use crate::wanted::RunPurpose;
 
 fn leaving(may_start_cluster: bool) -> HostsModel {

@@ -1,0 +1,44 @@
+//! Reaches, observes and examines the hosts of a cluster's folder, for all commands that work on them.
+//!
+//! 1. `ssh` logs in with the system's client, and `remote` calls the hosts' script.
+//! 2. `fleet` locks all hosts, and observes their files and the replicas' status. `setup` decides what a node's raw facts mean.
+//! 3. `session` keeps the folder together with those connections and the last observation.
+//! 4. `examination` probes the nodes, and finds the `bypass` and the `fallback` of each. Until then, neither counts as harmless.
+//! 5. `stage` derives the stage of the move from what `move_facts` collects, without any IO. Every command asks it what is allowed.
+//!
+//! `old_keys` describes the keys with which a node could sign by itself, and `key_guard` keeps each such key from all other nodes.
+//!
+//! This crate decides no step. `ollin_apply` and `ollin_migrate` do.
+
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+// These macros panic if the reader has gone. `ollin_console` has the ones to use.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+mod admin_port;
+pub mod bypass;
+pub mod companion_files;
+pub mod companion_view;
+mod discovery;
+pub mod examination;
+pub mod fallback;
+pub mod finding;
+pub mod fleet;
+pub mod health;
+pub mod key_guard;
+pub mod list;
+mod logs;
+mod move_facts;
+pub mod observed;
+pub mod old_keys;
+pub mod probe;
+pub mod record;
+pub mod release;
+pub mod remote;
+pub mod session;
+pub mod setup;
+pub mod ssh;
+pub mod stage;
+
+pub use admin_port::AdminTunnel;
+pub use discovery::read_nodes;
+pub use logs::{LogsArgs, read_log};
