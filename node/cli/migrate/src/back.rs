@@ -1,7 +1,7 @@
 //! Implements `ollin cluster migrate-back`, which returns the nodes to PostgreSQL, or one node to its own keys.
 //!
-//! 1. `checks` decides which node gets which keys, `databases` finds each node's URL for the one table, and `trial` asks whether the
-//!    keys can be released now.
+//! 1. `plan` decides which node gets which keys, from the facts that `inquiry` collects. `checks` then tries that plan: `trial` asks
+//!    whether the keys can be released now, and `databases` finds each node's URL for the one table.
 //! 2. `steps` records that decision in the folder and on the hosts.
 //! 3. `release` ends the cluster's signing, and reads each rollup's last slot.
 //! 4. `limit` lets the table refuse those slots. Without a database, it waits until they have passed.
@@ -15,9 +15,13 @@ mod by_hand;
 mod checks;
 mod databases;
 mod decision;
+pub(crate) mod facts;
 mod files_only;
+mod inquiry;
 mod limit;
 mod old_keys;
+mod own_files;
+pub(crate) mod plan;
 mod progress;
 mod question;
 mod refusal;
@@ -25,6 +29,8 @@ mod release;
 mod report;
 mod restored_table;
 mod retirement;
+#[cfg(test)]
+pub(crate) mod sample;
 mod state;
 mod steps;
 mod trial;

@@ -17,7 +17,11 @@ impl WayBack<'_> {
     pub(super) async fn find_databases(&mut self, mark: TableMark, version: i32) -> Result<()> {
         // The nodes of a cluster that was never created keep their settings, but their roles need their rights back.
         let signs = |name: &String| {
-            if self.record.keeps_settings { self.rendered.nodes.contains_key(name) } else { self.keystores.contains_key(name) }
+            if self.record.keeps_settings {
+                self.rendered.nodes.contains_key(name)
+            } else {
+                self.plan.keystores.contains_key(name)
+            }
         };
         let find = async |name: &String| {
             let node = &self.session.observed.nodes[name];
@@ -31,11 +35,12 @@ impl WayBack<'_> {
         let results = join_all(names.iter().map(&find)).await;
         for (name, result) in names.into_iter().zip(results) {
             match result {
-                Ok(view) => drop(self.databases.insert(name, view)),
-                Err(error) => self.leave_out(&name, error)?,
+                Ok(view) => drop(self.plan.databases.insert(name, view)),
+                Err(error) if self.plan.dispensable.contains(&name) => self.leave_out([(name, format!("{error:#}"))]),
+                Err(error) => return Err(error),
             }
         }
-        self.record.roles.extend(self.databases.values().map(|view| view.role.clone()));
+        self.record.roles.extend(self.plan.databases.values().map(|view| view.role.clone()));
         Ok(())
     }
 
@@ -48,7 +53,7 @@ impl WayBack<'_> {
         {
             return Ok(());
         }
-        Ok(self.require_passed(&[finding])?)
+        self.first_fault(&[finding]).map_or(Ok(()), |fault| Err(refusal(fault).into()))
     }
 
     fn require_schema(&self, name: &str, version: i32) -> Result<()> {

@@ -11,6 +11,7 @@ use ollin_hosts::session::FolderSession;
 use ollin_hosts::stage::BackStage;
 
 use super::arguments::WayBackArgs;
+use super::plan::WayBackPlan;
 use super::refusal::refusal;
 use super::state::WayBack;
 use crate::order::BackWork;
@@ -66,9 +67,7 @@ impl<'a> WayBack<'a> {
             record,
             knows_databases,
             table: None,
-            keystores: BTreeMap::new(),
-            returned_keys: BTreeMap::new(),
-            databases: BTreeMap::new(),
+            plan: WayBackPlan::default(),
             findings: ApplyFindings::default(),
             shown_warnings: 0,
         })

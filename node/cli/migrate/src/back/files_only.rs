@@ -8,9 +8,9 @@ use ollin_folder::source::{Destination, HOST_OVERRIDE_FILE, OVERRIDE_FILE, Sourc
 use ollin_hosts::session::invalid_folder;
 
 use super::arguments::WayBackArgs;
+use super::plan::is_recipient;
 use super::refusal::refusal;
 use super::report::{WayBackReport, WayBackState};
-use super::state::is_recipient;
 
 const WARNINGS: [&str; 2] = [
     "nothing was checked or released, so these files can get your stake slashed: follow docs/go-back.md before a node gets them",

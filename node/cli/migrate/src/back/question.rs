@@ -31,10 +31,10 @@ impl WayBack<'_> {
         if matches!(self.record.destination, Destination::AsBefore(_)) {
             errln!("  Each node gets only the attesters that it had before the move, even with --to-node.");
         }
-        if !self.was_created() && !self.returned_keys.is_empty() {
+        if !self.was_created() && !self.plan.returned_keys.is_empty() {
             errln!("  The old keys that the move has set aside are put back.");
         }
-        for (name, keys) in self.keys_in_the_way() {
+        for (name, keys) in &self.plan.keys_in_the_way {
             errln!("  The old keys of {name} are set aside, and none is deleted: {}.", first_few(&keys.places()));
         }
         if !self.is_resumed() && !self.record.keeps_settings {
@@ -77,7 +77,7 @@ impl WayBack<'_> {
     }
 
     fn fate_of(&self, name: &str) -> String {
-        match (self.databases.get(name), self.keystores.contains_key(name)) {
+        match (self.plan.databases.get(name), self.plan.keystores.contains_key(name)) {
             (Some(view), _) => {
                 format!("will sign with its keys, through {} as the role {:?}.", database_name(&view.url), view.role)
             }

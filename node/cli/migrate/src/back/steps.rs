@@ -42,7 +42,7 @@ impl WayBack<'_> {
         let url = self.arguments.database_url(&self.session.folder)?;
         self.session.folder.edit_before_move(|record| {
             record.operator_url = Some(url);
-            record.databases.extend(self.databases.iter().map(|(name, view)| (name.clone(), Some(view.url.clone()))));
+            record.databases.extend(self.plan.databases.iter().map(|(name, view)| (name.clone(), Some(view.url.clone()))));
         })
     }
 
@@ -71,7 +71,7 @@ impl WayBack<'_> {
 
     fn node_changes(&self, name: &str, host: &Installation) -> Result<FileChanges> {
         let written = |files: Files| FileChanges::from_iter(files.into_iter().map(|(path, file)| (path, Some(file))));
-        let Some(keystore) = self.keystores.get(name) else {
+        let Some(keystore) = self.plan.keystores.get(name) else {
             // With Ollin's settings and no companion, a node signs nothing. Its own settings would let it sign alone.
             if !self.record.keeps_settings
                 && let Some(node) = self.rendered.nodes.get(name)
@@ -87,7 +87,7 @@ impl WayBack<'_> {
             return Ok(written(self.session.folder.files_after_leaving(name, &variables)?));
         };
         let url = match self.record.destination {
-            Destination::Postgres => Some(self.databases.get(name).context("a node's database is not proven")?.url.as_str()),
+            Destination::Postgres => Some(self.plan.databases.get(name).context("a node's database is not proven")?.url.as_str()),
             Destination::Node(_) | Destination::AsBefore(_) => None,
         };
         let replaced = host.files.keys().filter(|path| is_keystore(path) && !keystore.is_empty());

@@ -23,7 +23,7 @@ const REPAIR: &str = "change the replicas' settings in cluster.toml if they are 
 impl WayBack<'_> {
     /// Returns the Unix time at which the signing would end after a release now, or `None` if no release is due.
     pub(super) async fn try_release(&self) -> Result<Option<u64>> {
-        let is_due = self.was_created() && !self.unreleased().is_empty();
+        let is_due = self.plan.releases_keys;
         let end = if is_due { Some(self.ask_leader().await?) } else { None };
         // After the release nothing signs, so a real run waits for L1 instead of refusing.
         let will_wait = self.record.destination != Destination::Postgres && self.record.stage < WayBackStage::Cleared;

@@ -1,13 +1,17 @@
-//! A model of the nodes, their table and the cluster. Its steps have only effects. The real stage and the real order decide which
-//! of them run.
+//! A model of the nodes, their table and the cluster. Its steps have only effects. The real stage, the real order and the real
+//! plan of the way back decide which of them run.
 
 use std::collections::BTreeSet;
 
 use futures::FutureExt;
 use ollin_client::CliError;
+use ollin_folder::source::{Destination, ReleaseLimits, WayBackStage};
 use ollin_hosts::stage::{ApplyScope, ForwardStage, LockOwner, LogState, MoveFacts, MoveStage, RetiredHosts, WayBackFacts};
 use ollin_schema::RefusalCode;
 
+use crate::back::facts::{PlanFacts, ReplicaState};
+use crate::back::plan::{NoPlan, WayBackPlan};
+use crate::back::sample::{ATTESTER, healthy_facts};
 use crate::order::{BackStep, BackWork, MoveSteps, RunMode, WayBackSteps, go_back, move_nodes};
 
 const REPLICAS: usize = 3;
@@ -175,6 +179,41 @@ impl SiteModel {
 
     pub(super) fn dry_run(&mut self, command: Command) -> bool {
         ModelRun { site: self, effects_left: usize::MAX }.run(command, RunMode::DryRun).is_ok()
+    }
+
+    /// Returns what a way back that begins with the step `first` would find.
+    fn plan_facts(&self, first: BackStep) -> PlanFacts {
+        let mut facts = healthy_facts();
+        facts.is_resumed = first != BackStep::Question;
+        facts.repeats_plan = facts.is_resumed;
+        facts.had_database = self.has_table;
+        facts.cluster = facts.cluster.filter(|_| self.log == LogState::Created && self.has_quorum);
+        facts.cluster.iter_mut().for_each(|cluster| cluster.released.extend(self.last_slot.map(|_| ATTESTER)));
+        facts.replicas.fill(if self.log == LogState::Created { ReplicaState::Running } else { ReplicaState::Sealed });
+        facts.replicas[..self.retired_replicas].fill(ReplicaState::Silent);
+        let earlier = self.record.filter(|_| facts.is_resumed);
+        let was_created = earlier.map_or(facts.cluster.is_some(), |record| record.was_created);
+        facts.record.family = facts.record.family.filter(|_| was_created);
+        facts.record.keeps_settings = !was_created && !self.awaits_creation;
+        facts.record.release = earlier.and_then(|record| record.last_slot).map(|_| ReleaseLimits::default());
+        if earlier.is_some_and(|record| record.is_cleared) {
+            facts.record.stage = WayBackStage::Cleared;
+        }
+        if !self.has_table {
+            facts.record.destination = Destination::Node("a".to_owned());
+            facts.nodes.remove("b");
+            facts.listed_nodes = 1;
+        }
+        for (seen, node) in facts.nodes.values_mut().zip(&self.nodes) {
+            seen.has_ollins_files = node.files == NodeFiles::OfOllin;
+            seen.has_present_files = seen.has_ollins_files;
+            seen.runs_without_ollin = node.running.is_some_and(|running| running != NodeFiles::OfOllin);
+        }
+        if !self.has_node_hosts {
+            facts.nodes.clear();
+            facts.unobserved_node = Some("its host is down".to_owned());
+        }
+        facts
     }
 
     fn is_open_inside(&self, slot: u64) -> bool {
@@ -347,9 +386,13 @@ impl WayBackSteps for ModelWayBack<'_, '_> {
 
     async fn check(&mut self) -> Result<(), CliError> {
         let site = &*self.run.site;
-        let awaits_release = site.log == LogState::Created && self.first != BackStep::Limit;
-        require(site.can_use_table() && (!awaits_release || (site.has_quorum && (site.has_l1 || site.last_slot.is_some()))))?;
-        require(site.has_node_hosts || self.first != BackStep::Question)
+        let plan = match WayBackPlan::of(&site.plan_facts(self.first)) {
+            Ok(plan) => plan,
+            Err(NoPlan::Refused(refusal)) => return Err(refusal.into()),
+            Err(NoPlan::Needs(inquiry)) => panic!("the model has no answer to {inquiry:?}"),
+        };
+        // The trials of the plan need the table, and L1 for a release.
+        require(site.can_use_table() && (site.has_l1 || !plan.releases_keys))
     }
 
     async fn confirm(&mut self, (): ()) -> Result<(), CliError> {
