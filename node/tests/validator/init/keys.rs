@@ -178,3 +178,43 @@ async fn a_range_of_publishers_that_release_0_6_listed_by_its_first_address_stay
     shell.run(APPLY).await.assert_exit(0);
     assert!(shell.read("publishers.txt").contains(&format!("node-1 {}", OF_PHRASE[1])));
 }
+
+/// Saves a file again as Windows PowerShell does.
+fn save_as_utf16(shell: &OperatorShell, name: &str) {
+    let text = format!("\u{feff}{}", shell.read(name).replace('\n', "\r\n"));
+    std::fs::write(shell.path(name), Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+}
+
+#[tokio::test]
+async fn files_in_utf16_give_the_same_hosts_files_as_clean_ones() {
+    let shell = with_old_keys(|node| keystore(key(1), key(20 + node), json!({})));
+    save_as_utf16(&shell, "old-keys/b.example/key1.json");
+    init(&shell, "").await.assert_exit(0);
+    assert_eq!(at_each_node(&shell, "/validators/0/publisher"), [21, 22].map(address));
+    let generated = || ["host-1/.env", "node-1/ollin-keys/keystore.json"].map(|name| shell.read(name));
+    let (clean, keystore) = (generated(), shell.path("keys").read_dir().unwrap().next().unwrap().unwrap().file_name());
+    let keystore = format!("keys/{}", keystore.display());
+    for name in ["cluster.toml", "publishers.txt", &keystore] {
+        save_as_utf16(&shell, name);
+    }
+    shell.run(APPLY).await.assert_exit(0);
+    assert_eq!(generated(), clean);
+    assert!(shell.read(&format!("host-1/{keystore}")).starts_with('{'), "a host gets UTF-8");
+}
+
+#[tokio::test]
+async fn a_long_list_of_default_publishers_is_divided_evenly_and_stands_once_in_each_keystore() {
+    let keys = |numbers: std::ops::Range<u32>| numbers.map(|number| format!("{number:#066x}"));
+    let validators = Vec::from_iter(keys(1..202).map(|attester| json!({ "attester": attester })));
+    let publishers = Vec::from_iter(keys(1_000..1_100));
+    let shell = OperatorShell::new();
+    shell.write(
+        "old-keys/keys.json",
+        json!({ "schemaVersion": 2, "feeRecipient": RECIPIENT, "validators": validators, "publisher": publishers }),
+    );
+    init(&shell, "").await.assert_exit(0);
+    let [first, second] = at_each_node(&shell, "/publisher").map(|list| list.as_array().unwrap().clone());
+    assert!(first.len() == 50 && second.len() == 50 && first.iter().all(|publisher| !second.contains(publisher)));
+    assert_eq!(at_each_node(&shell, "/validators/200/publisher"), [Value::Null, Value::Null]);
+    shell.run("keys list old-keys").await.assert_exit(0).assert_contains("the 100 of attester");
+}
