@@ -22,7 +22,7 @@ use crate::execute::{AccessLost, StepExecutor};
 use crate::fetch::{Fetch, FetchScope};
 use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner, require_cluster};
 use crate::recovery::{follow_recovery, is_recorded_as_retired};
-use crate::repair::{forget_release, purpose_of_run};
+use crate::repair::{forget_key_release, purpose_of_run};
 use crate::report::{ApplyReport, SecretFilter, numbered};
 use crate::wanted::{RunPurpose, Wanted};
 
@@ -194,7 +194,7 @@ impl ApplyRun<'_> {
                 }
                 let starts_replica = plan.steps.iter().any(|step| matches!(step, ApplyStep::Start { .. }));
                 if wanted.only_repairs() && starts_replica && self.session.observed.cluster.is_none() {
-                    forget_release(self.session);
+                    forget_key_release(self.session);
                 }
                 self.session.folder.history.runs.insert(self.id.clone());
                 self.session.folder.history.is_old_database_closed |= self.session.observed.cluster.is_some()

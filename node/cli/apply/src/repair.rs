@@ -61,7 +61,7 @@ pub(crate) async fn purpose_of_run(
         )),
         outcome => {
             if is_recovered {
-                forget_release(session);
+                forget_key_release(session);
             }
             Ok(RunPurpose::Repair { may_start_cluster: outcome.is_ok() })
         }
@@ -69,6 +69,6 @@ pub(crate) async fn purpose_of_run(
 }
 
 /// Makes an unfinished way back ask the cluster again, because started or recovered replicas may not know of the release.
-pub(crate) fn forget_release(session: &mut FolderSession) {
-    session.folder.history.way_back = session.way_back_record().map(|record| record.without_release());
+pub(crate) fn forget_key_release(session: &mut FolderSession) {
+    session.folder.history.way_back = session.way_back_record().map(|record| record.without_key_release());
 }

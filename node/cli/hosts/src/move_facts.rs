@@ -36,7 +36,7 @@ impl FolderSession {
             Some(if is_ahead { WayBackRecord { stage: WayBackStage::Recorded, ..record } } else { record })
         });
         let all = on_hosts.chain(self.folder.history.way_back.clone());
-        all.max_by_key(|record| (record.is_by_hand, record.family.is_some(), record.stage, record.release.is_some()))
+        all.max_by_key(|record| (record.is_by_hand, record.family.is_some(), record.stage, record.key_release.is_some()))
     }
 
     /// Refuses an outdated copy of the folder. Returns the last runs of `ollin cluster apply` on the hosts.
@@ -65,7 +65,7 @@ impl FolderSession {
     fn record_on(&self, host: &Installation) -> Option<WayBackRecord> {
         let records = &host.record.ways_back;
         let earlier = || self.folder.history.retired_clusters.iter().find_map(|id| records.get(id));
-        records.get(self.cluster_id()).cloned().or_else(|| earlier().map(WayBackRecord::without_release))
+        records.get(self.cluster_id()).cloned().or_else(|| earlier().map(WayBackRecord::without_key_release))
     }
 
     /// Returns the observed cluster, unless a retired host has shown it. Such a host may belong to a new cluster by now.
@@ -93,7 +93,7 @@ impl FolderSession {
         let replicas = Vec::from_iter(replicas.map(|(id, _)| HostName::Replica(*id)));
         let hosts = Vec::from_iter(replicas.iter().cloned().chain(description.nodes.keys().cloned().map(HostName::Node)));
         let has_signing_ended = if record.family.is_some() {
-            record.release.is_some() && self.own_cluster().is_none_or(|cluster| record.attesters.is_subset(&cluster.released))
+            record.key_release.is_some() && self.own_cluster().is_none_or(|cluster| record.attesters.is_subset(&cluster.released))
         } else {
             is_cleared || replicas.iter().all(is_retired)
         };
@@ -121,7 +121,7 @@ impl WayBackFacts {
     pub fn of_folder(record: &WayBackRecord) -> Self {
         Self {
             is_shared: true,
-            has_signing_ended: record.release.is_some() || record.stage >= WayBackStage::Cleared,
+            has_signing_ended: record.key_release.is_some() || record.stage >= WayBackStage::Cleared,
             is_cleared: record.stage >= WayBackStage::Cleared,
             has_node_without_files: record.stage < WayBackStage::Delivered,
             retired: if record.stage == WayBackStage::Retired { RetiredHosts::All } else { RetiredHosts::None },

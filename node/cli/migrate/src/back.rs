@@ -66,7 +66,7 @@ pub async fn migrate_back(arguments: &WayBackArgs) -> Result<WayBackReport, CliE
     if arguments.files_only {
         return Ok(files_only::write_way_back_files(folder, arguments).await?);
     }
-    let has_released = folder.history.way_back.as_ref().is_some_and(|record| record.release.is_some());
+    let has_released = folder.history.way_back.as_ref().is_some_and(|record| record.key_release.is_some());
     Box::pin(take_steps(folder, arguments)).await.map_err(|error| if has_released { error.with_advice(RELEASED) } else { error })
 }
 

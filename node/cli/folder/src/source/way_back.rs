@@ -36,7 +36,9 @@ pub struct WayBackRecord {
     pub family: Option<Family>,
     /// The runs of `ollin cluster apply` that a copy of the folder must know in order to continue.
     pub runs: BTreeSet<String>,
-    pub release: Option<ReleaseLimits>,
+    /// The end of the cluster's signing, once it has released the keys.
+    #[serde(rename = "release")]
+    pub key_release: Option<ReleaseLimits>,
     /// The nodes' roles in their database. Release 0.7.0 has recorded none.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub roles: BTreeSet<String>,
@@ -142,8 +144,8 @@ impl WayBackRecord {
     }
 
     #[must_use]
-    pub fn without_release(&self) -> Self {
-        Self { release: None, ..self.clone() }
+    pub fn without_key_release(&self) -> Self {
+        Self { key_release: None, ..self.clone() }
     }
 }
 

@@ -38,7 +38,7 @@ impl WayBack<'_> {
         let hosts = self.session.observed.hosts().map(|(name, _)| (name, FileChanges::new())).collect();
         self.write_all(hosts, self.record.stage).await;
         if unreleased > 0
-            && let Err(error) = self.release().await
+            && let Err(error) = self.release_keys().await
         {
             self.findings
                 .warnings

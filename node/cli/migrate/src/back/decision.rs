@@ -48,7 +48,7 @@ impl<'a> WayBack<'a> {
         record.runs.extend(runs);
         // The last slots of a release that the replicas have forgotten are too low, so no later run may find them.
         if session.observed.cluster.as_ref().is_some_and(|cluster| !record.attesters.is_subset(&cluster.released)) {
-            record.release = None;
+            record.key_release = None;
         }
         let bound = session.observed.cluster.iter().flat_map(|cluster| &cluster.bound);
         let known = rendered.attesters.iter().chain(&record.attesters).chain(&record.given_up).chain(bound).copied().collect();
@@ -116,7 +116,7 @@ pub(super) fn first_record(
         keeps_settings,
         family,
         runs: BTreeSet::new(),
-        release: None,
+        key_release: None,
         roles: BTreeSet::new(),
         is_by_hand: false,
     })

@@ -60,6 +60,6 @@ pub(super) async fn write_way_back_files(mut folder: SourceFolder, arguments: &W
     if arguments.to_postgres.is_some() && nodes.keys().any(|name| arguments.url_of(name).is_none()) {
         findings.warnings.push("each node without a --node-url has the URL of --to-postgres, with its password".to_owned());
     }
-    let release = recorded.and_then(|record| record.release).unwrap_or_default();
+    let release = recorded.and_then(|record| record.key_release).unwrap_or_default();
     Ok(WayBackReport::new(WayBackState::FilesWritten, attesters, &release, findings))
 }

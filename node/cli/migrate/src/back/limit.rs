@@ -40,7 +40,7 @@ impl WayBack<'_> {
         }
         let reopening = self.reopening(self.minimum_slots(ended.limits())?);
         // A repeated run must not lower the table's minimum.
-        self.record.release.iter_mut().for_each(|limits| limits.last_slots.clone_from(&reopening.last_slots));
+        self.record.key_release.iter_mut().for_each(|limits| limits.last_slots.clone_from(&reopening.last_slots));
         self.note_databases()?;
         self.save_record()?;
         let table = self.table.take().context("the table has not been examined")?;
@@ -57,7 +57,7 @@ impl WayBack<'_> {
         if self.table.is_none() {
             return Ok(());
         }
-        let slots = match &self.record.release {
+        let slots = match &self.record.key_release {
             None if self.was_created() => self.present_slots().await?,
             release => self.minimum_slots(&release.clone().unwrap_or_default())?,
         };

@@ -199,7 +199,7 @@ pub(super) fn require_known_cluster(facts: &PlanFacts) -> Result<(), CommandRefu
         return Err(refusal(format!("{finding}. If that node is switched off for good, remove it from cluster.toml")));
     }
     if facts.was_created() {
-        return if facts.cluster.is_some() || facts.record.release.is_some() { Ok(()) } else { Err(refusal(NO_QUORUM)) };
+        return if facts.cluster.is_some() || facts.record.key_release.is_some() { Ok(()) } else { Err(refusal(NO_QUORUM)) };
     }
     // Replicas that have all lost their disks look new too. A node with Ollin's files shows that the cluster had existed.
     let has_existed = facts.record.keeps_settings && facts.nodes.values().any(|node| node.has_ollins_files);
@@ -231,7 +231,7 @@ pub(super) fn is_recipient(destination: &Destination, node: &str) -> bool {
 /// Checks whether a run can safely go on without a node, because that node stays on a cluster which signs nothing for it.
 fn is_dispensable(facts: &PlanFacts, node: &NodeFacts) -> bool {
     let stays_on_ollin = node.has_ollins_files && !node.runs_without_ollin && node.presence != NodePresence::Outdated;
-    let are_keys_released = facts.record.release.is_some() || (facts.cluster.is_some() && !facts.has_unreleased_keys());
+    let are_keys_released = facts.record.key_release.is_some() || (facts.cluster.is_some() && !facts.has_unreleased_keys());
     // After a recovery, no companion reaches the cluster.
     let has_signing_stopped = are_keys_released || !node.has_present_files;
     stays_on_ollin && facts.repeats_plan && has_signing_stopped

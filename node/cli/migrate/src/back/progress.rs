@@ -32,7 +32,7 @@ impl WayBackProgress {
     }
 
     fn new(stage: BackStage, record: Option<&WayBackRecord>) -> Self {
-        Self { stage, signing_ends_at: record.and_then(|record| record.release.as_ref()?.signing_ends_at()) }
+        Self { stage, signing_ends_at: record.and_then(|record| record.key_release.as_ref()?.signing_ends_at()) }
     }
 
     fn description(&self) -> String {

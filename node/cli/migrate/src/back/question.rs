@@ -20,7 +20,7 @@ impl WayBack<'_> {
     /// Prints what the remaining steps mean.
     pub(super) async fn announce(&self, checked: &WayBackChecked) -> Result<()> {
         let attesters = &self.record.attesters;
-        if !self.was_created() && self.awaits_release() {
+        if !self.was_created() && self.awaits_key_release() {
             errln!("The cluster was never created, and is retired without a release.");
         } else if checked.signing_would_end_at().is_some() {
             errln!("The cluster releases {} for good: {}", counted(attesters.len(), "attester"), first_few(attesters));

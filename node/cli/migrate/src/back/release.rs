@@ -34,18 +34,18 @@ impl WayBack<'_> {
     /// Releases the keys, or makes sure that a cluster which was never created cannot be created any more.
     pub(super) async fn release_or_retire(&mut self, _: WayBackChecked) -> Result<SigningEnded> {
         if self.was_created() && self.session.observed.cluster.is_some() {
-            self.release().await?;
-        } else if !self.was_created() && self.awaits_release() {
+            self.release_keys().await?;
+        } else if !self.was_created() && self.awaits_key_release() {
             errln!("Step: retiring the replicas, so that the cluster cannot be created any more.");
             self.retire_replicas().await;
             ensure!(self.findings.errors.is_empty(), self.findings.errors.join("; "));
         }
-        ensure!(self.record.release.is_some() || !self.was_created(), "the attesters are not released");
+        ensure!(self.record.key_release.is_some() || !self.was_created(), "the attesters are not released");
         // Replicas that cannot be asked may have forgotten the release, and signed until now.
         if self.session.observed.cluster.is_none() && self.record.stage < WayBackStage::Cleared {
-            self.record.release = self.record.release.as_ref().map(|limits| limits.covering(now()));
+            self.record.key_release = self.record.key_release.as_ref().map(|limits| limits.covering(now()));
         }
-        Ok(SigningEnded(self.record.release.clone().unwrap_or_default()))
+        Ok(SigningEnded(self.record.key_release.clone().unwrap_or_default()))
     }
 
     /// Returns the attesters of the record that the observed cluster still signs for.
@@ -54,7 +54,7 @@ impl WayBack<'_> {
     }
 
     /// Releases the attesters unless an interrupted run has done so, and records their last slots.
-    pub(super) async fn release(&mut self) -> Result<()> {
+    pub(super) async fn release_keys(&mut self) -> Result<()> {
         let port = self.session.fleet.cluster_port(&self.session.observed).await?;
         let attesters = &self.record.attesters;
         if !self.unreleased().is_empty() {
@@ -63,11 +63,11 @@ impl WayBack<'_> {
         }
         let limits = await_limits(&port, attesters).await?;
         // An earlier run may have given the table higher slots, which no run may lower.
-        let limits = limits.at_least(&self.record.release.clone().unwrap_or_default());
+        let limits = limits.at_least(&self.record.key_release.clone().unwrap_or_default());
         let knows_times = limits.last_slots.keys().all(|rollup| limits.slot_times.contains_key(rollup));
         let fault = "the replica does not know when the last slot ends: check its L1 endpoints";
         ensure!(knows_times || self.record.destination == Destination::Postgres, fault);
-        self.record.release = Some(limits);
+        self.record.key_release = Some(limits);
         self.save_record()
     }
 }

@@ -81,6 +81,6 @@ impl WayBack<'_> {
     pub(super) fn slots_after_restore(&self) -> Result<BTreeMap<Address, Slot>> {
         let unknown = || refusal(format!("the move's lock is back, and the record lacks the times of the slots, so {BY_HAND}"));
         let is_complete = |limits: &&ReleaseLimits| !limits.slot_times.is_empty() && !self.record.roles.is_empty();
-        Ok(self.record.release.as_ref().filter(is_complete).with_context(unknown)?.covering(now()).last_slots)
+        Ok(self.record.key_release.as_ref().filter(is_complete).with_context(unknown)?.covering(now()).last_slots)
     }
 }

@@ -20,7 +20,7 @@ impl WayBack<'_> {
         };
         let filter = SecretFilter::of(&self.rendered);
         self.findings.errors.iter_mut().for_each(|error| *error = filter.hide(error));
-        let release = self.record.release.clone().unwrap_or_default();
+        let release = self.record.key_release.clone().unwrap_or_default();
         let report = WayBackReport::new(state, self.record.returned_attesters(), &release, self.findings);
         report.with_ending(awaits_restarts, self.shown_warnings)
     }

@@ -40,7 +40,7 @@ pub(crate) fn healthy_facts() -> PlanFacts {
             keeps_settings: false,
             family: Some(Family::V5),
             runs: BTreeSet::new(),
-            release: None,
+            key_release: None,
             roles: BTreeSet::new(),
             is_by_hand: false,
         },

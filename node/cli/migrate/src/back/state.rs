@@ -34,7 +34,7 @@ pub(super) struct WayBack<'a> {
 
 impl WayBack<'_> {
     /// Checks whether this run would end the cluster's signing.
-    pub(super) fn awaits_release(&self) -> bool {
+    pub(super) fn awaits_key_release(&self) -> bool {
         matches!(BackWork::at(self.stage), BackWork::From(BackStep::Question | BackStep::Release))
     }
 

@@ -39,7 +39,7 @@ fn resumed(facts: &mut PlanFacts) {
 }
 
 fn released(facts: &mut PlanFacts) {
-    facts.record.release = Some(ReleaseLimits::default());
+    facts.record.key_release = Some(ReleaseLimits::default());
 }
 
 fn never_created(facts: &mut PlanFacts) {

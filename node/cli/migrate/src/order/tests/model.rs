@@ -195,7 +195,7 @@ impl SiteModel {
         let was_created = earlier.map_or(facts.cluster.is_some(), |record| record.was_created);
         facts.record.family = facts.record.family.filter(|_| was_created);
         facts.record.keeps_settings = !was_created && !self.awaits_creation;
-        facts.record.release = earlier.and_then(|record| record.last_slot).map(|_| ReleaseLimits::default());
+        facts.record.key_release = earlier.and_then(|record| record.last_slot).map(|_| ReleaseLimits::default());
         if earlier.is_some_and(|record| record.is_cleared) {
             facts.record.stage = WayBackStage::Cleared;
         }
