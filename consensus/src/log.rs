@@ -59,6 +59,7 @@ use crate::recovery::RecoveryStatus;
 use crate::runtime::{self, JoinHandle};
 use crate::state::audit::{AuditHead, AuditPage};
 use crate::state::command::Command;
+use crate::state::one_builder::PendingLaterClaims;
 use crate::state::rollup::RollupParameters;
 use crate::state::rollup_state::RollupKey;
 use crate::state::submission;
@@ -114,6 +115,7 @@ struct Inner {
     /// The uptime before which this replica admits no claim after a new closing (safety rule R39).
     wait_after_boot: Mutex<Duration>,
     unknown_attesters: UnknownAttesterQueue,
+    pending_later_claims: Mutex<PendingLaterClaims>,
     enlistment: Enlistment,
     /// The queue of membership changes and other requests that only the leader executes. One task handles them, one at a time.
     leader_requests: mpsc::Sender<ForwardedRequest>,

@@ -86,7 +86,13 @@ impl SigningLog {
             self.inner.unknown_attesters.push(report);
         }
         self.require_allowed(key, &hold, deadline).await?;
-        Ok(self.inner.writer.submit(submission::hold(key, hold, self.rules()), deadline).await??)
+        let pending = &self.inner.pending_later_claims;
+        if family.has_one_builder() {
+            pending.lock().add(key, &hold);
+        }
+        let outcome = self.inner.writer.submit(submission::hold(key, hold.clone(), self.rules()), deadline).await?;
+        pending.lock().remove(key, &hold);
+        Ok(outcome?)
     }
 
     /// Returns a report if the claim's attester was never bound. Only the first rollup knows every released attester.
@@ -115,8 +121,9 @@ impl SigningLog {
     /// can decode that variant.
     async fn require_allowed(&self, key: RollupKey, hold: &HoldRequest, deadline: Instant) -> Result<(), HoldError> {
         let is_allowed = || {
+            let is_excluded = self.inner.pending_later_claims.lock().excludes(key, hold);
             let state = self.inner.state.read();
-            state.keeps_one_builder(key, hold) && state.quota_refusal(key, hold).is_none()
+            !is_excluded && state.keeps_one_builder(key, hold) && state.quota_refusal(key, hold).is_none()
         };
         if is_allowed() {
             return Ok(());

@@ -323,6 +323,7 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         slot_doubt: Mutex::default(),
         wait_after_boot: Mutex::default(),
         unknown_attesters: UnknownAttesterQueue::default(),
+        pending_later_claims: Mutex::default(),
         enlistment,
         leader_requests: orders,
         admitted,

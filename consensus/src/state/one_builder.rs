@@ -6,8 +6,9 @@
 //! The leader checks this rule before it proposes a claim. Applying an entry never checks it. A node is known by the id that it
 //! states and, from rules version 5 on, also by the login that it has proved with its secret.
 //!
-//! Claims that are in flight at the same time are not checked against each other. That is harmless, because they all come from
-//! the holder of block 0 and could have arrived in an order that the rule allows.
+//! The check sees only applied entries, and block 0 may be given back while claims are in flight. So another node's claim of block 0
+//! is not proposed while that block is held, nor while one of the [`PendingLaterClaims`] may still commit. All other claims in flight
+//! come from the holder of block 0, and could have arrived in an order that the rule allows.
 
 use ollin_guard::{Duty, DutyKind};
 use ollin_planted::{Fault, planted};
@@ -77,7 +78,50 @@ impl ReplicatedState {
     /// Checks whether the leader may propose the claim without letting a second official node build the slot (safety rule R28).
     pub(crate) fn keeps_one_builder(&self, key: RollupKey, hold: &HoldRequest) -> bool {
         let takes_over = hold.holder.as_ref().zip(hold.replaces.as_ref()).is_some_and(|(holder, old)| holder.token != *old);
-        (!takes_over || self.allows_take_over(hold.duty.kind)) && self.builder_refusal(key, hold).is_none()
+        let may_take = if takes_over { self.allows_take_over(hold.duty.kind) } else { !self.awaits_first_block(key, hold) };
+        may_take && self.builder_refusal(key, hold).is_none()
+    }
+
+    /// Checks whether the claim would get a block 0 that another node holds, if that block were given back first.
+    fn awaits_first_block(&self, key: RollupKey, hold: &HoldRequest) -> bool {
+        let is_first_block = hold.duty.kind == DutyKind::FIRST_BLOCK && self.family.is_some_and(Family::has_one_builder);
+        let present = first_block_holding(&self.rollup(key).holders, &hold.duty).filter(|_| is_first_block);
+        present
+            .zip(hold.holder.as_ref())
+            .is_some_and(|(present, new)| present.hash == hold.hash && !present.holder.is_same_node(new))
+    }
+}
+
+/// The claims of later blocks and checkpoints that the leader has proposed, and whose outcome it has not seen.
+#[derive(Default)]
+pub(crate) struct PendingLaterClaims(Vec<(RollupKey, Duty, Holder)>);
+
+impl PendingLaterClaims {
+    /// The number of slots after which a claim with an unknown outcome is forgotten. Nobody builds such an old slot.
+    const KEPT_SLOTS: u64 = 64;
+
+    pub(crate) fn add(&mut self, key: RollupKey, hold: &HoldRequest) {
+        let is_later = hold.duty.kind.is_proposal() && hold.duty.kind != DutyKind::FIRST_BLOCK;
+        if let Some(holder) = hold.holder.as_ref().filter(|_| is_later) {
+            self.0.retain(|(rollup, duty, _)| *rollup != key || duty.slot.saturating_add(Self::KEPT_SLOTS) > hold.duty.slot);
+            self.0.push((key, hold.duty, holder.clone()));
+        }
+    }
+
+    /// Removes one copy of a claim that has been applied.
+    pub(crate) fn remove(&mut self, key: RollupKey, hold: &HoldRequest) {
+        let is_it = |(rollup, duty, holder): &(_, _, _)| (*rollup, *duty, Some(holder)) == (key, hold.duty, hold.holder.as_ref());
+        if let Some(position) = self.0.iter().position(is_it) {
+            self.0.swap_remove(position);
+        }
+    }
+
+    /// Checks whether `hold` claims block 0 of a slot that another node may be about to continue.
+    pub(crate) fn excludes(&self, key: RollupKey, hold: &HoldRequest) -> bool {
+        let Some(new) = &hold.holder else { return false };
+        self.0.iter().any(|(rollup, duty, holder)| {
+            *rollup == key && Duty { kind: DutyKind::FIRST_BLOCK, ..*duty } == hold.duty && !holder.is_same_node(new)
+        })
     }
 }
 

@@ -101,6 +101,23 @@ fn block_0_goes_to_no_other_node_while_the_node_that_gave_it_back_holds_a_later_
     assert!(may_begin(&state, "b"));
 }
 
+#[test]
+fn no_claim_of_block_0_is_proposed_that_a_giving_back_in_flight_would_turn_into_a_second_builder() {
+    let (mut state, mut pending) = (open(Family::V5), PendingLaterClaims::default());
+    let (later, rival) = (Proposal::Block(1).claim_by("a"), Proposal::Block(0).claim_by("b"));
+    assert!(propose(&mut state, &Proposal::Block(0).claim_by("a")));
+    assert!(!state.keeps_one_builder(First, &rival), "it could follow a giving back, and precede block 1");
+
+    assert!(state.keeps_one_builder(First, &later));
+    [(); 2].into_iter().for_each(|()| pending.add(First, &later));
+    execute(&mut state, Proposal::Block(0).give_back_by("a"));
+    pending.remove(First, &later);
+    assert!(state.keeps_one_builder(First, &rival) && pending.excludes(First, &rival), "a copy of block 1 may still commit");
+    assert!(!pending.excludes(First, &Proposal::Block(0).claim_by("a")));
+    pending.remove(First, &later);
+    assert!(!pending.excludes(First, &rival));
+}
+
 /// Returns a state under the rules `version` in which the login `first` holds block 0 under the id `a`. The claim takes the way
 /// of a real claim, through an encoded command and a snapshot.
 fn begun_by_login(version: RulesVersion) -> ReplicatedState {
