@@ -39,7 +39,14 @@ impl SourceFolder {
         }
         let mut keystores = self.keystores()?;
         let entries = keystores.table()?.entries;
-        for (validator, entry) in keystores.documents.values_mut().flat_map(|document| &mut document.validators).zip(entries) {
+        // The default list grows in one place, because a copy in each entry could take the folder past its limit.
+        let defaults = keystores.documents.values_mut().rev().find_map(|document| document.defaults.publisher.as_mut());
+        let has_defaults = defaults.is_some();
+        if let Some(list) = defaults {
+            *list = Accounts::List(list.items().iter().chain(made.iter().map(|key| &key.account)).cloned().collect());
+        }
+        let validators = keystores.documents.values_mut().flat_map(|document| &mut document.validators).zip(entries);
+        for (validator, entry) in validators.filter(|(_, entry)| !(has_defaults && entry.has_default_publishers)) {
             let accounts = entry.publishers.iter().chain(&made).map(|key| key.account.clone());
             validator.fields.publisher = Some(Accounts::List(accounts.collect()));
         }
