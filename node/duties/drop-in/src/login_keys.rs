@@ -183,9 +183,8 @@ fn read(path: &Path) -> Result<Vec<u8>, FileFault> {
     if !path.metadata()?.is_file() {
         return Err(FileFault::NotAFile);
     }
-    Some(ollin_text::read_bytes(path, limit::ADDRESS_LIST)?)
-        .filter(|content| !content.trim_ascii().is_empty())
-        .ok_or(FileFault::Empty)
+    let content = ollin_text::read_bytes(path, limit::ADDRESS_LIST)?;
+    if ollin_text::decode(&content)?.trim().is_empty() { Err(FileFault::Empty) } else { Ok(content) }
 }
 
 fn parse(text: &str) -> Result<KeysByLogin, FileFault> {

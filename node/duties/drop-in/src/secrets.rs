@@ -86,7 +86,8 @@ impl Secrets {
     pub(crate) fn refresh(&self) -> Result<(), SecretsError> {
         let before = self.without_logins.lock().take();
         let bytes = ollin_text::read_bytes(&self.path, limit::NODE_LIST)?;
-        if bytes.is_empty() {
+        let text = ollin_text::decode(&bytes)?.into_owned();
+        if text.is_empty() {
             return Err(SecretsError::Empty);
         }
         if bytes == self.in_effect.lock().0 {
@@ -96,7 +97,6 @@ impl Secrets {
             let known = self.login(name).filter(|known| known.digest == keccak256(secret));
             (name.to_owned(), known.unwrap_or_else(|| Login::new(name, secret)))
         };
-        let text = ollin_text::decode(&bytes)?.into_owned();
         let lines = parse(&text)?;
         if lines.len() > self.max_logins {
             return Err(SecretsError::TooMany { found: lines.len(), most: self.max_logins });
