@@ -2,7 +2,7 @@
 //! key, and a replica that has just started may have outdated records, so both depend on the others.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use futures::future::{join, join_all};
@@ -15,6 +15,8 @@ use tokio::sync::watch;
 /// The request is empty, and the response is a [`SigningOpinion`]. Releases up to 0.8.0 give none.
 const OPINION_SERVICE: Service = Service { number: 23, version: 1, audience: Audience::Members, queue: 16 };
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The further wait of a replica that is sure of its own opinion. It needs the others' only for their lost keys.
+const WAIT_WHILE_SURE: Duration = Duration::from_millis(4_500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A replica's own judgement of whether the cluster can sign. Replicas send it to each other, so its fields never change.
@@ -49,6 +51,7 @@ pub(crate) async fn run(log: SigningLog, own: watch::Receiver<SigningOpinion>, o
         }
     };
     let ask = async {
+        let (started, mut own) = (Instant::now(), own.clone());
         loop {
             let mut members = log.leadership().members();
             members.retain(|member| member.kind == MemberKind::Full && member.id != log.replica());
@@ -56,6 +59,9 @@ pub(crate) async fn run(log: SigningLog, own: watch::Receiver<SigningOpinion>, o
             let responses = join_all(requests).await;
             others.send_replace(responses.into_iter().flatten().collect());
             tokio::time::sleep(POLL_INTERVAL).await;
+            if started.elapsed() > log.pace().stretch(crate::START_GRACE) {
+                drop(tokio::time::timeout(WAIT_WHILE_SURE, own.wait_for(|opinion| !opinion.is_sure)).await);
+            }
         }
     };
     join(answer, ask).await;
