@@ -41,6 +41,7 @@ impl WayBack<'_> {
     /// Goes on without these nodes, each of which has failed a check for the given reason.
     pub(super) fn leave_out(&mut self, nodes: impl IntoIterator<Item = (String, String)>) {
         for (name, reason) in nodes {
+            self.plan.keys_in_the_way.remove(&name);
             self.session.observed.nodes.remove(&name);
             self.session.observed.unreachable.insert(HostName::Node(name), reason);
         }
