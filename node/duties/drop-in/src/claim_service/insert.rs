@@ -179,15 +179,13 @@ impl ClaimService {
         })
     }
 
-    /// Returns a refusal if the official node in `hold` may not claim the duty because the slot has no room for it, or because
-    /// only one node may build a slot (safety rule R28).
-    ///
-    /// If the guard also refuses the duty, the guard's refusal is returned instead, because its message names a fix.
+    /// Returns the reason behind a claim that the leader has not proposed, unless another node merely holds the duty. The slot may
+    /// have no room for it, or have another builder (safety rule R28). The guard's refusal comes first, because it names a fix.
     fn slot_refusal(rollup: &SelectedRollup, hold: &HoldRequest, root: &SigningRoot) -> Option<FinalRefusal> {
-        let slot_is_full = rollup.log.quota_refusal(hold).map(FinalRefusal::of_quota);
-        let refusal = slot_is_full.or_else(|| rollup.log.builder_refusal(hold).as_ref().map(FinalRefusal::of_builder))?;
         let guard_refusal = rollup.log.refusal(&hold.duty, root).and_then(|refusal| FinalRefusal::of(&refusal.into()));
-        Some(guard_refusal.unwrap_or(refusal))
+        guard_refusal
+            .or_else(|| rollup.log.quota_refusal(hold).map(FinalRefusal::of_quota))
+            .or_else(|| rollup.log.builder_refusal(hold).as_ref().map(FinalRefusal::of_builder))
     }
 
     /// Checks whether the official node that holds a duty has gone longer than `SILENT_HOLDER_TIMEOUT` without reporting a
