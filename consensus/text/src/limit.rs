@@ -25,18 +25,18 @@ macro_rules! limits {
 limits! {
     PIN = KIB, "the PIN of a hardware module";
     KEY = 64 * KIB, "an admin key, a metrics key or its hash, and a peer key";
-    /// It is enough for hundreds of nodes.
+    /// Hundreds of nodes fit within it.
     NODE_LIST = 64 * KIB, "the nodes' secrets, their schema versions, and a companion's `hosts`";
     SETTINGS = MIB, "the file of `--config`, `cluster.json`, the network's file, a PostgreSQL password file, the \
         `schema.js` of `node check`, and `.ollin-provider`";
-    /// It is enough for 20,000 addresses.
+    /// A list of 20,000 addresses fits within it.
     ADDRESS_LIST = MIB, "the login keys";
     /// A staker output for 4,096 attesters fits within it.
     KEYS_INPUT = 4 * MIB, "a private key, a mnemonic, a password or a staker output that a command is given";
     /// A bundle of all public authorities has about 250 kB.
     CERTIFICATE = 8 * MIB, "a file of certificates or their keys";
     KEYSTORE = 16 * MIB, "a keystore, a file that it names, and any other file in a cluster's folder";
-    /// It leaves 8 KiB for each of 4,096 attesters.
+    /// A folder of 4,096 attesters may have 8 KiB for each.
     FOLDER = 32 * MIB, "the sum of the files in a folder of keystores or encrypted keys, or in another subfolder of a \
         cluster's folder";
     INTERCHANGE = 64 * MIB, "an interchange file, and a segment of the audit";

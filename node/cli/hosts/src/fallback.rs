@@ -1,4 +1,4 @@
-//! What a node could sign without Ollin's settings. Nobody can list every way in which a node loses them.
+//! Describes what a node could sign without Ollin's settings. Nobody can list every way in which a node loses them.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What a reader without the admin key sees of the status.
+//! Reduces the status to the parts that a reader without the admin key may see.
 //!
 //! Each function names every field and uses no `..`, so that the author of a new field must choose whether it is public.
 

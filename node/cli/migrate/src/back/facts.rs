@@ -9,7 +9,7 @@ use ollin_hosts::setup::NodePresence;
 
 use super::own_files::OwnFiles;
 
-/// What the folder and one observation show, with the answers to the planner's inquiries so far.
+/// The facts from the folder and from one observation, with the answers to the planner's inquiries so far.
 pub(crate) struct PlanFacts {
     pub(crate) record: WayBackRecord,
     /// True if an earlier run has got the operator's word.

@@ -35,7 +35,7 @@ pub(crate) struct WayBackPlan {
     pub(super) keys_in_the_way: BTreeMap<String, OldKeys>,
     /// The nodes without which the run may go on if they fail a check.
     pub(super) dispensable: BTreeSet<String>,
-    /// Those of them that have failed one, each with the reason.
+    /// The nodes that the run leaves out because they have failed a check, each with the reason.
     pub(super) left_out: BTreeMap<String, String>,
     /// The URL and the role with which each node reaches the table. The trial of the plan finds them.
     pub(super) databases: BTreeMap<String, TableView>,
