@@ -11,8 +11,8 @@
 #
 # The proof verifier bb needs glibc 2.39, which Debian 12 does not have.
 ARG RUNTIME_IMAGE=debian:trixie-slim
-ARG NODE_IMAGE=node:24-bookworm-slim
-ARG RUST_IMAGE=rust:1.95-slim-bookworm
+ARG NODE_IMAGE=node:26-bookworm-slim
+ARG RUST_IMAGE=rust:1.100-slim-bookworm
 
 FROM ${RUNTIME_IMAGE} AS base
 RUN [ -f /etc/ssl/certs/ca-certificates.crt ] || { \

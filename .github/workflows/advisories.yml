@@ -5,7 +5,7 @@ on:
   workflow_dispatch:
 permissions: {contents: read}
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 jobs:
   check:
     runs-on: ubuntu-24.04

@@ -4,7 +4,7 @@ on:
   push: {tags: ["v*"]}
 permissions: {contents: write}
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 jobs:
   build:
     runs-on: ubuntu-24.04

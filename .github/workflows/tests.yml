@@ -8,7 +8,7 @@ on:
       minutes: {type: number, required: true}
 permissions: {contents: read}
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
   OLLIN_CACHE: /var/tmp/ollin
 jobs:
   run:

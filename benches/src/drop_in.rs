@@ -20,7 +20,7 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(20);
 /// Runs a measurement that uses the scenario tests' clusters and clients.
 pub(crate) fn block_on<T>(measurement: impl Future<Output = Result<T>>) -> Result<T> {
     // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
-    drop(rustls::crypto::ring::default_provider().install_default());
+    drop(ollin_http::crypto_provider().install_default());
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measurement)
 }
 

@@ -45,7 +45,7 @@ const _: () = assert!(
 
 fn main() -> ExitCode {
     // Install one crypto provider for all TLS in the process. An error only means that a provider is installed already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = ollin_http::crypto_provider().install_default();
     let cli = match Cli::read() {
         Ok(cli) => cli,
         Err(error) => return ollin_usage::report(error, &Cli::command()),

@@ -109,7 +109,7 @@ fn any_decoded_guard_snapshot_reencodes_to_the_same_bytes() {
 /// decoding.
 #[test]
 fn fuzzed_commands_never_grant_two_roots_for_a_duty_or_produce_an_undecodable_snapshot() {
-    let seeds = (1..=history().len()).map(|count| postcard::to_allocvec(&history()[..count].to_vec()).unwrap());
+    let seeds = (1..=history().len()).map(|count| postcard::to_vec(&history()[..count].to_vec()).unwrap());
     Fuzz::new("guard-commands").seeds(seeds).max_input_bytes(4096).run(|bytes| {
         let Ok(commands) = postcard::from_bytes::<Vec<GuardCommand>>(bytes) else { return };
         let (mut guard, mut granted) = (Guard::new(), BTreeMap::<Duty, SigningRoot>::new());

@@ -27,7 +27,7 @@ pub enum SnapshotError {
     },
     /// The body cannot be deserialized as a guard state.
     #[error("snapshot body cannot be decoded")]
-    Body(#[from] postcard::Error),
+    Body(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>),
     /// The body has trailing bytes, or is encoded differently from how a guard would encode the same state.
     #[error("snapshot is not in canonical form")]
     NotCanonical,
@@ -37,7 +37,8 @@ pub enum SnapshotError {
 }
 
 pub(crate) fn encode(state: &GuardState) -> Vec<u8> {
-    let mut bytes = postcard::to_extend(state, vec![VERSION]).expect("every field has a known length, and a vector grows");
+    let mut bytes =
+        postcard::serialize_with_flavor(state, vec![VERSION]).expect("every field has a known length, and a vector grows");
     bytes.extend_from_slice(&crc32fast::hash(&bytes).to_le_bytes());
     bytes
 }

@@ -60,3 +60,6 @@ pub mod wallet;
 pub mod world;
 
 pub use ollin_ports as port;
+
+// It is a dependency only for its features, as `Cargo.toml` explains.
+use taceo_poseidon2 as _;

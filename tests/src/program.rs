@@ -14,8 +14,9 @@ use crate::child::ProcessSpec;
 /// When the program has not been built.
 pub fn program(name: &str) -> Result<PathBuf> {
     let own = std::env::current_exe()?;
-    // Cargo puts test binaries into `deps`, one level below the programs.
-    let built = own.ancestors().skip(1).find(|directory| !directory.ends_with("deps")).context("the harness has no directory")?;
+    // Cargo puts test binaries into a folder `build` beside the programs.
+    let test_folder = own.ancestors().nth(4).filter(|directory| directory.ends_with("build"));
+    let built = test_folder.unwrap_or(&own).parent().context("the harness has no directory")?;
     let path = path_from_environment("OLLIN_TEST_PROGRAMS").unwrap_or_else(|| built.to_owned()).join(name);
     ensure!(path.is_file(), "{} was not built: run cargo build --workspace --features ollin/failpoints", path.display());
     Ok(path)

@@ -78,7 +78,7 @@ fn all_tests(options: ScenarioOptions) -> Result<Vec<SystemTest>> {
 
 fn main() -> Result<ExitCode> {
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr).init();
-    rustls::crypto::ring::default_provider().install_default().ok().context("a TLS provider is already installed")?;
+    ollin_http::crypto_provider().install_default().ok().context("a TLS provider is already installed")?;
     let mut arguments = Arguments::from_args();
     // Only nextest knows which tests may run side by side, and it starts a process for each.
     arguments.test_threads = Some(1);

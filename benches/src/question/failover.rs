@@ -34,9 +34,9 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     cluster.start().await?;
     site.wait_for_slot(cluster.create(Family::V4, &keys).await? + 1).await?;
     let (mut killed, mut silent) = (Vec::new(), Vec::new());
-    for pair in keys.chunks_exact(2) {
-        killed.extend(time_failover(&site, &mut cluster, Signal::SIGKILL, &pair[0]).await?);
-        silent.extend(time_failover(&site, &mut cluster, Signal::SIGSTOP, &pair[1]).await?);
+    for [first, second] in keys.as_chunks().0 {
+        killed.extend(time_failover(&site, &mut cluster, Signal::SIGKILL, first).await?);
+        silent.extend(time_failover(&site, &mut cluster, Signal::SIGSTOP, second).await?);
     }
     section(killed, silent)
 }

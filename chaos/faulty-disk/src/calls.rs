@@ -1,10 +1,7 @@
 //! Replacements for the C library's file functions. They record every change to a file in the directories that
 //! `FAULTY_DISK_ROOTS` lists (the watched directories), and inject the configured fault.
-//!
-//! `open` is variadic in C. It is declared here with `mode` as a plain argument, because Linux platforms pass both kinds of
-//! argument in the same register.
 
-use std::ffi::{CStr, c_char, c_int, c_long, c_void};
+use std::ffi::{CStr, VaList, c_char, c_int, c_long, c_void};
 
 use libc::{iovec, mode_t, off_t, size_t, ssize_t};
 
@@ -205,9 +202,9 @@ fn run_file_operation(fd: c_int, operation: &'static str, number: off_t, call: i
 /// # Safety
 /// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
-pub(crate) unsafe extern "C" fn open(path: *const c_char, flags: c_int, mode: mode_t) -> c_int {
+pub(crate) unsafe extern "C" fn open(path: *const c_char, flags: c_int, rest: ...) -> c_int {
     // SAFETY: the caller guarantees that the arguments are valid for `open(2)`.
-    unsafe { open_file(path, flags, mode) }
+    unsafe { open_file(path, flags, mode_of(flags, rest)) }
 }
 
 /// Replaces `open64`, the large-file name of `open(2)`.
@@ -215,14 +212,27 @@ pub(crate) unsafe extern "C" fn open(path: *const c_char, flags: c_int, mode: mo
 /// # Safety
 /// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
-pub(crate) unsafe extern "C" fn open64(path: *const c_char, flags: c_int, mode: mode_t) -> c_int {
+pub(crate) unsafe extern "C" fn open64(path: *const c_char, flags: c_int, rest: ...) -> c_int {
     // SAFETY: the caller guarantees that the arguments are valid for `open(2)`.
-    unsafe { open_file(path, flags, mode) }
+    unsafe { open_file(path, flags, mode_of(flags, rest)) }
+}
+
+/// Returns the third argument of `open(2)`, which only a call that may create a file has.
+///
+/// # Safety
+/// `rest` must hold the arguments that follow `flags` in a valid call.
+unsafe fn mode_of(flags: c_int, mut rest: VaList<'_>) -> mode_t {
+    let may_create = flags & libc::O_CREAT != 0 || flags & libc::O_TMPFILE == libc::O_TMPFILE;
+    // SAFETY: with these flags, a valid call passes a mode.
+    if may_create { unsafe { rest.next_arg() } } else { 0 }
 }
 
 /// Replaces `close(2)`.
+///
+/// # Safety
+/// Nothing may use `fd` afterwards.
 #[unsafe(no_mangle)]
-pub(crate) extern "C" fn close(fd: c_int) -> c_int {
+pub(crate) unsafe extern "C" fn close(fd: c_int) -> c_int {
     // Stop tracking the descriptor before closing it, because the kernel may then reuse its number for another file.
     if let Some(layer) = Interposer::get() {
         layer.lock().closed(fd);

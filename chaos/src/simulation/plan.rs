@@ -5,7 +5,7 @@ use std::time::Duration;
 use ollin_consensus::RaftTimers;
 use ollin_protocol::units::ReplicaId;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::drop_in::RollupSchedules;
 use super::fault::{Outage, Power, SimulatedFault};

@@ -99,8 +99,8 @@ impl Blob {
     /// Creates a blob from at most 4096 `fields`, padded with zeros.
     fn from_fields(fields: &[Fr]) -> Self {
         let mut bytes = vec![0; BLOB_BYTES];
-        for (place, field) in bytes.chunks_exact_mut(FIELD_BYTES).zip(fields) {
-            place.copy_from_slice(&field.to_be_bytes());
+        for (place, field) in bytes.as_chunks_mut().0.iter_mut().zip(fields) {
+            *place = field.to_be_bytes();
         }
         Self(bytes.try_into().expect("BLOB_BYTES were allocated"))
     }
@@ -138,7 +138,7 @@ pub fn fields_from_blobs(blobs: &[Blob]) -> Result<Vec<Fr>, BlobCodecError> {
         1..=MAX_BLOBS => {}
         count => return Err(BlobCodecError::TooManyBlobs { count, limit: MAX_BLOBS }),
     }
-    let elements = blobs.iter().flat_map(|blob| blob.0.chunks_exact(FIELD_BYTES));
+    let elements = blobs.iter().flat_map(|blob| blob.0.as_chunks::<FIELD_BYTES>().0);
     elements
         .enumerate()
         .map(|(index, bytes)| Fr::try_from_slice(bytes).map_err(|source| BlobCodecError::Element { index, source }))

@@ -124,16 +124,16 @@ impl Fr {
     /// Converts the element to the `ark_bn254` type, which is used for arithmetic.
     pub(crate) fn to_ark(self) -> ark_bn254::Fr {
         let mut limbs = [0u64; 4];
-        for (limb, chunk) in limbs.iter_mut().rev().zip(self.0.chunks_exact(8)) {
-            *limb = chunk.iter().fold(0, |value, byte| (value << 8) | u64::from(*byte));
+        for (limb, chunk) in limbs.iter_mut().rev().zip(self.0.as_chunks().0) {
+            *limb = u64::from_be_bytes(*chunk);
         }
         ark_bn254::Fr::from_bigint(BigInt::new(limbs)).expect("an Fr is below the modulus")
     }
 
     pub(crate) fn from_ark(element: ark_bn254::Fr) -> Self {
         let mut bytes = [0; FIELD_BYTES];
-        for (chunk, limb) in bytes.chunks_exact_mut(8).zip(element.into_bigint().0.iter().rev()) {
-            chunk.copy_from_slice(&limb.to_be_bytes());
+        for (chunk, limb) in bytes.as_chunks_mut().0.iter_mut().zip(element.into_bigint().0.iter().rev()) {
+            *chunk = limb.to_be_bytes();
         }
         Self(bytes)
     }
@@ -257,7 +257,7 @@ mod tests {
                 Ok(element) => {
                     prop_assert_eq!(Fr::from_ark(element.to_ark()), element);
                     prop_assert_eq!(element.to_string().parse::<Fr>().unwrap(), element);
-                    let stored = postcard::to_allocvec(&element).unwrap();
+                    let stored = postcard::to_vec(&element).unwrap();
                     prop_assert_eq!(&stored, &bytes.to_vec());
                     prop_assert_eq!(postcard::from_bytes::<Fr>(&stored).unwrap(), element);
                     let text = serde_json::to_string(&element).unwrap();

@@ -265,9 +265,9 @@ fn decoding_fuzzed_governance_and_slashing_vote_calls_never_panics() {
 /// computed.
 #[test]
 fn any_decoded_chain_state_round_trips_and_has_one_archive_leaf_per_block() {
-    Fuzz::new("chain-state").seeds([postcard::to_allocvec(&ChainState::genesis()).unwrap()]).max_input_bytes(2048).run(|bytes| {
+    Fuzz::new("chain-state").seeds([postcard::to_vec(&ChainState::genesis()).unwrap()]).max_input_bytes(2048).run(|bytes| {
         let Ok(state) = postcard::from_bytes::<ChainState>(bytes) else { return };
-        let written = postcard::to_allocvec(&state).unwrap();
+        let written = postcard::to_vec(&state).unwrap();
         let again: ChainState = postcard::from_bytes(&written).unwrap();
         assert_eq!(again, state);
         let (size, _) = (state.archive().next_available_leaf_index, state.messages());

@@ -28,7 +28,7 @@ mod tests {
             let header = BlockHeader::from_bytes(&bytes).unwrap();
             prop_assert_eq!(header.to_bytes().to_vec(), bytes);
             prop_assert!(header.check().is_ok());
-            let stored = postcard::to_allocvec(&header).unwrap();
+            let stored = postcard::to_vec(&header).unwrap();
             prop_assert_eq!(postcard::from_bytes::<BlockHeader>(&stored).unwrap(), header);
         }
 

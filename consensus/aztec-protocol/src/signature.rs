@@ -213,9 +213,7 @@ pub fn recover(root: &SigningRoot, signature: &Signature) -> Result<Address, Sig
     compact[..32].copy_from_slice(signature.r.as_slice());
     compact[32..].copy_from_slice(signature.s.as_slice());
     let recoverable = RecoverableSignature::from_compact(&compact, identifier).map_err(SignatureError::Unrecoverable)?;
-    let key = secp256k1::SECP256K1
-        .recover_ecdsa(&secp256k1::Message::from_digest(root.get().0), &recoverable)
-        .map_err(SignatureError::Unrecoverable)?;
+    let key = recoverable.recover_ecdsa(secp256k1::Message::from_digest(root.get().0)).map_err(SignatureError::Unrecoverable)?;
     Ok(Address::from_raw_public_key(&key.serialize_uncompressed()[1..]))
 }
 
@@ -262,9 +260,9 @@ mod tests {
 
     #[test]
     fn a_stored_signature_with_a_high_s_is_refused() {
-        let stored = postcard::to_allocvec(&RawSignature { v: 27, r: B256::ZERO, s: B256::repeat_byte(0xff) }).unwrap();
+        let stored = postcard::to_vec(&RawSignature { v: 27, r: B256::ZERO, s: B256::repeat_byte(0xff) }).unwrap();
         assert!(postcard::from_bytes::<Signature>(&stored).is_err());
-        assert_eq!(postcard::from_bytes::<Signature>(&postcard::to_allocvec(&sample()).unwrap()).unwrap(), sample());
+        assert_eq!(postcard::from_bytes::<Signature>(&postcard::to_vec(&sample()).unwrap()).unwrap(), sample());
     }
 
     proptest! {

@@ -58,15 +58,12 @@ struct Inbox {
 impl Service {
     /// Encodes a message as the service's version byte followed by its postcard encoding.
     pub fn encode(&self, message: &impl Serialize) -> Bytes {
-        postcard::to_extend(message, vec![self.version]).expect("every sequence has a known length").into()
+        postcard::serialize_with_flavor(message, vec![self.version]).expect("every sequence has a known length").into()
     }
 
     /// Decodes a message written by [`Self::encode`]. Returns `None` for another version, malformed input or trailing bytes.
     pub fn decode<T: DeserializeOwned>(&self, bytes: &[u8]) -> Option<T> {
-        match postcard::take_from_bytes(bytes.strip_prefix(&[self.version])?) {
-            Ok((message, [])) => Some(message),
-            Ok(_) | Err(_) => None,
-        }
+        postcard::from_bytes_exact(bytes.strip_prefix(&[self.version])?).ok()
     }
 }
 

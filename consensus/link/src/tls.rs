@@ -69,7 +69,7 @@ impl TlsIdentity {
         let roots = authorities.authorities().map_err(unusable("ca.pem"))?;
         own.warn_of_damage();
         authorities.warn_of_damage();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crypto_provider());
         Ok(Self { roots: Arc::new(roots), certificate, key, provider })
     }
 
@@ -145,4 +145,9 @@ impl ServerCertVerifier for PinnedVerifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.webpki.supported_verify_schemes()
     }
+}
+
+#[expect(deprecated, reason = "the provider with post-quantum algorithms would add a second library of cryptography in C")]
+pub(crate) fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }

@@ -131,7 +131,8 @@ pub(crate) mod tests {
     use alloy_primitives::{B256, address};
     use ollin_guard::DutyKind;
     use ollin_protocol::units::Slot;
-    use secp256k1::{Message, SECP256K1, SecretKey};
+    use secp256k1::ecdsa::RecoverableSignature;
+    use secp256k1::{Message, SecretKey};
 
     use super::*;
     use crate::log::tests::cluster::attestation;
@@ -143,8 +144,9 @@ pub(crate) mod tests {
     /// Signs `root` with the test attester's key. Each `nonce` gives a different valid signature.
     pub(crate) fn signed(root: &SigningRoot, nonce: u8) -> Signature {
         let (digest, secret) = (Message::from_digest(root.get().0), SECRET.parse::<SecretKey>().unwrap());
-        let (id, halves) = SECP256K1.sign_ecdsa_recoverable_with_noncedata(&digest, &secret, &[nonce; 32]).serialize_compact();
-        let v = 27 + u8::try_from(i32::from(id)).unwrap();
+        let (id, halves) =
+            RecoverableSignature::sign_ecdsa_recoverable_with_noncedata(digest, &secret, &[nonce; 32]).serialize_compact();
+        let v = 27 + id.to_u8();
         Signature::new(B256::from_slice(&halves[..32]), B256::from_slice(&halves[32..]), v).unwrap()
     }
 

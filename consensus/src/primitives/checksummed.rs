@@ -22,7 +22,7 @@ pub enum ChecksummedError {
     Checksum,
     /// The bytes after the checksum are not a valid postcard encoding of the expected type.
     #[error("the body cannot be decoded")]
-    Body(#[from] postcard::Error),
+    Body(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>),
     /// Extra bytes follow the encoded value.
     #[error("{bytes} bytes follow the body")]
     Trailing { bytes: usize },
@@ -31,7 +31,7 @@ pub enum ChecksummedError {
 /// Encodes a value with postcard, without a checksum. This cannot fail, because postcard refuses only sequences of unknown length
 /// and our types have none.
 pub(crate) fn to_bytes(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("every sequence has a known length, and a vector grows")
+    postcard::to_vec(value).expect("every sequence has a known length, and a vector grows")
 }
 
 /// Decodes a postcard value that has no checksum, and refuses trailing bytes.

@@ -131,7 +131,7 @@ impl Sub for RaftInstant {
     }
 }
 
-impl rand_core::TryRng for RaftRandom {
+impl rand::TryRng for RaftRandom {
     type Error = Infallible;
 
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {

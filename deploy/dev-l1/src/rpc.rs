@@ -35,6 +35,7 @@ impl AnvilRpc {
     pub(crate) fn new(url: Url) -> Self {
         // Two rustls crypto providers are linked in, so the HTTP client needs an explicit default. An error means that a default
         // is already installed.
+        #[expect(deprecated, reason = "the replicas use this provider too")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         Self { provider: RootProvider::new_http(url) }
     }

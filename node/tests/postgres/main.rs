@@ -50,14 +50,14 @@ const MIGRATION_TO_EXPIRY: &str =
     "ALTER TABLE validator_duties ADD checkpoint_number bigint, ADD expires_at timestamp; UPDATE schema_version SET version = 3";
 
 fn attester() -> Address {
-    Address::from_private_key(&SigningKey::from_slice(&[7; 32]).unwrap())
+    Address::from_raw_public_key(&SigningKey::from_slice(&[7; 32]).unwrap().verifying_key().to_sec1_point(false).as_bytes()[1..])
 }
 
 /// Returns the SQL that inserts an attestation duty. If `is_signed`, the row has a valid signature of `hash`, which proves what
 /// was signed.
 fn row(slot: u64, hash: B256, is_signed: bool) -> String {
     let key = SigningKey::from_slice(&[7; 32]).unwrap();
-    let (signature, recovery) = key.sign_prehash_recoverable(eip191(hash).get().as_slice()).unwrap();
+    let (signature, recovery) = key.sign_prehash_recoverable(eip191(hash).get().as_slice());
     let bytes = [signature.to_bytes().as_slice(), &[27 + recovery.to_byte()]].concat();
     let (status, signature) =
         if is_signed { ("signed", format!("'0x{}'", hex::encode(bytes))) } else { ("signing", "NULL".to_owned()) };

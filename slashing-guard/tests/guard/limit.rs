@@ -115,7 +115,7 @@ fn the_largest_import_encodes_in_under_7_mib_and_one_more_duty_is_rejected() {
     let rejection = CommandRejection::ImportTooLarge { count: MAX_IMPORTED_DUTIES + 1, limit: MAX_IMPORTED_DUTIES };
     assert_eq!(guard.apply(&records(MAX_IMPORTED_DUTIES + 1)), GuardReply::Rejected(rejection));
     let full = records(MAX_IMPORTED_DUTIES);
-    let bytes = postcard::to_stdvec(&full).map(|bytes| bytes.len()).unwrap_or(usize::MAX);
+    let bytes = postcard::to_vec(&full).map(|bytes| bytes.len()).unwrap_or(usize::MAX);
     assert!(bytes < 7 << 20, "{bytes} bytes in the log");
     done(&mut guard, &full);
 }

@@ -140,7 +140,7 @@ fn a_snapshot_of_ten_thousand_duties_is_smaller_than_5_mib() {
 
 #[test]
 fn guard_command_tags_and_the_snapshot_checksum_match_their_pinned_values() {
-    let tag = |command: &GuardCommand| postcard::to_stdvec(command).map(|bytes| bytes[0]);
+    let tag = |command: &GuardCommand| postcard::to_vec(command).map(|bytes| bytes[0]);
     let commands = [
         GuardCommand::Bind(binding()),
         import(vec![], 1),
@@ -157,7 +157,7 @@ fn guard_command_tags_and_the_snapshot_checksum_match_their_pinned_values() {
     ];
     for (position, command) in (0..).zip(&commands) {
         assert_eq!(tag(command), Ok(position), "{command:?}");
-        let bytes = postcard::to_stdvec(command).unwrap();
+        let bytes = postcard::to_vec(command).unwrap();
         assert_eq!(postcard::from_bytes(&bytes).as_ref(), Ok(command));
     }
     let snapshot = crc32fast::hash(body_of(&lived_in_guard().encode()));

@@ -12,7 +12,8 @@ use url::Url;
 /// The client that forwards requests. It keeps no connection, because each test has a runtime of its own.
 static CLIENT: LazyLock<reqwest::Client> = LazyLock::new(|| {
     // Another test of this process may have installed the provider already.
-    drop(rustls::crypto::ring::default_provider().install_default());
+    #[expect(deprecated, reason = "the replicas use this provider too")]
+    let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder().no_proxy().pool_max_idle_per_host(0).build().expect("the settings are valid")
 });
 

@@ -169,7 +169,7 @@ impl CommonDrillArgs {
 
 /// Re-executes this program under `unshare`, in new network and mount namespaces. Returns `Ok` only in the re-executed process.
 async fn enter_namespaces() -> Result<()> {
-    rustls::crypto::ring::default_provider().install_default().ok().context("a TLS provider is already installed")?;
+    ollin_http::crypto_provider().install_default().ok().context("a TLS provider is already installed")?;
     if std::env::var_os(IN_NAMESPACE_VARIABLE).is_some() {
         return Ok(());
     }

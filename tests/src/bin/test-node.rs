@@ -106,7 +106,7 @@ async fn main() -> Result<()> {
     if let Some(folder) = Arguments::parse().watch {
         watch(&folder);
     }
-    rustls::crypto::ring::default_provider().install_default().ok().context("a TLS provider is already installed")?;
+    ollin_http::crypto_provider().install_default().ok().context("a TLS provider is already installed")?;
     let node = Arc::new(RunningNode::start().await?);
     let routes = Router::new().route("/keystore", get(Json(node.keystore.clone()))).route("/sign", post(sign));
     let server = axum::serve(TcpListener::bind((Ipv4Addr::UNSPECIFIED, CONTROL_PORT)).await?, routes.with_state(node.clone()));

@@ -165,7 +165,7 @@ impl TestCluster {
         let mut flags = vec![format!("--out={}", self.directory.join("cluster").display())];
         flags.extend((!self.replicas.is_empty()).then(|| "--extend".to_owned()));
         flags.extend((self.mode == ClusterMode::DropIn).then(|| format!("--port-name={HOST_NAME}")));
-        for (&id, free) in ids.iter().zip(port::free(4 * ids.len())?.chunks_exact(4)) {
+        for (&id, free) in ids.iter().zip(port::free(4 * ids.len())?.as_chunks::<4>().0) {
             if let Placement::Namespaces(network) = &mut self.placement {
                 network.add_host(id).await?;
             }

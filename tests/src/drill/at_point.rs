@@ -4,7 +4,7 @@ use anyhow::{Result, bail};
 use nix::sys::signal::Signal;
 use ollin_chaos::Wake;
 use ollin_protocol::units::ReplicaId;
-use rand::Rng;
+use rand::RngExt;
 
 use super::context::{DrillContext, RECOVERY_TIMEOUT, SLOTS_TO_LAND};
 use crate::clock::now_ms;

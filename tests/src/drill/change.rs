@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use nix::sys::signal::Signal;
-use rand::Rng;
+use rand::RngExt;
 
 use super::context::{DrillContext, RECOVERY_TIMEOUT, may_be_repeated};
 use crate::clock::{now_ms, sleep_until_ms};

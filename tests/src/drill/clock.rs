@@ -1,7 +1,7 @@
 //! Drills that make a replica's clock jump.
 
 use anyhow::{Context, Result};
-use rand::Rng;
+use rand::RngExt;
 
 use super::context::DrillContext;
 use crate::fake_clock::{FakeClock, MonotonicClock};

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use rand::Rng;
+use rand::RngExt;
 
 use super::context::{DrillContext, RECOVERY_TIMEOUT};
 use super::directory::choose_victim;

@@ -2,7 +2,7 @@
 //! transactions, or the chain has a reorg.
 
 use anyhow::{Context, Result};
-use rand::Rng;
+use rand::RngExt;
 
 use super::context::{DrillContext, RECOVERY_TIMEOUT};
 use crate::clock::now_ms;

@@ -1,7 +1,7 @@
 //! Drills with network partitions. Packets are dropped silently and no connection is reset, as happens between real hosts.
 
 use anyhow::{Context, Result};
-use rand::Rng;
+use rand::RngExt;
 
 use super::context::DrillContext;
 

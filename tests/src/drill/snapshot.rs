@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
-use rand::Rng;
+use rand::RngExt;
 
 use super::context::{DrillContext, RECOVERY_TIMEOUT};
 use super::directory::log_directory;

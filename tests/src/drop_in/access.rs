@@ -74,6 +74,9 @@ impl NodeAccess {
         if let Some(file) = &self.authority {
             roots.add(CertificateDer::from_pem_file(file)?)?;
         }
-        Ok(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())
+        Ok(ClientConfig::builder_with_provider(ollin_http::crypto_provider().into())
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots)
+            .with_no_client_auth())
     }
 }

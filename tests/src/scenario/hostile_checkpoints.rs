@@ -9,7 +9,7 @@ use alloy::primitives::B256;
 use anyhow::{Context, Result, ensure};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use self::proposal::{CorruptedField, HostileProposal, ProposalRoute};
 use super::{SETTLE_TIMEOUT, ScenarioOptions};

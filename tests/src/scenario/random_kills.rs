@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::failover::check_no_slot_lost;
 use super::leader_kill::FAILOVER_TIMEOUT;

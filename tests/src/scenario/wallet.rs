@@ -24,7 +24,7 @@ pub(super) async fn run_scenario(world: &mut World, seed: u64, points: usize) ->
         OfficialWallet::start(&world.replicas().iter().map(ReplicaProcess::public).collect::<Vec<_>>(), &directory).await?;
     wallet.call("deployAccounts").await?;
     let before = wallet.call("deployPrivateToken").await?.len();
-    for point in Failpoint::SLOT_POINTS.choose_multiple(&mut StdRng::seed_from_u64(seed), points) {
+    for point in Failpoint::SLOT_POINTS.sample(&mut StdRng::seed_from_u64(seed), points) {
         let send = async |world: &World| {
             wallet.call("awaitTransfers").await?;
             wallet.call("prepareTransfers").await?;

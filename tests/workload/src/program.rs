@@ -4,7 +4,7 @@
 use alloy_primitives::{U256, uint};
 use ollin_avm::{Assembler, Opcode, Tag};
 use ollin_protocol::field::Fr;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 

@@ -7,7 +7,7 @@ use ollin_execution::PublishedContracts;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{L2ToL1Message, PrivateLog, SideEffects, Tx};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::builders::{Call, call, deploy, padded, part, returning, transaction};
 use super::program::{self, OUTPUT_CELLS};

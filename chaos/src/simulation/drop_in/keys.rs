@@ -3,7 +3,8 @@
 use alloy_primitives::{Address, B256, address};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
-use secp256k1::{Message, SECP256K1, SecretKey};
+use secp256k1::ecdsa::RecoverableSignature;
+use secp256k1::{Message, SecretKey};
 
 use crate::simulation::payload::ATTESTER;
 
@@ -18,9 +19,10 @@ const ATTESTERS: [Address; 4] = [ATTESTER, LEAVING_KEY, NEW_KEYS[0], NEW_KEYS[1]
 /// Signs `root`, or returns `None` if `attester` is not one of the simulation's.
 pub(super) fn sign(attester: Address, root: SigningRoot) -> Option<Signature> {
     let (number, _) = (1..).zip(ATTESTERS).find(|(_, known)| *known == attester)?;
-    let key = SecretKey::from_byte_array(&B256::with_last_byte(number).0).ok()?;
-    let (parity, bytes) = SECP256K1.sign_ecdsa_recoverable(&Message::from_digest(root.get().0), &key).serialize_compact();
-    let v = u8::try_from(27 + i32::from(parity)).ok()?;
+    let key = SecretKey::from_secret_bytes(B256::with_last_byte(number).0).ok()?;
+    let (parity, bytes) =
+        RecoverableSignature::sign_ecdsa_recoverable(Message::from_digest(root.get().0), &key).serialize_compact();
+    let v = 27 + parity.to_u8();
     Signature::new(B256::from_slice(&bytes[..32]), B256::from_slice(&bytes[32..]), v).ok()
 }
 

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::endpoints::ENDPOINT_COUNT;
 use super::rollup::{FAST, RollupSchedules, SLOW, UNNAMED};

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use ollin_consensus::RaftTimers;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::FaultyHost;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ollin_consensus::RaftTimers;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{ADAPTATION, JUDGED, SlowCluster, SlownessCause, SlownessCourse};
 use crate::simulation::drop_in::RollupSchedules;

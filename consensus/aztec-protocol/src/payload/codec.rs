@@ -37,8 +37,8 @@ pub enum PayloadError {
     #[error("payload version {found}, this binary reads {PAYLOAD_VERSION}")]
     Version { found: u8 },
     /// The bytes are not a valid postcard encoding of a payload.
-    #[error("payload cannot be decoded: {0}")]
-    Encoding(#[from] postcard::Error),
+    #[error("payload cannot be decoded")]
+    Encoding(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>),
     /// The encoding is not canonical, because it has trailing bytes or a number in an unnecessarily long form.
     #[error("payload is not in its canonical form")]
     NotCanonical,
@@ -70,7 +70,7 @@ pub enum PayloadError {
 impl DutyPayload {
     /// Encodes the payload for storage in the signing log.
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![PAYLOAD_VERSION]).expect("a payload has no unsized or unserialisable part")
+        postcard::serialize_with_flavor(self, vec![PAYLOAD_VERSION]).expect("a payload has no unsized or unserialisable part")
     }
 
     /// Decodes a stored payload.

@@ -219,7 +219,7 @@ mod tests {
                 tree.append(Fr::from_u64(*leaf)).unwrap();
             }
             prop_assert_eq!(tree.root(), root_by_definition(4, &leaves));
-            let stored = postcard::to_allocvec(&tree).unwrap();
+            let stored = postcard::to_vec(&tree).unwrap();
             prop_assert_eq!(&postcard::from_bytes::<Frontier>(&stored).unwrap(), &tree);
             for cut in 0..stored.len() {
                 prop_assert!(postcard::from_bytes::<Frontier>(&stored[..cut]).is_err());

@@ -412,14 +412,15 @@ fn time(vectors: &mut Fixture) {
 }
 
 fn address_of(key: &Value) -> Address {
-    let secret = secp256k1::SecretKey::from_slice(&bytes(key)).unwrap();
-    Address::from_raw_public_key(&secret.public_key(secp256k1::SECP256K1).serialize_uncompressed()[1..])
+    let secret = secp256k1::SecretKey::from_secret_bytes(bytes(key).try_into().unwrap()).unwrap();
+    Address::from_raw_public_key(&secret.public_key().serialize_uncompressed()[1..])
 }
 
 fn sign(key: &Value, root: &SigningRoot) -> Signature {
-    let secret = secp256k1::SecretKey::from_slice(&bytes(key)).unwrap();
+    let secret = secp256k1::SecretKey::from_secret_bytes(bytes(key).try_into().unwrap()).unwrap();
     let message = secp256k1::Message::from_digest(root.get().0);
-    let (identifier, compact) = secp256k1::SECP256K1.sign_ecdsa_recoverable(&message, &secret).serialize_compact();
-    let v = 27 + u8::try_from(i32::from(identifier)).unwrap();
+    let (identifier, compact) =
+        secp256k1::ecdsa::RecoverableSignature::sign_ecdsa_recoverable(message, &secret).serialize_compact();
+    let v = 27 + identifier.to_u8();
     Signature::from_rsv65(&[compact.as_slice(), &[v]].concat()).unwrap()
 }

@@ -17,8 +17,8 @@ use crate::fixture::*;
 fn the_signing_root_of_every_duty_matches_the_official_signatures() {
     let mut vectors = Fixture::open("p2p.json");
     vectors.each("keys", |entry| {
-        let secret = secp256k1::SecretKey::from_slice(&bytes(&entry["privateKey"])).unwrap();
-        let key = secret.public_key(secp256k1::SECP256K1).serialize_uncompressed();
+        let secret = secp256k1::SecretKey::from_secret_bytes(bytes(&entry["privateKey"]).try_into().unwrap()).unwrap();
+        let key = secret.public_key().serialize_uncompressed();
         assert_eq!(Address::from_raw_public_key(&key[1..]), address(&entry["address"]));
     });
     vectors.each("signatureRules", signature_rule);

@@ -110,7 +110,7 @@ fn headers(vectors: &mut Fixture) {
         assert_eq!(BlockHeader::from_bytes(&written).unwrap(), header);
         assert_eq!(header.to_fields().to_vec(), frs(&entry["fields"]));
         assert_eq!(header.hash(), fr(&entry["hash"]));
-        assert_eq!(postcard::from_bytes::<BlockHeader>(&postcard::to_allocvec(&header).unwrap()).unwrap(), header);
+        assert_eq!(postcard::from_bytes::<BlockHeader>(&postcard::to_vec(&header).unwrap()).unwrap(), header);
         refuses_other_lengths(&written, BlockHeader::from_bytes);
         refuses_non_canonical_elements(&written, &[0, 36, 72, 108, 144, 180, 212, 244, 312, 376, 408], |wild| {
             BlockHeader::from_bytes(wild).is_err()
@@ -232,7 +232,7 @@ fn trees(vectors: &mut Fixture) {
             None => frs(&operation["leaves"]).into_iter().for_each(|leaf| tree.append(leaf).unwrap()),
         }
         assert_eq!(tree.snapshot(), snapshot(&operation["after"]));
-        let stored = postcard::to_allocvec(tree).unwrap();
+        let stored = postcard::to_vec(tree).unwrap();
         assert_eq!(&postcard::from_bytes::<Frontier>(&stored).unwrap(), tree);
     });
     vectors.skip_part("treeOps (indexed)", indexed.len(), "used whole by the tests of ollin-world-state");

@@ -119,7 +119,7 @@ impl Replay {
             let scarce = build_checkpoint(&self.state, scarce, contents);
             assert!(matches!(scarce, Err(CheckpointBuildError::Mana { .. })), "more mana than allowed was used");
         }
-        let stored = postcard::to_allocvec(&built.state).unwrap();
+        let stored = postcard::to_vec(&built.state).unwrap();
         assert_eq!(postcard::from_bytes::<ChainState>(&stored).unwrap(), built.state);
         let readable = serde_json::to_string(&built.state).unwrap();
         assert_eq!(serde_json::from_str::<ChainState>(&readable).unwrap(), built.state);

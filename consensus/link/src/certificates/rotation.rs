@@ -119,7 +119,7 @@ fn has_issued(authority: &CertificateDer<'static>, path: &Path) -> Result<bool, 
     let verify = || {
         let mut roots = RootCertStore::empty();
         roots.add(authority.clone()).ok()?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crate::tls::crypto_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider).build().ok()?;
         verifier.verify_client_cert(&certificate, &[], UnixTime::now()).ok()
     };

@@ -317,7 +317,7 @@ proptest! {
             };
             prop_assert!(!refused || ledger == before, "a refusal changed the ledger");
             prop_assert!(ledger.is_consistent());
-            let bytes = postcard::to_allocvec(&ledger).unwrap();
+            let bytes = postcard::to_vec(&ledger).unwrap();
             prop_assert_eq!(&postcard::from_bytes::<AttemptLedger>(&bytes).unwrap(), &ledger);
         }
     }

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use ollin_text::limit;
-use rand::TryRngCore;
-use rand::rngs::OsRng;
+use rand::TryRng;
+use rand::rngs::SysRng;
 use secrecy::{ExposeSecret, SecretString};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
@@ -155,12 +155,12 @@ pub enum AdminKeyError {
     Write { file: PathBuf, source: io::Error },
     /// The operating system's random number generator failed.
     #[error("cannot get random bytes for an admin key")]
-    Random(#[source] rand::rand_core::OsError),
+    Random(#[source] rand::rngs::SysError),
 }
 
 fn generate() -> Result<SecretString, AdminKeyError> {
     let mut bytes = [0_u8; 32];
-    OsRng.try_fill_bytes(&mut bytes).map_err(AdminKeyError::Random)?;
+    SysRng.try_fill_bytes(&mut bytes).map_err(AdminKeyError::Random)?;
     Ok(SecretString::from(hex::encode(bytes)))
 }
 

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use bytes::Bytes;
+use digest_io::IoWrapper;
 use ollin_archiver::{ArchiveFile, ArchiveSummary};
 use ollin_link::{Audience, Service};
 use serde::{Deserialize, Serialize};
@@ -52,7 +53,7 @@ impl CopyResponse {
 }
 
 pub(crate) fn checksum(file: &Path) -> io::Result<Checksum> {
-    let mut hash = Sha256::new();
+    let mut hash = IoWrapper(Sha256::new());
     io::copy(&mut File::open(file)?, &mut hash)?;
-    Ok(hash.finalize().into())
+    Ok(hash.0.finalize().into())
 }

@@ -61,8 +61,8 @@ fn fuzzed_calldata_yields_a_propose_call_only_if_it_matches_the_l1_event() {
 }
 
 fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) -> Option<T> {
-    let Ok((record, [])) = postcard::take_from_bytes::<T>(bytes) else { return None };
-    assert_eq!(postcard::from_bytes::<T>(&postcard::to_stdvec(&record).unwrap()).as_ref(), Ok(&record));
+    let record: T = postcard::from_bytes_exact(bytes).ok()?;
+    assert_eq!(postcard::from_bytes::<T>(&postcard::to_vec(&record).unwrap()).as_ref(), Ok(&record));
     Some(record)
 }
 
@@ -109,12 +109,12 @@ fn fuzzed_archiver_records_survive_encoding_and_decoding_and_cause_no_panic() {
     };
     let binding = StoreBinding { chain_id: 1, rollup: Address::ZERO, rollup_version: 2, genesis_archive_root: Fr::from_u64(1) };
     let seeds = [
-        postcard::to_stdvec(&checkpoint).unwrap(),
-        postcard::to_stdvec(&StoredBlock::default()).unwrap(),
-        postcard::to_stdvec(&message).unwrap(),
-        postcard::to_stdvec(&invalid).unwrap(),
-        postcard::to_stdvec(&SyncPoint { block: L1BlockNumber::new(1), hash: B256::ZERO }).unwrap(),
-        postcard::to_stdvec(&binding).unwrap(),
+        postcard::to_vec(&checkpoint).unwrap(),
+        postcard::to_vec(&StoredBlock::default()).unwrap(),
+        postcard::to_vec(&message).unwrap(),
+        postcard::to_vec(&invalid).unwrap(),
+        postcard::to_vec(&SyncPoint { block: L1BlockNumber::new(1), hash: B256::ZERO }).unwrap(),
+        postcard::to_vec(&binding).unwrap(),
     ];
     Fuzz::new("record").seeds(seeds).max_input_bytes(8192).run(|bytes| {
         if let Some(checkpoint) = check::<StoredCheckpoint>(bytes) {

@@ -347,12 +347,12 @@ impl ArchiverStore {
         match postcard::take_from_bytes(value) {
             Ok((record, [])) => Ok(record),
             Ok((_, rest)) => Err(self.corrupt(format!("{what} with {} bytes too many", rest.len()))),
-            Err(error) => Err(self.corrupt(format!("{what}: {error}"))),
+            Err(error) => Err(self.corrupt(format!("{what} that cannot be decoded ({error:?})"))),
         }
     }
 
     fn put<T: Serialize>(&self, batch: &mut WriteBatch, key: Vec<u8>, record: &T) -> Result<(), ArchiverError> {
-        let value = postcard::to_stdvec(record).map_err(|error| self.corrupt(format!("record not written: {error}")))?;
+        let value = postcard::to_vec(record).map_err(|error| self.corrupt(format!("record not written: {error}")))?;
         batch.put(key, value);
         Ok(())
     }

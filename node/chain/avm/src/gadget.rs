@@ -71,13 +71,13 @@ pub(crate) fn poseidon2(memory: &mut CallMemory, [input, output]: [u32; 2]) -> R
 
 pub(crate) fn sha256_compression(memory: &mut CallMemory, [output, state, input]: [u32; 3]) -> Result<(), ExceptionalHalt> {
     let (mut state, input): (_, [u32; 16]) = (memory.array(state, TaggedValue::u32)?, memory.array(input, TaggedValue::u32)?);
-    sha2_block::block_api::compress256(&mut state, input.map(u32::to_be_bytes).as_flattened().as_chunks().0);
+    sha2::block_api::compress256(&mut state, input.map(u32::to_be_bytes).as_flattened().as_chunks().0);
     memory.write(output, state.map(|word| TaggedValue::wrapping(Tag::U32, word)))
 }
 
 pub(crate) fn keccak_f1600(memory: &mut CallMemory, [output, input]: [u32; 2]) -> Result<(), ExceptionalHalt> {
     let mut state = memory.array(input, TaggedValue::u64)?;
-    keccak::f1600(&mut state);
+    keccak::Keccak::new().with_f1600(|permute| permute(&mut state));
     memory.write(output, state.map(|lane| TaggedValue::wrapping(Tag::U64, lane)))
 }
 

@@ -6,7 +6,7 @@
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls13_signature_with_raw_key};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
@@ -47,7 +47,7 @@ impl ServerVerifier {
         let own_roots = own.iter().filter_map(|root| Certificate::from_der(root).ok()).collect();
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(own.into_iter().chain(system));
-        Self { verification, roots, own_roots, algorithms: ring::default_provider().signature_verification_algorithms }
+        Self { verification, roots, own_roots, algorithms: crate::crypto_provider().signature_verification_algorithms }
     }
 
     fn verify_authority(
@@ -61,7 +61,7 @@ impl ServerVerifier {
         });
         usual.or_else(|error| match Certificate::from_der(server) {
             Ok(server) if self.own_roots.contains(&server) && is_current(&server, now) => Ok(()),
-            Ok(server) if server.tbs_certificate.version == Version::V1 => self.verify_version_1(server, intermediates, now),
+            Ok(server) if server.tbs_certificate().version() == Version::V1 => self.verify_version_1(server, intermediates, now),
             Ok(_) | Err(_) => Err(error),
         })
     }
@@ -75,7 +75,7 @@ impl ServerVerifier {
                 return Err(CertificateError::Expired.into());
             }
             // A root of version 1 cannot say that it is an authority. The operator has said so by naming it.
-            let is_root = |root: &Certificate| root.tbs_certificate.version == Version::V1 || may_issue(root, depth);
+            let is_root = |root: &Certificate| root.tbs_certificate().version() == Version::V1 || may_issue(root, depth);
             if self.own_roots.iter().any(|root| is_root(root) && is_current(root, now) && self.has_signed(root, &subject)) {
                 return Ok(());
             }
@@ -88,10 +88,10 @@ impl ServerVerifier {
     }
 
     fn has_signed(&self, issuer: &Certificate, subject: &Certificate) -> bool {
-        let key = issuer.tbs_certificate.subject_public_key_info.to_der();
-        let (Ok(key), Ok(signed)) = (key, subject.tbs_certificate.to_der()) else { return false };
-        issuer.tbs_certificate.subject == subject.tbs_certificate.issuer
-            && is_signature(&key.into(), self.algorithms.all, &signed, subject.signature.raw_bytes())
+        let key = issuer.tbs_certificate().subject_public_key_info().to_der();
+        let (Ok(key), Ok(signed)) = (key, subject.tbs_certificate().to_der()) else { return false };
+        issuer.tbs_certificate().subject() == subject.tbs_certificate().issuer()
+            && is_signature(&key.into(), self.algorithms.all, &signed, subject.signature().raw_bytes())
     }
 }
 
@@ -160,13 +160,15 @@ fn verify_name(server: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(),
 /// Checks whether the certificate's common name is the host's name. The common name counts only if the certificate lists no host
 /// names of its own.
 fn has_common_name(server: &Certificate, name: &ServerName<'_>) -> bool {
-    let (ServerName::DnsName(name), Ok(listed)) = (name, server.tbs_certificate.get::<SubjectAltName>()) else { return false };
+    let (ServerName::DnsName(name), Ok(listed)) = (name, server.tbs_certificate().get_extension::<SubjectAltName>()) else {
+        return false;
+    };
     if listed.is_some_and(|(_, names)| names.0.iter().any(|name| matches!(name, GeneralName::DnsName(_)))) {
         return false;
     }
     let name: &str = name.as_ref();
     let wildcard = name.split_once('.').filter(|(_, domain)| domain.contains('.')).map(|(_, domain)| format!("*.{domain}"));
-    let attributes = server.tbs_certificate.subject.0.iter().flat_map(|part| part.0.iter());
+    let attributes = server.tbs_certificate().subject().iter();
     attributes.filter(|attribute| attribute.oid == COMMON_NAME).any(|common| {
         std::iter::once(name).chain(wildcard.as_deref()).any(|name| common.value.value().eq_ignore_ascii_case(name.as_bytes()))
     })
@@ -175,10 +177,12 @@ fn has_common_name(server: &Certificate, name: &ServerName<'_>) -> bool {
 /// Checks whether a certificate is that of an authority that may have `depth` other authorities below it. An authority with name
 /// constraints is refused, because they are not evaluated here.
 fn may_issue(issuer: &Certificate, depth: usize) -> bool {
-    let issuer = &issuer.tbs_certificate;
-    let (Ok(Some((_, basic))), Ok(usage), Ok(None)) =
-        (issuer.get::<BasicConstraints>(), issuer.get::<KeyUsage>(), issuer.get::<NameConstraints>())
-    else {
+    let issuer = issuer.tbs_certificate();
+    let (Ok(Some((_, basic))), Ok(usage), Ok(None)) = (
+        issuer.get_extension::<BasicConstraints>(),
+        issuer.get_extension::<KeyUsage>(),
+        issuer.get_extension::<NameConstraints>(),
+    ) else {
         return false;
     };
     let allows_depth = basic.path_len_constraint.is_none_or(|longest| depth <= usize::from(longest));
@@ -186,13 +190,14 @@ fn may_issue(issuer: &Certificate, depth: usize) -> bool {
 }
 
 fn is_current(certificate: &Certificate, now: UnixTime) -> bool {
-    let validity = &certificate.tbs_certificate.validity;
+    let validity = certificate.tbs_certificate().validity();
     (validity.not_before.to_unix_duration().as_secs()..=validity.not_after.to_unix_duration().as_secs()).contains(&now.as_secs())
 }
 
 fn public_key(certificate: &CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
     ParsedCertificate::try_from(certificate).map(|parsed| parsed.subject_public_key_info()).or_else(|error| {
-        let key = Certificate::from_der(certificate).and_then(|parsed| parsed.tbs_certificate.subject_public_key_info.to_der());
+        let key =
+            Certificate::from_der(certificate).and_then(|parsed| parsed.tbs_certificate().subject_public_key_info().to_der());
         key.map(SubjectPublicKeyInfoDer::from).map_err(|_| error)
     })
 }

@@ -46,7 +46,7 @@ impl Resolve for CachingResolver {
 /// and remote signers.
 pub fn direct_client() -> ClientBuilder {
     // This fails if another part of the process has already installed a crypto provider. That provider works just as well.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = crate::crypto_provider().install_default();
     Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT).dns_resolver(Arc::new(CachingResolver))
 }
 
@@ -73,7 +73,7 @@ impl Proxies {
         Self {
             http: proxy(["HTTP_PROXY", "http_proxy"]).or_else(for_all),
             https: proxy(["HTTPS_PROXY", "https_proxy"]).or_else(for_all),
-            unlisted: Matcher::builder().all("http://any.invalid").no(listed).build(),
+            unlisted: Matcher::builder().all("http://any.invalid").no(listed).build_lossy(),
         }
     }
 

@@ -10,6 +10,7 @@ mod certificate;
 mod client;
 mod encoding;
 mod message;
+mod provider;
 mod redaction;
 mod route;
 
@@ -17,5 +18,6 @@ pub use certificate::{ServerVerifier, Verification};
 pub use client::{client_with_proxy, direct_client, proxy_name};
 pub use encoding::{ContentEncoding, DecodeError};
 pub use message::server_message;
+pub use provider::crypto_provider;
 pub use redaction::{redact, redact_message};
 pub use route::join;

@@ -231,7 +231,7 @@ impl EndpointPool {
         packet: &RequestPacket,
     ) -> Result<ResponsePacket, HttpError> {
         let answer = self.send_to(endpoint, packet).await?;
-        let Some(head) = Some(&answer).filter(|_| asks_for_head(packet)).and_then(head_of) else { return Ok(answer) };
+        let Some(head) = asks_for_head(packet).then_some(&answer).and_then(head_of) else { return Ok(answer) };
         if !endpoint.health.lock().continues_chain(head) {
             self.check_chain(endpoint).await?;
         }

@@ -1,7 +1,5 @@
 //! The list of the rollups that a cluster serves, each with a client for L1.
 
-use std::convert::Infallible;
-
 use alloy::primitives::Address;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -60,7 +58,7 @@ impl ServedRollups {
             tokio::select! {
                 Ok(()) = rollups.changed() => {}
                 Some(()) = running.next() => {}
-                else => return std::future::pending().await,
+                else => std::future::pending().await,
             }
         }
     }

@@ -39,8 +39,7 @@ fn answer(request: &Value, empty_votes: &AtomicUsize) -> Value {
             let mut call =
                 recorded("calls").find(|call| call["to"] == argument["to"] && call["input"] == argument["input"]).unwrap();
             let is_vote = |call: &&Value| call["function"] == "getVotes(uint256,uint256)";
-            if is_vote(&call)
-                && empty_votes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
+            if is_vote(&call) && empty_votes.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
             {
                 call = recorded("calls").rfind(is_vote).unwrap();
             }

@@ -57,7 +57,7 @@ impl TxMetadata {
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_stdvec(&(self, self.claimed)).expect("numbers can be written")
+        postcard::to_vec(&(self, self.claimed)).expect("numbers can be written")
     }
 
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {

@@ -39,7 +39,7 @@ impl PoolStore {
     /// created anew. So is a store that was filled under another setting for `proofs`.
     pub(crate) fn open(path: &Path, form: StatelessValidator, proofs: Proofs) -> Result<(Self, Vec<TxMetadata>), PoolError> {
         let failed = |source| PoolError::Store { path: path.to_owned(), source };
-        let mut binding = postcard::to_stdvec(&(FORMAT, form)).expect("numbers can be written");
+        let mut binding = postcard::to_vec(&(FORMAT, form)).expect("numbers can be written");
         // The mark is part of the binding, so that an earlier release empties the store too, and adds no unverified transaction to it.
         binding.extend((proofs == Proofs::Verified).then_some(b'v'));
         match DB::open(&options(), path).and_then(|db| Ok((entries(&db, &binding)?, db))) {

@@ -1,5 +1,7 @@
 //! Builds the libp2p swarm with its transport, protocols and connection limits.
 
+#![expect(unreachable_code, reason = "the derived behaviour passes on the events of parts that have none")]
+
 use std::time::Duration;
 
 use libp2p::core::muxing::StreamMuxerBox;

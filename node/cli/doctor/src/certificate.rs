@@ -74,7 +74,7 @@ fn check_identity(
         return Err(Diagnosis::CertificateForeign
             .with_message(format!("cert.pem is not the one that cluster.json has for replica {}", own.id)));
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(ollin_http::crypto_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(authority), provider).build();
     let verifier = verifier.map_err(invalid("ca.pem is no authority"))?;
     verifier.verify_client_cert(&certificate, &[], UnixTime::now()).map_err(invalid("cert.pem is not valid under ca.pem"))?;

@@ -111,7 +111,7 @@ async fn check_outbound(other: &ReplicaAddress, cluster: &ClusterDirectoryConten
 /// Verifies that the server on `stream` presents the certificate that `cluster.json` lists for `other`. No client certificate is
 /// needed, because in TLS 1.3 the server authenticates before it learns that the client has none.
 async fn verify_certificate(stream: TcpStream, other: &ReplicaAddress, cluster: &ClusterDirectoryContents) -> io::Result<()> {
-    let config = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    let config = ClientConfig::builder_with_provider(ollin_http::crypto_provider().into());
     let config = config.with_protocol_versions(&[&rustls::version::TLS13]).map_err(io::Error::other)?;
     let config = config.with_root_certificates(Arc::clone(&cluster.authority)).with_no_client_auth();
     let name = ServerName::try_from(format!("replica-{}.ollin.internal", other.id)).map_err(io::Error::other)?;

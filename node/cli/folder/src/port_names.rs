@@ -36,7 +36,7 @@ pub fn shared_names(authority: &Path) -> Result<Vec<String>> {
 pub fn host_names(path: &Path) -> Result<Vec<String>> {
     let certificate = Certificate::from_der(&PemFile::read(path)?.first_certificate()?)?;
     let no_names = "its first certificate names no host, so it is an authority's, or the chain is in the wrong order";
-    let (_, SubjectAltName(names)) = certificate.tbs_certificate.get()?.context(no_names)?;
+    let (_, SubjectAltName(names)) = certificate.tbs_certificate().get_extension()?.context(no_names)?;
     let as_text = |name: &GeneralName| {
         if let GeneralName::DnsName(name) = name {
             return Some(name.to_string());

@@ -132,7 +132,7 @@ fn derive(password: &str, salt: &[u8], rounds: NonZeroU32) -> Zeroizing<[u8; 32]
 }
 
 fn apply_cipher(derived: &[u8; 32], iv: [u8; 16], text: &mut [u8; 32]) {
-    ctr::Ctr128BE::<aes::Aes128>::new(derived[..16].into(), &iv.into()).apply_keystream(text);
+    ctr::Ctr128BE::<aes::Aes128>::new((&derived.as_chunks::<16>().0[0]).into(), &iv.into()).apply_keystream(text);
 }
 
 fn mac_input(derived: &[u8; 32], ciphertext: &[u8; 32]) -> Zeroizing<Vec<u8>> {

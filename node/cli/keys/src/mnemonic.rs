@@ -40,7 +40,7 @@ impl Mnemonic {
     }
 
     pub(crate) fn phrase(&self) -> Zeroizing<String> {
-        Zeroizing::new(self.0.to_phrase())
+        self.0.to_phrase()
     }
 
     /// Derives the first `count` accounts under `m/44'/60'/0'/0`, the path that wallets use.

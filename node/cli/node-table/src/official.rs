@@ -130,10 +130,10 @@ mod tests {
 
     pub(crate) fn signed(duty_type: &str, slot: i64, hash: B256, root: SigningRoot) -> OfficialDutyRow {
         let key = SigningKey::from_slice(&[7; 32]).unwrap();
-        let (signature, recovery) = key.sign_prehash_recoverable(root.get().as_slice()).unwrap();
+        let (signature, recovery) = key.sign_prehash_recoverable(root.get().as_slice());
         let mut bytes = signature.to_bytes().to_vec();
         bytes.push(27 + recovery.to_byte());
-        let attester = Address::from_private_key(&key);
+        let attester = Address::from_raw_public_key(&key.verifying_key().to_sec1_point(false).as_bytes()[1..]);
         OfficialDutyRow {
             validator_address: attester.to_string().to_lowercase(),
             slot,

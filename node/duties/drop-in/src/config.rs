@@ -130,7 +130,7 @@ impl PortsConfig {
         })?;
         file.check_key(&key).map_err(|source| PortsError::Chain { path: certificate.clone(), source })?;
         file.warn_of_damage();
-        let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder = ServerConfig::builder_with_provider(Arc::new(ollin_http::crypto_provider()));
         let config = builder.with_safe_default_protocol_versions()?.with_no_client_auth().with_single_cert(chain, key)?;
         Ok(Some(Arc::new(config).into()))
     }

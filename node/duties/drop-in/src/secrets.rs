@@ -164,7 +164,8 @@ impl Secrets {
 impl Login {
     pub(crate) fn new(name: &str, secret: &str) -> Self {
         let salt: [u8; 16] = rand::random();
-        let salted = gen_salted_password(secret, &salt, SCRAM_ITERATIONS).into();
+        let salted =
+            gen_salted_password(secret, &salt, SCRAM_ITERATIONS).expect("pgwire accepts its own number of iterations").into();
         Self {
             name: name.into(),
             secret: secret.into(),

@@ -93,7 +93,7 @@ impl SigningStateView {
             audit: AuditPosition { records: self.audit.count, hash: hex::encode(self.audit.hash) },
             attesters: self.attesters.into_iter().map(summarize).collect(),
             total,
-            duties: newest.map(|(duty, root)| listed(duty, Some(root).filter(|_| shows_root(duty.slot)))).collect(),
+            duties: newest.map(|(duty, root)| listed(duty, shows_root(duty.slot).then_some(root))).collect(),
         }
     }
 }

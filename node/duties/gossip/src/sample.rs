@@ -8,7 +8,8 @@ use ollin_protocol::gossip::{
 use ollin_protocol::header::{BlockHeader, CheckpointHeader};
 use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
-use secp256k1::{Message, SECP256K1, SecretKey};
+use secp256k1::ecdsa::RecoverableSignature;
+use secp256k1::{Message, SecretKey};
 
 use crate::committees::SlotCommittee;
 use crate::gate::RecoveredMessage;
@@ -18,10 +19,9 @@ pub(crate) const SLOT: Slot = Slot::new(9);
 pub(crate) const PROPOSER: u8 = 1;
 
 pub(crate) fn sign(validator: u8, root: &SigningRoot) -> Signature {
-    let key = SecretKey::from_slice(&[validator; 32]).unwrap();
-    let (id, halves) = SECP256K1.sign_ecdsa_recoverable(&Message::from_digest(root.get().0), &key).serialize_compact();
-    Signature::new(B256::from_slice(&halves[..32]), B256::from_slice(&halves[32..]), 27 + u8::try_from(i32::from(id)).unwrap())
-        .unwrap()
+    let key = SecretKey::from_secret_bytes([validator; 32]).unwrap();
+    let (id, halves) = RecoverableSignature::sign_ecdsa_recoverable(Message::from_digest(root.get().0), &key).serialize_compact();
+    Signature::new(B256::from_slice(&halves[..32]), B256::from_slice(&halves[32..]), 27 + id.to_u8()).unwrap()
 }
 
 pub(crate) fn address(validator: u8) -> Address {

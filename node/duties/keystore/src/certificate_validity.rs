@@ -30,7 +30,7 @@ impl CertificateValidity {
     }
 
     pub(crate) fn of_chain(name: &'static str, certificates: &[CertificateDer<'_>]) -> Option<Self> {
-        let periods = certificates.iter().map(|der| Some(Certificate::from_der(der).ok()?.tbs_certificate.validity));
+        let periods = certificates.iter().map(|der| Some(*Certificate::from_der(der).ok()?.tbs_certificate().validity()));
         let periods: Vec<_> = periods.collect::<Option<_>>()?;
         Some(Self {
             name,

@@ -18,8 +18,6 @@ pub(crate) struct Key {
 /// An error from signing with a local key, or from verifying the resulting signature.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LocalKeyError {
-    #[error("the key did not sign")]
-    Ecdsa(#[from] k256::ecdsa::Error),
     #[error("the signature is not in the form that L1 takes")]
     Form(#[from] SignatureError),
     #[error("the signature recovers to {recovered}, not to {expected}")]
@@ -39,7 +37,7 @@ impl Key {
     }
 
     pub(crate) fn from_secret(secret: SigningKey) -> Self {
-        let point = secret.verifying_key().to_encoded_point(false);
+        let point = secret.verifying_key().to_sec1_point(false);
         // Skip the first byte, which only marks the point as uncompressed.
         let address = Address::from_raw_public_key(&point.as_bytes()[1..]);
         Self { address, secret }
@@ -51,7 +49,7 @@ impl Key {
 
     /// Signs deterministically (RFC 6979), then checks that the signature recovers to this key's address (safety rule R18).
     pub(crate) fn sign(&self, root: &SigningRoot) -> Result<Signature, LocalKeyError> {
-        let (signature, recovery) = self.secret.sign_prehash_recoverable(root.get().as_slice())?;
+        let (signature, recovery) = self.secret.sign_prehash_recoverable(root.get().as_slice());
         let (r, s) = signature.split_bytes();
         // If the nonce point's x coordinate exceeds the curve order (probability 2^-127), `v` is 29 or 30, which `Signature::new`
         // rejects.

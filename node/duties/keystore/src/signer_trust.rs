@@ -57,7 +57,7 @@ pub(crate) fn trusting(
 ) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     issuers.extend(extra_authorities());
     let verifier = ServerVerifier::new(verification, issuers, rustls_native_certs::load_native_certs().certs);
-    ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    ClientConfig::builder_with_provider(Arc::new(ollin_http::crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions of TLS")
         .dangerous()

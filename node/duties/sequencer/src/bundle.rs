@@ -144,7 +144,7 @@ mod tests {
 
     fn sign(number: u8) -> Signature {
         let key = SigningKey::from_slice(&[number; 32]).unwrap();
-        let (signature, recovery) = key.sign_prehash_recoverable(ROOT.get().as_slice()).unwrap();
+        let (signature, recovery) = key.sign_prehash_recoverable(ROOT.get().as_slice());
         let (r, s) = signature.split_bytes();
         Signature::new(B256::from_slice(&r), B256::from_slice(&s), recovery.to_byte() + 27).unwrap()
     }

@@ -49,7 +49,7 @@ impl ServedRollupsUpdater {
             loop {
                 self.append_new_rollups();
                 if applied.changed().await.is_err() {
-                    return std::future::pending::<Infallible>().await;
+                    std::future::pending::<Infallible>().await;
                 }
             }
         };

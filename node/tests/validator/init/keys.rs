@@ -16,7 +16,7 @@ const SIGNER: &str = "http://signer.test:9000";
 
 fn address(number: u8) -> String {
     let key = k256::ecdsa::SigningKey::from_slice(&hex::decode(&key(number)[2..]).unwrap()).unwrap();
-    Address::from_private_key(&key).to_string()
+    Address::from_raw_public_key(&key.verifying_key().to_sec1_point(false).as_bytes()[1..]).to_string()
 }
 
 /// Returns a keystore with one entry, and with the top-level `fields`.

@@ -40,7 +40,7 @@ impl Trace {
     }
 
     fn client(&self) -> SignerClient {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = ollin_http::crypto_provider().install_default();
         let contracts = TypedDataContracts {
             chain_id: parse(&self.0["l1_chain_id"]),
             address: parse(&self.0["rollup"]),

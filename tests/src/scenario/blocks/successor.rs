@@ -105,7 +105,7 @@ pub(super) async fn kill_at_failpoints(
 ) -> Result<Vec<TxHash>> {
     let all = PausePoint::all();
     let (mut accepted, mut strikes) = (Vec::new(), Vec::new());
-    for stop in all.choose_multiple(&mut StdRng::seed_from_u64(request.seed), request.form.pick(3, all.len())) {
+    for stop in all.sample(&mut StdRng::seed_from_u64(request.seed), request.form.pick(3, all.len())) {
         let PausedLeader { leader, slot, sent, shown } = stop.reach(world).await?;
         let struck = kill_held_leader(world, leader, stop.point, slot).await?;
         let what = format!("killed at {} of block {}", stop.point, stop.index);

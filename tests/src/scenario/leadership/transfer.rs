@@ -6,7 +6,7 @@ use std::time::Instant;
 use anyhow::Result;
 use ollin_schema::view::DutyState;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::{becomes, cluster, others, status};
 use crate::clock::{now_ms, sleep_until_ms};

@@ -9,7 +9,7 @@ use observations::Observations;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{PROOF_FIELDS, Proof, Tx, TxHash};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use super::context::PeerScenario;

@@ -33,7 +33,7 @@ use routes::Routes;
 /// it.
 const CLUSTER_PAGE: &str = include_str!("../cluster_page.html");
 /// The response size above which compression is used, as on the official server.
-const COMPRESS_ABOVE_BYTES: u16 = 1024;
+const COMPRESS_ABOVE_BYTES: u64 = 1024;
 
 /// Serves the public port until `shutdown` is cancelled. Requests in progress then get [`Limits::drain_timeout`] to finish.
 pub async fn serve_public(listener: TcpListener, views: Views, keys: ReaderKeys, shutdown: CancellationToken) {

@@ -67,7 +67,7 @@ pub(super) fn rows(effect: &TxEffect, place: TxPosition) -> impl Iterator<Item =
 pub(super) fn update_rows(block: &StoredBlock, effects: &[TxEffect]) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     ContractUpdate::ranked(effects).map(|(rank, update)| {
         let key = update_key(update.address, (block.header.global_variables.timestamp, rank), block.number());
-        (key, postcard::to_stdvec(&update).expect("numbers can be written"))
+        (key, postcard::to_vec(&update).expect("numbers can be written"))
     })
 }
 

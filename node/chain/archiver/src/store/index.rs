@@ -95,7 +95,7 @@ fn root_key(root: Fr) -> Vec<u8> {
 /// Returns the common start of the database keys under which logs with `topic` are indexed. No topic's prefix is the start of
 /// another topic's prefix, so a scan by prefix finds only one topic.
 fn topic_prefix(topic: LogTopic) -> Vec<u8> {
-    key(ArchiverTable::TOPIC, &postcard::to_stdvec(&topic).expect("numbers can be written"))
+    key(ArchiverTable::TOPIC, &postcard::to_vec(&topic).expect("numbers can be written"))
 }
 
 fn topic_rows(block: &StoredBlock, effects: &[TxEffect]) -> impl Iterator<Item = (Vec<u8>, usize)> {

@@ -79,7 +79,7 @@ fn inbox_messages_are_looked_up_by_checkpoint_and_unwound_by_index() {
 fn a_damaged_record_is_reported_with_a_remedy() {
     let directory = tempfile::tempdir().unwrap();
     let store = ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
-    let good = postcard::to_stdvec(&message(1024)).unwrap();
+    let good = postcard::to_vec(&message(1024)).unwrap();
     let long = [good.as_slice(), &[0]].concat();
     for damaged in [&good[..good.len() - 1], &[], &long] {
         store.db.put(key(ArchiverTable::MESSAGE, &1024_u64.to_be_bytes()), damaged).unwrap();
@@ -111,7 +111,7 @@ fn open(path: &Path) -> Result<ArchiverStore, ArchiverError> {
 }
 
 fn set_schema(store: &ArchiverStore, schema: u32) {
-    store.db.put(key(ArchiverTable::META, SCHEMA_KEY), postcard::to_stdvec(&schema).unwrap()).unwrap();
+    store.db.put(key(ArchiverTable::META, SCHEMA_KEY), postcard::to_vec(&schema).unwrap()).unwrap();
 }
 
 fn files(directory: &Path) -> std::collections::BTreeMap<std::ffi::OsString, Vec<u8>> {
@@ -294,7 +294,7 @@ fn an_archive_copy_from_another_chain_or_a_newer_schema_is_incompatible() {
     let directory = tempfile::tempdir().unwrap();
     let own = open(directory.path()).unwrap().summary().unwrap();
     let summary = |schema: u32, binding: StoreBinding| -> ArchiveSummary {
-        postcard::from_bytes(&postcard::to_stdvec(&(schema, binding, 9_u64, 9_u64)).unwrap()).unwrap()
+        postcard::from_bytes(&postcard::to_vec(&(schema, binding, 9_u64, 9_u64)).unwrap()).unwrap()
     };
     assert_eq!(summary(migration::OLDEST_MIGRATED, binding()).mismatch(&own), None);
     assert!(summary(migration::SCHEMA + 1, binding()).mismatch(&own).unwrap().contains("upgrade this replica"));

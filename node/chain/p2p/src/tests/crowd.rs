@@ -4,7 +4,7 @@ use futures::future::join_all;
 use libp2p::swarm::SwarmEvent;
 use ollin_protocol::gossip::wrap_message;
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 
 use super::raw_peer::RawPeer;
 use super::*;

@@ -92,9 +92,9 @@ impl Model {
 
 fn root(tree: Tree, leaves: &[Fr]) -> TreeSnapshot {
     let mut frontier = Frontier::new(tree.height());
-    let mut subtrees = leaves.chunks_exact(64);
-    subtrees.by_ref().for_each(|leaves| frontier.append_padded_subtree(6, leaves).unwrap());
-    subtrees.remainder().iter().for_each(|leaf| frontier.append(*leaf).unwrap());
+    let (subtrees, rest) = leaves.as_chunks::<64>();
+    subtrees.iter().for_each(|leaves| frontier.append_padded_subtree(6, leaves).unwrap());
+    rest.iter().for_each(|leaf| frontier.append(*leaf).unwrap());
     frontier.snapshot()
 }
 

@@ -13,7 +13,7 @@ use ollin_client::{NeededKey, ReplicaHealth};
 use ollin_hosts::observed::{ObservedHalt, ObservedMember, ObservedReplica};
 use ollin_schema::view::KeyRole;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 

@@ -8,7 +8,7 @@ use model::{Command, SiteModel};
 use ollin_hosts::stage::ApplyScope;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const SEEDS: u64 = 300;
 const COMMANDS_PER_WALK: usize = 14;

@@ -26,7 +26,10 @@ pub(super) struct TlsSettings {
 
 impl TlsSettings {
     pub(super) fn connector(&self) -> Result<MakeRustlsConnect> {
-        let builder = ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(self.verifier()?));
+        let builder = ClientConfig::builder_with_provider(ollin_http::crypto_provider().into())
+            .with_safe_default_protocol_versions()?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(self.verifier()?));
         let mut config = match &self.identity {
             Some((certificate, key)) => builder.with_client_cert_resolver(Arc::new(identity(certificate, key)?)),
             None => builder.with_no_client_auth(),

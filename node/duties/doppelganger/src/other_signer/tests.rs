@@ -6,7 +6,7 @@ use ollin_l1::find_attestations;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::{ReplicaId, Slot};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde::Deserialize;
 use tempfile::TempDir;
 

@@ -147,7 +147,7 @@ fn connector(path: &Path) -> Result<TlsConnector, CompanionError> {
     let file = PemFile::read(path).map_err(unusable)?;
     let roots = file.authorities().map_err(unusable)?;
     file.warn_of_damage();
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(ollin_http::crypto_provider()));
     let config = builder.with_safe_default_protocol_versions().expect("ring supports the default versions of TLS");
     Ok(Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into())
 }

@@ -49,7 +49,7 @@ enum NodeCallError {
 }
 
 pub(super) async fn watch_forever(url: Option<Url>, shared: &CompanionState) -> Infallible {
-    let Some(mut watch) = url.and_then(NodeWatch::new) else { return std::future::pending().await };
+    let Some(mut watch) = url.and_then(NodeWatch::new) else { std::future::pending().await };
     let mut silent_polls = 1_u64..;
     loop {
         if let Some(report) = watch.poll().await {

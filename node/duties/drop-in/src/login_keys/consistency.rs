@@ -35,7 +35,7 @@ pub enum LoginMismatch {
 /// Publishes the mismatches forever. Does nothing without a login keys file.
 pub(crate) async fn check_forever(service: &SigningService, access: &AccessControl) -> Infallible {
     let Some((secrets, login_keys)) = access.secrets.as_ref().zip(access.login_keys.as_ref()) else {
-        return std::future::pending().await;
+        std::future::pending().await
     };
     let log = &service.log;
     let mut before = Vec::new();

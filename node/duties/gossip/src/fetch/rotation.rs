@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use ollin_p2p::{PeerId, PeerView};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// The number of peers that are asked at once, including the peer that delivered the block.
 const CONCURRENT_REQUESTS: usize = 4;

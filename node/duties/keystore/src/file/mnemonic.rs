@@ -73,7 +73,7 @@ impl MnemonicAccount {
             let parent = LazyCell::new(|| self.parent_key(account));
             for address in self.address_index..self.address_index.saturating_add(self.address_count) {
                 let path = format!("m/44'/60'/{account}'/0/{address}");
-                let derive = || Some(Key::from_secret(parent.as_ref()?.child(address).ok()?.signer().into_credential()));
+                let derive = || Key::from_bytes(&Zeroizing::new(parent.as_ref()?.child(address).ok()?.signer().to_bytes().0));
                 let Some(key) = reading.cache.get_or_open(&self.phrase, &path, derive) else {
                     let found = format!("is <{} words>", self.phrase.split_whitespace().count());
                     reading.fault(place.key("mnemonic").fault(

@@ -121,7 +121,7 @@ impl KeyFile {
             return None;
         }
         let mut key = Zeroizing::new(self.ciphertext);
-        ctr::Ctr128BE::<aes::Aes128>::new(derived[..16].into(), &self.iv.into()).apply_keystream(key.as_mut_slice());
+        ctr::Ctr128BE::<aes::Aes128>::new_from_slices(&derived[..16], &self.iv).ok()?.apply_keystream(key.as_mut_slice());
         Key::from_bytes(&key)
     }
 }

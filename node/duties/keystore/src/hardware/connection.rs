@@ -140,7 +140,7 @@ impl Connection {
         mut may_go_on: impl FnMut() -> bool,
     ) -> Result<Option<Vec<ObjectHandle>>, ModuleError> {
         let found = self.session.iter_objects_with_cache_size(&template(class), HANDLES_PER_CALL)?;
-        found.map(|handle| Ok(Some(handle?).filter(|_| may_go_on()))).collect()
+        found.map(|handle| Ok(may_go_on().then_some(handle?))).collect()
     }
 
     pub(super) fn find_private_key(&self, name: KeyName) -> Result<ObjectHandle, ModuleError> {

@@ -19,7 +19,7 @@ pub(super) fn address(ec_point: &[u8]) -> Option<Address> {
 /// `root` (safety rule R18).
 pub(super) fn signature(r_and_s: &[u8], root: &SigningRoot, signer: Address) -> Option<Signature> {
     let signature = k256::ecdsa::Signature::from_slice(r_and_s).ok()?;
-    let (r, s) = signature.normalize_s().unwrap_or(signature).split_bytes();
+    let (r, s) = signature.normalize_s().split_bytes();
     let mut candidates = [27, 28].into_iter().filter_map(|v| Signature::new(B256::from_slice(&r), B256::from_slice(&s), v).ok());
     candidates.find(|candidate| recover(root, candidate).is_ok_and(|recovered| recovered == signer))
 }
@@ -51,7 +51,7 @@ mod tests {
     #[test]
     fn a_point_gives_its_address_with_or_without_its_wrapping_but_not_on_another_curve() {
         let secret = SigningKey::from_slice(&[7; 32]).unwrap();
-        let point = secret.verifying_key().to_encoded_point(false).as_bytes().to_vec();
+        let point = secret.verifying_key().to_sec1_point(false).as_bytes().to_vec();
         let expected = Some(Key::from_secret(secret).address());
         assert_eq!([address(&point), address(&[b"\x04\x41", &point[..]].concat())], [expected; 2]);
         assert_eq!([&[][..], &[4; 65], b"\x04\x41", &point[..33]].map(address), [None; 4]);

@@ -44,7 +44,7 @@ fn make_files() -> TempDir {
 /// Starts a TLS server in front of `signer`, and returns its URL.
 async fn demand_certificate(files: &Path, signer: &VaryingSigner) -> String {
     let certificate = |name| CertificateDer::from_pem_file(files.join(name)).unwrap();
-    let (provider, mut roots) = (Arc::new(rustls::crypto::ring::default_provider()), RootCertStore::empty());
+    let (provider, mut roots) = (Arc::new(ollin_http::crypto_provider()), RootCertStore::empty());
     roots.add(certificate("ca.crt")).unwrap();
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(&provider)).build().unwrap();
     let tls = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();

@@ -36,7 +36,8 @@ use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::signature::{Signature, eip191, recover};
 use ollin_protocol::units::{CheckpointNumber, ReplicaId, SigningRoot, Slot};
 use ollin_protocol::vote::{GovernanceSignal, SlashingVote};
-use secp256k1::{Message, SECP256K1, SecretKey};
+use secp256k1::ecdsa::RecoverableSignature;
+use secp256k1::{Message, SecretKey};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -138,8 +139,9 @@ impl VaryingSigner {
             let _turn = device.acquire().await.unwrap();
             tokio::time::sleep(delay).await;
             let digest = Message::from_digest(root.get().0);
-            let (id, bytes) = SECP256K1.sign_ecdsa_recoverable_with_noncedata(&digest, &secret, &nonce).serialize_compact();
-            let signature = [&bytes[..], &[27 + u8::try_from(i32::from(id)).unwrap()]].concat();
+            let (id, bytes) =
+                RecoverableSignature::sign_ecdsa_recoverable_with_noncedata(digest, &secret, &nonce).serialize_compact();
+            let signature = [&bytes[..], &[27 + id.to_u8()]].concat();
             Json(json!({"jsonrpc": "2.0", "id": call["id"], "result": hex::encode_prefixed(signature)}))
         };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -10,7 +10,7 @@ use ollin_guard::{Binding, Duty, DutyKind, Guard, GuardCommand, GuardReply, Usag
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::policy::{AdmissionPolicy, AdmissionRound, INSERT_QUOTA, RESERVED_PLACES};
 

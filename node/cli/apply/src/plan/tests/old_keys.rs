@@ -8,7 +8,7 @@ use ollin_hosts::fallback::Fallback;
 use ollin_hosts::observed::{HostName, ObservedNode};
 use ollin_hosts::old_keys::{KeyPart, OldKeyFile, OldKeys};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::model::{HostsModel, NODES};
 use crate::plan::{AcceptWord, ApplyStep, Planner};

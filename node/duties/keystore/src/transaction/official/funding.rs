@@ -26,7 +26,7 @@ pub(super) mod abi {
 pub(super) fn recipients(calldata: &[u8], value_wei: u128) -> Option<Vec<Address>> {
     // The array starts with one word of offset for each transfer.
     let count = calldata.len().checked_sub(HEAD_BYTES)? / (WORD + TRANSFER_BYTES);
-    let transfers = calldata[HEAD_BYTES + count * WORD..].chunks_exact(TRANSFER_BYTES).map(|words| abi::Call3Value {
+    let transfers = calldata[HEAD_BYTES + count * WORD..].as_chunks::<TRANSFER_BYTES>().0.iter().map(|words| abi::Call3Value {
         target: Address::from_slice(&words[WORD - Address::len_bytes()..WORD]),
         allowFailure: false,
         value: U256::from_be_slice(&words[2 * WORD..3 * WORD]),

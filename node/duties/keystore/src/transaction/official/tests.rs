@@ -12,7 +12,7 @@ use ollin_consensus::Usage;
 use ollin_protocol::multicall::MULTICALL3;
 use ollin_protocol::units::ReplicaId;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use super::funding::abi::{Call3Value, aggregate3ValueCall};
