@@ -87,7 +87,7 @@ pub(crate) fn commands() -> Vec<Command> {
         has_slashing_vote: false,
         execution: Some(B256::ZERO),
     };
-    vec![
+    let mut commands = vec![
         Command::Guard(GuardCommand::Bind(Binding::native(1, Address::ZERO, [ATTESTER]))),
         Command::Guard(GuardCommand::Open { floor: Slot::new(3) }),
         Command::Guard(GuardCommand::Claim(vec![claim])),
@@ -117,13 +117,51 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::AddRollup { rollup: SECOND_ROLLUP, parameters: FASTER, floor: Slot::new(20) },
         RollupCommand::Hold(hold(90, 2, "c"), Some(word("node-1"))).on(LATER),
         Command::DrainNode { node: word("node-1"), drained: true },
+    ];
+    commands.extend(further_commands_of_rules_6(held, signature));
+    commands.extend([
         Command::Upgrade { version: RulesVersion::PROPOSAL_STOPS },
         Command::StopProposals(ForeignAttestation {
             rollup: SECOND_ROLLUP,
             evidence: ForeignSignature { duty: Duty { slot: Slot::new(95), ..held }, root: ROOT, seen: Sighting::Gossip },
         }),
         Command::ResumeProposals { attester: held.attester, last_seen: Slot::new(95), reason: "gone".to_owned() },
-    ]
+    ]);
+    commands
+}
+
+/// Returns a sample of each other command that rules version 6 has. `held` is a duty that a node holds on the first rollup.
+fn further_commands_of_rules_6(held: Duty, signature: Signature) -> Vec<Command> {
+    let root_of = |hash| hold(0, hash, "a").payload(Family::V4).signing_root();
+    let added = [3, 4, 5].map(Address::repeat_byte);
+    let foreign = |attester| Duty { attester, slot: Slot::new(40), ..held };
+    let on_l1 = Sighting::L1 { block: L1BlockNumber::new(8), transaction: B256::repeat_byte(9) };
+    let on_first_guard = [
+        GuardCommand::Import { records: vec![(held, ROOT)], stop_line: Slot::new(21) },
+        GuardCommand::RaiseFloor { slot: Slot::new(6) },
+        GuardCommand::DropPayloads { slot: Slot::new(10) },
+        GuardCommand::Close { slot: Slot::new(7) },
+        GuardCommand::AddAttesters { attesters: added.into(), usage: Usage::DropIn, floor: Slot::new(22) },
+        GuardCommand::Foreign { duty: foreign(added[0]), root: ROOT, seen: on_l1 },
+        GuardCommand::Freeze(ForeignSignature { duty: foreign(added[1]), root: ROOT, seen: Sighting::Gossip }),
+        GuardCommand::Unfreeze { attester: added[0], floor: Slot::new(45), last_seen: Slot::new(40), reason: "gone".to_owned() },
+        GuardCommand::ReleaseAttesters { attesters: [added[2]].into(), last_slot: Slot::new(50) },
+    ];
+    let [returned, signed] = [91, 92].map(|slot| Duty { slot: Slot::new(slot), ..held });
+    let on_later_rollup = [
+        RollupCommand::Hold(HoldRequest { duty: returned, ..hold(91, 3, "d") }, None),
+        RollupCommand::GiveBack { duty: returned, token: word("d") },
+        RollupCommand::Hold(HoldRequest { duty: signed, ..hold(92, 4, "e") }, Some(word("node-2"))),
+        RollupCommand::RecordSignature { duty: signed, root: root_of(4), signature },
+        RollupCommand::Update { duty: signed, root: root_of(4), signature },
+        RollupCommand::RaiseWatermark { slot: Slot::new(25) },
+        RollupCommand::DropPayloads { slot: Slot::new(30) },
+        RollupCommand::RecordRollup(FASTER),
+    ];
+    let mut commands = vec![Command::Update { duty: held, root: root_of(1), signature }];
+    commands.extend(on_first_guard.map(Command::Guard));
+    commands.extend(on_later_rollup.map(|command| command.on(LATER)));
+    commands
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,21 +10,27 @@ use crate::state::all_rollups::tests::{LATER, two_rollups};
 use crate::state::command::Command;
 use crate::state::drop_in::tests::{execute, hold, word};
 
-/// The hash of the snapshots after each entry of the sample log up to rules version 5, as the last release of that version wrote
+/// The hashes of the snapshots after each entry of the sample log, up to a rules version, as the last release of that version wrote
 /// them. Each snapshot contains the log's chain hash, so this covers the encoding of the entries too.
-const RELEASED_SNAPSHOTS: &str = "0b4c260187f4bc4efc963923e9565fafabacee01a50f4952c4b14f81531e8b76";
+const RELEASED_SNAPSHOTS: [(RulesVersion, &str); 2] = [
+    (RulesVersion::LOGINS_AND_TIME, "0b4c260187f4bc4efc963923e9565fafabacee01a50f4952c4b14f81531e8b76"),
+    (RulesVersion::ROLLUPS, "c114dd2fdb780e7b6a3402939784d814beccf940b7b9ab145ef864fc342ab2b6"),
+];
 
 #[test]
-fn snapshots_of_rules_versions_1_to_5_keep_their_bytes_and_upgrade() {
-    let (entries, mut hash) = (log(), Sha256::new());
-    let states = (0..).map(|count| (count, state_after(&entries[..count])));
-    for (count, state) in states.take_while(|(_, state)| state.rules < RulesVersion::ROLLUPS) {
-        hash.update(state.encode());
-        let mut restored = ReplicatedState::decode(&state.encode()).unwrap();
-        entries[count..].iter().for_each(|entry| drop(restored.apply(entry, None).unwrap()));
-        assert_eq!(ReplicatedState::decode(&restored.encode()).unwrap(), state_after(&entries));
+fn snapshots_of_released_rules_keep_their_bytes_and_upgrade() {
+    let entries = log();
+    for (version, released) in RELEASED_SNAPSHOTS {
+        let mut hash = Sha256::new();
+        let states = (0..).map(|count| (count, state_after(&entries[..count])));
+        for (count, state) in states.take_while(|(_, state)| state.rules <= version) {
+            hash.update(state.encode());
+            let mut restored = ReplicatedState::decode(&state.encode()).unwrap();
+            entries[count..].iter().for_each(|entry| drop(restored.apply(entry, None).unwrap()));
+            assert_eq!(ReplicatedState::decode(&restored.encode()).unwrap(), state_after(&entries));
+        }
+        assert_eq!(hex::encode(hash.finalize()), released, "up to version {version}");
     }
-    assert_eq!(hex::encode(hash.finalize()), RELEASED_SNAPSHOTS);
 }
 
 #[test]
