@@ -22,6 +22,8 @@ mod link;
 mod network;
 mod peers;
 mod permission;
+#[cfg(test)]
+mod samples;
 mod server;
 mod validation;
 

@@ -72,28 +72,12 @@ const fn needed(request: &FrameRequest) -> Permission {
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::B256;
-    use ollin_guard::{Duty, DutyKind, ForeignSignature, Sighting};
-    use ollin_protocol::signature::{Signature, recover};
-    use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
-
-    use super::super::fuzz::requests;
+    use super::super::samples::requests;
     use super::*;
-    use crate::primitives::seen_signature::SeenSignature;
-
-    fn evidence() -> FrameRequest {
-        let root = SigningRoot::new(B256::repeat_byte(1));
-        let signature = |byte| Signature::new(B256::with_last_byte(byte), B256::with_last_byte(9), 27).ok();
-        let mut signed = (1..=u8::MAX).filter_map(|byte| signature(byte).and_then(|one| Some((one, recover(&root, &one).ok()?))));
-        let (signature, attester) = signed.next().unwrap();
-        let duty = Duty { slot: Slot::new(1), kind: DutyKind::Attestation, attester };
-        let seen = Sighting::L1 { block: L1BlockNumber::new(7), transaction: B256::ZERO };
-        FrameRequest::Evidence(SeenSignature::verified(ForeignSignature { duty, root, seen }, signature).unwrap())
-    }
 
     #[test]
     fn a_witness_may_send_every_request_except_admin_commands_and_claims() {
-        let all: Vec<FrameRequest> = requests().into_iter().chain([FrameRequest::Identify, evidence()]).collect();
+        let all = requests();
         for request in &all {
             assert!(require(MemberKind::Full, request).is_ok(), "{request:?}");
             let gives_order = matches!(
