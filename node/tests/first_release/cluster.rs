@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use ollin_consensus::{
     ClaimRequest, ClusterFile, ConsensusConfig, Duty, Grant, OpenError, RaftTimers, Refusal, SigningLog, SigningLogParts,
+    SupportedRules,
 };
 use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest};
 use ollin_protocol::payload::DutyPayload;
@@ -70,6 +71,16 @@ impl LoopbackCluster {
             }
             assert!(Instant::now() < deadline, "nobody answers a claim");
             tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    }
+
+    /// Requests upgrades until this program's newest rules version is in force. A request fails until there is a leader that has had
+    /// contact with every member.
+    pub(crate) async fn raise_to_newest_rules(&self) {
+        let deadline = deadline();
+        while !self.logs[0].upgrade().await.is_ok_and(|upgraded| upgraded.version == SupportedRules::RELEASED.newest()) {
+            assert!(Instant::now() < deadline, "the rules are not raised");
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, address, keccak256};
 use ollin_archiver::{Archiver, ArchiverHandle, LogTopic, StoredBlock, TxPosition};
-use ollin_consensus::{Duty, DutyKind, OfflineLog, RecoveryStatus, Refusal, RulesVersion, SigningLog, SupportedRules};
+use ollin_consensus::{Duty, DutyKind, OfflineLog, RecoveryStatus, Refusal, RulesVersion};
 use ollin_guard::interchange::Interchange;
 use ollin_l1::L1;
 use ollin_mempool::{Pool, PoolConfig};
@@ -68,7 +68,7 @@ struct LaterClaims {
     audit_head: &'static str,
 }
 
-const FIXTURES: [StoredCluster; 7] = [
+const FIXTURES: [StoredCluster; 8] = [
     StoredCluster {
         file: "rules-2.tar.gz",
         rules: RulesVersion::DROP_IN,
@@ -191,6 +191,26 @@ const FIXTURES: [StoredCluster; 7] = [
         mined_bodies: &[12, 18, 18],
         later_claims: None,
     },
+    StoredCluster {
+        file: "release-0.8.0.tar.gz",
+        rules: RulesVersion::ROLLUPS,
+        floor: Slot::new(715),
+        watermark: Slot::new(658),
+        checkpoints: 6,
+        later_checkpoints: 0,
+        duties: 34,
+        last_claimed: Slot::new(722),
+        last_index: 81,
+        audit_records: 39,
+        audit_head: "7da4a7672babd562793592bd1ecf6d7cb499a21984a287e5b2122b5680f48018",
+        judged: [Some([716, 721]); 3],
+        has_limits: true,
+        mined_bodies: &[14, 18, 18],
+        later_claims: Some(LaterClaims {
+            count: 3,
+            audit_head: "99481cc1a57c8f446dd2757eac6f0adb28557c765acbef4eee47dff6e474cfe2",
+        }),
+    },
 ];
 
 impl StoredCluster {
@@ -300,7 +320,7 @@ async fn replicas_of_past_releases_restart_and_refuse_equivocation_after_a_rules
         }
         assert_eq!(cluster.logs.iter().any(|log| !log.recent_limits(Duration::MAX).is_empty()), stored.has_limits);
         cluster.allow_elections();
-        tokio::time::timeout(WAIT_TIMEOUT, raise_to_newest_rules(&cluster.logs[0])).await.expect("the rules are not raised");
+        cluster.raise_to_newest_rules().await;
 
         let duty = Duty { attester: ATTESTER, slot: stored.last_landed(), kind: DutyKind::Attestation };
         let (root, payload) = (kept.exported().duties()[&duty], cluster.logs[0].bound(&duty).unwrap().payload.unwrap());
@@ -407,14 +427,6 @@ async fn mempools_of_past_releases_keep_their_pending_and_mined_transactions() {
 
 fn read_json<T: DeserializeOwned>(kept: &UnpackedFixture, name: &str) -> T {
     serde_json::from_slice(&fs::read(kept.path(name)).unwrap()).unwrap()
-}
-
-/// Requests upgrades until this program's newest rules version is in force. A request fails until there is a leader that has had
-/// contact with every member.
-async fn raise_to_newest_rules(log: &SigningLog) {
-    while !log.upgrade().await.is_ok_and(|upgraded| upgraded.version == SupportedRules::RELEASED.newest()) {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }
 
 async fn open_archive(kept: &UnpackedFixture, replica: ReplicaId) -> (L1, ArchiverHandle) {
