@@ -37,9 +37,6 @@ pub(crate) struct Museum {
     /// Plants only this fault. May be repeated.
     #[arg(long, value_parser = parse_fault_name)]
     only: Vec<&'static str>,
-    /// Has no effect. It is accepted for the scripts that were written for earlier releases.
-    #[arg(long, hide = true, value_parser = clap::value_parser!(u8).range(..10))]
-    sample: Option<u8>,
     /// A file with the output of `cargo test --no-run --message-format=json`. By default, that command is run now for the whole
     /// workspace.
     #[arg(long)]
@@ -70,9 +67,6 @@ impl Museum {
         let mut exhibits: Vec<_> = exhibits.filter(|exhibit| self.catchers(exhibit).next().is_some()).collect();
         if self.quick {
             exhibits.retain(|exhibit| !patch::needs_long_build(exhibit));
-        }
-        if self.sample.is_some() {
-            eprintln!("chaos: --sample has no effect, so it leaves out no fault");
         }
         if self.list {
             println!("| Rule | Scripted histories | Planted faults |\n|---|---|---|");

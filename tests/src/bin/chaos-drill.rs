@@ -62,9 +62,6 @@ enum DrillCommand {
         /// Skips this drill. May be repeated.
         #[arg(long)]
         without: Vec<DrillName>,
-        /// Has no effect. It is accepted for the scripts that were written for earlier releases.
-        #[arg(long, hide = true, value_parser = clap::value_parser!(u8).range(..10))]
-        sample: Option<u8>,
         #[command(flatten)]
         common: CommonDrillArgs,
     },
@@ -93,10 +90,7 @@ async fn main() -> ExitCode {
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr).init();
     let result = match ScenarioCli::parse().command {
         DrillCommand::Drill { names, times, mode, common } => drill(&names, mode, |_| times, &common).await,
-        DrillCommand::Gate { form, mode, without, sample, common } => {
-            if sample.is_some() {
-                eprintln!("chaos: --sample has no effect, so all drills run");
-            }
+        DrillCommand::Gate { form, mode, without, common } => {
             let all = DrillName::value_variants().iter().copied();
             let names: Vec<DrillName> = all.filter(|name| name.runs_in(mode) && !without.contains(name)).collect();
             drill(&names, mode, |name| name.rounds(form), &common).await
