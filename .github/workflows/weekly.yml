@@ -14,6 +14,6 @@ jobs:
   soak:
     strategy:
       fail-fast: false
-      matrix: {job: [simulation, fuzzing, drills, slow-threads, releases, museum]}
+      matrix: {job: [simulation, fuzzing, drills, slow-threads, museum]}
     uses: ./.github/workflows/tests.yml
     with: {name: "${{ matrix.job }}", command: "tests/soak ${{ matrix.job }} 120 --yes", minutes: 240}

@@ -22,10 +22,10 @@ pub fn program(name: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Returns the path of `ollin` from the release `commit`, which `tests/run` builds and names in `variable`.
-pub(crate) fn earlier_program(variable: &str, commit: &str) -> Result<PathBuf> {
-    let named = std::env::var_os(variable).map(PathBuf::from);
-    named.with_context(|| format!("set {variable} to what `deploy/setup/earlier-release {commit}` prints"))
+/// Returns the path of the previous release's `ollin`, which `tests/run` builds.
+pub(crate) fn previous_program() -> Result<PathBuf> {
+    path_from_environment("OLLIN_PREVIOUS_RELEASE")
+        .context("set OLLIN_PREVIOUS_RELEASE to what `deploy/setup/earlier-release` prints")
 }
 
 /// Returns the directory for everything that tests download, build or leave for inspection.

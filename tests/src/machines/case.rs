@@ -5,8 +5,6 @@
 
 mod access;
 mod companion;
-mod earlier_folder;
-mod eighth_release;
 mod fetch;
 mod interruption;
 mod lost_settings;
@@ -14,7 +12,9 @@ mod native;
 mod node_release;
 mod official;
 mod old_keys;
+mod previous_release;
 mod question;
+mod recorded_folders;
 mod recovery;
 mod refusal;
 mod release;
@@ -33,23 +33,20 @@ use anyhow::{Context, Result, ensure};
 use futures::future::LocalBoxFuture;
 use ollin_dev_l1::RollupProfile;
 
-use self::CaseStart::{
-    ForNativeMode, ForOfficialNodes, Moved, OnPostgres, OnPostgresWithEighthRelease, OnPostgresWithSeventhRelease, WithoutNodes,
-};
+use self::CaseStart::{ForNativeMode, ForOfficialNodes, Moved, OnPostgres, OnPostgresWithPreviousRelease, WithoutNodes};
 use super::site::OperatorSite;
 use crate::judge::Verdict;
-use crate::program::{earlier_program, program};
+use crate::program::{previous_program, program};
 
 /// All cases. Each also has a line in `tests/system/catalogue.txt`.
 #[rustfmt::skip]
 pub const CASES: &[MachineCase] = &[
     MachineCase { name: "move", start: OnPostgres, body: |site| Box::pin(round_trip::there_and_back(site)) },
     MachineCase { name: "provider-keystores", start: OnPostgres, body: |site| Box::pin(setup::provider_keystores(site)) },
-    MachineCase { name: "earlier-folder", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::take_over(site)) },
-    MachineCase { name: "earlier-release", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::upgrade_and_downgrade(site)) },
-    MachineCase { name: "earlier-move", start: OnPostgresWithSeventhRelease, body: |site| Box::pin(earlier_folder::go_back(site)) },
-    MachineCase { name: "eighth-release", start: OnPostgresWithEighthRelease, body: |site| Box::pin(eighth_release::upgrade_and_downgrade(site)) },
-    MachineCase { name: "eighth-begun", start: OnPostgresWithEighthRelease, body: |site| Box::pin(eighth_release::finish_what_was_begun(site)) },
+    MachineCase { name: "previous-release", start: OnPostgresWithPreviousRelease, body: |site| Box::pin(previous_release::upgrade_and_downgrade(site)) },
+    MachineCase { name: "previous-begun", start: OnPostgresWithPreviousRelease, body: |site| Box::pin(previous_release::finish_what_was_begun(site)) },
+    MachineCase { name: "stopped-upgrade", start: OnPostgresWithPreviousRelease, body: |site| Box::pin(previous_release::upgrade_while_stopped(site)) },
+    MachineCase { name: "recorded-folders", start: OnPostgres, body: |site| Box::pin(recorded_folders::plan_the_upgrade(site)) },
     MachineCase { name: "single-node", start: WithoutNodes, body: |site| Box::pin(single_node::there_and_back(site)) },
     MachineCase { name: "old-keys", start: WithoutNodes, body: |site| Box::pin(old_keys::aside_and_back(site)) },
     MachineCase { name: "interruptions", start: OnPostgres, body: |site| Box::pin(interruption::at_each_step(site)) },
@@ -97,10 +94,8 @@ pub enum CaseStart {
     ForOfficialNodes,
     /// The nodes sign through PostgreSQL, and the folder is empty.
     OnPostgres,
-    /// Like `OnPostgres`, but all machines have release 0.6.0, which gave a node several keystores.
-    OnPostgresWithSeventhRelease,
-    /// Like `OnPostgres`, but all machines have release 0.7.0.
-    OnPostgresWithEighthRelease,
+    /// Like `OnPostgres`, but all machines have the previous release.
+    OnPostgresWithPreviousRelease,
     /// The nodes sign through Ollin. Other cases may have added keys, nodes and settings.
     Moved,
 }
@@ -145,8 +140,7 @@ impl CaseStart {
     /// Returns the `ollin` with which all machines begin.
     pub(super) fn program(self) -> Result<PathBuf> {
         match self {
-            OnPostgresWithSeventhRelease => earlier_program("OLLIN_SEVENTH_RELEASE", "d3109c06"),
-            OnPostgresWithEighthRelease => earlier_program("OLLIN_EIGHTH_RELEASE", "c5992f58"),
+            OnPostgresWithPreviousRelease => previous_program(),
             WithoutNodes | ForNativeMode | ForOfficialNodes | OnPostgres | Moved => program("ollin"),
         }
     }
@@ -155,14 +149,14 @@ impl CaseStart {
     const fn builds_blocks(self) -> bool {
         match self {
             ForNativeMode | ForOfficialNodes => true,
-            WithoutNodes | OnPostgres | OnPostgresWithSeventhRelease | OnPostgresWithEighthRelease | Moved => false,
+            WithoutNodes | OnPostgres | OnPostgresWithPreviousRelease | Moved => false,
         }
     }
 
     const fn node_count(self) -> usize {
         match self {
             WithoutNodes | ForNativeMode | ForOfficialNodes => 0,
-            OnPostgres | OnPostgresWithSeventhRelease | OnPostgresWithEighthRelease | Moved => 2,
+            OnPostgres | OnPostgresWithPreviousRelease | Moved => 2,
         }
     }
 }

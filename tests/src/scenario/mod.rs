@@ -155,8 +155,6 @@ enum Replicas {
     Signing,
     /// Like `Signing`, and a prover runs.
     SigningWithProver,
-    /// Like `Signing`, with the program of Ollin's first release.
-    FirstRelease,
     /// The replicas follow the chain, and no cluster has been created yet.
     Following,
     /// The scenario configures and starts the replicas.
@@ -209,8 +207,6 @@ impl Scenario {
         let Body::InWorld(replicas, _) = self.body else { return usual };
         match replicas {
             Replicas::SigningWithProver => Options { prover: Prover::On, ..usual },
-            // The first release cannot sync a chain with funded accounts.
-            Replicas::FirstRelease => Options { funded: FundedAccounts::Nobody, ..usual },
             Replicas::UnstartedOnSepolia => Options { chain_id: networks::SEPOLIA, ..usual },
             Replicas::Signing | Replicas::Following | Replicas::Unstarted | Replicas::NeverSigning => usual,
         }
@@ -222,7 +218,6 @@ impl Replicas {
         let mut world = World::prepare(site, ClusterMode::Native, Placement::Loopback).await?;
         match self {
             Self::Signing | Self::SigningWithProver => world.create_cluster().await?,
-            Self::FirstRelease => rolling::create_cluster(&mut world, &rolling::first_release()?).await?,
             Self::Following => return world.start().await.map(|()| world),
             Self::Unstarted | Self::UnstartedOnSepolia | Self::NeverSigning => return Ok(world),
         }

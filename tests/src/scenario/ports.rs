@@ -10,7 +10,6 @@ mod rules;
 mod statements;
 mod tools;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -31,10 +30,9 @@ use crate::wait::until;
 
 const PROTECTION_SETTINGS: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICATE", "OLLIN_PORTS_KEY"];
 
-/// Runs the scenario. One replica begins on `earlier_release`, which must not know the login keys.
-pub(super) async fn run_scenario(site: &TestChain, earlier_release: Option<PathBuf>) -> Result<ScenarioOutcome> {
+pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("ports", &[]);
-    login_keys::run_scenario(site, earlier_release, &mut outcome).await?;
+    login_keys::run_scenario(site, &mut outcome).await?;
     rules::check_late_replica(site, &mut outcome).await?;
     rules::check_second_rollup(site, &mut outcome).await?;
     let keys = [0, 1, 2, 4].map(attester);

@@ -26,10 +26,9 @@ use self::provider::{Provider, YearFixture};
 use self::stream::DutyStream;
 use self::supervisor::Supervisor;
 use super::ScenarioOptions;
-use super::rolling::previous_release;
 use crate::cluster::TestCluster;
 use crate::drop_in::{OfficialSignerScript, SigningSetup, TestRollup, attesters};
-use crate::program::program;
+use crate::program::{previous_program, program};
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
 
@@ -53,7 +52,7 @@ pub(super) enum OllinRelease {
 impl OllinRelease {
     fn program(self) -> Result<PathBuf> {
         match self {
-            Self::Previous => previous_release(),
+            Self::Previous => previous_program(),
             Self::Current => program("ollin"),
         }
     }

@@ -7,10 +7,9 @@ use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 
 use super::{PROMISED_WAIT, PaceScenario};
-use crate::program::program;
+use crate::program::{previous_program, program};
 use crate::report::ScenarioOutcome;
 use crate::scenario::SETTLE_TIMEOUT;
-use crate::scenario::rolling::previous_release;
 use crate::test_chain::TestChain;
 
 /// The round trip between a slow leader and its followers.
@@ -23,7 +22,7 @@ enum LeaderFault {
 }
 
 pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
-    let previous = previous_release()?;
+    let previous = previous_program()?;
     let mut stage = PaceScenario::start(site, "rolling-leaders", &previous).await?;
     // Replica 3 keeps the previous release.
     for (upgraded, majority) in [(1, "old"), (2, "new")] {

@@ -1,8 +1,6 @@
 //! Checks that a login keys file keeps two customers apart at both ports. `node-1` and `node-2` each have an attester and a
 //! publisher, and `node-3` is not listed.
 
-use std::path::PathBuf;
-
 use alloy::primitives::{Address, B256};
 use anyhow::{Context, Result, ensure};
 use ollin_protocol::multicall::MULTICALL3;
@@ -17,7 +15,6 @@ use crate::drop_in::wire::PgTestClient;
 use crate::drop_in::{
     CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, keystore, new_lock_token, statement,
 };
-use crate::program::program;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
 use crate::wait::until_ok;
@@ -28,11 +25,7 @@ const FILE: &str = "login-keys";
 const PUBLISHER: usize = 10;
 const MAX_CONNECTIONS_PER_LOGIN: usize = 64;
 
-pub(super) async fn run_scenario(
-    site: &TestChain,
-    earlier_release: Option<PathBuf>,
-    outcome: &mut ScenarioOutcome,
-) -> Result<()> {
+pub(super) async fn run_scenario(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {
     let keys = [0, 1].map(attester);
     let mut cluster = TestCluster::prepare(site, "customers", &keys).await?;
     let mut shared = keystore(&[]);
@@ -50,11 +43,8 @@ pub(super) async fn run_scenario(
         format!("\u{feff}# Customers\r\nnode-1 {first}\rnode-2 {second}\nnode-1 {}\n", site.l1_info().validators[0].address);
     cluster.write_file(FILE, &text)?;
 
-    // Replica 3 begins without the setting, and in the scenario `rolling-ports` on a release that does not know it.
+    // Replica 3 begins without the setting.
     cluster.replica_mut(3).unset_env(SETTING);
-    if let Some(earlier) = earlier_release {
-        cluster.replica_mut(3).set_program(earlier);
-    }
     cluster.start().await?;
     let floor = cluster.create(Family::V5, &keys).await?;
     let names_third = |status: &Value| status["warnings"].to_string().contains("same keys here as at replica 3");
@@ -94,7 +84,6 @@ async fn refused_starts(cluster: &TestCluster, outcome: &mut ScenarioOutcome) ->
 async fn differing_files(cluster: &mut TestCluster, text: &str) -> Result<()> {
     let own = cluster.write_file("other-keys", &format!("{text}node-3"))?;
     cluster.kill(3)?;
-    cluster.replica_mut(3).set_program(program("ollin")?);
     cluster.replica_mut(3).set_env(SETTING, own.display().to_string());
     cluster.restart(3).await?;
     cluster.wait_for_warning("login_keys_differ").await?;

@@ -6,10 +6,9 @@ use std::path::Path;
 use anyhow::Result;
 use ollin_protocol::official::Family;
 
-use super::previous_release;
 use crate::cluster::TestCluster;
 use crate::drop_in::{CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester};
-use crate::program::program;
+use crate::program::{previous_program, program};
 use crate::report::ScenarioOutcome;
 use crate::test_chain::TestChain;
 
@@ -24,7 +23,7 @@ struct RoundTrip<'a> {
 }
 
 pub(in crate::scenario) async fn run_round_trip(site: &TestChain) -> Result<ScenarioOutcome> {
-    let (previous, current) = (previous_release()?, program("ollin")?);
+    let (previous, current) = (previous_program()?, program("ollin")?);
     let keys = [0, 1, 2, 3].map(attester);
     let mut cluster = TestCluster::prepare(site, "cluster", &keys).await?;
     cluster.ids().into_iter().for_each(|id| cluster.replica_mut(id).set_program(previous.clone()));

@@ -106,3 +106,35 @@ pub(super) fn read_generated(host: &Path) -> Result<Files> {
     }
     Ok(files)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use serde_json::Value;
+
+    use super::*;
+    use crate::source::logins::secrets;
+
+    #[tokio::test]
+    async fn a_recorded_folder_keeps_its_keys_logins_and_coinbases() {
+        let (archive, unpacked) =
+            (concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures/folder-0.5.0.tar.gz"), tempfile::tempdir().unwrap());
+        assert!(
+            Command::new("tar").args(["--no-same-owner", "-xzf", archive, "-C"]).arg(unpacked.path()).status().unwrap().success()
+        );
+        let keystores = |files: &Files| -> Vec<Value> {
+            let keystores = files.iter().filter(|(path, _)| path.starts_with("keys/"));
+            keystores.map(|(_, file)| serde_json::from_slice(file).unwrap()).collect()
+        };
+        for root in ["signing-compose", "signing-systemd"].map(|name| unpacked.path().join(name)) {
+            let rendered = SourceFolder::from_generated(&root).unwrap().render().await.unwrap();
+            assert_eq!((rendered.replicas.len(), rendered.nodes.len(), rendered.attesters.len()), (3, 2, 1));
+            for (id, files) in &rendered.replicas {
+                let recorded = read_generated(&root.join(format!("host-{id}"))).unwrap();
+                assert_eq!((secrets(files).len(), keystores(files).len()), (2, 1));
+                assert_eq!((secrets(files), keystores(files)), (secrets(&recorded), keystores(&recorded)));
+            }
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The cases in which this release takes over a folder and hosts of the previous release.
+
+use alloy::primitives::Address;
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::interruption::kill_after_the_lock;
+use super::release;
+use super::troubled_way_back::{ensure_stage, stop_after_the_release};
+use crate::drop_in::attester;
+use crate::machines::OperatorSite;
+use crate::machines::folder::WORK_REMAINS;
+use crate::machines::site::{MIGRATE, MIGRATE_BACK, old_keystore};
+use crate::program::program;
+
+/// Upgrades all hosts with the first run of this release's `apply`, and takes them back with the second. Then lets the previous
+/// release change a setting from the same folder.
+pub(super) async fn upgrade_and_downgrade(site: &mut OperatorSite) -> Result<()> {
+    site.move_to_ollin().await?;
+    let earlier_package = site.package.clone();
+    upgrade_desk(site).await?;
+    release::roll_out(site).await?;
+    site.ensure_working().await?;
+
+    site.folder.set("release", &earlier_package)?;
+    site.while_signing(site.folder.apply("")).await?.ensure_success()?;
+    site.folder.desk.run(&format!("dpkg --install {earlier_package}")).await?;
+    release::ensure_everywhere(site).await?;
+    site.folder.set("settings.LOG_LEVEL", "warn")?;
+    site.while_signing(site.folder.apply("")).await?.ensure_success()?;
+    site.restart_nodes().await?;
+    site.ensure_working().await
+}
+
+/// Lets the previous release begin the move and later the way back, and finishes each with this one. The hosts are not upgraded.
+pub(super) async fn finish_what_was_begun(site: &mut OperatorSite) -> Result<()> {
+    let earlier_package = site.package.clone();
+    site.while_competing(kill_after_the_lock(site)).await?;
+    upgrade_desk(site).await?;
+    site.while_competing(async {
+        site.folder.run_with_code(MIGRATE, WORK_REMAINS).await?;
+        site.restart_in_turn().await?;
+        site.folder.run_with_code("ollin cluster migrate-back --dry-run", 0).await?;
+
+        site.folder.desk.run(&format!("dpkg --install {earlier_package}")).await?;
+        stop_after_the_release(site).await?;
+        site.folder.desk.run(&format!("dpkg --install {}", site.package)).await?;
+        ensure_stage(site, "released").await?;
+        site.folder.run_with_code(MIGRATE_BACK, WORK_REMAINS).await?;
+        site.restart_in_turn().await?;
+        site.finish_way_back().await
+    })
+    .await
+}
+
+/// Follows the steps of `docs/upgrading.md` for releases that cannot run beside this one, while two nodes compete.
+pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()> {
+    let delegated = attester(1);
+    for (number, node) in (1..).zip(&site.nodes) {
+        let mut keystore = old_keystore(&delegated, number);
+        keystore["validators"][0]["coinbase"] = json!(Address::repeat_byte(0x55));
+        node.write_keystore("key2.json", &keystore)?;
+    }
+    site.restart_nodes().await?;
+    site.move_to_ollin().await?;
+    let before = site.restart_nodes().await?;
+    upgrade_desk(site).await?;
+    site.while_competing(async {
+        site.wait_for_block(site.chain.clock.slot_now() + 1).await?;
+        for node in &site.nodes {
+            node.machine.run("systemctl stop ollin-companion").await?;
+        }
+        for host in &site.hosts {
+            host.run("systemctl stop ollin").await?;
+        }
+        site.folder.set("release", &site.package)?;
+        site.folder.apply("--start-stopped").await?;
+        site.folder.run("ollin cluster upgrade --all").await?;
+        site.restart_in_turn().await
+    })
+    .await?;
+    for (node, before) in site.nodes.iter().zip(before) {
+        ensure!(node.keystore().await? == before, "the keystore on {} has another meaning", node.machine.name);
+    }
+    release::ensure_everywhere(site).await?;
+    site.wait_for_signatures(&delegated).await?;
+    site.folder.doctor().await?;
+    site.ensure_working().await
+}
+
+/// Installs this release on the operator's machine, and makes it the site's package.
+async fn upgrade_desk(site: &mut OperatorSite) -> Result<()> {
+    site.package = site.shared.package("current", std::fs::read(program("ollin")?)?)?;
+    site.folder.desk.run(&format!("dpkg --install {}", site.package)).await.map(drop)
+}

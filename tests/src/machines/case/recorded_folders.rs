@@ -1,0 +1,56 @@
+//! The case that opens the folders and the hosts' files that earlier releases have written. `node/fixtures/README.md` describes them.
+
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use crate::machines::OperatorSite;
+use crate::machines::site::seen_from_machines;
+use crate::network::run;
+use crate::program::program;
+
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/fixtures");
+/// Each archive, with the stage of its way back.
+const RECORDINGS: [(&str, Option<&str>); 1] = [("folder-0.8.0", None)];
+/// The kinds of change that an upgrade may bring. All others concern keys, logins or rewards.
+const HARMLESS_CHANGES: [&str; 3] = ["release", "setting", "companion_setting"];
+
+/// Puts each recording on the stopped machines, and checks what `apply` would do with a new package.
+pub(super) async fn plan_the_upgrade(site: &OperatorSite) -> Result<()> {
+    site.wait_for_signatures(&site.attester).await?;
+    for node in &site.nodes {
+        node.machine.run("systemctl stop aztec").await?;
+    }
+    let package = site.shared.package("next", [std::fs::read(program("ollin")?)?, vec![0]].concat())?;
+    for (name, way_back) in RECORDINGS {
+        unpack(site, name).await?;
+        site.folder.set("release", &package)?;
+        site.folder.set("settings.ETHEREUM_HOSTS", &seen_from_machines(site.chain.l1_info().rpc_url.as_str()))?;
+        let plan = site.folder.apply("--start-stopped --dry-run --json").await.context(name)?.json;
+        ensure_only_upgrades(&plan).context(name)?;
+        let stage = site.folder.try_run("ollin status --json").await?.json["way_back"]["stage"].take();
+        ensure!(stage == json!(way_back), "the way back of {name} has the stage {stage}");
+    }
+    Ok(())
+}
+
+async fn unpack(site: &OperatorSite, name: &str) -> Result<()> {
+    site.folder.run("find . -mindepth 1 -delete").await?;
+    for host in &site.hosts {
+        host.run("rm -rf /etc/ollin* /etc/systemd/system/{aztec,ollin}* /var/lib/{keystore,ollin}").await?;
+    }
+    let archive = format!("{FIXTURES}/{name}.tar.gz");
+    run(Command::new("tar").args(["--numeric-owner", "-xpzf", &archive, "-C"]).arg(&site.chain.directory))
+}
+
+/// Fails unless `plan` installs the release on each host and starts each replica, and changes no key, login or coinbase.
+fn ensure_only_upgrades(plan: &Value) -> Result<()> {
+    let list = |name: &str| plan[name].as_array().into_iter().flatten();
+    let count = |action: &str| list("steps").filter(|step| step["action"] == action).count();
+    ensure!((count("send_release"), count("start")) == (3, 3), "the plan does not install and start all replicas");
+    for change in list("changes") {
+        ensure!(HARMLESS_CHANGES.iter().any(|kind| change["change"] == *kind), "the plan has the change {change}");
+    }
+    Ok(())
+}
