@@ -16,7 +16,6 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::compat::has_earlier_release;
 use crate::draft_sender::{DRAFT_SERVICE, Draft, NotReady};
 use crate::outcome::Interrupt;
 
@@ -98,7 +97,6 @@ async fn follow_claims(log: &SigningLog, view: &L1View, executor: &Executor) {
             }
             done = draft.claims;
             if done.blocks.last().is_some_and(|last| last.header.global_variables.block_number != shown)
-                && !has_earlier_release(log)
                 && let Err(error) = executor.expose_as_proposed(&done.blocks).await
             {
                 tracing::debug!(%error, "cannot make claimed blocks visible to wallets");

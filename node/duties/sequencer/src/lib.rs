@@ -19,7 +19,6 @@
 
 pub mod bundle;
 mod collect;
-mod compat;
 pub mod decide;
 mod draft_executor;
 mod draft_sender;

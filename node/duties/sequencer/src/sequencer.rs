@@ -27,7 +27,6 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
 use crate::collect::AttestationCollector;
-use crate::compat::has_earlier_release;
 use crate::decide::{LeaveReason, SlotDecision, SlotFacts, WaitReason, decide};
 use crate::draft_executor::draft_timeout;
 use crate::draft_sender::{Draft, DraftSender};
@@ -78,8 +77,6 @@ struct SlotWork {
     signed: usize,
     /// The first sub-slot in which another block may still be built.
     first_free: u64,
-    /// True if the slot is limited to one block regardless of the settings, because a replica still runs an older release.
-    is_single: bool,
     /// The proposed checkpoint, kept from its proposal until its bundle is claimed.
     collecting: Option<AttestationCollector>,
 }
@@ -204,7 +201,7 @@ impl Sequencer {
         }
         let turn = self.turn(slot).await?;
         if self.work.slot != slot {
-            self.work = SlotWork { slot, is_single: has_earlier_release(&self.signing.attester.log), ..SlotWork::default() };
+            self.work = SlotWork { slot, ..SlotWork::default() };
         }
         let ours = turn.proposer.filter(|address| self.signing.attester.signs_for(address));
         match (decide(&self.facts(slot, ours)), ours) {
@@ -247,11 +244,11 @@ impl Sequencer {
         let bound = |kind| ours.is_some_and(|attester| self.signing.is_bound(attester, slot, kind));
         // Use the last sub-slot's minimum number of transactions. Before that sub-slot, a lack of transactions only means
         // waiting.
-        let last_chance = self.budget(&nothing, SubSlot::latest(&self.timetable()));
+        let last_chance = self.budget(&nothing, SubSlot::latest(&self.config.timetable));
         SlotFacts {
             slot,
             elapsed: since_build_start(&self.schedule, slot),
-            initialize_deadline: start_deadline(&self.timetable()),
+            initialize_deadline: start_deadline(&self.config.timetable),
             slot_end: Duration::from_secs(self.schedule.slot_duration),
             ours: ours.is_some(),
             has_enough: self.executor.has_enough(&nothing, &last_chance),
@@ -348,7 +345,7 @@ impl Sequencer {
             Pace::Wait => return Err(Retry::NextBlock.into()),
             Pace::Build(sub_slot) => sub_slot,
             // Build a first block anyway, because `decide` found that there is still time to start.
-            Pace::Over if earlier.is_empty() => SubSlot::latest(&self.timetable()),
+            Pace::Over if earlier.is_empty() => SubSlot::latest(&self.config.timetable),
             Pace::Over => return self.close(proposer, &earlier.blocks, self.view.inputs(slot, proposer).await?).await,
         };
         let budget = self.budget(earlier, sub_slot);
@@ -416,7 +413,7 @@ impl Sequencer {
     /// successor needs its blobs.
     async fn close(&self, proposer: Address, blocks: &[BlockPayload], inputs: L1Inputs) -> Result<ExecutedClaims, Interrupt> {
         let closed = self.executor.close(blocks, inputs).await?;
-        self.send_draft(proposer, &closed, SubSlot::latest(&self.timetable()).time).await;
+        self.send_draft(proposer, &closed, SubSlot::latest(&self.config.timetable).time).await;
         failpoint::reach_in("block-rehearsed", self.work.slot, BlockIndex::new(blocks.len() as u64)).await;
         Ok(closed)
     }
@@ -441,18 +438,13 @@ impl Sequencer {
             return Pace::Over;
         }
         let first_free = self.work.first_free.max(earlier.blocks.len() as u64);
-        pace(&self.timetable(), since_build_start(&self.schedule, self.work.slot), first_free)
+        pace(&self.config.timetable, since_build_start(&self.schedule, self.work.slot), first_free)
     }
 
     fn budget(&self, earlier: &SlotClaims, sub_slot: SubSlot) -> BlockBudget {
         // Halve the time budget if the followers were too slow for the last block, so that this block is smaller.
         let time = if self.discarded_last_block { sub_slot.time / 2 } else { sub_slot.time };
         BlockBudget { time, ..self.config.policy.budget(earlier, sub_slot, self.view.l1.constants().mana_limit) }
-    }
-
-    fn timetable(&self) -> Timetable {
-        let configured = self.config.timetable;
-        if self.work.is_single { Timetable { block_duration: None, maximum_blocks: 1, ..configured } } else { configured }
     }
 
     fn bound(&self, proposer: Address) -> Option<SlotClaims> {
