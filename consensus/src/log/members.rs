@@ -48,10 +48,6 @@ impl SigningLog {
             Err(LogError::NotLeader { .. }) => {}
             answer => return answer,
         }
-        let leader = self.inner.writer.leader().and_then(|leader| self.inner.shared.program(leader));
-        if matches!(order, MemberRequest::Move { .. }) && leader.is_some_and(|program| program.version.is_none()) {
-            return Err(MemberRefusal::EarlyLeader { here: self.replica() }.into());
-        }
         let read = |response| if let FrameResponse::Members(answer) = response { Some(answer) } else { None };
         let as_witness = MemberRefusal::FromWitness { replica: self.replica() };
         let changed = self.forward_to_leader(FrameRequest::Members(order), FORWARD_TIMEOUT, read, Some(as_witness)).await?;

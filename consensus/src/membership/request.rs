@@ -235,13 +235,6 @@ pub enum MemberRefusal {
         /// The replica's old address, at which another of its processes still responds.
         address: String,
     },
-    /// The leader runs an older release that cannot decode a request to change a member's address.
-    #[error("the leader runs a release that cannot move a member: `ollin cluster transfer --to {here}`, and ask again")]
-    EarlyLeader {
-        /// The replica that received the operator's request. Its release can change a member's address, so the error message
-        /// suggests it as the new leader.
-        here: ReplicaId,
-    },
 }
 
 fn list(names: &[ReplicaId]) -> String {

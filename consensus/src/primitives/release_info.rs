@@ -11,17 +11,13 @@ const MAX_VERSION_CHARS: usize = 32;
 /// The release and the supported rules versions of a process. Each process reports them once to every other process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleaseInfo {
-    /// The version of Ollin that the process runs, or `None` for an early release that does not report it.
+    /// The version of Ollin that the process runs. It is optional in the frame, but always sent.
     pub version: Option<String>,
     /// The rules versions that the release supports (safety rule R13).
     pub rules: SupportedRules,
 }
 
 impl ReleaseInfo {
-    /// The information assumed for a replica that is too old to understand the request for its release. If the replica is in fact
-    /// newer, this assumption only delays an upgrade of the rules version.
-    pub(crate) const EARLY: Self = Self { version: None, rules: SupportedRules::FIRST };
-
     pub(crate) fn own(rules: SupportedRules) -> Self {
         Self { version: Some(env!("CARGO_PKG_VERSION").to_owned()), rules }
     }

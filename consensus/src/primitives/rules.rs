@@ -73,7 +73,8 @@ pub struct SupportedRules {
 }
 
 impl SupportedRules {
-    /// The rules versions that the first release supports.
+    /// The first rules version alone.
+    #[cfg(test)]
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// The rules versions that a release build of this code supports.
     pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::PROPOSAL_STOPS };

@@ -120,15 +120,9 @@ impl TransportClient {
     /// Exchanges Ollin release information with a process that has just responded to a `Hello`, and records which release that
     /// process runs.
     pub(super) async fn exchange_programs(&self, process: Incarnation, own: ReleaseInfo, wait: Duration) {
-        let contacts = &self.shared.contacts;
-        match timeout(wait, self.ask(process.raft_id, Some(Lane::Heartbeat), FrameRequest::Program(own))).await {
-            Ok(Ok((Responder { boot, .. }, FrameResponse::Program(program)))) => {
-                contacts.note_program(Incarnation { boot, ..process }, program)
-            }
-            Ok(Err(TransportCallError::Broken { .. })) if contacts.program(process).is_none() => {
-                contacts.note_program(process, ReleaseInfo::EARLY)
-            }
-            Ok(_) | Err(_) => {}
+        let answer = timeout(wait, self.ask(process.raft_id, Some(Lane::Heartbeat), FrameRequest::Program(own))).await;
+        if let Ok(Ok((Responder { boot, .. }, FrameResponse::Program(program)))) = answer {
+            self.shared.contacts.note_program(Incarnation { boot, ..process }, program);
         }
     }
 

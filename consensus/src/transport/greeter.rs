@@ -84,9 +84,7 @@ impl Greeter {
         if was_connected {
             shared.contacts.note_round_trip(id, sent);
         }
-        // A broken connection looks the same as an early release that cannot report its version, so query again while the version
-        // is unknown.
-        if shared.program(id).is_none_or(|program| program.version.is_none())
+        if shared.program(id).is_none()
             && let Some((process, own)) = shared.process(id).zip(shared.program(shared.me.raft_id))
         {
             client.exchange_programs(process, own, HELLO_TIMEOUT).await;

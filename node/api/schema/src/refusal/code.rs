@@ -158,8 +158,6 @@ refusal_codes! {
         Order = "order": Refused, Never;
         /// The moved replica still responds at its old address.
         RunsTwice = "runs_twice": Refused, Never;
-        /// The leader's release is too old to move a member.
-        EarlyLeader = "early_leader": Refused, Never;
         /// The change would leave no running majority.
         QuorumLost = "quorum_lost": Refused, Never;
         /// The change would leave no full replica that votes.

@@ -27,7 +27,6 @@ pub(crate) fn of_member_change(refusal: &MemberRefusal) -> RefusalCode {
         MemberRefusal::Itself { .. } => RefusalCode::Itself,
         MemberRefusal::NotThere { .. } => RefusalCode::NotThere,
         MemberRefusal::RunsTwice { .. } => RefusalCode::RunsTwice,
-        MemberRefusal::EarlyLeader { .. } => RefusalCode::EarlyLeader,
     }
 }
 
