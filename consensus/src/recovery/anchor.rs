@@ -91,9 +91,9 @@ pub struct AnchorRecord {
 pub(crate) struct AnchorFile {
     path: PathBuf,
     scratch: PathBuf,
-    /// The file with the recent limits. They have a file of their own, so that earlier releases can still read the anchor.
+    /// The file with the recent limits.
     limits: PathBuf,
-    /// The file with the same limits in the format of release 0.4.0, which may run before or after this process.
+    /// The file in which release 0.4.0 has stored its limits. It is only read.
     limits_without_ids: PathBuf,
     boot_record: PathBuf,
     /// The open anchor file that this process created. If it has been unlinked, for example because another process replaced it,
@@ -222,8 +222,7 @@ impl Anchor for AnchorFile {
     }
 
     fn write_limits(&self, limits: &RecentLimits) -> io::Result<()> {
-        self.write_for_this_boot(&self.limits, limits)?;
-        self.write_for_this_boot(&self.limits_without_ids, &limits.without_ids())
+        self.write_for_this_boot(&self.limits, limits)
     }
 
     fn read_boot_record(&self) -> Option<BootRecord> {
@@ -419,15 +418,16 @@ mod tests {
     }
 
     #[test]
-    fn limits_pass_in_both_directions_between_this_release_and_one_that_stores_no_ids() {
+    fn limits_that_were_stored_without_ids_are_kept() {
         let directory = tempfile::tempdir().unwrap();
         let anchor = AnchorFile::new(directory.path(), "1").unwrap();
-        let earlier_file = |limits: &[(u64, i64)]| checksummed::encode(&(&anchor.machine_boot, limits));
-        fs::write(&anchor.limits_without_ids, earlier_file(&[(900, 2_000)])).unwrap();
+        let stored: &[(u64, i64)] = &[(900, 2_000)];
+        fs::write(&anchor.limits_without_ids, checksummed::encode(&(&anchor.machine_boot, stored))).unwrap();
         let mut limits = anchor.read_limits().unwrap();
+        let expected = RecentLimit { next_block_time: 900, id: None, age: Duration::from_secs(5) };
+        assert_eq!(limits.with_time(900, Duration::from_secs(7)), [expected]);
         limits.add(&[RecentLimit { next_block_time: 1000, id: Some(1), age: Duration::ZERO }], Duration::from_secs(7));
         anchor.write_limits(&limits).unwrap();
-        assert_eq!(fs::read(&anchor.limits_without_ids).unwrap(), earlier_file(&[(900, 2_000), (1000, 7_000)]));
         assert_eq!(anchor.read_limits(), Some(limits));
     }
 

@@ -36,7 +36,8 @@ pub struct RecentLimits {
 pub struct RecentLimit {
     /// The Unix time, in seconds, that the computing replica expected the next L1 block to have.
     pub next_block_time: u64,
-    /// A random number, because a clock that was set back can give a time again. It is `None` for a limit from release 0.4.0.
+    /// A random number, because a clock that was set back can give a time again. It is `None` in a request,
+    /// and for a limit that release 0.4.0 has stored.
     pub id: Option<u64>,
     /// The time that has passed since the limit was computed.
     pub age: Duration,
@@ -80,16 +81,7 @@ impl RecentLimits {
         self.entries_with_time(next_block_time).map(|entry| RecentLimit::of(entry, uptime)).collect()
     }
 
-    /// Returns the recent limits as release 0.4.0 stores them, which is the latest uptime for each time.
-    pub(super) fn without_ids(&self) -> BTreeMap<u64, i64> {
-        let mut latest = BTreeMap::new();
-        for (&(time, _), &at_ms) in &self.recent {
-            latest.entry(time).and_modify(|known_ms| *known_ms = at_ms.max(*known_ms)).or_insert(at_ms);
-        }
-        latest
-    }
-
-    /// Adds limits in the form of [`Self::without_ids`].
+    /// Adds limits as release 0.4.0 has stored them, which is the latest uptime for each time.
     pub(super) fn add_without_ids(&mut self, limits: BTreeMap<u64, i64>) {
         for (time, at_ms) in limits {
             self.add_one((time, None), at_ms);

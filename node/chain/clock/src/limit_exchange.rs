@@ -17,7 +17,7 @@ use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::ReplicaId;
 use tokio::sync::{Notify, mpsc};
 
-use self::message::{LIMITS, LimitsRequest};
+use self::message::LIMITS;
 use crate::comparison::{ReportedDuration, corrected_age};
 use crate::horizon::HorizonUpdater;
 use crate::lagging_limit::{max_limit_age, recent_limits};
@@ -54,18 +54,18 @@ pub(crate) async fn exchange_limits(horizon: &HorizonUpdater, schedule: &Schedul
 
 async fn answer(log: &SigningLog, schedule: &Schedule, mut requests: mpsc::Receiver<ServiceRequest>, is_behind: &Notify) {
     while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
-        let Some(request) = LimitsRequest::decode(&bytes) else { continue };
+        let Some(of_sender) = message::decode_request(&bytes) else { continue };
         let mut own = recent_limits(log, schedule);
         let own_times: BTreeSet<u64> = own.iter().map(|limit| limit.next_block_time).collect();
         let max_age = max_adopted_age(log, schedule);
-        let not_recent = request.limits.iter().filter(|limit| !own_times.contains(&limit.next_block_time));
+        let not_recent = of_sender.iter().filter(|limit| !own_times.contains(&limit.next_block_time));
         if not_recent.clone().any(|limit| limit.age <= max_age) {
             is_behind.notify_one();
         }
         // The sender may have been paused while these limits expired here.
         own.extend(not_recent.flat_map(|limit| log.limits_with_time(limit.next_block_time)));
         // An error only means that the other replica has stopped waiting.
-        drop(reply.send(request.encode_response(&own)));
+        drop(reply.send(message::encode_response(&own)));
     }
 }
 
@@ -103,7 +103,7 @@ async fn ask(horizon: &HorizonUpdater, schedule: &Schedule, link: &ServiceLink, 
 /// Asks one replica for its limits, and adopts those that are new.
 async fn ask_one(log: &SigningLog, schedule: &Schedule, link: &ServiceLink, replica: ReplicaId) -> Option<LimitsResponse> {
     let sent = runtime::now();
-    let response = link.ask(replica, &LimitsRequest::encode(&recent_limits(log, schedule)), RESPONSE_TIMEOUT).await.ok();
+    let response = link.ask(replica, &message::encode_request(&recent_limits(log, schedule)), RESPONSE_TIMEOUT).await.ok();
     // A timeout does not fire if the response arrives while this process is paused, so the delay is checked again.
     let limits = message::decode_response(&response.filter(|_| runtime::elapsed(sent) <= RESPONSE_TIMEOUT)?)?;
     let max_age = max_adopted_age(log, schedule);
