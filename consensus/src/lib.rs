@@ -96,7 +96,7 @@ pub use primitives::incarnation::{Incarnation, RaftId};
 pub use primitives::release_info::ReleaseInfo;
 pub use primitives::role::{LogIndex, Role, Term};
 pub use primitives::rules::{RulesVersion, SupportedRules, UpgradeRefusal, Upgraded};
-pub use primitives::seen_signature::{NotReportable, SeenSignature};
+pub use primitives::seen_signature::SeenSignature;
 pub use recovery::{
     Anchor, AnchorRecord, BootRecord, DurableState, MemberBootHistories, MemberBootHistory, RecentLimit, RecentLimits,
     RecoveryStatus, StartRefusal, default_anchor_directory,

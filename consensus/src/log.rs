@@ -187,8 +187,7 @@ impl SigningLog {
         self.inner.state.read().rollup(RollupKey::First).parameters
     }
 
-    /// Records the rollup's parameters, unless the log holds them already. Does nothing before rules version 5, because a replica
-    /// of an earlier release would halt at the entry.
+    /// Records the rollup's parameters, unless the log holds them already. Does nothing before rules version 5.
     ///
     /// # Errors
     /// [`CommandError`]. Retrying is safe.

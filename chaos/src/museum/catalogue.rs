@@ -518,9 +518,6 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::UnboundVote), rule: "R27", place: "consensus/src/state/votes.rs", catchers: &[
         Test(Consensus, "state::votes::tests::an_l1_attempt_is_refused_unless_its_governance_and_slashing_votes_are_bound", "left: Ok(0)"),
     ] },
-    Exhibit { fault: Switch(Fault::VotesBeforeUpgrade), rule: "R13", place: "consensus/src/log/attempts.rs", catchers: &[
-        Test(Consensus, "log::tests::votes::l1_votes_and_vote_policies_are_refused_before_the_rules_upgrade", "an older replica would halt"),
-    ] },
     Exhibit { fault: Switch(Fault::PastSlotSent), rule: "R20", place: "node/duties/publisher/src/decide.rs", catchers: &[
         Test(Publisher, "decide::tests::an_attempt_is_not_sent_after_the_last_l1_block_of_its_slot", "right: SlotOver"),
     ] },

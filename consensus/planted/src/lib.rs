@@ -272,8 +272,6 @@ faults! {
     UnboundBundle = "unbound-bundle",
     /// an L1 attempt is recorded with a vote that was never claimed
     UnboundVote = "unbound-vote",
-    /// an L1 attempt with votes is proposed to the log while older replicas cannot read it
-    VotesBeforeUpgrade = "votes-before-upgrade",
     /// an L1 transaction is sent after its slot has ended
     PastSlotSent = "past-slot-sent",
     /// an L1 attempt from an earlier slot is sent again instead of being replaced

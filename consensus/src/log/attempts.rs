@@ -12,7 +12,6 @@ use super::SigningLog;
 use super::error::{AttemptError, SendRefusal};
 use crate::log::grant::{AttemptGrant, BoundVotes};
 use crate::log_error::LogError;
-use crate::primitives::rules::RulesVersion;
 use crate::runtime;
 use crate::state::ReplicatedState;
 use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome, PublisherState, RecordedAttempt};
@@ -27,11 +26,6 @@ impl SigningLog {
     pub async fn record_attempt(&self, request: AttemptRequest, deadline: Instant) -> Result<AttemptGrant, AttemptError> {
         let started = runtime::now();
         let unknown = || LogError::unknown(started);
-        // A replica of an earlier release would halt at an entry with votes, even if the state machine refuses it.
-        let version = self.rules();
-        if request.calls().is_some() && version < RulesVersion::VOTES && !planted(Fault::VotesBeforeUpgrade) {
-            return Err(SendRefusal::Ledger(AttemptRefusal::Rules { version }).into());
-        }
         let number = self.inner.writer.submit(submission::attempt(request), deadline).await?.map_err(SendRefusal::Ledger)?;
         let state = self.inner.state.read();
         let recorded = state.attempts().open_attempt(request.publisher, request.nonce, number);

@@ -158,8 +158,7 @@ impl DropIn {
     /// A connection may be broken in one direction only. The leader must therefore both answer this replica's request and have
     /// sent it entries or heartbeats recently.
     pub async fn probe(&self, deadline: Instant) -> Option<Instant> {
-        // Without a family, the leader may run an older release that cannot take relayed requests, so skip the request.
-        // Official nodes then connect only to get the error about the missing setup.
+        // Without a family, official nodes connect only to get the error about the missing setup.
         // The active leader needs no request either, because it is active only while a quorum acknowledges its heartbeats.
         if self.family().is_some() && self.log.inner.role.borrow().active_term().is_none() {
             self.catch_up(deadline).await.ok()?;
@@ -191,7 +190,7 @@ impl DropIn {
     pub async fn hold(&self, hold: HoldRequest, deadline: Instant) -> Result<Grant, HoldError> {
         let (started, writer) = (runtime::now(), &self.log.inner.writer);
         let (duty, payload) = (hold.duty, hold.payload(self.require_family().map_err(HoldRefusal::from)?));
-        let relayed = RollupRequest::hold(hold, self.log.rules()).on(self.key);
+        let relayed = RollupRequest::hold(hold).on(self.key);
         while runtime::now() < deadline {
             if let Some(refusal) = writer.relay(&relayed, deadline).await? {
                 return Err(refusal.into());
@@ -322,8 +321,6 @@ impl DropIn {
     /// # Errors
     /// [`LogError`]. Retrying is safe.
     pub async fn drain_node(&self, node: NodeId, drained: bool, deadline: Instant) -> Result<(), LogError<DrainRefusal>> {
-        // Before rules version 6, a replica of an earlier release would halt at the entry (R13).
-        self.log.inner.state.read().require_drain_rules()?;
         Ok(self.log.inner.writer.submit(submission::drain_node(node, drained), deadline).await??)
     }
 

@@ -4,13 +4,12 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_guard::{CommandRejection, Duty, ForeignSignature, GuardCommand};
-use ollin_protocol::signature::Signature;
-use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_guard::{CommandRejection, ForeignSignature, GuardCommand};
+use ollin_protocol::units::Slot;
 
 use super::SigningLog;
 use crate::log_error::{CommandError, LogError};
-use crate::primitives::seen_signature::{NotReportable, SeenSignature};
+use crate::primitives::seen_signature::SeenSignature;
 use crate::runtime;
 use crate::transport::{FrameRequest, FrameResponse};
 
@@ -25,20 +24,6 @@ impl SigningLog {
     /// replica's applied state, so our own signature can look foreign on a lagging replica.
     pub fn evidence_rejection(&self, evidence: &ForeignSignature) -> Option<CommandRejection> {
         self.first_rollup().evidence_rejection(evidence)
-    }
-
-    /// Verifies that a gossiped signature is the signature of `duty`'s attester over `root`, and prepares it to be reported as a
-    /// foreign signature with [`Self::report_signature`].
-    ///
-    /// # Errors
-    /// [`NotReportable`].
-    pub fn verify_gossip_signature(
-        &self,
-        duty: Duty,
-        root: SigningRoot,
-        signature: Signature,
-    ) -> Result<SeenSignature, NotReportable> {
-        SeenSignature::from_gossip(self.rules(), duty, root, signature)
     }
 
     /// Records a foreign signature in the log, which freezes its attester. A follower forwards the report to the leader. The

@@ -90,7 +90,7 @@ impl SigningLog {
         if family.has_one_builder() {
             pending.lock().add(key, &hold);
         }
-        let outcome = self.inner.writer.submit(submission::hold(key, hold.clone(), self.rules()), deadline).await?;
+        let outcome = self.inner.writer.submit(submission::hold(key, hold.clone()), deadline).await?;
         pending.lock().remove(key, &hold);
         Ok(outcome?)
     }

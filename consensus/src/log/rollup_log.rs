@@ -61,8 +61,6 @@ impl SigningLog {
         floor: Slot,
         deadline: Instant,
     ) -> Result<(), LogError<RollupRefusal>> {
-        // Before rules version 6, a replica of an earlier release would halt at the entry (R13).
-        self.check_new_rollup(address, &parameters)?;
         Ok(self.inner.writer.submit(submission::add_rollup(address, parameters, floor), deadline).await??)
     }
 }

@@ -45,8 +45,8 @@ impl SigningLog {
         Ok(())
     }
 
-    /// Submits a change of the vote policy to the log if this replica is the leader. The change is checked first, because a
-    /// replica of an earlier release would halt at the entry.
+    /// Submits a change of the vote policy to the log if this replica is the leader. The change is checked first, so that an
+    /// oversized one takes no room in the log.
     pub(super) async fn submit_vote_policy(&self, change: VotePolicy) -> Result<(), LogError<VotePolicyRefusal>> {
         change.check(self.rules())?;
         Ok(self

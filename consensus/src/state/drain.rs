@@ -29,12 +29,10 @@ impl ReplicatedState {
         &self.drained
     }
 
-    pub(crate) fn require_drain_rules(&self) -> Result<(), DrainRefusal> {
-        if self.rules < RulesVersion::ROLLUPS { Err(DrainRefusal::Rules { version: self.rules }) } else { Ok(()) }
-    }
-
     pub(super) fn drain_node(&mut self, node: &NodeId, drained: bool) -> Result<(), DrainRefusal> {
-        self.require_drain_rules()?;
+        if self.rules < RulesVersion::ROLLUPS {
+            return Err(DrainRefusal::Rules { version: self.rules });
+        }
         if !drained {
             self.drained.remove(node);
         } else if self.drained.len() < MAX_DRAINED_NODES {

@@ -116,7 +116,7 @@ pub enum HoldRefusal {
 /// The reason why the signing log cannot serve official nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum DropInRefusal {
-    /// The cluster's rules version is too old. Replicas of an earlier release could not apply the commands for official nodes.
+    /// The cluster's rules version is too old for official nodes.
     #[error(
         "version {version} of the rules is in force, and official nodes need version {}: run `ollin cluster upgrade --all` first",
         RulesVersion::DROP_IN
@@ -162,10 +162,9 @@ impl fmt::Display for Holder {
 }
 
 impl HoldRequest {
-    /// Removes the holder's login from the request, so that it can be encoded separately. Returns the login only if the rules
-    /// `version` records logins, because a replica of an earlier release could not decode it.
-    pub(crate) fn take_login(&mut self, version: RulesVersion) -> Option<LoginName> {
-        self.holder.as_mut()?.login.take().filter(|_| version >= RulesVersion::LOGINS_AND_TIME)
+    /// Removes the holder's login from the request, so that it can be encoded separately.
+    pub(crate) fn take_login(&mut self) -> Option<LoginName> {
+        self.holder.as_mut()?.login.take()
     }
 
     /// Returns the request with the login that `take_login` has removed.

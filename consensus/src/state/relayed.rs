@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::primitives::chain::Position;
-use crate::primitives::rules::RulesVersion;
 use crate::state::holder::{HoldRefusal, HoldRequest, HolderToken, LoginName};
 use crate::state::proposal_stop::ForeignAttestation;
 use crate::state::rollup_state::RollupKey;
@@ -109,13 +108,12 @@ impl RelayedRequest {
 }
 
 impl RollupRequest {
-    /// Wraps a claim in a request that every replica can decode under the rules `version`.
-    pub(crate) fn hold(mut hold: HoldRequest, version: RulesVersion) -> Self {
-        let login = hold.take_login(version);
+    pub(crate) fn hold(mut hold: HoldRequest) -> Self {
+        let login = hold.take_login();
         Self::Hold(hold, login)
     }
 
-    /// Returns the request for the leader. For the first rollup it has the form that earlier releases can decode.
+    /// Returns the request for the leader. Only the requests for a later rollup name their rollup.
     pub(crate) fn on(self, key: RollupKey) -> RelayedRequest {
         if let RollupKey::Later(rollup) = key {
             return RelayedRequest::OnRollup { rollup, request: self };

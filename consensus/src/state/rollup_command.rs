@@ -28,7 +28,7 @@ pub enum RollupCommand {
 }
 
 impl RollupCommand {
-    /// Returns the command for the log. For the first rollup it has the form that earlier releases can decode.
+    /// Returns the command for the log. Only the commands for a later rollup name their rollup.
     pub(crate) fn on(self, key: RollupKey) -> Command {
         if let RollupKey::Later(rollup) = key {
             return Command::OnRollup { rollup, command: self };

@@ -76,10 +76,10 @@ pub(crate) fn family(family: Family) -> Submission<Result<(), DropInRefusal>> {
     Submission { command: Command::Family(family), read }
 }
 
-/// Builds the submission for an official node's claim, in the form that every replica can apply under the rules `version`.
-pub(crate) fn hold(key: RollupKey, mut hold: HoldRequest, version: RulesVersion) -> Submission<Result<(), HoldRefusal>> {
+/// Builds the submission for an official node's claim.
+pub(crate) fn hold(key: RollupKey, mut hold: HoldRequest) -> Submission<Result<(), HoldRefusal>> {
     let read = |reply| if let StateMachineReply::Held(held) = reply { Some(held) } else { None };
-    let login = hold.take_login(version);
+    let login = hold.take_login();
     Submission { command: RollupCommand::Hold(hold, login).on(key), read }
 }
 

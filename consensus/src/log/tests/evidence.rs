@@ -7,8 +7,7 @@ use ollin_protocol::units::L1BlockNumber;
 
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::*;
-use crate::primitives::rules::RulesVersion;
-use crate::primitives::seen_signature::{NotReportable, SeenSignature};
+use crate::primitives::seen_signature::SeenSignature;
 use crate::state::audit::AuditEvent;
 
 const SEEN: Sighting = Sighting::L1 { block: L1BlockNumber::new(7), transaction: alloy_primitives::B256::ZERO };
@@ -115,18 +114,14 @@ async fn the_leader_reports_that_it_cannot_grant_when_all_attesters_are_frozen_o
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_gossiped_foreign_signature_freezes_its_attester_from_rules_version_3() {
+async fn a_gossiped_foreign_signature_freezes_its_attester() {
     let payload = attestation(20, 2);
     let (duty, root) = (duty_of(&payload), payload.signing_root());
     let signature = crate::log::signature::tests::signed(&root, 1);
-    let too_early = SeenSignature::from_gossip(RulesVersion::DROP_IN, duty, root, signature);
-    assert_eq!(too_early, Err(NotReportable::Rules(RulesVersion::DROP_IN)), "an earlier release could not read the entry");
     let evidence = ForeignSignature { duty, root, seen: Sighting::Gossip };
-    assert_eq!(SeenSignature::verified(evidence, signature), None, "there is no way around the rules");
-
     let cluster = super::upgrade::under_todays_rules().await;
     let leader = cluster.leader().await;
-    leader.report_signature(leader.verify_gossip_signature(duty, root, signature).unwrap()).await.unwrap();
+    leader.report_signature(SeenSignature::verified(evidence, signature).unwrap()).await.unwrap();
     for log in cluster.logs() {
         until(|| log.view().frozen == [evidence]).await;
     }

@@ -30,19 +30,16 @@ fn policy() -> VotePolicy {
     VotePolicy { governance_payload: Some(PAYLOAD), ..VotePolicy::default() }
 }
 
-/// Sends both requests to a follower. It refuses them itself, whereas a request that it tried to propose would fail with
-/// `NotLeader`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn l1_votes_and_vote_policies_are_refused_before_the_rules_upgrade() {
     let cluster = Cluster::created().await;
-    let leader = cluster.leader().await.replica();
-    let follower = cluster.logs().into_iter().find(|log| log.replica() != leader).unwrap();
-    let refused = follower.record_attempt(attempt_with_signal(), Instant::now() + SECOND * 10).await;
+    let leader = cluster.leader().await;
+    let refused = leader.record_attempt(attempt_with_signal(), Instant::now() + SECOND * 10).await;
     let is_refused = matches!(refused, Err(AttemptError::Refused(SendRefusal::Ledger(AttemptRefusal::Rules { .. }))));
-    assert!(is_refused, "an older replica would halt at the entry: {refused:?}");
-    let refused = follower.submit_vote_policy(policy()).await;
+    assert!(is_refused, "{refused:?}");
+    let refused = leader.submit_vote_policy(policy()).await;
     assert!(matches!(refused, Err(LogError::Refused(VotePolicyRefusal::Rules { .. }))), "{refused:?}");
-    drop(follower);
+    drop(leader);
     cluster.kill_all().await;
 }
 

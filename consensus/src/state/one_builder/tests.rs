@@ -9,7 +9,6 @@ use crate::primitives::checksummed;
 use crate::primitives::rules::RulesVersion;
 use crate::state::command::Command;
 use crate::state::drop_in::tests::{duty, execute, open, root, word};
-use crate::state::relayed::{RelayedRequest, RollupRequest};
 use crate::state::rollup_state::RollupKey::First;
 use crate::state::submission;
 
@@ -122,7 +121,7 @@ fn no_claim_of_block_0_is_proposed_that_a_giving_back_in_flight_would_turn_into_
 /// of a real claim, through an encoded command and a snapshot.
 fn begun_by_login(version: RulesVersion) -> ReplicatedState {
     let mut state = ReplicatedState { rules: version, ..open(Family::V5) };
-    let command = submission::hold(First, Proposal::Block(0).claim_by("a").with_login(word("first")), version).command;
+    let command = submission::hold(First, Proposal::Block(0).claim_by("a").with_login(word("first"))).command;
     execute(&mut state, checksummed::from_bytes(&checksummed::to_bytes(&command)).unwrap());
     assert_eq!(ReplicatedState::decode(&state.encode()).unwrap(), state);
     state
@@ -140,10 +139,8 @@ fn a_claim_with_the_builders_node_id_and_lock_token_but_another_login_is_refused
 }
 
 #[test]
-fn before_rules_version_5_no_login_is_sent_or_stored() {
+fn before_rules_version_5_no_login_is_stored() {
     let (version, claim) = (RulesVersion::VOTES, Proposal::Block(1).claim_by("a").with_login(word("second")));
-    assert!(matches!(RollupRequest::hold(claim.clone(), version).on(First), RelayedRequest::Hold(_)));
-    assert!(matches!(submission::hold(First, claim.clone(), version).command, Command::Hold(_)));
     assert!(begun_by_login(version).keeps_one_builder(First, &claim), "only the ids are compared");
 }
 

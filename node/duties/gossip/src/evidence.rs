@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ollin_consensus::{ForeignSignature, LogError, NotReportable, Sighting};
+use ollin_consensus::{ForeignSignature, LogError, SeenSignature, Sighting};
 use ollin_protocol::field::Fr;
 use ollin_protocol::gossip::{Attestation, CheckpointProposal, ConsensusMessage};
 use tokio::sync::mpsc;
@@ -36,19 +36,18 @@ pub(crate) fn queue_report(shared: &GossipState, message: &ConsensusMessage, par
 pub(crate) async fn report(shared: &GossipState, mut foreign: mpsc::Receiver<SignedPart>) {
     let log = &shared.parts.log;
     while let Some(SignedPart { duty, root, signature }) = foreign.recv().await {
+        let evidence = ForeignSignature { duty, root, seen: Sighting::Gossip };
         let mut has_warned = false;
-        while log.evidence_rejection(&ForeignSignature { duty, root, seen: Sighting::Gossip }).is_none() {
-            let obstacle = match log.verify_gossip_signature(duty, root, signature) {
-                Err(NotReportable::OtherSigner) => break,
-                Err(rules @ NotReportable::Rules(_)) => rules.to_string(),
-                Ok(seen) => match log.report_signature(seen).await {
-                    Ok(()) => {
-                        tracing::error!(%duty, %root, "a second signer of our key was heard by gossip: the attester is frozen");
-                        break;
-                    }
-                    Err(LogError::Refused(_)) => break,
-                    Err(error) => error.to_string(),
-                },
+        while log.evidence_rejection(&evidence).is_none()
+            && let Some(seen) = SeenSignature::verified(evidence, signature)
+        {
+            let obstacle = match log.report_signature(seen).await {
+                Ok(()) => {
+                    tracing::error!(%duty, %root, "a second signer of our key was heard by gossip: the attester is frozen");
+                    break;
+                }
+                Err(LogError::Refused(_)) => break,
+                Err(error) => error.to_string(),
             };
             if !std::mem::replace(&mut has_warned, true) {
                 tracing::error!(%duty, %root, obstacle, "cannot yet report a signature by our key that the log does not bind, retrying");
