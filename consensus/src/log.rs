@@ -215,7 +215,7 @@ impl SigningLog {
     /// # Errors
     /// [`CommandError`]. The guard rejects an attester that is already bound or was ever released.
     pub async fn add_attester(&self, attester: Address, floor: Slot, deadline: Instant) -> Result<(), CommandError> {
-        self.add_one(attester, Usage::Native, floor, deadline).await
+        self.command(GuardCommand::AddAttester { attester, usage: Usage::Native, floor }, deadline).await
     }
 
     /// Releases an attester irrevocably after `last_slot`. The next user of its key may sign in later slots.

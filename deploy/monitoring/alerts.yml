@@ -239,7 +239,7 @@ groups:
           ollin_warning{
             code!~"frozen|missed_duties|no_leader|other_signer|publisher_balance|slashing_votes",
             code!~"login_keys_mismatch|node_silent|secrets_differ",
-            code!~"not_validating|rules_for_logins|signer_certificate|stake_fallen|wrong_coinbase"
+            code!~"not_validating|signer_certificate|stake_fallen|wrong_coinbase"
           }
         for: 10m
         labels: {severity: warning}

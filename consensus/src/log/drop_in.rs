@@ -131,7 +131,7 @@ impl DropIn {
     /// guard also rejects an attester that is already bound or was ever released.
     pub async fn add_attester(&self, attester: Address, floor: Slot, deadline: Instant) -> Result<(), CreateError> {
         self.require_family()?;
-        Ok(self.log.add_one(attester, Usage::DropIn, floor, deadline).await?)
+        Ok(self.log.command(ollin_guard::GuardCommand::AddAttester { attester, usage: Usage::DropIn, floor }, deadline).await?)
     }
 
     /// Checks that this replica may answer official nodes from its own state.

@@ -39,6 +39,8 @@ impl RulesVersion {
     pub const ROLLUPS: Self = Self(6);
     /// The version in which another signer on a rollup of version 5 or 6 stops that key's proposals.
     pub const PROPOSAL_STOPS: Self = Self(7);
+    /// The newest version of the previous release. Under older rules, a log only signs and changes its members.
+    pub const ASSUMED: Self = Self::ROLLUPS;
     /// A rules version that no release supports, for testing upgrades.
     #[cfg(any(test, feature = "next-rules"))]
     pub(crate) const NEXT: Self = Self(8);

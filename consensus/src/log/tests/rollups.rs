@@ -112,24 +112,21 @@ async fn recover_third_replica_from_backup(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_batch_of_attesters_takes_single_entries_before_the_upgrade_and_one_entry_after_it() {
+async fn a_batch_of_attesters_takes_one_entry() {
     let (cluster, slot) = (created().await, Slot::new(9));
-    for (numbers, entries) in [(1..=70, 70), (71..=140, 1)] {
-        if entries == 1 {
-            add_second_rollup(&cluster).await;
-        }
-        let (leader, batch) = (cluster.leader().await, numbers.map(Address::with_last_byte).collect::<BTreeSet<_>>());
-        let (with, stranger) = (|other| &batch | &BTreeSet::from([other]), Address::repeat_byte(0xff));
-        let before = *leader.applied().borrow();
-        assert_eq!(leader.add_attesters(&with(ATTESTER), Usage::DropIn, slot, deadline()).await.unwrap(), batch);
-        assert_eq!(*leader.applied().borrow() - before, entries);
-        let unbound = leader.release_attesters(&with(stranger), slot, deadline()).await;
-        assert!(matches!(unbound, Err(LogError::Refused(CommandRejection::Unbound { .. }))), "{unbound:?}");
-        assert_eq!(leader.release_attesters(&batch, slot, deadline()).await.unwrap(), batch);
-        assert!(leader.release_attesters(&batch, Slot::new(10), deadline()).await.unwrap().is_empty());
-        let revived = leader.add_attesters(&with(Address::ZERO), Usage::DropIn, slot, deadline()).await.unwrap_err();
-        assert!(revived.to_string().contains("irrevocably") && leader.attester(&Address::ZERO).is_none(), "{revived}");
-    }
+    add_second_rollup(&cluster).await;
+    let (leader, batch) = (cluster.leader().await, (1..=70).map(Address::with_last_byte).collect::<BTreeSet<_>>());
+    let (with, stranger) = (|other| &batch | &BTreeSet::from([other]), Address::repeat_byte(0xff));
+    let before = *leader.applied().borrow();
+    assert_eq!(leader.add_attesters(&with(ATTESTER), Usage::DropIn, slot, deadline()).await.unwrap(), batch);
+    assert_eq!(*leader.applied().borrow() - before, 1);
+    let unbound = leader.release_attesters(&with(stranger), slot, deadline()).await;
+    assert!(matches!(unbound, Err(LogError::Refused(CommandRejection::Unbound { .. }))), "{unbound:?}");
+    assert_eq!(leader.release_attesters(&batch, slot, deadline()).await.unwrap(), batch);
+    assert!(leader.release_attesters(&batch, Slot::new(10), deadline()).await.unwrap().is_empty());
+    let revived = leader.add_attesters(&with(Address::ZERO), Usage::DropIn, slot, deadline()).await.unwrap_err();
+    assert!(revived.to_string().contains("irrevocably") && leader.attester(&Address::ZERO).is_none(), "{revived}");
+    drop(leader);
     cluster.kill_all().await;
 }
 

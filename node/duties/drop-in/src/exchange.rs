@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::join_all;
-use ollin_consensus::{RulesVersion, ServiceLink, SigningLog, runtime};
+use ollin_consensus::{ServiceLink, SigningLog, runtime};
 use ollin_link::{Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
@@ -27,8 +27,6 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) trait SharedRecord: Default + PartialEq + Serialize + DeserializeOwned {
     /// The service between replicas. A request holds the sender's whole record, and the response is empty.
     const SERVICE: Service;
-    /// The version of the rules from which the record is sent, or `None` if it always is.
-    const MIN_RULES: Option<RulesVersion> = Some(RulesVersion::ROLLUPS);
 
     /// Adds another replica's record. The order and the repetition of merges make no difference.
     fn merge(&mut self, other: Self);
@@ -37,14 +35,14 @@ pub(crate) trait SharedRecord: Default + PartialEq + Serialize + DeserializeOwne
 /// Sends `record` to the other replicas when it changes, and merges theirs into it.
 pub(crate) async fn exchange<R: SharedRecord>(log: &SigningLog, record: &Mutex<R>) -> Infallible {
     let (link, requests) = log.link(R::SERVICE);
-    tokio::join!(send(log, &link, record), receive(requests, record)).0
+    tokio::join!(send(&link, record), receive(requests, record)).0
 }
 
-async fn send<R: SharedRecord>(log: &SigningLog, link: &ServiceLink, record: &Mutex<R>) -> Infallible {
+async fn send<R: SharedRecord>(link: &ServiceLink, record: &Mutex<R>) -> Infallible {
     let (mut message, mut delivered) = (Bytes::new(), BTreeMap::<ReplicaId, Instant>::new());
     loop {
         runtime::sleep(SEND_INTERVAL).await;
-        if Some(log.rules()) < R::MIN_RULES || *record.lock() == R::default() {
+        if *record.lock() == R::default() {
             continue;
         }
         let previous = std::mem::replace(&mut message, R::SERVICE.encode(&*record.lock()));

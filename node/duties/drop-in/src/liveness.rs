@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_consensus::{LoginName, NodeId, RulesVersion};
+use ollin_consensus::{LoginName, NodeId};
 use ollin_link::{Audience, Service};
 use serde::{Deserialize, Serialize};
 
@@ -128,7 +128,6 @@ impl HeardNodes {
 
 impl SharedRecord for HeardNodes {
     const SERVICE: Service = Service { number: 15, version: 1, audience: Audience::FullMembers, queue: 16 };
-    const MIN_RULES: Option<RulesVersion> = None;
 
     fn merge(&mut self, other: Self) {
         other.0.into_values().for_each(|node| self.add(node));

@@ -87,11 +87,6 @@ impl Votes {
         self.log.vote_policy().or(&self.config.policy)
     }
 
-    /// Checks whether the policy asks for votes beyond those on offences, by naming a payload or a validator to slash.
-    fn are_requested(&self) -> bool {
-        self.governance_payload().is_some() || self.policy().slash_always.is_some_and(|validators| !validators.is_empty())
-    }
-
     /// Keeps the facts from L1 current, and votes in our slots while this replica is the active leader, until `shutdown`.
     pub async fn run(self, horizon: HorizonUpdater, shutdown: CancellationToken) {
         tokio::select! {

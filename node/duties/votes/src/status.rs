@@ -1,6 +1,6 @@
 //! Describes the votes for a replica's status, and finds what an operator should be warned of.
 
-use ollin_consensus::{RulesVersion, SetupPhase, VotePolicy};
+use ollin_consensus::VotePolicy;
 use ollin_schema::view::{SignalState, StatusWarning, VotesSection, WarningCode};
 
 use crate::Votes;
@@ -30,18 +30,10 @@ impl Votes {
         }
     }
 
-    /// Returns the warnings about votes, for a cluster in the given `phase`. They name no validator, because warnings are public.
-    pub fn warnings(&self, phase: SetupPhase) -> Vec<StatusWarning> {
+    /// Returns the warnings about votes. They name no validator, because warnings are public.
+    pub fn warnings(&self) -> Vec<StatusWarning> {
         let mut warnings = Vec::new();
         let mut warn = |code: WarningCode, message: String| warnings.push(StatusWarning { code, message });
-        if phase == SetupPhase::Open && self.are_requested() && !self.are_allowed() {
-            let (needed, version) = (RulesVersion::VOTES, self.log.rules());
-            let remedy = "run `ollin cluster upgrade --all`";
-            warn(
-                WarningCode::RulesForVotes,
-                format!("votes need version {needed} of the rules, and version {version} is in force: {remedy}"),
-            );
-        }
         if let VotesSection { governance_payload: Some(payload), signal: Some(SignalState::NoCode), .. } = self.status() {
             warn(
                 WarningCode::GovernancePayload,

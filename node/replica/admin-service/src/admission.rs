@@ -100,6 +100,7 @@ impl KeyAdmission {
         if selected.is_empty() {
             return Ok(());
         }
+        crate::rules::require_recent(&self.context.log)?;
         self.context.require_room(selected.len())?;
         let used = search_all_rollups(&self.context.log, chain, &selected).await?;
         let next_check = Instant::now() + Duration::from_secs(round.schedule.slot_duration);

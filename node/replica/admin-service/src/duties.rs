@@ -12,6 +12,7 @@ use ollin_schema::{AddAttestersRequest, CommandRefused, DutiesRequest, DutiesRes
 
 use crate::context::AdminContext;
 use crate::refusal::refused;
+use crate::rules;
 
 /// Maximum number of duties in one list response.
 const MAX_LISTED: usize = 100_000;
@@ -21,6 +22,17 @@ const MAX_LISTED: usize = 100_000;
 /// # Errors
 /// [`CommandRefused`]. Nothing was changed, unless its code is `unknown`.
 pub(crate) async fn handle(sources: &AdminContext, request: DutiesRequest) -> Result<DutiesResponse, CommandRefused> {
+    if matches!(
+        request,
+        DutiesRequest::AddAttester { .. }
+            | DutiesRequest::AddAttesters(_)
+            | DutiesRequest::TryRelease { .. }
+            | DutiesRequest::ReleaseAttester { .. }
+            | DutiesRequest::ReleaseAttesters { .. }
+            | DutiesRequest::AddRollup { .. }
+    ) {
+        rules::require_recent(&sources.log)?;
+    }
     match request {
         DutiesRequest::List { attester, slot, limit, rollup } => {
             sources.list(rollup, attester, slot, limit).map(DutiesResponse::List)

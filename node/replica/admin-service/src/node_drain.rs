@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{DrainRefusal, DropIn, DutyKind, LogError, NodeId, RulesVersion};
+use ollin_consensus::{DrainRefusal, DropIn, DutyKind, LogError, NodeId};
 use ollin_drop_in::PortActivity;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
@@ -11,6 +11,7 @@ use ollin_schema::{CommandRefused, NodeDrainAction, NodeDrainRequest, NodeDrainS
 
 use crate::context::AdminContext;
 use crate::refusal::{code, from_command_error, from_log_error, refused};
+use crate::rules;
 
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for which a node's name is awaited. Another replica may have heard the node without having reported it yet.
@@ -24,8 +25,10 @@ impl AdminContext {
         })?;
         let (log, chain) = (self.log.drop_in(), self.chain()?);
         log.require_family().map_err(|refusal| refused(code::of_drop_in(&refusal), refusal.to_string()))?;
-        // Under older rules the log refuses every name, and says why.
-        if matches!(request.action, NodeDrainAction::Drain | NodeDrainAction::Undo) && self.log.rules() >= RulesVersion::ROLLUPS {
+        if request.action != NodeDrainAction::Show {
+            rules::require_recent(&self.log)?;
+        }
+        if matches!(request.action, NodeDrainAction::Drain | NodeDrainAction::Undo) {
             self.require_known_node(&node).await?;
         }
         let deadline = Instant::now() + self.log.pace().stretch(LOG_TIMEOUT);

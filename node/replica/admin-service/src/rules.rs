@@ -2,15 +2,25 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{LogError, SigningLog, UpgradeError, UpgradeRefusal, Upgraded};
-use ollin_schema::{CommandRefused, RulesUpgraded};
+use ollin_consensus::{LogError, RulesVersion, SetupPhase, SigningLog, UpgradeError, UpgradeRefusal, Upgraded};
+use ollin_schema::{CommandRefused, RefusalCode, RulesUpgraded};
 
-use crate::refusal::{code, from_log_error};
+use crate::refusal::{code, from_log_error, refused};
 
 /// The time for which a new cluster waits for a leader, and for every member to report the versions that it supports. It is
 /// short, because nothing is signed between an import and the creation.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Refuses a change of the attesters, the rollups or the drained nodes of a created cluster whose rules are too old for it.
+pub(crate) fn require_recent(log: &SigningLog) -> Result<(), CommandRefused> {
+    let (version, needed) = (log.rules(), RulesVersion::ASSUMED);
+    if version >= needed || log.view().phase != SetupPhase::Open {
+        return Ok(());
+    }
+    let fault = format!("version {version} of the rules is in force, and this change needs version {needed}");
+    Err(refused(RefusalCode::Rules, format!("{fault}: run `ollin cluster upgrade --all` first")))
+}
 
 pub(crate) async fn raise_by_one(log: &SigningLog) -> Result<RulesUpgraded, CommandRefused> {
     let Upgraded { version, already } = log.upgrade().await.map_err(|error| {

@@ -30,6 +30,7 @@ mod opinion_exchange;
 mod p2p;
 mod publishers;
 mod readiness;
+mod releases;
 mod rewards;
 mod rollup;
 mod signing;
@@ -318,7 +319,8 @@ impl StatusFeed {
             .warnings
             .extend(self.slashing.borrow().values().flat_map(|report| &report.warnings).map(|(_, warning)| warning.clone()));
         status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
-        status.warnings.extend(self.sources.votes.iter().flat_map(|votes| votes.warnings(view.phase)));
+        status.warnings.extend(self.sources.votes.iter().flat_map(|votes| votes.warnings()));
+        status.warnings.extend(releases::warnings(&view));
         if let Some(section) =
             status.official_nodes.as_ref().filter(|_| view.phase == SetupPhase::Open && self.sources.activity.is_some())
         {

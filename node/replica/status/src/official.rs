@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ollin_consensus::{RulesVersion, SigningLog, Usage};
+use ollin_consensus::{SigningLog, Usage};
 use ollin_drop_in::{
     LoginMismatch, NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedId, SharedLogin, database_name,
 };
@@ -81,29 +81,19 @@ pub(crate) fn section(
         looks_for_foreign: chain.is_some_and(|chain| {
             chain.rollups.all().iter().all(|rollup| chain.signers.is_following(rollup.address(), ollin_clock::now().as_secs()))
         }),
-        advice: advice(family.map(|_| log.rules()), exposed_logins.len()),
+        advice: Vec::from_iter(secret_advice(exposed_logins.len())),
     })
 }
 
-/// Returns the advice for a cluster that signs for official nodes under the version `rules`. `exposed_secrets` is the number of
-/// secrets that nodes have used in their signer's URL.
-fn advice(rules: Option<RulesVersion>, exposed_secrets: usize) -> Vec<StatusWarning> {
-    let needed = RulesVersion::LOGINS_AND_TIME;
-    let upgrade = rules.filter(|version| *version < needed).map(|version| {
-        let message = format!(
-            "version {version} of the rules is in force. Until `ollin cluster upgrade --all` has reached version {needed}, a node \
-             can continue another node's slot by stating its id, and a replica that restarts while L1 is down does not sign"
-        );
-        (WarningCode::RulesForLogins, message)
-    });
-    let exposed = (exposed_secrets > 0).then(|| {
-        let message = format!(
-            "a signer's URL contains {exposed_secrets} of the nodes' secrets. An official node logs that URL, so a reader of its \
-             log can claim duties. This replica's log names them: replace each, and write its signer token into the URL"
-        );
-        (WarningCode::SecretInUrl, message)
-    });
-    upgrade.into_iter().chain(exposed).map(|(code, message)| StatusWarning { code, message }).collect()
+/// Returns the advice for `exposed` secrets that nodes have used in their signer's URL.
+fn secret_advice(exposed: usize) -> Option<StatusWarning> {
+    (exposed > 0).then(|| StatusWarning {
+        code: WarningCode::SecretInUrl,
+        message: format!(
+            "a signer's URL contains {exposed} of the nodes' secrets. An official node logs that URL, so a reader of its log can \
+             claim duties. This replica's log names them: replace each, and write its signer token into the URL"
+        ),
+    })
 }
 
 /// Returns the status warnings about official nodes, such as refused duties. Call it only if this replica has a port for them and

@@ -1,6 +1,6 @@
 //! Reports the state of the p2p network in the status, in the metrics and on the public port.
 
-use ollin_consensus::{ClusterView, RulesVersion, SetupPhase};
+use ollin_consensus::ClusterView;
 use ollin_gossip::Gossip;
 use ollin_protocol::attestations::required_signatures;
 use ollin_protocol::gossip::Attestation;
@@ -68,15 +68,6 @@ impl P2pStatusView {
                     "the listed peer {peer} talks only to validators and has refused us, so it is not dialled for an hour: {remedy}"
                 ),
             );
-        }
-        if cluster.phase == SetupPhase::Open && cluster.rules < RulesVersion::GOSSIP {
-            let message = format!(
-                "a second signer that is seen in gossip freezes its attester only from version {} of the rules on, and version {} is in \
-                 force: run `ollin cluster upgrade --all`",
-                RulesVersion::GOSSIP,
-                cluster.rules
-            );
-            warn(WarningCode::RulesForP2p, message);
         }
         warnings
     }

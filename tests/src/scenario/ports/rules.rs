@@ -59,6 +59,11 @@ pub(super) async fn check_first_version(site: &TestChain, outcome: &mut Scenario
     cluster.start().await?;
     let leader = cluster.wait_until_serving().await?;
 
+    cluster.wait_for_warning("old_rules").await?;
+    let native = site.l1_info().validators[0].address.to_string();
+    let said = cluster.ollin(leader, &["attester", "release", &native, "--json"]).await?;
+    outcome.check(format!("version 1 refuses a release: {}", said.json), said.json["error"]["code"] == "rules");
+
     let mut probe = PortProbe::new(site, &cluster, Family::V4, outcome)?;
     let answer = probe.node.query(statement::VERSION, &[]).await;
     probe.check_refused("a statement under the rules of version 1", &answer, &["55000", "ollin cluster upgrade"]);
@@ -74,7 +79,8 @@ pub(super) async fn check_first_version(site: &TestChain, outcome: &mut Scenario
     let said = cluster.ollin(leader % 3 + 1, &UPGRADE_ALL).await?.ensure_success()?;
     let expected = json!({"version": newest, "already": false, "applied": Vec::from_iter(2..=newest)});
     outcome.check(format!("`upgrade --all` at a follower applies every version: {}", said.json), said.json == expected);
-    Ok(())
+    let is_silent = |status: &Value| status.is_object() && !status["warnings"].to_string().contains("old_rules");
+    cluster.wait_for_status(leader, "the end of the warning `old_rules`", is_silent).await.map(drop)
 }
 
 /// Creates a native cluster that stays on version 1, because replica 3 stops between the import and the creation.

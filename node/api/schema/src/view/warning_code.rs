@@ -247,14 +247,6 @@ warning_codes! {
     /// to add your replicas to its list of peers.
     PeerRefused = "peer_refused":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
-    /// The signing log's rules are older than version 3, so an attester is not frozen when gossip reveals a second signer of its
-    /// key. Run [`ollin cluster upgrade --all`](operate.md#upgrade).
-    RulesForP2p = "rules_for_p2p":
-        Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
-    /// The settings ask for [votes](native/votes.md), but the signing log's rules are older than version 4.
-    /// Run [`ollin cluster upgrade --all`](operate.md#upgrade).
-    RulesForVotes = "rules_for_votes":
-        Ready, CanSign, DoctorWarns, AllowsRestart, Public, NativeOnly, ["OllinWarning"];
     /// L1 has no contract at the address of the governance payload, so no signal is sent.
     /// [Set the right address](native/votes.md#signal-for-a-payload), or the zero address.
     GovernancePayload = "governance_payload":
@@ -313,11 +305,10 @@ warning_codes! {
     /// official nodes this is advice.
     PublisherBalance = "publisher_balance":
         Ready, CanSign, DoctorHasOwnCheck, AllowsRestart, Public, BothModes, ["OllinPublisherLow"];
-    /// This is advice. The signing log's rules
-    /// are older than version 5, so a node can continue another node's slot by stating its id, and a replica that restarts while
-    /// L1 is down does not sign. Run [`ollin cluster upgrade --all`](operate.md#upgrade).
-    RulesForLogins = "rules_for_logins":
-        Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, [];
+    /// The signing log's rules are not the newest, so some protections are off. Below version 6, the attesters, the rollups and the
+    /// drained nodes cannot be changed either. [Raise the rules](upgrading.md#raise-the-rules).
+    OldRules = "old_rules":
+        Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// A node's secret appears in its signer's URL, which the node logs. Replace the secret, and write its
     /// [signer token](by-hand.md#secrets-and-tokens) into the URL. This is advice.
     /// It is also a warning once an L1 transaction was signed for that node.

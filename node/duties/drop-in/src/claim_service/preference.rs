@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::future::join3;
-use ollin_consensus::{DropIn, Duty, DutyKind, HolderToken, LoginName, NodeId, RulesVersion, runtime};
+use ollin_consensus::{DropIn, Duty, DutyKind, HolderToken, LoginName, NodeId, runtime};
 
 use super::{ClaimService, InsertRequest, SelectedRollup};
 use crate::exchange::exchange;
@@ -38,10 +38,7 @@ impl ClaimService {
     }
 
     fn reported_problem(&self, node: &NodeIdentity) -> Option<StandbyReason> {
-        self.activity
-            .problem_of(node.login.as_ref()?)
-            .filter(|_| self.context.log.rules() >= RulesVersion::ROLLUPS)
-            .map(StandbyReason::CannotWork)
+        self.activity.problem_of(node.login.as_ref()?).map(StandbyReason::CannotWork)
     }
 
     /// Records the checkpoint number of a granted `INSERT`, if its duty shows that the checkpoint has been proposed.
@@ -135,7 +132,7 @@ impl ClaimService {
             self.activity.events.lock().forget_old(now);
         }
         let (sightings, mut judged) = (self.sightings.lock().clone(), BTreeMap::new());
-        // The sightings include the claims, and the requests to replicas of 0.4.0, which keep no record of heard nodes.
+        // The sightings include the claims.
         sightings.last_heard().for_each(|(node, at)| self.activity.heard.lock().record(node.clone(), at, None));
         for (node, last_insert) in sightings.nodes() {
             let reason = last_insert.and_then(|insert| {
@@ -149,9 +146,9 @@ impl ClaimService {
         judged
     }
 
-    /// Returns `None` if no node may be put on standby. Under older rules, a replica may not report what it has received.
+    /// Returns `None` if no node may be put on standby.
     fn standby_check<'a>(&self, rollup: &'a SelectedRollup) -> Option<StandbyCheck<'a, DropIn>> {
-        let family = self.drop_in.family().filter(|_| self.context.log.rules() >= RulesVersion::ROLLUPS)?;
+        let family = self.drop_in.family()?;
         let (timetable, now) = (self.context.node_timetable, (self.context.current_time)()?);
         Some(StandbyCheck { history: &rollup.log, schedule: rollup.schedule, family, timetable, now })
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_consensus::{LoginName, RulesVersion};
+use ollin_consensus::LoginName;
 use ollin_l1::ExpectedTip;
 use ollin_link::{Audience, Service};
 use serde::{Deserialize, Serialize};
@@ -95,7 +95,6 @@ impl NodeAbilities {
 
 impl SharedRecord for NodeAbilities {
     const SERVICE: Service = Service { number: 20, version: 1, audience: Audience::FullMembers, queue: 16 };
-    const MIN_RULES: Option<RulesVersion> = None;
 
     fn merge(&mut self, other: Self) {
         other.0.into_iter().for_each(|(login, ability)| self.add(login, ability));

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use ollin_consensus::{CreateError, RulesVersion, SetupPhase, Usage};
+use ollin_consensus::{CreateError, SetupPhase, Usage};
 use ollin_doppelganger::check::{DoppelgangerCheck, SigningHistory, convert_stop_line};
 use ollin_guard::CommandRejection;
 use ollin_guard::interchange::ImportRefusal;
@@ -172,8 +172,8 @@ impl AdminContext {
 
     /// Returns the number of attesters that can still be added.
     pub(crate) fn room_for_attesters(&self) -> usize {
-        let (known, counts_released) = (self.log.attesters(), self.log.rules() < RulesVersion::ROLLUPS);
-        let counted = known.iter().filter(|(_, state)| counts_released || state.released.is_none()).count();
+        let known = self.log.attesters();
+        let counted = known.iter().filter(|(_, state)| state.released.is_none()).count();
         MAX_ATTESTERS.saturating_sub(counted).min(MAX_KNOWN_ATTESTERS.saturating_sub(known.len()))
     }
 
@@ -183,8 +183,7 @@ impl AdminContext {
         if count <= room {
             return Ok(());
         }
-        let remedy =
-            "release unused attesters, which frees their places after `ollin cluster upgrade --all`, or use another cluster";
+        let remedy = "release unused attesters, or use another cluster";
         let attesters = counted_as(count, "attester is", "attesters are");
         Err(refused(RefusalCode::Rejected, format!("{attesters} new, and the cluster has room for {room}: {remedy}")))
     }
