@@ -15,6 +15,7 @@ mod duties;
 mod leadership_request;
 mod node_drain;
 mod refusal;
+pub mod release;
 mod risk;
 pub mod view;
 mod votes;

@@ -165,8 +165,11 @@ impl Serialize for Changes {
 }
 
 fn release_change(old: Option<String>, new: Option<String>) -> Change {
-    let numbers = |version: &String| Vec::from_iter(version.split('.').map_while(|number| number.parse::<u64>().ok()));
-    Change::Release { is_older: old.as_ref().zip(new.as_ref()).is_some_and(|(old, new)| numbers(new) < numbers(old)), old, new }
+    Change::Release {
+        is_older: old.as_ref().zip(new.as_ref()).is_some_and(|(old, new)| ollin_schema::release::is_earlier(new, old)),
+        old,
+        new,
+    }
 }
 
 /// Compares the settings and the logins in two versions of a host's files.

@@ -14,6 +14,7 @@ use ollin_hosts::record::new_run_id;
 use ollin_hosts::release::LocalRelease;
 use ollin_hosts::session::{FolderSession, confirm, invalid_folder};
 use ollin_hosts::stage::{ApplyScope, moved_back};
+use ollin_schema::release::{PREVIOUS_RELEASE, require_supported};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;
@@ -151,6 +152,14 @@ impl ApplyRun<'_> {
         self.report.findings.warnings.extend(self.session.folder.funding_requests());
         let mut rendered = self.session.render().await?;
         let release = LocalRelease::find(&self.session.folder).await.map_err(invalid_folder)?;
+        if let Some(version) = release.as_ref().and_then(|release| release.version.as_ref()) {
+            require_supported("cluster.toml", version).map_err(|refusal| {
+                let message = format!(
+                    "cluster.toml names release {version}, which is too old: set `release` to {PREVIOUS_RELEASE} or later"
+                );
+                CommandRefused { message, ..refusal }
+            })?;
+        }
         if release.is_none() && self.session.folder.description().release.is_some() {
             let image = self.session.folder.description().image();
             self.report

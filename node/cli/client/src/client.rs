@@ -88,8 +88,13 @@ impl AdminClient {
         Ok(response.map_err(|error| self.no_answer(error, &url))?.status() == StatusCode::UNAUTHORIZED)
     }
 
+    /// Returns the status, or the refusal `old_release`.
     pub async fn status(&self) -> Result<ClusterStatus> {
-        self.get(self.status_url()).await?.parse("a cluster status")
+        let status = self.get(self.status_url()).await?;
+        if let Some(version) = status.parse::<Value>("a cluster status")?["version"].as_str() {
+            ollin_schema::release::require_supported("the replica", version)?;
+        }
+        status.parse("a cluster status")
     }
 
     /// Returns the status as plain JSON, which can be read even if it has values that only another release knows.
@@ -101,12 +106,12 @@ impl AdminClient {
     pub async fn attesters(&self) -> Result<AttesterList> {
         let answer = self.get(ollin_http::join(&self.url, "/cluster/attesters")).await?;
         if answer.status.is_client_error() {
-            bail!(answer.error_with_remedy("check that this is a replica of a release after 0.5.0"));
+            bail!(answer.error_with_remedy("check that this is the port of a replica"));
         }
         answer.parse("a list of attesters")
     }
 
-    /// Returns every attester that the signing log has ever bound. Replicas of all releases answer this.
+    /// Returns every attester that the signing log has ever bound.
     pub async fn attester_states(&self) -> Result<Vec<AttesterSummary>, AdminError> {
         Ok(self.short_list().await?.attesters)
     }

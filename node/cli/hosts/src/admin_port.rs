@@ -69,6 +69,7 @@ impl AdminTunnel {
             match attempt.await {
                 Ok((health, tunnel)) if health >= ReplicaHealth::Voting => return Ok(tunnel),
                 Ok((_, tunnel)) => fallback = fallback.or(Some(tunnel)),
+                Err(error) if error.is::<ollin_schema::CommandRefused>() => return Err(error),
                 Err(error) => faults.push(format!("replica {id}: {error:#}")),
             }
         }

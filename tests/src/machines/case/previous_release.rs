@@ -1,7 +1,8 @@
 //! The cases in which this release takes over a folder and hosts of the previous release.
 
 use alloy::primitives::Address;
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use ollin_schema::release::require_supported;
 use serde_json::json;
 
 use super::interruption::kill_after_the_lock;
@@ -64,7 +65,12 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
     site.restart_nodes().await?;
     site.move_to_ollin().await?;
     let before = site.restart_nodes().await?;
+    let version = site.folder.run("ollin status --json").await?.json["version"].take();
     upgrade_desk(site).await?;
+    site.folder.set("release", &site.package)?;
+    let refusal = require_supported("", version.as_str().context("the status has no version")?).err();
+    let code = site.folder.try_run("ollin cluster apply --dry-run --json").await?.json["error"]["code"].take();
+    ensure!(code == json!(refusal.map(|refusal| refusal.code)), "beside {version}, `apply` ends with the code {code}");
     site.while_competing(async {
         site.wait_for_block(site.chain.clock.slot_now() + 1).await?;
         for node in &site.nodes {
@@ -73,7 +79,6 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
         for host in &site.hosts {
             host.run("systemctl stop ollin").await?;
         }
-        site.folder.set("release", &site.package)?;
         site.folder.apply("--start-stopped").await?;
         site.folder.run("ollin cluster upgrade --all").await?;
         site.restart_in_turn().await

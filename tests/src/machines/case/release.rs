@@ -5,17 +5,19 @@ use anyhow::{Result, ensure};
 use crate::machines::{Machine, OperatorSite};
 use crate::program::program;
 
-/// A program of an old version that refuses the settings when they are checked.
-const REFUSING_PROGRAM: &str = "#!/bin/sh\ncase $* in --version) echo ollin 0.0.1 ;; *) exit 3 ;; esac\n";
+/// A program that refuses the settings when they are checked.
+const REFUSING_PROGRAM: &str = "#!/bin/sh\ncase $* in --version) echo ollin 98.0.0 ;; *) exit 3 ;; esac\n";
 /// A program that passes the check of the settings, and fails at its start.
 const FAILING_PROGRAM: &str = "#!/bin/sh\ncase $* in --version | *--print-config*) echo ollin 99.0.0 ;; *) exit 1 ;; esac\n";
 
-/// Names a package whose program refuses the settings, and then reboots a host.
+/// Names a package that is too old, and one whose program refuses the settings, and then reboots a host.
 pub(super) async fn refused(site: &OperatorSite) -> Result<()> {
     let processes = site.replica_processes().await?;
     let description = site.folder.read("cluster.toml")?;
+    site.folder.set("release", &site.shared.package("old", REFUSING_PROGRAM.replace("98.0.0", "0.7.0"))?)?;
+    site.folder.apply_is_refused("", "old_release").await?.ensure_mentions(&["0.7.0", "set `release`"])?;
     site.folder.set("release", &site.shared.package("refusing", REFUSING_PROGRAM)?)?;
-    site.folder.apply_fails("").await?.ensure_mentions(&[env!("CARGO_PKG_VERSION"), "0.0.1", "older"])?;
+    site.folder.apply_fails("").await?.ensure_mentions(&[env!("CARGO_PKG_VERSION"), "98.0.0"])?;
     ensure!(site.replica_processes().await? == processes, "a replica was stopped");
     site.hosts[0].power_off().await?;
     site.hosts[0].power_on().await?;

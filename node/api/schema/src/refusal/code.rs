@@ -97,6 +97,8 @@ refusal_codes! {
         Witness = "witness": Refused, Never;
         /// The command needs newer rules. Run `ollin cluster upgrade --all` first.
         Rules = "rules": Refused, Never;
+        /// A replica or a companion [is too old](upgrading.md#from-an-earlier-release) to work with this release.
+        OldRelease = "old_release": Refused, Never;
         /// L1 cannot be read.
         L1 = "l1": Refused, Never;
         /// The replica's clock disagrees with L1.

@@ -309,6 +309,9 @@ warning_codes! {
     /// drained nodes cannot be changed either. [Raise the rules](upgrading.md#raise-the-rules).
     OldRules = "old_rules":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
+    /// A member's release is too old to run beside this one. [Stop everything and exchange it](upgrading.md#from-an-earlier-release).
+    OldMember = "old_member":
+        Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];
     /// A node's secret appears in its signer's URL, which the node logs. Replace the secret, and write its
     /// [signer token](by-hand.md#secrets-and-tokens) into the URL. This is advice.
     /// It is also a warning once an L1 transaction was signed for that node.

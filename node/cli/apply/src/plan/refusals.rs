@@ -10,6 +10,7 @@ use ollin_hosts::companion_files::{COMPANION_SETTINGS, companion_setting};
 use ollin_hosts::list::first_few;
 use ollin_hosts::observed::{HostName, Observed, ObservedNode, ObservedReplica, settings_in};
 use ollin_hosts::record::is_keystore;
+use ollin_schema::release::require_supported;
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;
 
@@ -73,6 +74,9 @@ fn require_retired_replicas_stopped(observed: &Observed, history: &ApplyHistory)
 impl Planner<'_> {
     pub(super) fn check(self) -> Result<(), CommandRefused> {
         require_cluster(self.observed, &self.wanted.cluster_id, &self.wanted.history)?;
+        for (name, host) in self.observed.hosts().filter(|(_, host)| host.is_running) {
+            host.running_version.iter().try_for_each(|version| require_supported(&name, version))?;
+        }
         let newer =
             self.observed.hosts().filter(|(_, host)| !host.record.is_known_to(&self.wanted.history, &self.wanted.own_ids()));
         require_none(RefusalCode::StaleFolder, newer.map(|(name, _)| name), |names| {

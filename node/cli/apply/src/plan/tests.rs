@@ -11,6 +11,7 @@ use alloy_primitives::Address;
 use model::{HostsModel, NODES, WRONG_SETTING};
 use ollin_client::{NeededKey, ReplicaHealth};
 use ollin_hosts::observed::{ObservedHalt, ObservedMember, ObservedReplica};
+use ollin_schema::RefusalCode;
 use ollin_schema::view::KeyRole;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -39,6 +40,21 @@ fn disturb(model: &mut HostsModel, random: &mut StdRng) {
             model.hosts.nodes.get_mut(node).unwrap().is_drained_by_apply = true;
             model.log().drained_nodes.insert(node.to_owned());
         }
+    }
+}
+
+#[test]
+fn a_release_that_is_too_old_is_refused_only_while_it_runs() {
+    for name in [HostName::Replica(2), HostName::Node(NODES[0].to_owned())] {
+        let mut model = HostsModel::signing();
+        let code = |model: &HostsModel, version: &str| {
+            let mut model = model.clone();
+            model.hosts.host_mut(&name).running_version = Some(version.to_owned());
+            model.plan().err().map(|refusal| refusal.code)
+        };
+        assert_eq!([code(&model, "0.7.0"), code(&model, "0.8.0")], [Some(RefusalCode::OldRelease), None]);
+        model.hosts.host_mut(&name).is_running = false;
+        assert_eq!(code(&model, "0.7.0"), None);
     }
 }
 

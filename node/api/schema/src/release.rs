@@ -1,0 +1,45 @@
+//! The releases that can run beside this one.
+
+use std::fmt::Display;
+
+use semver::Version;
+
+use crate::{CommandRefused, RefusalCode};
+
+pub const PREVIOUS_RELEASE: Version = Version::new(0, 8, 0);
+
+/// Checks whether `version` is earlier than `other`. A text that is no version is not earlier than anything.
+pub fn is_earlier(version: &str, other: &str) -> bool {
+    matches!([version, other].map(Version::parse), [Ok(version), Ok(other)] if version < other)
+}
+
+/// Refuses `version` if it cannot run beside this release. `subject` is what has that version, such as `replica 2`.
+///
+/// # Errors
+/// The refusal `old_release`.
+pub fn require_supported(subject: impl Display, version: &str) -> Result<(), CommandRefused> {
+    if !is_earlier(version, &PREVIOUS_RELEASE.to_string()) {
+        return Ok(());
+    }
+    let message = format!(
+        "{subject} has release {version}, and this one works only beside {PREVIOUS_RELEASE}. Upgrade to that first, or stop all \
+         companions and replicas, set `release` in cluster.toml, and run `ollin cluster apply --start-stopped`. Read \
+         docs/upgrading.md#from-an-earlier-release before that"
+    );
+    Err(CommandRefused::new(RefusalCode::OldRelease, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_version_before_the_previous_release_is_refused() {
+        for version in ["0.1.0", "0.7.0", "0.7.12"] {
+            assert_eq!(require_supported("replica 2", version).unwrap_err().code, RefusalCode::OldRelease);
+        }
+        for version in ["0.8.0", "0.8.1", "0.10.0", "1.0.0", env!("CARGO_PKG_VERSION"), "", "unknown"] {
+            assert!(require_supported("replica 2", version).is_ok(), "{version}");
+        }
+    }
+}
