@@ -24,7 +24,7 @@ use serde_json::Value;
 use crate::admin_key::AdminKey;
 use crate::retry::{RETRY_INTERVAL, Repetition, Retries};
 use exchange::ResponseLimits;
-pub use trial::Trial;
+pub use trial::CreationTried;
 
 const STATUS_ROUTE: &str = "/cluster/status";
 /// The time in which all replicas of a new cluster must have answered.

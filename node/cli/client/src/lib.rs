@@ -18,7 +18,7 @@ mod retry;
 mod stop_rule;
 
 pub use admin_key::AdminKey;
-pub use client::{AdminClient, AdminError, Trial};
+pub use client::{AdminClient, AdminError, CreationTried};
 pub use error::CliError;
 pub use health::ReplicaHealth;
 pub use stop_rule::{NeededKey, StopObstacle, StopRule, VoterState};

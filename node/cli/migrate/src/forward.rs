@@ -65,7 +65,6 @@ pub async fn migrate(
         session,
         rendered,
         pass: CheckPass::First,
-        is_creation_untried: false,
         created: None,
         report: ApplyReport::default(),
     };

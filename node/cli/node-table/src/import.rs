@@ -6,7 +6,7 @@ use std::path::Path;
 
 use alloy_primitives::Address;
 use anyhow::Context;
-use ollin_client::{AdminClient, CliError, Trial};
+use ollin_client::{AdminClient, CliError, CreationTried};
 use ollin_console::errln;
 use ollin_protocol::official::Family;
 use ollin_schema::{AcceptedRisk, CreateRequest, DropInRequest, DutiesRequest, RefusalCode};
@@ -87,7 +87,7 @@ impl TablePreview {
     }
 
     /// Tries the same before the rules are raised, and whether they can be.
-    pub async fn try_creation(&self, client: &AdminClient) -> Result<Trial<()>, CliError> {
+    pub async fn try_creation(&self, client: &AdminClient) -> Result<CreationTried, CliError> {
         let order = CreateRequest { accept: self.import.accept.clone(), family: self.import.family, ..CreateRequest::default() };
         let tried = client.try_creation(order, Some(self.file.clone()), Some(self.schema_version)).await;
         tried.map_err(|refusal| self.explain(refusal.into()))

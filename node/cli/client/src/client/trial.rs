@@ -10,13 +10,9 @@ use ollin_schema::{CreateRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use super::{AdminClient, AdminError, MEMBERS_TIMEOUT};
 use crate::retry::{Repetition, Retries};
 
-/// The result of a trial that was not refused.
+/// The proof that a replica has tried the creation, and would accept it.
 #[must_use]
-pub enum Trial<T> {
-    Passed(T),
-    /// The replica runs release 0.7.0 or an earlier one, so nothing was tried.
-    Unsupported,
-}
+pub struct CreationTried(());
 
 impl AdminClient {
     /// Tries raising the rules, importing `file` if there is one, and the creation.
@@ -25,27 +21,18 @@ impl AdminClient {
         order: CreateRequest,
         file: Option<String>,
         schema_version: Option<i32>,
-    ) -> Result<Trial<()>, AdminError> {
+    ) -> Result<CreationTried, AdminError> {
         let request = DutiesRequest::TryCreation { order, file, schema_version };
         // A busy replica may miss a greeting, as it may when the rules are raised.
         let retries = Retries::new(Repetition::Harmless).also_after(RefusalCode::Sealed).with_timeout(MEMBERS_TIMEOUT);
-        trial(self.with_search_progress(self.command::<DutiesResponse>("/duties", &request, retries)).await.map(drop))
+        self.with_search_progress(self.command::<DutiesResponse>("/duties", &request, retries)).await.map(|_| CreationTried(()))
     }
 
     /// Asks the leader what a release of `attesters` would return now.
-    pub async fn try_release(&self, attesters: BTreeSet<Address>) -> Result<Trial<AttestersChanged>, AdminError> {
-        trial(self.duties(&DutiesRequest::TryRelease { attesters }).await.and_then(|response| {
-            let DutiesResponse::AttestersReleased(released) = response else {
-                return Err(anyhow!("the replica did not answer with the attesters' last slots").into());
-            };
-            Ok(released)
-        }))
-    }
-}
-
-fn trial<T>(outcome: Result<T, AdminError>) -> Result<Trial<T>, AdminError> {
-    match outcome {
-        Err(AdminError::Refused(refusal)) if refusal.code == RefusalCode::Malformed => Ok(Trial::Unsupported),
-        outcome => outcome.map(Trial::Passed),
+    pub async fn try_release(&self, attesters: BTreeSet<Address>) -> Result<AttestersChanged, AdminError> {
+        let DutiesResponse::AttestersReleased(released) = self.duties(&DutiesRequest::TryRelease { attesters }).await? else {
+            return Err(anyhow!("the replica did not answer with the attesters' last slots").into());
+        };
+        Ok(released)
     }
 }

@@ -2,9 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use futures::future::join_all;
-use ollin_client::Trial;
 use ollin_console::errln;
 use ollin_folder::source::{Destination, WayBackStage};
 use ollin_hosts::fleet::POLL_INTERVAL;
@@ -39,14 +38,9 @@ impl WayBack<'_> {
             let status = port.status().await?;
             let times = status.rollups.iter().map(slot_times).collect::<Result<Vec<_>>>()?;
             let first = times.first().context("the replica lists no rollup")?;
-            match port.try_release(self.record.attesters.clone()).await? {
-                Trial::Passed(release) => release.changed.iter().map(|attester| first.end_of(attester.slot)).min(),
-                Trial::Unsupported => {
-                    ensure!(status.l1.head.is_some(), "L1 has not answered since the replica's start: repair ETHEREUM_HOSTS");
-                    None
-                }
-            }
-            .map_or_else(|| anyhow::Ok(first.end_of(first.slot_at(now()).saturating_add(1))), Ok)
+            let release = port.try_release(self.record.attesters.clone()).await?;
+            let end = release.changed.iter().map(|attester| first.end_of(attester.slot)).min();
+            anyhow::Ok(end.unwrap_or_else(|| first.end_of(first.slot_at(now()).saturating_add(1))))
         };
         Ok(tried.await.map_err(|error| refusal(format!("the cluster could not release the keys now ({error:#}): {REPAIR}")))?)
     }

@@ -6,7 +6,7 @@ use anyhow::{Result, bail, ensure};
 use ollin_apply::arguments::ApplyArgs;
 use ollin_apply::command::apply_to_hosts;
 use ollin_apply::report::SecretFilter;
-use ollin_client::Trial;
+use ollin_client::CreationTried;
 use ollin_console::errln;
 use ollin_hosts::finding::{Finding, FindingVerdict};
 use ollin_node_table::{MarkedTable, TableMark};
@@ -21,6 +21,12 @@ pub(super) struct NodesReady(());
 
 /// The proof that all checks of the move have passed.
 pub(super) struct MoveChecked(());
+
+impl NodesReady {
+    pub(super) const fn with_trial(self, _: CreationTried) -> MoveChecked {
+        MoveChecked(())
+    }
+}
 
 impl NodeMove<'_> {
     /// Checks that no node can sign beside the cluster, and that all can sign through it as soon as it is created. `table` is the one
@@ -72,18 +78,6 @@ impl NodeMove<'_> {
         if self.pass == CheckPass::First {
             errln!("{line}");
         }
-    }
-
-    /// Completes the checks with the replica's trial of the creation.
-    pub(super) fn with_trial(&mut self, _: NodesReady, trial: &Trial<()>) -> MoveChecked {
-        if let Trial::Unsupported = trial {
-            self.is_creation_untried = true;
-            self.announce(
-                "warning: the replicas run an earlier release, which cannot try the creation. The move may still be refused for the \
-                 family, the clock or another signer: give them this release with `ollin cluster apply`"
-            );
-        }
-        MoveChecked(())
     }
 
     /// Checks that every node is stopped, or signs through the marked table.

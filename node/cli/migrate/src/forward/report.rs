@@ -32,11 +32,7 @@ impl NodeMove<'_> {
     }
 
     fn next_steps(&self, replay: Option<&DryRunReport>) -> Result<String, CliError> {
-        let passed = if self.is_creation_untried {
-            "The creation was not tried, the other checks have passed, and nothing was changed."
-        } else {
-            "All checks have passed, and nothing was changed."
-        };
+        let passed = "All checks have passed, and nothing was changed.";
         let is_before_stop = replay.is_none() && self.session.observed.cluster.is_none() && self.awaits_operator();
         if is_before_stop {
             return Ok(self

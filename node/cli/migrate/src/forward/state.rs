@@ -27,8 +27,6 @@ pub(super) struct NodeMove<'a> {
     pub(super) session: FolderSession,
     pub(super) rendered: RenderedCluster,
     pub(super) pass: CheckPass,
-    /// True if the replicas are too old to try the creation.
-    pub(super) is_creation_untried: bool,
     /// The cluster, if this run has created it.
     pub(super) created: Option<ClusterCreated>,
     /// The steps at the hosts, and the operator's tasks.

@@ -44,7 +44,7 @@ impl MoveSteps for StoppedNodesMove<'_, '_> {
         let arguments = if run.awaits_operator() { &run.arguments.after_stop() } else { run.arguments };
         let trial = run.client.try_creation(arguments.create_request(&run.attesters_after_move()?), None, None).await?;
         run.old_key_notices().iter().for_each(|notice| run.announce(notice));
-        Ok(run.with_trial(ready, &trial))
+        Ok(ready.with_trial(trial))
     }
 
     async fn ask(&mut self, _: MoveChecked) -> Result<Option<MoveAgreed>, CliError> {

@@ -136,7 +136,7 @@ impl<'a> TableMove<'a, '_> {
         let ready = self.run.require_ready(Some(table)).await?;
         self.run.announce("Trying the lock, the import and the creation.");
         let trial = self.import()?.preview().await?.try_creation(self.run.client).await?;
-        Ok(self.run.with_trial(ready, &trial))
+        Ok(ready.with_trial(trial))
     }
 
     /// Records the move in the folder, locks the table, and returns its duties.
