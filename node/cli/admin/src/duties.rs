@@ -83,10 +83,9 @@ async fn list(ListDutiesArgs { source, attester, slot, limit }: &ListDutiesArgs)
 
 async fn next(admin: &AdminAccess) -> Result<ExitCode, CliError> {
     let status = connect(admin).await?.status().await?;
-    let next = status.next_duties.context(
-        "the replica does not show its coming duties: ask its admin port, or its public port with the metrics key. Releases up to \
-         0.4.0 do not know them",
-    )?;
+    let next = status
+        .next_duties
+        .context("the replica does not show its coming duties: ask its admin port, or its public port with the metrics key")?;
     if admin.json {
         outln!("{}", serde_json::to_string_pretty(&next).context("the answer as JSON")?);
     } else {

@@ -4,11 +4,11 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use ollin_console::address::AddressArgument;
-use ollin_schema::{AcceptedRisk, DutiesRequest, RefusalCode};
+use ollin_schema::{AcceptedRisk, DutiesRequest};
 
 use crate::cli::{AdminAccess, risk_among};
 use crate::duties::request_and_print;
-use crate::refusal::{CliError, exit};
+use crate::refusal::exit;
 
 /// The subcommands of `ollin rollup`.
 #[derive(Debug, Subcommand)]
@@ -32,14 +32,5 @@ pub struct AddRollupArgs {
 
 pub(crate) async fn run(RollupCommand::Add(AddRollupArgs { rollup, accept, admin }): &RollupCommand) -> ExitCode {
     let request = DutiesRequest::AddRollup { rollup: rollup.get(), accept: accept.clone() };
-    exit(admin.json, request_and_print(admin, request).await.map_err(explain_older_release))
-}
-
-/// Replaces the parse error with which a replica of an older release answers a request that names a rollup.
-pub(crate) fn explain_older_release(error: CliError) -> CliError {
-    if !error.is(&RefusalCode::Malformed) {
-        return error;
-    }
-    let remedy = "upgrade every replica, and then run `ollin cluster upgrade --all`";
-    CliError::new(RefusalCode::Rules, format!("this replica runs a release that knows only one rollup: {remedy}"))
+    exit(admin.json, request_and_print(admin, request).await)
 }

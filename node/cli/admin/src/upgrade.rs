@@ -1,6 +1,6 @@
 //! Implements `ollin cluster upgrade`, which raises the rules version.
 //!
-//! With `--all`, the command repeats the request for one version, so it also works with a replica of an earlier release.
+//! With `--all`, the command repeats the request for one version.
 
 use std::process::ExitCode;
 

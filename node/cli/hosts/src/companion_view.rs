@@ -21,8 +21,7 @@ pub struct CompanionView {
 #[derive(Deserialize)]
 pub struct ReplicaPath {
     pub host: String,
-    /// True if both ports accept the node's login. A companion of 0.6.0 says only whether the replica serves.
-    #[serde(alias = "serves")]
+    /// True if both ports accept the node's login.
     pub reached: bool,
     database_error: Option<String>,
     signer_error: Option<String>,
@@ -49,10 +48,6 @@ impl CompanionView {
 }
 
 impl ReplicaPath {
-    pub const fn names_cause(&self) -> bool {
-        self.database_error.is_some() || self.signer_error.is_some()
-    }
-
     /// Describes a replica that is not reached.
     pub fn fault(&self) -> String {
         let ports = [("database", &self.database_error), ("signer", &self.signer_error)];
@@ -67,7 +62,7 @@ mod tests {
 
     #[test]
     fn only_a_listed_replica_that_was_reached_before_counts_as_lost() {
-        let text = r#"{"replicas": [{"host": "a", "serves": true}, {"host": "b", "reached": false, "signer_error": "404\n"}]}"#;
+        let text = r#"{"replicas": [{"host": "a", "reached": true}, {"host": "b", "reached": false, "signer_error": "404\n"}]}"#;
         let view: CompanionView = serde_json::from_str(text).unwrap();
         assert_eq!(view.first_fault_among(&["a".to_owned(), "removed".to_owned()].into()), None);
         assert_eq!(

@@ -89,9 +89,7 @@ impl Fleet {
         };
         let changes = files.into_iter().map(|(path, file)| (path, Some(file))).collect();
         let facts = [("request".to_owned(), serde_json::to_vec(request)?)].into();
-        let report = self.host(&HostName::Node(name.to_owned()))?.send(action, &changes, &facts).await;
-        let report = report
-            .map_err(|error| anyhow!("the probe has failed with \"{error:#}\". If its host has 0.6.0, apply a later release"))?;
+        let report = self.host(&HostName::Node(name.to_owned()))?.send(action, &changes, &facts).await.context("the probe has failed")?;
         let reply = report.fact(HostFact::Probe).and_then(|text| serde_json::from_str(text).ok());
         reply.context("the answer of `ollin node probe` cannot be read")
     }

@@ -14,7 +14,7 @@ pub struct AttesterList {
     pub counted_since: u64,
     /// The time up to which the coming duties are known, or `null` if not even the current committees are.
     pub duties_known_until: Option<u64>,
-    /// The full members whose keys are unknown, because they are down or run a release up to 0.5.0.
+    /// The full members whose keys are unknown, because they are down.
     pub keys_unknown_at: Vec<ReplicaId>,
     /// The attesters in the signing log or in a replica's keystore. Those with problems come first.
     pub attesters: Vec<AttesterRow>,

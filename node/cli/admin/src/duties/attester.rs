@@ -1,19 +1,17 @@
-//! Implements `ollin attester add` and `ollin attester release`. A single address is sent in the request that replicas of every
-//! release understand.
+//! Implements `ollin attester add` and `ollin attester release`.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::ExitCode;
 
 use alloy_primitives::Address;
-use ollin_client::AdminClient;
 use ollin_consensus::format_error_chain;
 use ollin_console::address::AddressList;
 use ollin_console::errln;
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
 use ollin_schema::view::AttestersChanged;
-use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResponse, RefusalCode};
+use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, RefusalCode};
 use ollin_stake::display::date;
 use ollin_text::{counted, counted_as};
 
@@ -36,7 +34,7 @@ pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliErro
         add_stop_lines(&mut request, file)?;
     }
     let (&[attester], None) = (attesters.as_slice(), keystore) else {
-        return print_response(admin, &request_several(&*connect(admin).await?, DutiesRequest::AddAttesters(request)).await?);
+        return print_response(admin, &connect(admin).await?.duties_with_progress(&DutiesRequest::AddAttesters(request)).await?);
     };
     let AddAttestersRequest { after, drop_in, accept, .. } = request;
     request_and_print(admin, DutiesRequest::AddAttester { attester, after: after.get(&attester).copied(), drop_in, accept }).await
@@ -50,11 +48,12 @@ pub(super) async fn release(ReleaseArgs { attesters, last_slot, admin }: &Releas
     let response = match attesters[..] {
         [attester] => client.duties_with_progress(&DutiesRequest::ReleaseAttester { attester, last_slot }).await?,
         _ => {
-            request_several(
-                &client,
-                DutiesRequest::ReleaseAttesters { attesters: attesters.iter().copied().collect(), last_slot },
-            )
-            .await?
+            client
+                .duties_with_progress(&DutiesRequest::ReleaseAttesters {
+                    attesters: attesters.iter().copied().collect(),
+                    last_slot,
+                })
+                .await?
         }
     };
     for warning in given_up::warnings(&next, &response) {
@@ -95,12 +94,6 @@ pub(super) fn released_text(AttestersChanged { changed, unchanged, .. }: &Attest
         );
     }
     text + "hand their file over: ollin duties export --attester ADDRESS,... --out released.json\n"
-}
-
-async fn request_several(client: &AdminClient, request: DutiesRequest) -> Result<DutiesResponse, CliError> {
-    let advice = "A replica of an earlier release takes only one address at a time: upgrade it";
-    let outcome = client.duties_with_progress(&request).await;
-    outcome.map_err(|refusal| if refusal.is(&RefusalCode::Malformed) { refusal.with_advice(advice) } else { refusal })
 }
 
 fn read_keystore(path: &Path) -> Result<BTreeSet<Address>, CliError> {

@@ -13,7 +13,6 @@ use super::offline::StoppedReplica;
 use crate::cli::duties::SourceArgs;
 use crate::http::{AdminConnection, connect};
 use crate::refusal::CliError;
-use crate::rollup::explain_older_release;
 
 /// The replica and the rollup that `ollin duties list`, `export` or `missed` reads.
 pub(super) struct DutySource<'a> {
@@ -52,7 +51,7 @@ impl<'a> DutySource<'a> {
             SourceReplica::Running(client) => client,
             SourceReplica::Stopped(stopped) => return stopped.list(rollup, (attester, slot, limit)),
         };
-        let response = self.ask(client, DutiesRequest::List { attester, slot, limit, rollup }).await?;
+        let response = client.duties_with_progress(&DutiesRequest::List { attester, slot, limit, rollup }).await?;
         if let DutiesResponse::List(list) = response { Ok(list) } else { Err(unexpected("a list of duties")) }
     }
 
@@ -63,7 +62,7 @@ impl<'a> DutySource<'a> {
             SourceReplica::Running(client) => client,
             SourceReplica::Stopped(stopped) => return stopped.export(rollup, attesters),
         };
-        let response = self.ask(client, DutiesRequest::Export { attesters: attesters.to_vec(), rollup }).await?;
+        let response = client.duties_with_progress(&DutiesRequest::Export { attesters: attesters.to_vec(), rollup }).await?;
         if let DutiesResponse::Exported(file) = response { Ok(file) } else { Err(unexpected("an export")) }
     }
 
@@ -73,13 +72,8 @@ impl<'a> DutySource<'a> {
             SourceReplica::Running(client) => client,
             SourceReplica::Stopped(stopped) => return stopped.missed(rollup),
         };
-        let response = self.ask(client, DutiesRequest::Missed { rollup }).await?;
+        let response = client.duties_with_progress(&DutiesRequest::Missed { rollup }).await?;
         if let DutiesResponse::Missed(missed) = response { Ok(missed) } else { Err(unexpected("its missed duties")) }
-    }
-
-    async fn ask(&self, client: &AdminConnection, request: DutiesRequest) -> Result<DutiesResponse, CliError> {
-        let response = client.duties_with_progress(&request).await;
-        if self.arguments.rollup.is_some() { response.map_err(explain_older_release) } else { response }
     }
 }
 

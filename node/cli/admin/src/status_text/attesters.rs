@@ -20,7 +20,7 @@ pub(crate) fn render_attesters(list: &AttesterList, total: usize) -> String {
         &list.duties_known_until.map_or("unknown".to_owned(), |until| format!("known until {}", date(until))),
     );
     for replica in &list.keys_unknown_at {
-        text.line("keys", &format!("unknown at replica {replica}, which is down, lacks L1 or runs an older release"));
+        text.line("keys", &format!("unknown at replica {replica}, which is down or lacks L1"));
     }
     text.0
 }

@@ -90,11 +90,7 @@ fn update_clients(folder: &SourceFolder, old: Option<&Host>, new: &Host) -> Vec<
     }
     let mut steps = Vec::new();
     if !files.is_empty() {
-        steps.push(format!(
-            "Put each companion's new list beside its file `secret`: {}. A companion of 0.4.0 or earlier needs the list in \
-             OLLIN_REPLICA_HOSTS, and a restart.",
-            files.join(", ")
-        ));
+        steps.push(format!("Put each companion's new list beside its file `secret`: {}.", files.join(", ")));
     } else if folder.description().usage == ClusterUse::Signing {
         let in_place_of = old.map(|old| format!(", in place of {}", old.name)).unwrap_or_default();
         steps.push(format!("Add {} to each companion's file `{LIST}`{in_place_of}.", new.name));

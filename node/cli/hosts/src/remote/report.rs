@@ -38,7 +38,7 @@ pub enum HostFact {
     Log,
     /// The output of `ollin node probe`.
     Probe,
-    /// The companion's answer to `/check`, or to `/status` if it is of release 0.6.0.
+    /// The companion's answer to `/check`.
     Companion,
     /// The output of `ollin doctor --json`.
     Doctor,

@@ -49,10 +49,12 @@ impl NodeChecks<'_> {
 
     async fn paths(self, name: &str) -> Vec<Finding> {
         let topic = CheckTopic { host: name, subject: "replicas" };
-        let finding = |path: &ReplicaPath| match (path.reached, path.names_cause()) {
-            (true, _) => topic.ok(format!("its companion reaches {}", path.host)),
-            (false, true) => topic.fail(path.fault(), "check that the replica works, and that no firewall blocks these ports"),
-            (false, false) => topic.unknown(path.fault(), "apply a release after 0.6.0, whose companion can try the ports"),
+        let finding = |path: &ReplicaPath| {
+            if path.reached {
+                topic.ok(format!("its companion reaches {}", path.host))
+            } else {
+                topic.fail(path.fault(), "check that the replica works, and that no firewall blocks these ports")
+            }
         };
         match self.session.fleet.companion_view(name).await {
             Ok(Some(view)) => view.replicas.iter().map(finding).collect(),
