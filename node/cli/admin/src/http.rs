@@ -60,7 +60,7 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
     if !arguments.watch {
         let status = fetch(&port).await?;
         out!("{}", format_status(&status, arguments)?);
-        return Ok(ExitCode::from(status.health().verdict.exit_code()));
+        return Ok(ExitCode::from(status.health.verdict.exit_code()));
     }
     let mut tick = tokio::time::interval(WATCH_INTERVAL);
     let clear = if stdout().is_terminal() { "\u{1b}[2J\u{1b}[H" } else { "" };
@@ -82,8 +82,6 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
 
 async fn fetch(port: &TargetPort) -> anyhow::Result<ClusterStatus> {
     let mut status = port.client().await?.status().await?;
-    // With this, `--json` has the health of an earlier release's replica too.
-    status.health = Some(status.health());
     if port.is_through_folder() {
         unconnected::add_warnings(&mut status, SourceFolder::open(".".as_ref())?.description());
     }

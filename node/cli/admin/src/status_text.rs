@@ -40,18 +40,14 @@ pub(crate) fn render_way_back(progress: &WayBackProgress) -> String {
 /// Renders the status as text. Released `start` scripts look for the label `health` and for the words `not created`.
 pub(crate) fn render(status: &ClusterStatus, verbosity: Verbosity, ink: ColourMode) -> String {
     let mut text = StatusTextBuilder::default();
-    let health = status.health();
+    let health = &status.health;
     let (word, colour) = label_and_colour(health.verdict);
     text.heading("health", word, (ink == ColourMode::Colour).then_some(colour));
     for reason in &health.reasons {
         text.line("", reason);
     }
-    if let Some(signing) = &status.signing {
-        // Releases up to 0.7.0 say that a cluster without attesters can sign.
-        let obstacle = signing.reason.as_deref().or(status.no_attester_reason());
-        text.line("can sign", &obstacle.map_or("yes".to_owned(), |reason| format!("no: {reason}")));
-    }
-    for advice in status.official_nodes.as_ref().map_or(&status.advice, |section| &section.advice) {
+    text.line("can sign", &status.signing.reason.as_ref().map_or("yes".to_owned(), |reason| format!("no: {reason}")));
+    for advice in &status.advice {
         text.line("advice", &advice.message);
     }
     members::table(&mut text, status);

@@ -94,7 +94,9 @@ impl AdminClient {
         if let Some(version) = status.parse::<Value>("a cluster status")?["version"].as_str() {
             ollin_schema::release::require_supported("the replica", version)?;
         }
-        status.parse("a cluster status")
+        let mut status: ClusterStatus = status.parse("a cluster status")?;
+        status.correct_health_of_previous_release();
+        Ok(status)
     }
 
     /// Returns the status as plain JSON, which can be read even if it has values that only another release knows.

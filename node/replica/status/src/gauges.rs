@@ -62,9 +62,9 @@ impl StatusGauges {
 }
 
 fn set_health(status: &ClusterStatus, streak: Option<MissStreak>) {
-    gauge!("ollin_health").set(status.health().verdict.exit_code());
+    gauge!("ollin_health").set(status.health.verdict.exit_code());
     gauge!("ollin_quorum").set(u8::from(crate::readiness::has_quorum(status)));
-    gauge!("ollin_can_sign").set(u8::from(status.signing.as_ref().is_some_and(|signing| signing.can_sign)));
+    gauge!("ollin_can_sign").set(u8::from(status.signing.can_sign));
     for warning in &status.warnings {
         gauge!("ollin_warning", "code" => warning.code.to_string()).set(1);
     }
@@ -132,7 +132,11 @@ mod tests {
         troubled.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 250_000_000_000_000_000 });
         (troubled.members[1].lag, troubled.members[2].reachable) = (Some(7), Some(false));
         troubled.leadership.timers.pace = Some(2.5.into());
-        let (send, status) = watch::channel(troubled);
+        let judged = |mut status: ClusterStatus| {
+            status.signing.can_sign = true;
+            ClusterStatus { health: ollin_schema::view::ClusterHealth::from_status(&status), ..status }
+        };
+        let (send, status) = watch::channel(judged(troubled));
         let certificates = vec![CertificateValidity { name: "replica", not_before: 0, not_after: 1_893_456_000 }];
         let gauges = StatusGauges { status, streak: watch::channel(None).1, certificates, keystore: None, reads_l1_since: None };
         let assert_shows = |present: &[&str], absent: &str| {
@@ -151,11 +155,11 @@ mod tests {
             r#"ollin_duties_missed_in_a_row{reason="none"} 0"#,
         ];
         assert_shows(&present, r#"member="3""#);
-        send.send_replace(healthy());
+        send.send_replace(judged(healthy()));
         assert_shows(&["ollin_health 0", "ollin_quorum 1"], "ollin_warning");
-        send.send_replace(ClusterStatus { leader: None, members: Vec::new(), ..healthy() });
+        send.send_replace(judged(ClusterStatus { leader: None, members: Vec::new(), ..healthy() }));
         assert_shows(&["ollin_health 2", "ollin_quorum 0"], "ollin_member_lag_entries");
-        send.send_replace(ClusterStatus { halted: Some("its store is empty".to_owned()), ..healthy() });
+        send.send_replace(judged(ClusterStatus { halted: Some("its store is empty".to_owned()), ..healthy() }));
         assert_shows(&["ollin_health 1", "ollin_quorum 0"], "ollin_warning");
     }
 

@@ -24,7 +24,7 @@ pub fn unready_because(status: &ClusterStatus) -> Vec<String> {
 }
 
 pub(crate) fn has_quorum(status: &ClusterStatus) -> bool {
-    status.health().verdict != HealthVerdict::NoQuorum
+    status.health.verdict != HealthVerdict::NoQuorum
         && status.leader.is_some()
         && status.halted.is_none()
         && !status.official_nodes.as_ref().is_some_and(|section| section.lacks_leader)

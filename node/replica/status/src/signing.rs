@@ -44,8 +44,8 @@ pub(crate) fn conclude(status: &mut ClusterStatus, facts: SigningFacts) -> Signi
         Some((id, other)) => other.obstacle.as_ref().map(|obstacle| format!("replica {id} reports: {obstacle}")),
         None => obstacle.clone(),
     };
-    status.signing = Some(SigningAbility { can_sign: reason.is_none(), reason });
-    status.health = Some(ClusterHealth::from_status(status));
+    status.signing = SigningAbility { can_sign: reason.is_none(), reason };
+    status.health = ClusterHealth::from_status(status);
     SigningOpinion { obstacle, is_sure, lost_keys: facts.lost_keys }
 }
 
@@ -118,7 +118,7 @@ fn obstacle_among_warnings(status: &ClusterStatus) -> Option<&'static str> {
     })
 }
 
-/// Checks whether no running replica has some attester's key. One that lists no keys, as older releases do, may have it.
+/// Checks whether no running replica has some attester's key. One that has not listed its keys may have it.
 fn has_attester_without_key(status: &ClusterStatus, keys: &KeysSection) -> bool {
     let full = status.members.iter().filter(|member| !member.witness);
     let running = full.filter(|member| !status.silent_members().any(|silent| silent.raft_id == member.raft_id));
@@ -141,8 +141,8 @@ mod tests {
     /// Returns the reasons of the verdict, after checking that the verdict agrees with the ability to sign.
     fn reasons(mut status: ClusterStatus, facts: SigningFacts) -> String {
         conclude(&mut status, facts);
-        let health = status.health.unwrap();
-        assert_eq!(health.verdict == HealthVerdict::Healthy, status.signing.unwrap().can_sign);
+        let health = status.health;
+        assert_eq!(health.verdict == HealthVerdict::Healthy, status.signing.can_sign);
         health.reasons.concat()
     }
 

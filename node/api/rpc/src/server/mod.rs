@@ -73,12 +73,12 @@ fn attester_list(views: &Views) -> Response {
 
 /// Answers an uptime monitor with the health in `status`. The code is 503 unless the cluster is healthy.
 fn health(status: &ClusterStatus) -> Response {
-    let health = status.health();
+    let health = &status.health;
     let code = match health.verdict {
         HealthVerdict::Healthy => StatusCode::OK,
         HealthVerdict::Degraded | HealthVerdict::NoQuorum => StatusCode::SERVICE_UNAVAILABLE,
     };
-    response::uncached(response::json(code, &health))
+    response::uncached(response::json(code, health))
 }
 
 /// Answers a readiness probe. A replica that is not ready responds with status 503 and the reasons' codes.

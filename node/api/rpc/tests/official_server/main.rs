@@ -450,7 +450,7 @@ async fn cluster_health_fails_unless_the_cluster_is_healthy_and_hides_details_wi
         (ClusterStatus { warnings, leader: None, ..well() }, 503, "no_quorum"),
     ] {
         for (server, has_details) in [(&public, false), (&admin, code != 200)] {
-            server.senders.1.send_replace(ClusterStatus { health: Some(status.health()), ..status.clone() });
+            server.senders.1.send_replace(ollin_schema::view::sample::judged(status.clone()));
             let answer = server.send("GET /cluster/health", "x-api-key: k\r\n", b"").await;
             assert_eq!((answer.status, &answer.json()["verdict"]), (code, &json!(verdict)));
             assert_eq!(answer.body.contains("signer.example"), has_details, "{}", answer.body);

@@ -39,13 +39,10 @@ pub struct ClusterStatus {
     /// The phase of the signing log: `sealed` before the cluster is created, and `open` afterwards. Any other value is free-form,
     /// human-readable text.
     pub phase: ClusterPhase,
-    /// The verdict on the cluster, with its reasons. Absent in the status of releases up to 0.7.0, so read it with
-    /// [`ClusterStatus::health()`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub health: Option<ClusterHealth>,
-    /// The answer to whether a duty that is due now would be signed. Absent in the status of releases up to 0.4.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub signing: Option<SigningAbility>,
+    /// The verdict on the cluster, with its reasons.
+    pub health: ClusterHealth,
+    /// The answer to whether a duty that is due now would be signed.
+    pub signing: SigningAbility,
     #[serde(default)]
     pub rules: RulesSection,
     pub replica: ReplicaSection,
@@ -71,16 +68,14 @@ pub struct ClusterStatus {
     pub search_progress: Vec<SearchProgress>,
     /// All members of the cluster, including this replica.
     pub members: Vec<MemberStatus>,
-    /// The members that the warnings `unreachable` name. Absent if there are none, and in the status of releases up to 0.6.0.
+    /// The members that the warnings `unreachable` name. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreachable_members: Vec<ReplicaId>,
     /// The attesters that this cluster signs for.
     pub attesters: Vec<Address>,
-    /// The number of released attesters whose last slot has not ended. They still sign, but are not among the `attesters`. Absent
-    /// in the status of releases up to 0.7.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pending_releases: Option<usize>,
-    /// The comparison of the replicas' keys. Absent in the status of releases up to 0.5.0.
+    /// The number of released attesters whose last slot has not ended. They still sign, but are not among the `attesters`.
+    pub pending_releases: usize,
+    /// The comparison of the replicas' keys. Absent if this replica compares none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<KeysSection>,
     /// The state of this replica's L1 endpoints, and the latest L1 block.
@@ -142,7 +137,7 @@ pub struct ClusterStatus {
 }
 
 /// One replica's judgement of whether the cluster can sign for all of its attesters now.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SigningAbility {
     pub can_sign: bool,
     /// The reason why it cannot.

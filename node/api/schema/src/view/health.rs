@@ -9,11 +9,9 @@ use super::{ClusterPhase, ClusterStatus, MemberStatus, ReadinessEffect, SigningE
 
 /// The reason why a cluster does not sign once all of its attesters are released.
 pub const NO_ATTESTER: &str = "the cluster has no attester that may sign";
-/// The same reason for a replica of release 0.7.0 or an earlier one, which does not say whether a last slot is still to come.
-const ALL_RELEASED: &str = "all attesters are released, and each signs only until its last slot";
 
 /// The health of a cluster, as one replica sees it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterHealth {
     pub verdict: HealthVerdict,
     /// The causes of the verdict, each as a sentence for people to read. The list is empty for a healthy cluster.
@@ -21,12 +19,13 @@ pub struct ClusterHealth {
 }
 
 /// The verdict on a cluster's health, from best to worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HealthVerdict {
     /// The cluster has an active leader, and nothing needs attention.
     Healthy,
     /// Something needs the operator's attention, although the quorum is not known to be lost.
+    #[default]
     Degraded,
     /// The cluster cannot sign anything, as far as this replica knows.
     NoQuorum,
@@ -49,9 +48,8 @@ impl ClusterHealth {
         }
         let halted = status.halted.iter().map(|reason| format!("this replica is halted: {reason}"));
         let members = unable_members(status).into_iter().chain(silent_members(status));
-        let no_attester = status
-            .no_attester_reason()
-            .map(|reason| format!("{reason}: add one with `ollin attester add`, or retire the cluster"));
+        let no_attester =
+            status.lacks_attesters().then(|| format!("{NO_ATTESTER}: add one with `ollin attester add`, or retire the cluster"));
         let mut reasons: Vec<_> = halted.chain(members).chain(no_attester).chain(warnings).collect();
         if let Some(obstacle) = status.signing_obstacle().filter(|_| reasons.is_empty() || !is_obstacle_explained(status)) {
             reasons.insert(0, format!("the cluster cannot sign: {obstacle}. Run `ollin doctor`"));
@@ -72,44 +70,28 @@ impl HealthVerdict {
 }
 
 impl ClusterStatus {
-    /// Returns the health that the replica has served, or derives it if the replica's release serves none. Releases up to 0.8.0
-    /// may serve `healthy` although they cannot sign, and that verdict is derived anew too.
-    pub fn health(&self) -> ClusterHealth {
-        let is_credible = |health: &&ClusterHealth| health.verdict != HealthVerdict::Healthy || self.signing_obstacle().is_none();
-        if let Some(served) = self.health.as_ref().filter(is_credible) {
-            return served.clone();
+    /// Corrects the verdict of release 0.8.0, which may serve `healthy` although it cannot sign. That release also denies that it can
+    /// sign if it merely cannot judge the nodes, as on a witness, and its verdict is then right.
+    pub fn correct_health_of_previous_release(&mut self) {
+        let is_unjudged = self.official_nodes.as_ref().is_some_and(|section| section.are_nodes_unjudged());
+        if self.health.verdict == HealthVerdict::Healthy && !self.signing.can_sign && !is_unjudged {
+            self.health = ClusterHealth::from_status(self);
         }
-        // Those releases also deny that the cluster can sign if they merely cannot judge the nodes, as on a witness.
-        if self.signing_obstacle().is_some() && self.official_nodes.as_ref().is_some_and(|section| section.are_nodes_unjudged()) {
-            return ClusterHealth::from_status(&Self { signing: None, ..self.clone() });
-        }
-        ClusterHealth::from_status(self)
     }
 
     fn signing_obstacle(&self) -> Option<&str> {
-        let unable = self.signing.as_ref().filter(|signing| !signing.can_sign)?;
-        Some(unable.reason.as_deref().unwrap_or("the replica gives no reason"))
+        (!self.signing.can_sign).then(|| self.signing.reason.as_deref().unwrap_or("the replica gives no reason"))
     }
 
     /// Checks whether the cluster exists, but every attester is released and past its last slot. A halted replica cannot tell.
     pub fn lacks_attesters(&self) -> bool {
-        self.phase == ClusterPhase::Open
-            && self.halted.is_none()
-            && self.attesters.is_empty()
-            && self.pending_releases.unwrap_or_default() == 0
-    }
-
-    /// Says why no attester may sign, if that is so.
-    pub fn no_attester_reason(&self) -> Option<&'static str> {
-        self.lacks_attesters().then_some(if self.pending_releases.is_some() { NO_ATTESTER } else { ALL_RELEASED })
+        self.phase == ClusterPhase::Open && self.halted.is_none() && self.attesters.is_empty() && self.pending_releases == 0
     }
 
     /// Adds a warning that only the reader of the status knows of, and lowers the health accordingly.
     pub fn add_readers_warning(&mut self, warning: StatusWarning) {
-        let mut health = self.health();
-        health.verdict = health.verdict.max(HealthVerdict::Degraded);
-        health.reasons.push(reason_of(&warning));
-        self.health = Some(health);
+        self.health.verdict = self.health.verdict.max(HealthVerdict::Degraded);
+        self.health.reasons.push(reason_of(&warning));
         self.warnings.push(warning);
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeysSection {
-    /// The running replicas that have listed their keys, or `null` until each has been asked once. Releases up to 0.5.0 list none.
+    /// The running replicas that have listed their keys, or `null` until each has been asked once.
     pub compared: Option<Vec<ReplicaId>>,
     /// The first of the keys in use that some of those replicas lack, beginning with those that the fewest hold.
     pub differences: Vec<KeyDifference>,

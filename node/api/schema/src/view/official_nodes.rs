@@ -45,7 +45,7 @@ pub struct OfficialNodesSection {
     /// True if this replica watches L1 for foreign signatures, that is, signatures by our attesters that have no claim in the
     /// signing log.
     pub looks_for_foreign: bool,
-    /// The same list as the `advice` of the whole status, which releases up to 0.4.0 lack.
+    /// The same list as the `advice` of the whole status.
     #[serde(default)]
     pub advice: Vec<StatusWarning>,
 }

@@ -15,7 +15,7 @@ impl ClusterStatus {
             version: self.version.clone(),
             cluster_id: self.cluster_id.clone(),
             phase: self.phase.clone(),
-            health: None,
+            health: ClusterHealth::default(),
             signing: self.signing.clone(),
             rules: self.rules,
             replica: self.replica.clone(),
@@ -55,7 +55,7 @@ impl ClusterStatus {
             leadership: self.leadership.clone(),
         };
         // The reasons quote the warnings, so they are derived again from what this reader may see.
-        summary.health = self.health.is_some().then(|| ClusterHealth::from_status(&summary));
+        summary.health = ClusterHealth::from_status(&summary);
         summary
     }
 

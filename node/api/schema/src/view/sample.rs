@@ -3,7 +3,9 @@
 use alloy_primitives::Address;
 use ollin_protocol::units::ReplicaId;
 
-use super::{ClusterPhase, ClusterStatus, DutyState, FitnessName, MemberStatus, ReplicaFitness, RoleName};
+use super::{
+    ClusterHealth, ClusterPhase, ClusterStatus, DutyState, FitnessName, MemberStatus, ReplicaFitness, RoleName, SigningAbility,
+};
 
 /// Returns the status of the leader of a healthy cluster of three.
 pub fn well() -> ClusterStatus {
@@ -22,12 +24,18 @@ pub fn well() -> ClusterStatus {
         phase: ClusterPhase::Open,
         leader: Some(ReplicaId::new(1)),
         members: (1..=3).map(member).collect(),
+        signing: SigningAbility { can_sign: true, reason: None },
         attesters: vec![Address::ZERO],
         ..ClusterStatus::default()
     };
     status.replica.role = RoleName::Leader;
     status.replica.duty_state = DutyState::Active;
-    status
+    judged(status)
+}
+
+/// Returns `status` with the health that a replica would give it.
+pub fn judged(status: ClusterStatus) -> ClusterStatus {
+    ClusterStatus { health: ClusterHealth::from_status(&status), ..status }
 }
 
 /// Returns the fitness of a replica whose disk is full.

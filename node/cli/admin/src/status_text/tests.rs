@@ -1,9 +1,9 @@
 use alloy_primitives::Address;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
-use ollin_schema::view::sample::{well, with_full_disk};
+use ollin_schema::view::sample::{judged, well, with_full_disk};
 use ollin_schema::view::{
     AttestationTally, ClusterHealth, ClusterPhase, MemberStatus, OfficialNode, P2pSection, ProtectionName, PublisherBalance,
-    ReleasedSlot, ReplicaFitness, SigningAbility, StatusWarning, WarningCode,
+    ReleasedSlot, ReplicaFitness, StatusWarning, WarningCode,
 };
 
 use super::*;
@@ -39,7 +39,7 @@ fn status() -> ClusterStatus {
         .collect();
     let (from, to) = (ReplicaId::new(1), ReplicaId::new(2));
     status.last_failover = Some(LeaderChange { from, to, term: 6, at_ms: 45_296_000, gap_ms: 512 });
-    status
+    judged(ClusterStatus { signing: well().signing, ..status })
 }
 
 #[test]
@@ -79,15 +79,8 @@ fn status_text_starts_with_cluster_health_and_its_reasons() {
 #[test]
 fn status_text_shows_the_served_health_in_place_of_its_own() {
     let health = ClusterHealth { verdict: HealthVerdict::NoQuorum, reasons: vec!["the replica knows why".to_owned()] };
-    let text = render(&ClusterStatus { health: Some(health), ..well() }, Verbosity::Short, ColourMode::Plain);
+    let text = render(&ClusterStatus { health, ..well() }, Verbosity::Short, ColourMode::Plain);
     assert!(text.starts_with("health          no quorum\n                the replica knows why\n"), "{text}");
-}
-
-#[test]
-fn status_text_corrects_an_earlier_release_that_would_sign_without_attesters() {
-    let signing = Some(SigningAbility { can_sign: true, reason: None });
-    let text = render(&ClusterStatus { signing, attesters: Vec::new(), ..well() }, Verbosity::Short, ColourMode::Plain);
-    assert!(text.starts_with("health          degraded") && text.contains("can sign        no: "), "{text}");
 }
 
 #[test]
@@ -121,7 +114,7 @@ fn status_text_shows_only_the_newest_slots() {
 fn status_text_replaces_control_characters_in_warnings() {
     let mut hostile = status();
     hostile.warnings.push(StatusWarning { code: WarningCode::Unknown("x\u{1b}[2J".into()), message: "a\nb".into() });
-    let text = render(&hostile, Verbosity::Short, ColourMode::Plain);
+    let text = render(&judged(hostile), Verbosity::Short, ColourMode::Plain);
     assert!(!text.contains('\u{1b}') && text.contains("a\u{fffd}b"));
 }
 
@@ -168,7 +161,7 @@ fn status_text_gives_the_reason_why_p2p_is_off_in_one_line() {
 
 #[test]
 fn the_short_status_of_a_sealed_cluster_says_not_created() {
-    let sealed = ClusterStatus { phase: ClusterPhase::Sealed, ..ClusterStatus::default() };
+    let sealed = judged(ClusterStatus { phase: ClusterPhase::Sealed, ..ClusterStatus::default() });
     assert!(render(&sealed, Verbosity::Short, ColourMode::Plain).contains("not created"));
 }
 

@@ -1,7 +1,7 @@
 use ollin_protocol::units::ReplicaId;
 
 use super::*;
-use crate::view::sample::{well, with_full_disk};
+use crate::view::sample::{judged, well, with_full_disk};
 use crate::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, OfficialNodesSection, ReplicaFitness, RoleName, SigningAbility};
 
 #[test]
@@ -142,9 +142,8 @@ fn a_cluster_that_was_not_created_is_degraded() {
 #[test]
 fn readers_without_the_admin_key_get_the_same_verdict_but_no_hidden_message() {
     let warning = StatusWarning { code: WarningCode::Signer, message: "signer.example refuses".to_owned() };
-    let mut full = ClusterStatus { warnings: vec![warning], ..well() };
-    full.health = Some(ClusterHealth::from_status(&full));
-    assert_eq!(full.health().reasons, ["signer: signer.example refuses"]);
+    let full = judged(ClusterStatus { warnings: vec![warning], ..well() });
+    assert_eq!(full.health.reasons, ["signer: signer.example refuses"]);
     for shown in [full.summary(), full.for_monitoring()] {
         let json = serde_json::to_value(&shown).unwrap();
         assert_eq!(json["health"]["verdict"], "degraded");
@@ -152,24 +151,15 @@ fn readers_without_the_admin_key_get_the_same_verdict_but_no_hidden_message() {
     }
 }
 
-#[test]
-fn a_served_verdict_is_kept_and_a_missing_one_is_derived() {
-    let mut json = serde_json::to_value(well()).unwrap();
-    assert_eq!(ClusterStatus::deserialize(&json).unwrap().health().verdict, HealthVerdict::Healthy);
-    json["health"] = serde_json::json!({ "verdict": "no_quorum", "reasons": ["a later release knows why"] });
-    assert_eq!(ClusterStatus::deserialize(&json).unwrap().health().verdict, HealthVerdict::NoQuorum);
-}
-
 fn unable_to_sign(reason: &str) -> ClusterStatus {
-    ClusterStatus { signing: Some(SigningAbility { can_sign: false, reason: Some(reason.to_owned()) }), ..well() }
+    ClusterStatus { signing: SigningAbility { can_sign: false, reason: Some(reason.to_owned()) }, ..well() }
 }
 
 #[test]
 fn a_cluster_that_cannot_sign_is_degraded_for_every_reader_and_gives_the_cause_once() {
-    let mut status = unable_to_sign("1 attester has no live node");
-    status.health = Some(ClusterHealth::from_status(&status));
+    let status = judged(unable_to_sign("1 attester has no live node"));
     for shown in [status.clone(), status.summary()] {
-        let health = shown.health.unwrap();
+        let health = shown.health;
         assert_eq!(health.verdict, HealthVerdict::Degraded);
         assert_eq!(health.reasons, ["the cluster cannot sign: 1 attester has no live node. Run `ollin doctor`"]);
     }
@@ -182,31 +172,30 @@ fn a_cluster_that_cannot_sign_is_degraded_for_every_reader_and_gives_the_cause_o
 }
 
 #[test]
-fn an_earlier_release_that_cannot_sign_is_not_healthy_unless_it_merely_cannot_judge_the_nodes() {
-    let mut status = ClusterStatus { health: Some(well().health()), ..unable_to_sign("") };
-    assert_eq!(status.health().verdict, HealthVerdict::Degraded);
-    status.official_nodes = Some(OfficialNodesSection { attesters: status.attesters.clone(), ..Default::default() });
-    assert_eq!(status.health().verdict, HealthVerdict::Healthy);
+fn the_previous_release_is_not_healthy_if_it_cannot_sign_unless_it_merely_cannot_judge_the_nodes() {
+    let unjudged = OfficialNodesSection { attesters: well().attesters, ..Default::default() };
+    for (official_nodes, verdict) in [(None, HealthVerdict::Degraded), (Some(unjudged), HealthVerdict::Healthy)] {
+        let mut status = ClusterStatus { official_nodes, ..unable_to_sign("") };
+        status.correct_health_of_previous_release();
+        assert_eq!(status.health.verdict, verdict);
+    }
 }
 
 #[test]
 fn a_readers_warning_degrades_a_served_verdict_and_never_improves_it() {
     for (leader, verdict) in [(well().leader, HealthVerdict::Degraded), (None, HealthVerdict::NoQuorum)] {
-        let mut status = ClusterStatus { leader, ..well() };
-        status.health = Some(ClusterHealth::from_status(&status));
+        let mut status = judged(ClusterStatus { leader, ..well() });
         status.add_readers_warning(StatusWarning { code: WarningCode::NodeSilent, message: "node-2".to_owned() });
-        assert_eq!(status.health().verdict, verdict);
-        assert_eq!(status.health().reasons.last().unwrap(), "node_silent: node-2");
+        assert_eq!(status.health.verdict, verdict);
+        assert_eq!(status.health.reasons.last().unwrap(), "node_silent: node-2");
     }
 }
 
 #[test]
 fn a_cluster_is_degraded_once_its_last_attester_may_no_longer_sign() {
-    let leaving = ClusterStatus { attesters: Vec::new(), pending_releases: Some(1), ..well() };
-    assert_eq!(leaving.health().verdict, HealthVerdict::Healthy);
-    let of_earlier_release = ClusterStatus { pending_releases: None, ..leaving.clone() }.health();
-    assert!(of_earlier_release.reasons[0].contains("until its last slot"), "a released key may still sign");
-    let health = ClusterStatus { pending_releases: Some(0), ..leaving }.health();
+    let leaving = judged(ClusterStatus { attesters: Vec::new(), pending_releases: 1, ..well() });
+    assert_eq!(leaving.health.verdict, HealthVerdict::Healthy);
+    let health = judged(ClusterStatus { pending_releases: 0, ..leaving }).health;
     assert_eq!(health.verdict, HealthVerdict::Degraded);
     assert_eq!(
         health.reasons,
