@@ -2,8 +2,6 @@
 //!
 //! Source: npm @aztec/foundation 4.1.2, `src/log/log-filters.ts`.
 
-mod renamed;
-
 use crate::fault::ExpectedValue;
 
 /// The libraries that are too noisy at `debug` and `trace`. They stay at `info` unless `LOG_LEVEL` names them.
@@ -86,7 +84,7 @@ fn targets(module: &str) -> Option<Vec<String>> {
         return None;
     }
     if module.starts_with("ollin") || LIBRARIES.contains(&module) {
-        return Some(renamed::current_targets(module));
+        return Some(vec![module.to_owned()]);
     }
     // The official node treats `sequencer:publisher` as part of `sequencer`, so only the text before the colon selects the
     // module.
