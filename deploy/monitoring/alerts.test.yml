@@ -280,13 +280,13 @@ tests:
   - name: slashing votes warn at a tenth of the quorum and page at half, until the round closes, and a single vote never alerts
     interval: 1m
     input_series:
-      - {series: 'ollin_slashing_votes{cluster="mainnet", instance="a"}', values: 0 6 7 32 33x12 0}
-      - {series: 'ollin_slashing_quorum{cluster="mainnet", instance="a"}', values: 0 65x15 0}
+      - {series: 'ollin_slashing_open_votes{cluster="mainnet", instance="a"}', values: 0 6 7 32 33x12 0}
+      - {series: 'ollin_slashing_open_quorum{cluster="mainnet", instance="a"}', values: 0 65x15 0}
       - {series: 'ollin_warning{cluster="mainnet", instance="a", code="slashing_votes"}', values: _ _ 1x14 stale}
-      - {series: 'ollin_slashing_votes{cluster="mainnet", instance="restarted"}', values: 0x17}
-      - {series: 'ollin_slashing_quorum{cluster="mainnet", instance="restarted"}', values: 0x17}
-      - {series: 'ollin_slashing_votes{cluster="small", instance="b"}', values: 1x17}
-      - {series: 'ollin_slashing_quorum{cluster="small", instance="b"}', values: 2x17}
+      - {series: 'ollin_slashing_open_votes{cluster="mainnet", instance="restarted"}', values: 0x17}
+      - {series: 'ollin_slashing_open_quorum{cluster="mainnet", instance="restarted"}', values: 0x17}
+      - {series: 'ollin_slashing_open_votes{cluster="small", instance="b"}', values: 1x17}
+      - {series: 'ollin_slashing_open_quorum{cluster="small", instance="b"}', values: 2x17}
     promql_expr_test:
       - {expr: &slashing 'count by (alertname, severity, cluster) (ALERTS{alertstate="firing", cluster!=""})', eval_time: 1m, exp_samples: []}
       - {expr: *slashing, eval_time: 2m, exp_samples: [&tenth {labels: '{alertname="OllinSlashingVotes", severity="warning", cluster="mainnet"}', value: 1}]}

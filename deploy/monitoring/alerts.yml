@@ -79,25 +79,16 @@ groups:
           summary: An attester's key has attested outside the cluster.
           runbook: docs/trouble.md#a-key-signs-elsewhere
 
-      # Any proposer can cast one vote against anybody, so a single vote never alerts, however small the quorum is. The second
-      # condition covers replicas of 0.4.0, which do not tell open rounds from agreed ones.
+      # Any proposer can cast one vote against anybody, so a single vote never alerts, however small the quorum is.
       - alert: OllinSlashingVotes
-        expr: |
-          max by (cluster) (
-            (ollin_slashing_open_votes > 1 and 10 * ollin_slashing_open_votes >= ollin_slashing_open_quorum)
-            or (ollin_slashing_votes > 1 and 10 * ollin_slashing_votes >= ollin_slashing_quorum unless ollin_slashing_open_votes)
-          )
+        expr: max by (cluster) (ollin_slashing_open_votes > 1 and 10 * ollin_slashing_open_votes >= ollin_slashing_open_quorum)
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} votes ask to slash an attester, which is at least a tenth of the quorum."
           runbook: docs/trouble.md#votes-to-slash-an-attester
 
       - alert: OllinSlashingLikely
-        expr: |
-          max by (cluster) (
-            (ollin_slashing_open_votes > 1 and 2 * ollin_slashing_open_votes >= ollin_slashing_open_quorum)
-            or (ollin_slashing_votes > 1 and 2 * ollin_slashing_votes >= ollin_slashing_quorum unless ollin_slashing_open_votes)
-          )
+        expr: max by (cluster) (ollin_slashing_open_votes > 1 and 2 * ollin_slashing_open_votes >= ollin_slashing_open_quorum)
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} votes ask to slash an attester, which is at least half of the quorum."
