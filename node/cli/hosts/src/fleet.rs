@@ -36,7 +36,7 @@ type ReplicaView = (ClusterStatus, Vec<AttesterSummary>);
 
 pub struct Fleet {
     root: PathBuf,
-    description: Description,
+    pub(crate) description: Description,
     hosts: BTreeMap<HostName, RemoteHost>,
     unreachable: BTreeMap<HostName, String>,
     /// The additions to the hosts' records that the folder keeps.

@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
+use ollin_folder::Runtime;
+use ollin_folder::source::env_file::EnvVariables;
 use ollin_folder::source::{Files, RenderedNode};
 use ollin_node_table::TableMark;
 use serde::de::DeserializeOwned;
@@ -14,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::fleet::Fleet;
 use crate::observed::HostName;
 use crate::remote::{HostAction, HostFact};
+use crate::setup::{NodeSetup, environment_file};
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -87,11 +90,26 @@ impl Fleet {
             NodeState::Running => (HostAction::ProbeRunning { service, name }, Files::new()),
             NodeState::Staged(files) => (HostAction::ProbeStaged { service, name }, files.clone()),
         };
+        let mut facts = Files::from([("request".to_owned(), serde_json::to_vec(request)?)]);
+        if self.description.runtime == Runtime::Systemd && matches!(state, NodeState::Staged(_)) {
+            facts.extend(self.staged_variables(name, &files).await?);
+        }
         let changes = files.into_iter().map(|(path, file)| (path, Some(file))).collect();
-        let facts = [("request".to_owned(), serde_json::to_vec(request)?)].into();
-        let report = self.host(&HostName::Node(name.to_owned()))?.send(action, &changes, &facts).await.context("the probe has failed")?;
+        let report =
+            self.host(&HostName::Node(name.to_owned()))?.send(action, &changes, &facts).await.context("the probe has failed")?;
         let reply = report.fact(HostFact::Probe).and_then(|text| serde_json::from_str(text).ok());
         reply.context("the answer of `ollin node probe` cannot be read")
+    }
+
+    /// Returns the variables of a node's unit and those of the staged `files`, as two lists whose items end with NUL bytes.
+    async fn staged_variables(&self, name: &str, files: &Files) -> Result<Files> {
+        let action = HostAction::ObserveNode { service: self.service_of(name), name };
+        let of_unit = NodeSetup::of(&self.host(&HostName::Node(name.to_owned()))?.call(action).await?.raw).own_variables();
+        let staged = files.get("node.env").map(|file| environment_file::parse(&String::from_utf8_lossy(file)));
+        let list = |variables: Option<EnvVariables>| {
+            String::from_iter(variables.iter().flatten().flat_map(|(name, value)| [name, "=", value, "\0"])).into_bytes()
+        };
+        Ok([("unit-variables".to_owned(), list(of_unit)), ("staged-variables".to_owned(), list(staged))].into())
     }
 }
 

@@ -2,6 +2,7 @@
 //! This module does no IO. The functions `report_setup` and `examine_start` in `deploy/init/host` fetch the facts.
 
 mod compose;
+pub(crate) mod environment_file;
 mod facts;
 mod file_list;
 mod list_line;
@@ -94,10 +95,10 @@ impl<'a> NodeSetup<'a> {
     }
 
     /// Returns the variables that the node's own files give it, or `None` if they are unknown.
-    fn own_variables(&self) -> Option<EnvVariables> {
+    pub(crate) fn own_variables(&self) -> Option<EnvVariables> {
         match &self.runner {
             NodeRunner::Compose(project) => project.own_variables(),
-            NodeRunner::Systemd(_) => self.facts.variables(RawFact::UnitVariables),
+            NodeRunner::Systemd(unit) => unit.variables(),
         }
     }
 
@@ -183,7 +184,7 @@ impl<'a> NodeSetup<'a> {
     pub(crate) fn flags(&self, command: &str) -> BTreeSet<NodeFlag> {
         let variables = self.facts.variables(RawFact::Variables).or_else(|| match &self.runner {
             NodeRunner::Compose(project) => project.configured_variables(),
-            NodeRunner::Systemd(_) => self.facts.variables(RawFact::UnitVariables).filter(|_| !self.facts.has(RawFact::Settings)),
+            NodeRunner::Systemd(unit) => unit.variables().filter(|_| !self.facts.has(RawFact::Settings)),
         });
         let lacks_keystore = variables.is_some_and(|variables| NodeVariables(&variables).keystore_path().is_none());
         let mut flags = NodeFlag::all_in(&format!("{} {command}", self.facts.text(RawFact::Arguments)));

@@ -181,12 +181,6 @@ fn output_of(commands: &str, files: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn the_script_reads_a_file_of_variables_without_running_it() {
-    let file = [("env", "# A=0\nA='$(b) c'\r\n B = \"d\\\"e\"\nC=\nD=f&g")];
-    assert_eq!(output_of("variables_in env", &file), "A=$(b) c\0B=d\"e\0C=\0D=f&g\0");
-}
-
-#[test]
 fn the_script_hides_keys_and_passwords_and_leaves_the_rest_readable() {
     let key = "ab".repeat(32);
     let text = format!(

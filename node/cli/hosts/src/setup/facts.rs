@@ -57,7 +57,7 @@ pub enum RawFact {
     OtherCompanions,
     // The facts of a node under systemd.
     EnvironmentFiles,
-    UnitVariables,
+    UnitEnvironment,
     Candidates,
     ControlGroup,
     Command,
@@ -77,6 +77,8 @@ pub enum RawFile {
     Script,
     /// The signing variables in a file that the node's command, or such a script, names.
     Assignments,
+    /// An `EnvironmentFile` of the node's unit, other than Ollin's.
+    Environment,
     /// A unit or a cron job that may run Compose.
     Starter,
     /// A script that may run Compose.

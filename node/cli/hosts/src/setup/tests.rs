@@ -174,7 +174,7 @@ fn the_fee_ceiling_in_a_stopped_nodes_own_files_is_seen_below_ollins() {
     let settings = config.replace("20", "110");
     let in_compose = [("variables", ""), ("service", "node"), ("config", config), ("settings", &settings)];
     assert_eq!(verdict("moved", &in_compose, |setup| setup.layout().ceilings), expected);
-    let unit = RawFacts::from_iter([("unit-variables", own), ("settings", ollins)]);
+    let unit = RawFacts::from_iter([("unit-environment", own), ("settings", ollins)]);
     assert_eq!(NodeSetup::of(&unit).layout().ceilings, expected);
 }
 
@@ -266,13 +266,20 @@ fn a_unit_must_give_the_node_its_variables_and_read_ollins_file() {
             ("service", "aztec"),
             ("settings-path", "/etc/ollin-node/node.env"),
             ("variables", "KEY_STORE_DIRECTORY=/k\0"),
-            ("unit-variables", "KEY_STORE_DIRECTORY=/k\0"),
+            ("unit-environment", "KEY_STORE_DIRECTORY=/k"),
         ];
         let facts = RawFacts::from_iter(unit.iter().chain(changes).copied());
         Vec::from_iter(NodeSetup::of(&facts).obstacles())
     };
     assert_eq!(obstacles(&[]), []);
-    assert!(matches!(obstacles(&[("unit-variables", "")])[..], [Obstacle::NotFromUnit { .. }]));
+    let files = [
+        ("unit-environment", "\"A=b c\" KEY_STORE_DIRECTORY=/first"),
+        ("environment-files", "/z\n/missing\n/a\n"),
+        ("environment /z", "KEY_STORE_DIRECTORY=/second"),
+        ("environment /a", "KEY_STORE_DIRECTORY=/\\\nk"),
+    ];
+    assert_eq!(obstacles(&files), [], "the last file wins, and its line goes on");
+    assert!(matches!(obstacles(&[("unit-environment", "")])[..], [Obstacle::NotFromUnit { .. }]));
     assert!(matches!(obstacles(&[("service", ""), ("control-group", "a.scope")])[..], [Obstacle::NoUnit { .. }]));
     assert!(matches!(obstacles(&[("command", "{ argv[]=aztec --sequencer.nodeId a ; }")])[..], [Obstacle::Flag(_)]));
     assert!(matches!(obstacles(&[("unit-identity", "7 7 7"), ("identity", "0 0 0")])[..], [Obstacle::UnitHasOtherUser(_)]));

@@ -1,11 +1,12 @@
 //! A node under systemd.
 
 use ollin_folder::source::NodeVariables;
+use ollin_folder::source::env_file::EnvVariables;
 
-use super::facts::{NodePresence, RawFact, RawFacts};
+use super::facts::{NodePresence, RawFact, RawFacts, RawFile};
 use super::obstacle::Obstacle;
 use super::shell_words::quoted;
-use super::{NodeCommands, differing_variables};
+use super::{NodeCommands, differing_variables, environment_file};
 
 pub(super) struct NodeUnit<'a> {
     pub(super) facts: &'a RawFacts,
@@ -25,6 +26,16 @@ impl NodeUnit<'_> {
             stop: format!("{systemctl} disable --now {unit}"),
             restart: format!("{enable}{systemctl} restart {unit}"),
         })
+    }
+
+    /// Returns the variables that the unit has without Ollin's file, or `None` if it has none.
+    pub(super) fn variables(&self) -> Option<EnvVariables> {
+        let inline = shlex::Shlex::new(self.facts.text(RawFact::UnitEnvironment));
+        let inline = inline.filter_map(|word| word.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let files = self.facts.texts(RawFile::Environment);
+        let in_order = self.facts.lines(RawFact::EnvironmentFiles).into_iter().filter_map(|path| files.get(path).copied());
+        let variables = EnvVariables::from_iter(inline.chain(in_order.flat_map(environment_file::parse)));
+        (!variables.is_empty()).then_some(variables)
     }
 
     /// Checks whether `node.env` exists, and the node's unit does not read it.
@@ -62,7 +73,7 @@ impl NodeUnit<'_> {
             (None, group) => vec![Obstacle::NoUnit { group: group.to_owned(), path: path.to_owned() }],
             (Some(_), _) if self.facts.has(RawFact::Settings) => Vec::new(),
             (Some(unit), _) => {
-                let differing = differing_variables(&running, &self.facts.variables(RawFact::UnitVariables).unwrap_or_default());
+                let differing = differing_variables(&running, &self.variables().unwrap_or_default());
                 differing.into_iter().map(|variable| Obstacle::NotFromUnit { variable, unit: unit.to_owned() }).collect()
             }
         }
