@@ -26,11 +26,6 @@ pub(crate) fn write(folder: &Path, input: &[u8]) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// Deletes the file in `folder` that holds `input`. The file's name is a hash of the input.
-pub(crate) fn remove(folder: &Path, input: &[u8]) -> io::Result<()> {
-    fs::remove_file(path_of(folder, input))
-}
-
 fn path_of(folder: &Path, input: &[u8]) -> PathBuf {
     folder.join(format!("{:016x}", fingerprint(input)))
 }

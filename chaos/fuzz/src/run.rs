@@ -1,13 +1,10 @@
 //! The fuzzing loop, which mutates inputs, runs the target on them and reports failures.
 
-use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crate::allocation;
 use crate::corpus;
-use crate::coverage::Coverage;
 use crate::cpu_time;
 use crate::mutation::mutate;
 use crate::random::Random;
@@ -26,11 +23,6 @@ const EXECUTION_TIMEOUT: Duration = Duration::from_secs(20);
 const BASE_MEMORY_BYTES: usize = 4 << 20;
 /// The maximum number of candidates tried when shrinking a failing input.
 const MAX_SHRINK_ATTEMPTS: usize = 300;
-/// The number of calls of the fuzz target between two checks of the CPU time, in a run that is limited by `OLLIN_FUZZ_SECONDS`.
-const EXECUTIONS_PER_TIME_CHECK: u64 = 16;
-/// The maximum number of inputs in a target's committed corpus. `MAX_CORPUS_BYTES` limits their total size.
-const MAX_CORPUS_INPUTS: usize = 8;
-const MAX_CORPUS_BYTES: usize = 5 << 10;
 
 /// The configuration for fuzzing one target, with its starting inputs and its size and memory limits.
 #[derive(Debug)]
@@ -107,88 +99,44 @@ impl Fuzz {
         if !settings.selects(self.target) {
             return;
         }
-        let mut coverage = Coverage::new();
-        let mut pool = self.start(&target, &settings, &mut coverage);
-        if settings.updates_corpus {
-            return self.update_committed_corpus(&target, &settings, &coverage);
+        let mut pool = self.seeds.clone();
+        pool.extend(corpus::read(&corpus::committed(self.target)));
+        pool.retain(|input| input.len() <= self.max_input_bytes);
+        assert!(!pool.is_empty(), "{} starts from nothing", self.target);
+        pool.iter().for_each(|input| self.execute(&target, input, &settings, "start"));
+        #[cfg(feature = "libfuzzer")]
+        if let Some(folder) = std::env::var_os("OLLIN_FUZZ_CORPUS") {
+            return self.run_guided(&target, &pool, &settings, &std::path::Path::new(&folder).join(self.target));
         }
-        let (began, spent) = (Instant::now(), cpu_time::thread_cpu_time());
-        let mut executions = 0;
-        while !is_finished(&settings, executions, began, spent) {
+        let (began, mut executions) = (Instant::now(), 0);
+        while !is_finished(executions, began) {
             let mut random = Random::new(settings.seed, executions);
             let mut input = random.pick(&pool).cloned().unwrap_or_default();
             mutate(&mut random, &mut input, &pool, &self.dictionary, self.max_input_bytes);
             executions += 1;
             self.execute(&target, &input, &settings, &executions.to_string());
-            if coverage.record_execution() {
-                if let Some(folder) = self.saved_inputs_directory(&settings) {
-                    corpus::write(&folder, &input).expect("the corpus can be written");
-                }
-                pool.push(input);
-            }
         }
-        let (seconds, inputs) = ((cpu_time::thread_cpu_time() - spent).as_secs_f64(), pool.len());
-        println!(
-            "fuzz: {} {executions} executions, {seconds:.1} s, seed {}, {inputs} inputs, {} edges",
-            self.target,
-            settings.seed,
-            coverage.edges()
-        );
     }
 
-    /// Runs the fuzz target on the seed inputs, the inputs checked into the repository, and those saved by earlier runs. Returns
-    /// the inputs from which mutation starts.
-    ///
-    /// Saved inputs are tried shortest first, and are deleted if they add no coverage.
-    fn start(&self, target: &impl Fn(&[u8]), settings: &FuzzSettings, coverage: &mut Coverage) -> Vec<Vec<u8>> {
-        let mut pool = self.seeds.clone();
-        pool.extend(corpus::read(&corpus::committed(self.target)));
-        pool.retain(|input| input.len() <= self.max_input_bytes);
-        assert!(!pool.is_empty(), "{} starts from nothing", self.target);
-        for input in &pool {
-            self.execute(target, input, settings, "start");
-            coverage.record_execution();
+    /// Runs libFuzzer, which starts from `pool` and from the inputs in `folder`, and adds there those that reach new code.
+    #[cfg(feature = "libfuzzer")]
+    fn run_guided(&self, target: &impl Fn(&[u8]), pool: &[Vec<u8>], settings: &FuzzSettings, folder: &std::path::Path) {
+        pool.iter().try_for_each(|input| corpus::write(folder, input).map(drop)).expect("the corpus can be written");
+        let mut arguments = vec![
+            format!("-seed={}", settings.seed),
+            format!("-max_len={}", self.max_input_bytes),
+            format!("-max_total_time={}", crate::settings::number("OLLIN_FUZZ_SECONDS").unwrap_or_default()),
+            format!("-artifact_prefix={}.", folder.display()),
+            folder.display().to_string(),
+        ];
+        if !self.dictionary.is_empty() {
+            let escaped = |word: &Vec<u8>| String::from_iter(word.iter().map(|byte| format!("\\x{byte:02x}")));
+            let lines = String::from_iter(self.dictionary.iter().map(|word| format!("\"{}\"\n", escaped(word))));
+            let path = folder.with_extension("dictionary");
+            std::fs::write(&path, lines).expect("the dictionary can be written");
+            arguments.push(format!("-dict={}", path.display()));
         }
-        let Some(folder) = self.saved_inputs_directory(settings) else { return pool };
-        let mut found = corpus::read(&folder);
-        found.sort_by_key(Vec::len);
-        for input in found {
-            self.execute(target, &input, settings, "start");
-            if coverage.record_execution() || !coverage.is_instrumented() {
-                pool.push(input);
-            } else {
-                // Ignore the error. A file that was added by hand is not named after its hash, so it is not found and stays.
-                let _ = corpus::remove(&folder, &input);
-            }
-        }
-        pool
-    }
-
-    /// Returns the directory in which inputs that reached new code are saved, if a corpus directory is configured.
-    fn saved_inputs_directory(&self, settings: &FuzzSettings) -> Option<PathBuf> {
-        Some(settings.corpus.as_ref()?.join(self.target))
-    }
-
-    /// Copies the saved inputs that add the most coverage into the repository's committed corpus, up to its limits on count and
-    /// size.
-    fn update_committed_corpus(&self, target: &impl Fn(&[u8]), settings: &FuzzSettings, coverage: &Coverage) {
-        assert!(coverage.is_instrumented(), "{}: only a run led by coverage can choose", self.target);
-        let folder = corpus::committed(self.target);
-        let held = corpus::read(&folder);
-        let mut room = MAX_CORPUS_BYTES.saturating_sub(held.iter().map(Vec::len).sum());
-        let mut found: Vec<(Vec<u8>, BTreeSet<usize>)> = Vec::new();
-        for input in self.saved_inputs_directory(settings).iter().flat_map(|folder| corpus::read(folder)) {
-            self.execute(target, &input, settings, "choice");
-            found.push((input, coverage.unseen_edges()));
-        }
-        for _ in held.len()..MAX_CORPUS_INPUTS {
-            found.retain(|(input, edges)| input.len() <= room && !edges.is_empty());
-            let Some(best) = (0..found.len()).max_by_key(|at| found[*at].1.len()) else { break };
-            let (input, edges) = found.swap_remove(best);
-            corpus::write(&folder, &input).expect("the repository's corpus can be written");
-            room -= input.len();
-            found.iter_mut().for_each(|(_, others)| others.retain(|edge| !edges.contains(edge)));
-        }
+        crate::libfuzzer::run(arguments, &|input| self.execute(target, input, settings, "by libFuzzer"));
     }
 
     /// Runs the target on one input. On a failure, shrinks the input, saves it to a file and panics.
@@ -252,13 +200,8 @@ fn recheck_cpu_time(target: &impl Fn(&[u8]), input: &[u8]) -> TargetOutcome {
     if took > EXECUTION_TIMEOUT { TargetOutcome::Failed(format!("took {took:?}")) } else { TargetOutcome::Passed }
 }
 
-/// Checks whether the fuzz run should end. If `OLLIN_FUZZ_SECONDS` is set, the run ends after that much CPU time. Otherwise it
-/// ends after a fixed number of executions or a wall-clock limit.
-fn is_finished(settings: &FuzzSettings, executions: u64, began: Instant, spent: Duration) -> bool {
-    match settings.time {
-        Some(time) => executions.is_multiple_of(EXECUTIONS_PER_TIME_CHECK) && cpu_time::thread_cpu_time() - spent >= time,
-        None => executions >= SHORT_RUN_EXECUTIONS || (began.elapsed() >= SHORT_RUN_DURATION && executions >= MIN_EXECUTIONS),
-    }
+fn is_finished(executions: u64, began: Instant) -> bool {
+    executions >= SHORT_RUN_EXECUTIONS || (began.elapsed() >= SHORT_RUN_DURATION && executions >= MIN_EXECUTIONS)
 }
 
 fn message(panic: &(dyn std::any::Any + Send)) -> String {

@@ -1,7 +1,6 @@
 //! Reads the fuzzer's settings from the `OLLIN_FUZZ_*` environment variables.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 /// The random seed that is used unless `OLLIN_FUZZ_SEED` is set.
 const DEFAULT_SEED: u64 = 1;
@@ -9,25 +8,17 @@ const DEFAULT_SEED: u64 = 1;
 /// The settings of a fuzz run, taken from the environment.
 #[derive(Clone, Debug)]
 pub(crate) struct FuzzSettings {
-    /// The CPU time to spend on each target, or `None` for the default, short run.
-    pub(crate) time: Option<Duration>,
     pub(crate) seed: u64,
-    pub(crate) corpus: Option<PathBuf>,
     pub(crate) trace: Option<PathBuf>,
-    pub(crate) updates_corpus: bool,
     only: Option<String>,
 }
 
 impl FuzzSettings {
     /// Reads the settings from the environment. Panics if a numeric variable does not hold a number.
     pub(crate) fn read() -> Self {
-        let path = |name| std::env::var_os(name).map(PathBuf::from);
         Self {
-            time: number("OLLIN_FUZZ_SECONDS").map(Duration::from_secs),
             seed: number("OLLIN_FUZZ_SEED").unwrap_or(DEFAULT_SEED),
-            corpus: path("OLLIN_FUZZ_CORPUS"),
-            trace: path("OLLIN_FUZZ_TRACE"),
-            updates_corpus: std::env::var_os("OLLIN_FUZZ_CHOOSE").is_some(),
+            trace: std::env::var_os("OLLIN_FUZZ_TRACE").map(PathBuf::from),
             only: std::env::var("OLLIN_FUZZ_TARGET").ok(),
         }
     }
@@ -38,7 +29,7 @@ impl FuzzSettings {
     }
 }
 
-fn number(name: &str) -> Option<u64> {
+pub(crate) fn number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
     Some(text.parse().unwrap_or_else(|_| panic!("{name} is {text:?}, expected a number")))
 }
