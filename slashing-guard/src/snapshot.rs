@@ -27,7 +27,7 @@ pub enum SnapshotError {
     },
     /// The body cannot be deserialized as a guard state.
     #[error("snapshot body cannot be decoded")]
-    Body(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>),
+    Body(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, !>),
     /// The body has trailing bytes, or is encoded differently from how a guard would encode the same state.
     #[error("snapshot is not in canonical form")]
     NotCanonical,

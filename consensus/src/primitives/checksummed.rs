@@ -22,7 +22,7 @@ pub enum ChecksummedError {
     Checksum,
     /// The bytes after the checksum are not a valid postcard encoding of the expected type.
     #[error("the body cannot be decoded")]
-    Body(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>),
+    Body(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, !>),
     /// Extra bytes follow the encoded value.
     #[error("{bytes} bytes follow the body")]
     Trailing { bytes: usize },

@@ -1,6 +1,5 @@
 //! Adapts the `runtime` module to openraft, so that Raft's tasks, timers and randomness can be simulated too.
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::{Duration, Instant};
@@ -132,18 +131,18 @@ impl Sub for RaftInstant {
 }
 
 impl rand::TryRng for RaftRandom {
-    type Error = Infallible;
+    type Error = !;
 
-    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+    fn try_next_u32(&mut self) -> Result<u32, !> {
         let [_, _, _, _, low @ ..] = super::random().to_be_bytes();
         Ok(u32::from_be_bytes(low))
     }
 
-    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+    fn try_next_u64(&mut self) -> Result<u64, !> {
         Ok(super::random())
     }
 
-    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), !> {
         for chunk in bytes.chunks_mut(8) {
             chunk.copy_from_slice(&super::random().to_be_bytes()[..chunk.len()]);
         }

@@ -1,6 +1,5 @@
 //! The commands with which a simulated operator adds rollups and keys, and releases a key.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use alloy_primitives::Address;
@@ -51,7 +50,7 @@ impl SimulatedCluster {
 impl SigningReplica {
     /// Executes a command as the admin port does, and returns true if it has succeeded.
     async fn execute(&self, command: OperatorCommand, in_use_since: Option<Duration>) -> bool {
-        if self.log.confirm_leadership::<Infallible>(deadline(&self.log)).await.is_err() {
+        if self.log.confirm_leadership::<!>(deadline(&self.log)).await.is_err() {
             return false;
         }
         let (Some(time), Ok(limit)) = (self.horizon.advance(), self.horizon.slot_limit(Usage::DropIn)) else { return false };

@@ -38,7 +38,7 @@ pub enum PayloadError {
     Version { found: u8 },
     /// The bytes are not a valid postcard encoding of a payload.
     #[error("payload cannot be decoded")]
-    Encoding(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>),
+    Encoding(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, !>),
     /// The encoding is not canonical, because it has trailing bytes or a number in an unnecessarily long form.
     #[error("payload is not in its canonical form")]
     NotCanonical,

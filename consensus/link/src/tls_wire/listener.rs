@@ -1,6 +1,5 @@
 //! Accepts TLS connections from other replicas and passes their requests to the `Handler`. Only members' request bodies are read.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -88,7 +87,7 @@ async fn serve_connection(tls: TlsStream<TcpStream>, handler: Arc<dyn Handler>) 
     let service = service_fn(|request: hyper::Request<Incoming>| {
         has_carried_frames.fetch_or(request.uri().path() != "/link", Ordering::Relaxed);
         let handler = handler.clone();
-        async move { Ok::<_, Infallible>(answer(handler.as_ref(), sender, request).await) }
+        async move { Ok::<_, !>(answer(handler.as_ref(), sender, request).await) }
     });
     let mut builder = Builder::new(TokioExecutor::new());
     builder

@@ -1,6 +1,5 @@
 //! The words with which an operator overrides a replica's safety refusals.
 
-use std::convert::Infallible;
 use std::fmt;
 use std::str::FromStr;
 
@@ -44,9 +43,9 @@ impl AcceptedRisk {
 }
 
 impl FromStr for AcceptedRisk {
-    type Err = Infallible;
+    type Err = !;
 
-    fn from_str(word: &str) -> Result<Self, Infallible> {
+    fn from_str(word: &str) -> Result<Self, !> {
         let known = [Self::Unheard, Self::AtWork, Self::Unreleased, Self::Frozen].into_iter().find(|risk| risk.as_str() == word);
         Ok(known.unwrap_or_else(|| Self::Other(word.to_owned())))
     }

@@ -1,6 +1,5 @@
 //! Shows the progress of a long sync in the log and in the archiver's view.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -32,7 +31,7 @@ impl SyncReporter {
 
     /// Updates the view's progress and L1 head until the future is dropped. The head must stay current during a long pass,
     /// because the signing log checks this host's clock against it.
-    pub(crate) async fn accompany_pass(&mut self) -> Infallible {
+    pub(crate) async fn accompany_pass(&mut self) -> ! {
         loop {
             tokio::time::sleep(REPORT_INTERVAL).await;
             self.report_if_behind();

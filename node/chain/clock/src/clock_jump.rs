@@ -9,7 +9,6 @@
 //! - Those slots are long over. A cluster that lacks a replica for either quorum thus does not stay without this one.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -94,7 +93,7 @@ fn has_nothing_to_close(log: &SigningLog, slot: Slot) -> bool {
 }
 
 /// Answers other replicas' requests for the wall clock, and asks for theirs whenever `has_jumped` is notified.
-pub(crate) async fn exchange_jumps(horizon: &HorizonUpdater, has_jumped: &Notify) -> Infallible {
+pub(crate) async fn exchange_jumps(horizon: &HorizonUpdater, has_jumped: &Notify) -> ! {
     let (link, requests) = horizon.log.link(JUMPS);
     let read = || {
         let wall = horizon.sources.wall_clock();
@@ -105,7 +104,7 @@ pub(crate) async fn exchange_jumps(horizon: &HorizonUpdater, has_jumped: &Notify
 
 /// Tells the other replicas of this host's clock jumps, forever. A replica without a [`HorizonUpdater`] runs this instead, such as a
 /// witness without L1. It admits no claims, so its own jump only has to expire.
-pub async fn report_clock_jumps(log: SigningLog) -> Infallible {
+pub async fn report_clock_jumps(log: SigningLog) -> ! {
     let (_, requests) = log.link(JUMPS);
     let read = || {
         // Only the length of the rollup's slots is needed.
@@ -136,7 +135,7 @@ async fn answer(read: impl Fn() -> Option<(Duration, bool)>, mut requests: mpsc:
     }
 }
 
-async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, has_jumped: &Notify) -> Infallible {
+async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, has_jumped: &Notify) -> ! {
     let log = &horizon.log;
     loop {
         has_jumped.notified().await;

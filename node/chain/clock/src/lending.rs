@@ -5,7 +5,6 @@
 //! replica that is running can, because it has followed its monotonic clock since the time was last verified.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -48,7 +47,7 @@ impl TimeResponse {
 }
 
 /// Answers other replicas' requests for the time, and asks for theirs whenever `lacks_confirmation` is notified.
-pub(crate) async fn exchange_time(horizon: &HorizonUpdater, lacks_confirmation: &Notify) -> Infallible {
+pub(crate) async fn exchange_time(horizon: &HorizonUpdater, lacks_confirmation: &Notify) -> ! {
     let (link, requests) = horizon.log.link(TIME);
     let (relay_link, relay_requests) = horizon.log.link(RELAYED_TIME);
     let asking = ask(horizon, &link, &relay_link, lacks_confirmation);
@@ -76,7 +75,7 @@ async fn relay(log: &SigningLog, link: &ServiceLink, mut requests: mpsc::Receive
     }
 }
 
-async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, relay_link: &ServiceLink, lacks_confirmation: &Notify) -> Infallible {
+async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, relay_link: &ServiceLink, lacks_confirmation: &Notify) -> ! {
     loop {
         runtime::sleep(RETRY_INTERVAL).await;
         lacks_confirmation.notified().await;

@@ -6,7 +6,6 @@
 mod message;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
@@ -47,7 +46,7 @@ struct LimitsResponse {
 ///
 /// Only a response is adopted, because the delay of a request is unknown, and would falsify the ages. A request with an unknown
 /// limit makes the receiver ask.
-pub(crate) async fn exchange_limits(horizon: &HorizonUpdater, schedule: &Schedule) -> Infallible {
+pub(crate) async fn exchange_limits(horizon: &HorizonUpdater, schedule: &Schedule) -> ! {
     let ((link, requests), is_behind) = (horizon.log.link(LIMITS), Notify::new());
     tokio::join!(ask(horizon, schedule, &link, &is_behind), answer(&horizon.log, schedule, requests, &is_behind)).0
 }
@@ -70,7 +69,7 @@ async fn answer(log: &SigningLog, schedule: &Schedule, mut requests: mpsc::Recei
 }
 
 /// Asks all other replicas in rounds. A replica that is silent delays no round.
-async fn ask(horizon: &HorizonUpdater, schedule: &Schedule, link: &ServiceLink, is_behind: &Notify) -> Infallible {
+async fn ask(horizon: &HorizonUpdater, schedule: &Schedule, link: &ServiceLink, is_behind: &Notify) -> ! {
     let log = &horizon.log;
     let (mut new_limits, mut role, mut in_flight) = (log.new_limits(), log.role(), FuturesUnordered::new());
     let mut responses = BTreeMap::new();
@@ -83,7 +82,7 @@ async fn ask(horizon: &HorizonUpdater, schedule: &Schedule, link: &ServiceLink, 
                 responses.retain(|_, response| runtime::elapsed(response.received) <= log.pace().extend(RESPONSE_LIFETIME));
                 compare_ages(horizon, &responses);
             }
-            std::future::pending::<Infallible>().await
+            std::future::pending::<!>().await
         };
         let must_catch_up = async {
             runtime::sleep(MIN_ROUND_INTERVAL).await;

@@ -3,7 +3,6 @@
 //! The guard limits what is dropped, based on the slots in which it has bound duties. An L1 endpoint that reports false finality
 //! therefore cannot remove current records (safety rule R19).
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{CommandError, SetupPhase, SigningLog};
@@ -29,7 +28,7 @@ pub struct Retention {
 
 impl Retention {
     /// Reads L1's finality once in each slot of the rollup `first`, and applies it to all rollups, forever.
-    pub async fn run_for_all(log: SigningLog, first: RollupBasics, rollups: ServedRollups) -> Infallible {
+    pub async fn run_for_all(log: SigningLog, first: RollupBasics, rollups: ServedRollups) -> ! {
         let mut ticker = first.slot_ticker();
         let mut retentions = Vec::new();
         loop {

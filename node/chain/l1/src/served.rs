@@ -49,7 +49,7 @@ impl ServedRollups {
     }
 
     /// Runs `task` once for each rollup, concurrently. This includes the rollups that are added later.
-    pub async fn for_each<F: Future<Output = ()>>(&self, mut task: impl FnMut(RollupBasics) -> F) -> Infallible {
+    pub async fn for_each<F: Future<Output = ()>>(&self, mut task: impl FnMut(RollupBasics) -> F) -> ! {
         let (mut rollups, mut running, mut started) = (self.list.clone(), FuturesUnordered::new(), 0);
         loop {
             let new: Vec<_> = rollups.borrow_and_update().iter().skip(started).map(|rollup| rollup.l1.clone()).collect();

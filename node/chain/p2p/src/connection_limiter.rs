@@ -4,7 +4,6 @@
 //! nothing.
 
 use std::collections::{HashMap, HashSet};
-use std::convert::Infallible;
 use std::task::{Context, Poll};
 
 use libp2p::core::Endpoint;
@@ -68,7 +67,7 @@ impl ConnectionLimiter {
 
 impl NetworkBehaviour for ConnectionLimiter {
     type ConnectionHandler = dummy::ConnectionHandler;
-    type ToSwarm = Infallible;
+    type ToSwarm = !;
 
     fn handle_pending_inbound_connection(
         &mut self,
@@ -117,11 +116,11 @@ impl NetworkBehaviour for ConnectionLimiter {
         }
     }
 
-    fn on_connection_handler_event(&mut self, _: PeerId, _: ConnectionId, event: Infallible) {
+    fn on_connection_handler_event(&mut self, _: PeerId, _: ConnectionId, event: !) {
         match event {}
     }
 
-    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Infallible, Infallible>> {
+    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<!, !>> {
         Poll::Pending
     }
 }

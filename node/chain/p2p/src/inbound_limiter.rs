@@ -3,7 +3,6 @@
 #![allow(clippy::disallowed_methods, reason = "the kernel writes the files in /proc")]
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use std::task::{Context, Poll};
 use std::time::Instant;
@@ -96,7 +95,7 @@ pub(crate) fn memory_kib() -> Option<u64> {
 
 impl NetworkBehaviour for InboundLimiter {
     type ConnectionHandler = dummy::ConnectionHandler;
-    type ToSwarm = Infallible;
+    type ToSwarm = !;
 
     fn handle_pending_inbound_connection(
         &mut self,
@@ -140,11 +139,11 @@ impl NetworkBehaviour for InboundLimiter {
         }
     }
 
-    fn on_connection_handler_event(&mut self, _: PeerId, _: ConnectionId, event: Infallible) {
+    fn on_connection_handler_event(&mut self, _: PeerId, _: ConnectionId, event: !) {
         match event {}
     }
 
-    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Infallible, Infallible>> {
+    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<!, !>> {
         Poll::Pending
     }
 }

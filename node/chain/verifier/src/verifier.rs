@@ -3,7 +3,6 @@
 #[cfg(test)]
 mod tests;
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -144,7 +143,7 @@ impl Verifier {
     }
 
     /// Repeats the self-test forever: every ten minutes, after a change of the files, and every few seconds while it fails.
-    pub async fn monitor(self) -> Infallible {
+    pub async fn monitor(self) -> ! {
         loop {
             tokio::time::sleep(MONITOR_INTERVAL).await;
             // The failure is logged, and kept in the status.

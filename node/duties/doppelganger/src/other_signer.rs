@@ -5,7 +5,6 @@
 //! finding therefore causes a warning, and at most stops the key's proposals.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
@@ -76,7 +75,7 @@ impl OtherSigners {
 
     /// Compares the findings of [`Self::watch`] with those of the other replicas, and stops the proposals of their keys, forever.
     /// `l1` is any of the cluster's rollups.
-    pub async fn stop_proposals(&self, l1: &RollupBasics) -> Infallible {
+    pub async fn stop_proposals(&self, l1: &RollupBasics) -> ! {
         ProposalStopper::run(self.log.clone(), self.open.clone(), l1).await
     }
 

@@ -7,7 +7,6 @@ mod agreement;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
@@ -93,7 +92,7 @@ impl OpenFindings {
 
 impl ProposalStopper {
     /// Answers the other replicas, and stops the keys for which enough sources agree, forever. `l1` has this replica's endpoints.
-    pub(crate) async fn run(log: SigningLog, findings: OpenFindings, l1: &RollupBasics) -> Infallible {
+    pub(crate) async fn run(log: SigningLog, findings: OpenFindings, l1: &RollupBasics) -> ! {
         let (link, requests) = log.link(FINDINGS);
         let endpoints = BTreeSet::from_iter(l1.endpoints().into_iter().map(|endpoint| endpoint.url_redacted));
         let answering = answer(findings.clone(), endpoints.clone(), requests);
@@ -101,7 +100,7 @@ impl ProposalStopper {
         tokio::join!(stopper.compare_in_rounds(), answering).0
     }
 
-    async fn compare_in_rounds(mut self) -> Infallible {
+    async fn compare_in_rounds(mut self) -> ! {
         let mut changes = self.findings.0.subscribe();
         loop {
             if !self.keep_open_findings() {

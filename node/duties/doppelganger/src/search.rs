@@ -10,7 +10,6 @@ pub(crate) mod mock_chain;
 mod tests;
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,7 +88,7 @@ impl SignerSearch {
     }
 
     /// Fills every record and follows L1 with it, forever.
-    pub async fn run(self) -> Infallible {
+    pub async fn run(self) -> ! {
         let (mut rollups, mut running) = (self.rollups.subscribe(), FuturesUnordered::new());
         loop {
             let new: Vec<_> = rollups.borrow_and_update().iter().skip(running.len()).cloned().collect();

@@ -13,7 +13,6 @@ mod request;
 mod rollup;
 mod timeouts;
 
-use std::convert::Infallible;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -126,7 +125,7 @@ impl ClaimService {
     }
 
     /// Probes the leader, and exchanges what is known of the nodes with the other replicas.
-    pub async fn run(&self) -> Infallible {
+    pub async fn run(&self) -> ! {
         join(self.availability.keep_probing(), self.watch_nodes()).await.0
     }
 

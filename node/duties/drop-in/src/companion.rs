@@ -52,7 +52,6 @@ mod status_port;
 #[cfg(test)]
 mod tests;
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -173,7 +172,7 @@ impl Companion {
         }
     }
 
-    async fn accept_forever(&mut self) -> Infallible {
+    async fn accept_forever(&mut self) -> ! {
         loop {
             self.accept().await;
         }

@@ -4,7 +4,6 @@
 //! that had not heard an unhealthy node would at once grant the copy that a companion sends while the first replica waits.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -33,12 +32,12 @@ pub(crate) trait SharedRecord: Default + PartialEq + Serialize + DeserializeOwne
 }
 
 /// Sends `record` to the other replicas when it changes, and merges theirs into it.
-pub(crate) async fn exchange<R: SharedRecord>(log: &SigningLog, record: &Mutex<R>) -> Infallible {
+pub(crate) async fn exchange<R: SharedRecord>(log: &SigningLog, record: &Mutex<R>) -> ! {
     let (link, requests) = log.link(R::SERVICE);
     tokio::join!(send(&link, record), receive(requests, record)).0
 }
 
-async fn send<R: SharedRecord>(link: &ServiceLink, record: &Mutex<R>) -> Infallible {
+async fn send<R: SharedRecord>(link: &ServiceLink, record: &Mutex<R>) -> ! {
     let (mut message, mut delivered) = (Bytes::new(), BTreeMap::<ReplicaId, Instant>::new());
     loop {
         runtime::sleep(SEND_INTERVAL).await;

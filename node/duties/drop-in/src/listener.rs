@@ -1,7 +1,6 @@
 //! A listening socket that can be closed and reopened, with limits on its authenticated and unauthenticated connections.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -148,7 +147,7 @@ impl AccessControl {
     }
 
     /// Reloads the secrets file and the login keys file every second, so that they can change without a restart.
-    pub(crate) async fn refresh_forever(self: &Arc<Self>, activity: &PortActivity) -> Infallible {
+    pub(crate) async fn refresh_forever(self: &Arc<Self>, activity: &PortActivity) -> ! {
         loop {
             sleep(SECRETS_RELOAD_INTERVAL).await;
             let access = Arc::clone(self);

@@ -3,7 +3,6 @@
 mod rotation;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
@@ -79,7 +78,7 @@ impl Fetch<'_> {
         self.hashes.iter().copied().filter(|hash| !pool.holds(*hash)).collect()
     }
 
-    async fn ask_replicas(&self) -> Infallible {
+    async fn ask_replicas(&self) -> ! {
         loop {
             self.shared.parts.mempool.hold_from_replicas(self.slot, self.missing()).await;
             sleep(REPLICA_REQUEST_INTERVAL).await;
@@ -88,7 +87,7 @@ impl Fetch<'_> {
 
     /// Requests the missing transactions from one peer after another. Concurrent requests ask for different transactions if more are
     /// missing than fit into one response.
-    async fn ask_peers(&self) -> Infallible {
+    async fn ask_peers(&self) -> ! {
         let (mut requests, mut positions) = (FuturesUnordered::new(), BTreeMap::new());
         loop {
             let (lacking, view) = (self.missing(), self.shared.parts.network.view().borrow().clone());

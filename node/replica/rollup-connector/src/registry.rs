@@ -1,7 +1,6 @@
 //! Follows the registry's canonical rollup. If the operator allows it, the leader admits the next rollup by itself.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 
 use alloy_primitives::Address;
 use ollin_consensus::{SetupPhase, SigningLog};
@@ -81,7 +80,7 @@ pub enum NotServed {
 
 impl RegistryFollower {
     /// Polls the registry forever, and at once when this replica becomes the leader.
-    pub async fn run(self) -> Infallible {
+    pub async fn run(self) -> ! {
         let (mut role, mut failed_polls, mut at_work) = (self.log.role(), 0_u32, BTreeMap::new());
         loop {
             let term = role.borrow().active_term();

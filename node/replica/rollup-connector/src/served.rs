@@ -1,6 +1,5 @@
 //! Keeps the list of served rollups equal to the signing log's, and rereads each rollup's vote contracts.
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
@@ -43,13 +42,13 @@ impl ServedRollupsUpdater {
     }
 
     /// Updates the list forever. `clock` tells whether L1 has been usable since the start.
-    pub async fn run(self, clock: HorizonUpdater) -> Infallible {
+    pub async fn run(self, clock: HorizonUpdater) -> ! {
         let follow_log = async {
             let mut applied = self.log.applied();
             loop {
                 self.append_new_rollups();
                 if applied.changed().await.is_err() {
-                    std::future::pending::<Infallible>().await;
+                    std::future::pending::<!>().await;
                 }
             }
         };
@@ -89,7 +88,7 @@ impl ServedRollupsUpdater {
     }
 
     /// Reads the vote contracts of all rollups whenever a node names an unknown one, but at most once in an L1 block's time.
-    async fn read_vote_contracts_on_request(&self, clock: &HorizonUpdater) -> Infallible {
+    async fn read_vote_contracts_on_request(&self, clock: &HorizonUpdater) -> ! {
         let block_time = Duration::from_secs(self.first.schedule().ethereum_slot_duration);
         let mut requests = self.wants_vote_contracts.subscribe();
         let mut read_at: Option<Instant> = None;

@@ -2,7 +2,6 @@
 //!
 //! Such a replica does not restart when L1 returns. All replicas would do so at the same moment, and nothing would be signed.
 
-use std::convert::Infallible;
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
@@ -52,7 +51,7 @@ impl RollupConnector {
 
     /// Records the parameters of each rollup whenever this replica leads and the log holds none or others. A replica without a
     /// signer port does not read the vote contracts, so it leaves those as they are recorded.
-    pub(crate) async fn keep_recorded(&self, log: &SigningLog, rollups: &ServedRollups) -> Infallible {
+    pub(crate) async fn keep_recorded(&self, log: &SigningLog, rollups: &ServedRollups) -> ! {
         loop {
             let is_leader = log.role().borrow().active_term().is_some();
             for rollup in rollups.all().into_iter().filter(|_| is_leader) {

@@ -6,7 +6,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 
 use alloy::primitives::{B256, Bytes, U256, keccak256};
 use anyhow::Result;
@@ -69,7 +68,7 @@ impl<'a> TestPair<'a> {
     }
 
     /// Plays every slot on both nodes, until L1 fails.
-    pub(super) async fn run(&self) -> Result<Infallible> {
+    pub(super) async fn run(&self) -> Result<!> {
         let (mut slot, mut running) = (self.site.clock.slot_now() + 2, FuturesUnordered::new());
         loop {
             tokio::select! {

@@ -4,7 +4,6 @@
 //! signers of each proposal that the record lacks. Only if the events explain the tip does the record cover the new blocks.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,7 +69,7 @@ enum UpdateOutcome {
 
 impl RecordFollower {
     /// Updates the record once a slot and on each request, forever.
-    pub(super) async fn run(rollup: Arc<SearchedRollup>, search: SignerSearch) -> Infallible {
+    pub(super) async fn run(rollup: Arc<SearchedRollup>, search: SignerSearch) -> ! {
         let mut ticker = rollup.l1.slot_ticker();
         let mut requests = rollup.requests.subscribe();
         let mut follower = Self {

@@ -1,6 +1,5 @@
 //! Decides whether this replica serves a request, refuses it for good, or leaves it to another replica.
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{DropIn, HoldError, HoldRefusal, LogError, NotReadyReason, RaftTimers, Refusal, runtime};
@@ -68,7 +67,7 @@ impl ReplicaAvailability {
     }
 
     /// Probes the connection to the leader in a loop, so that a failure is known before a node sends a request.
-    pub(super) async fn keep_probing(&self) -> Infallible {
+    pub(super) async fn keep_probing(&self) -> ! {
         loop {
             let Some(contact) = self.log.probe(runtime::now() + self.waits().request).await else {
                 runtime::sleep(PROBE_BACKOFF).await;

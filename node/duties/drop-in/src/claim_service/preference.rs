@@ -1,7 +1,6 @@
 //! Connects the preference for a healthy builder (`crate::standby`) to the requests of official nodes and to the status.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::future::join3;
@@ -115,7 +114,7 @@ impl ClaimService {
     }
 
     /// Exchanges the sightings and the events of nodes with the other replicas, and keeps the status and the metrics up to date.
-    pub(super) async fn watch_nodes(&self) -> Infallible {
+    pub(super) async fn watch_nodes(&self) -> ! {
         let report = async {
             loop {
                 self.activity.set_standby(self.judge_all_nodes());

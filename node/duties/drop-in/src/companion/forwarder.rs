@@ -1,6 +1,5 @@
 //! Holds the companion's clients for all replicas, and sends an official node's requests through them.
 
-use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -111,7 +110,7 @@ impl Forwarder {
         RequestRouter::order(&replicas.iter().map(|replica| &replica.rating).collect::<Vec<_>>())
     }
 
-    pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
+    pub(super) async fn probe_forever(&self, secrets: &Secrets) -> ! {
         let replicas = self.replicas();
         let mut probes: FuturesUnordered<_> =
             replicas.iter().map(|replica| join(replica.probe_forever(secrets), replica.check_path_forever(secrets))).collect();

@@ -1,6 +1,5 @@
 //! Follows the file that lists the replicas' hosts, so that a replica can be moved or replaced without a restart of any node.
 
-use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
@@ -39,7 +38,7 @@ impl HostsFile {
     }
 
     /// Probes the replicas, and gives `forwarder` each new valid list.
-    pub(super) async fn probe_and_follow(mut self, forwarder: &Forwarder, secrets: &Secrets) -> Infallible {
+    pub(super) async fn probe_and_follow(mut self, forwarder: &Forwarder, secrets: &Secrets) -> ! {
         loop {
             let replicas = tokio::select! {
                 never = forwarder.probe_forever(secrets) => match never {},

@@ -5,7 +5,6 @@
 
 mod state_lag;
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -48,7 +47,7 @@ enum NodeCallError {
     Failed,
 }
 
-pub(super) async fn watch_forever(url: Option<Url>, shared: &CompanionState) -> Infallible {
+pub(super) async fn watch_forever(url: Option<Url>, shared: &CompanionState) -> ! {
     let Some(mut watch) = url.and_then(NodeWatch::new) else { std::future::pending().await };
     let mut silent_polls = 1_u64..;
     loop {

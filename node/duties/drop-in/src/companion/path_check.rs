@@ -2,7 +2,6 @@
 //!
 //! The health probes are small and use old connections, whereas a slot's duties need many new ones. A failure is only reported.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,7 +27,7 @@ pub(super) struct PortFailures {
 }
 
 impl ReplicaClient {
-    pub(super) async fn check_path_forever(&self, secrets: &Secrets) -> Infallible {
+    pub(super) async fn check_path_forever(&self, secrets: &Secrets) -> ! {
         loop {
             sleep(CHECK_INTERVAL).await;
             let logins = secrets.logins();

@@ -2,7 +2,6 @@
 //!
 //! Like `router`, this module leaves the connections to its caller, so that the deterministic simulation runs this same code.
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::stream::FuturesUnordered;
@@ -26,7 +25,7 @@ pub async fn keep_probing<F: Future<Output = ProbeOutcome>>(
     rating: &Mutex<ReplicaRating>,
     mut probe: impl FnMut() -> F,
     mut observe: impl FnMut(&ProbeOutcome),
-) -> Infallible {
+) -> ! {
     let mut late_probes = FuturesUnordered::new();
     loop {
         let started = runtime::now();

@@ -1,6 +1,5 @@
 //! The companion's client for one replica, which holds the replica's address, connection pools and recent health.
 
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -99,7 +98,7 @@ impl ReplicaClient {
 
     /// Probes the replica once a second, with each secret in the companion's secrets file. A wrong port, certificate or secret is
     /// thus noticed before a duty depends on it.
-    pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
+    pub(super) async fn probe_forever(&self, secrets: &Secrets) -> ! {
         let passed = Notify::new();
         let probing = keep_probing(
             &self.rating,

@@ -1,6 +1,5 @@
 //! Serves the companion's `/status`, `/check` and `/metrics` endpoints.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -27,7 +26,7 @@ use crate::signer::{JSON, MAX_HEADER_BYTES, TEXT, response};
 pub(super) async fn serve(arrival: AcceptedConnection, shared: Arc<CompanionState>) {
     let AcceptedConnection { stream, peer, login_permit: mut guest } = arrival;
     let Some(()) = guest.await_first_byte(&stream).await else { return };
-    let service = service_fn(|request| async { Ok::<_, Infallible>(respond(request, &shared).await) });
+    let service = service_fn(|request| async { Ok::<_, !>(respond(request, &shared).await) });
     let serving = Builder::new().keep_alive(false).max_buf_size(MAX_HEADER_BYTES).serve_connection(TokioIo::new(stream), service);
     if let Some(Err(error)) = guest.run_step(serving).await {
         tracing::debug!(%peer, %error, "a connection of the status port has broken");

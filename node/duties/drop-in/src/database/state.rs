@@ -1,6 +1,5 @@
 //! The state that all connections to a replica's database port share.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,7 +28,7 @@ impl DatabaseState {
     }
 
     /// Reloads the schema file every second, so that a node can be upgraded without restarting a replica.
-    pub(crate) async fn refresh_forever(self: Arc<Self>, service: &SigningService, secrets: Option<&Secrets>) -> Infallible {
+    pub(crate) async fn refresh_forever(self: Arc<Self>, service: &SigningService, secrets: Option<&Secrets>) -> ! {
         loop {
             let (state, family) = (Arc::clone(&self), service.log.drop_in().family());
             if let Ok(Err(error)) = spawn_blocking(move || state.schemas.refresh(family)).await {

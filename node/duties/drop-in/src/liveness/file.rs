@@ -1,7 +1,6 @@
 //! Keeps a record about the nodes in a file. Otherwise a restart of all replicas would end the warning of a dead node, and would
 //! make every live node seem dead until its next periodic statement.
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -19,7 +18,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) async fn restore<R: SharedRecord + Clone + Send + 'static>(
     path: PathBuf,
     nodes: &Mutex<R>,
-) -> impl Future<Output = Infallible> {
+) -> impl Future<Output = !> {
     let source = path.clone();
     let saved = on_blocking_thread(move || load(&source)).await.unwrap_or_else(|error| {
         tracing::warn!(path = %path.display(), %error, "the list of official nodes cannot be read, and will be written anew");
@@ -29,7 +28,7 @@ pub(super) async fn restore<R: SharedRecord + Clone + Send + 'static>(
     keep_saving(path, nodes, saved)
 }
 
-async fn keep_saving<R: SharedRecord + Clone + Send + 'static>(path: PathBuf, nodes: &Mutex<R>, mut saved: R) -> Infallible {
+async fn keep_saving<R: SharedRecord + Clone + Send + 'static>(path: PathBuf, nodes: &Mutex<R>, mut saved: R) -> ! {
     loop {
         tokio::time::sleep(SAVE_INTERVAL).await;
         let current = nodes.lock().clone();

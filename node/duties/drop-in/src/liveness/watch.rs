@@ -1,7 +1,6 @@
 //! The task that finds silent nodes, and the attesters for which no live node may sign.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,7 +20,7 @@ const MAX_L1_LAG: Duration = Duration::from_secs(90);
 const JUDGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shares and stores the record of heard nodes, and publishes what follows from it.
-pub(crate) async fn watch_forever(service: &SigningService, access: &AccessControl) -> Infallible {
+pub(crate) async fn watch_forever(service: &SigningService, access: &AccessControl) -> ! {
     let judging = async {
         let mut outage = PortOutage { began: None, ended: Instant::now() };
         let mut were_closed = true;

@@ -5,7 +5,6 @@
 //! request. It restricts no login, so its login keys count as different. Nothing is known of its secrets.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::B256;
@@ -45,7 +44,7 @@ enum Restrictions {
 struct Differences(BTreeMap<ReplicaId, (Instant, Instant)>);
 
 /// Compares this replica's files with those of the others, and publishes the result in `activity`.
-pub(crate) async fn compare_forever(log: &SigningLog, access: &AccessControl, activity: &PortActivity) -> Infallible {
+pub(crate) async fn compare_forever(log: &SigningLog, access: &AccessControl, activity: &PortActivity) -> ! {
     let login_keys = || access.login_keys.as_ref().map(LoginKeys::fingerprint);
     let secrets = || access.secrets.as_ref().map(Secrets::fingerprint);
     tokio::select! {
@@ -59,7 +58,7 @@ async fn compare_file(
     service: Service,
     fingerprint: impl Fn() -> Option<B256>,
     publish: impl Fn(Vec<ReplicaId>),
-) -> Infallible {
+) -> ! {
     let own = || fingerprint().map_or(Restrictions::NoFile, Restrictions::File);
     let ((link, requests), differences) = (log.link(service), Mutex::new(Differences::default()));
     let record = |replica: ReplicaId, theirs: Option<Restrictions>| {

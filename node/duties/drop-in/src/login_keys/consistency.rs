@@ -2,7 +2,6 @@
 //! be found by a refused duty.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use alloy_primitives::Address;
@@ -33,7 +32,7 @@ pub enum LoginMismatch {
 }
 
 /// Publishes the mismatches forever. Does nothing without a login keys file.
-pub(crate) async fn check_forever(service: &SigningService, access: &AccessControl) -> Infallible {
+pub(crate) async fn check_forever(service: &SigningService, access: &AccessControl) -> ! {
     let Some((secrets, login_keys)) = access.secrets.as_ref().zip(access.login_keys.as_ref()) else {
         std::future::pending().await
     };

@@ -1,7 +1,6 @@
 //! The HTTP layer of the signer port, shared by replicas and companions. It handles TLS, checks the token or secret in the URL
 //! path, and enforces the request limits.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
@@ -93,7 +92,7 @@ pub(crate) async fn serve_http(arrival: AcceptedConnection, access: &AccessContr
         },
     };
     let connection = HttpConnection { peer, access, backend, known: SetOnce::new() };
-    let service = service_fn(|request| async { Ok::<_, Infallible>(connection.respond(request).await) });
+    let service = service_fn(|request| async { Ok::<_, !>(connection.respond(request).await) });
     let mut serving = pin!(Builder::new().max_buf_size(MAX_HEADER_BYTES).serve_connection(TokioIo::new(stream), service));
     let known = tokio::select! {
         _ = serving.as_mut() => return,
