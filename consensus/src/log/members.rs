@@ -141,7 +141,7 @@ impl SigningLog {
             }
             MembershipPlan::Voters { ref added, ref removed, .. } => {
                 let id = added.iter().chain(removed).next().copied().unwrap_or_default();
-                // openraft would add or remove a single voter in one entry. Earlier releases, which may run in the same cluster,
+                // openraft would add or remove a single voter in one entry. The safety rules
                 // were verified only with joint changes, so both entries are written here.
                 let [joint, target] = situation.joint_change(&plan);
                 let joint = self.append_membership(joint, set_by, deadline).await?;

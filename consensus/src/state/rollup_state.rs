@@ -27,7 +27,7 @@ pub(crate) struct RollupState {
 }
 
 /// The selector of one rollup in the replicated state. The first rollup has no address until the cluster is bound, and its
-/// commands keep the form that earlier releases can decode.
+/// commands name none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RollupKey {
     First,

@@ -78,7 +78,7 @@ impl StateBytesError {
 /// The serialized form of the replicated state, without the checksum header. From rules version 2 on, a snapshot appends the
 /// family of official nodes and the duties' holders to this struct. From version 4 on, it also appends the vote policy, and
 /// from version 5 on the holders' logins and the rollup's parameters. Version 6 appends the later rollups and the drained nodes,
-/// and version 7 the stops of proposals. Under earlier versions a snapshot omits these parts, so that earlier releases can still read it.
+/// and version 7 the stops of proposals. Under earlier versions a snapshot omits these parts.
 #[derive(Serialize, Deserialize)]
 struct SerializedState {
     /// The rules version. It comes first so that a binary that does not support it can stop before decoding the rest.

@@ -167,8 +167,7 @@ pub(crate) enum FrameResponse {
     Evidence(Result<(), CommandRejection>),
     Upgrade(Result<Upgraded, UpgradeRefusal>),
     Ready(InlineMessage),
-    /// The request may or may not have been carried out. A replica of the first release cannot decode this variant, but that is
-    /// harmless, because it treats an undecodable response as an unknown outcome too.
+    /// The request may or may not have been carried out.
     Unknown,
     Program(ReleaseInfo),
     Receipt(RelayReceipt),

@@ -1,5 +1,4 @@
-//! Embeds version 1 of three services (fitness reports, operator requests and drafts) inside frames, where the first release
-//! expects them.
+//! Embeds version 1 of three services (fitness reports, operator requests and drafts) inside frames.
 //!
 //! The signing log does not interpret these bytes. All other services, and later versions of these three, are sent in envelopes.
 

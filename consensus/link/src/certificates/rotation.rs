@@ -56,7 +56,6 @@ pub fn add_authority(out: &Path) -> Result<(), CertificatesError> {
         write(&place_for_replaced(out, CA_KEY)?, SECRET, &read(out, CA_KEY)?)?;
     }
     let key = KeyPair::generate()?;
-    // The old authority comes first, because releases before 0.2.0 read only the first one.
     let both = format!("{}\n{}", read(out, CA)?.trim_end(), authority()?.self_signed(&key)?.pem());
     // If the command is interrupted between these two files, it can be repeated.
     replace(&out.join(CA_KEY), SECRET, &key.serialize_pem())?;

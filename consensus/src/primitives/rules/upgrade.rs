@@ -47,7 +47,7 @@ pub struct Upgraded {
 /// The reason why the rules version was not raised. Nothing was written to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum UpgradeRefusal {
-    /// The cluster is not created yet. Only a leader that runs the first release refuses for this reason.
+    /// The cluster is not created yet. No leader sends this, but its position is part of the frames.
     #[error("the cluster is not created: run `ollin cluster create` once")]
     Sealed,
     /// A membership change or another upgrade is in progress.

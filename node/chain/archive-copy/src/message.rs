@@ -11,7 +11,7 @@ use ollin_link::{Audience, Service};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// The service between replicas that carries a copy. A replica of an earlier release refuses its requests, and is not used.
+/// The service between replicas that carries a copy.
 pub const ARCHIVE_COPY: Service = Service { number: 6, version: 1, audience: Audience::FullMembers, queue: 16 };
 
 /// The maximum size of a response. It holds a piece of a file, or a list of 100,000 files, which is 6 TB of tables.

@@ -117,7 +117,7 @@ async fn ask_directly(link: &ServiceLink, replica: ReplicaId, timeout: Duration,
     request_time(replica, nonce, (timeout, pace), link.ask(replica, &TIME.encode(&nonce), timeout)).await
 }
 
-/// Asks `via` for the time of `replica`. A `via` of release 0.4.0 or earlier does not respond.
+/// Asks `via` for the time of `replica`.
 async fn ask_through(relay_link: &ServiceLink, via: ReplicaId, replica: ReplicaId, pace: Pace) -> Option<TimeResponse> {
     let nonce = runtime::random();
     request_time(

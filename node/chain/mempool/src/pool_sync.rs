@@ -144,7 +144,7 @@ async fn compare_with(mempool: &Mempool, replica: ReplicaId, tried: &mut BTreeSe
     let mut lacking: Vec<TxHash> = mempool.ask(replica, &PoolRequest::Pending).await.unwrap_or_default();
     lacking.truncate(MAX_PENDING);
     lacking.retain(|hash| !tried.contains(hash) && !mempool.pool().index.read().has_admitted(*hash));
-    // Mined transactions are filtered out, because a replica that runs an earlier release or is a block behind lists them too.
+    // Mined transactions are filtered out, because a replica that is a block behind lists them too.
     let split = move |pool: &Pool| {
         let (mut mined, mut unknown) = (Vec::new(), Vec::new());
         for hash in lacking {

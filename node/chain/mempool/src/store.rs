@@ -18,7 +18,7 @@ const FORMAT: u8 = 1;
 const BINDING_KEY: &[u8] = b"0";
 const BODY_PREFIX: u8 = b'b';
 const ENTRY_PREFIX: u8 = b'e';
-/// The key prefix for the metadata of a transaction that is held for a proposed block. Earlier releases ignore these records.
+/// The key prefix for the metadata of a transaction that is held for a proposed block.
 const HELD_PREFIX: u8 = b'h';
 
 /// The setting under which a pool is filled.

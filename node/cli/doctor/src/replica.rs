@@ -29,7 +29,7 @@ impl RawClusterStatus {
         self.list("/members").is_empty() || self.list("/members").iter().any(|member| member["id"] == id.get())
     }
 
-    /// Returns the rollups that the cluster serves. The list is empty before its creation, and in the status of an older release.
+    /// Returns the rollups that the cluster serves. The list is empty before its creation.
     pub(crate) fn rollups(&self) -> Vec<RollupSummary> {
         self.field("/rollups")
     }

@@ -7,7 +7,7 @@ use ollin_folder::Runtime;
 use ollin_folder::source::{AppliedFolder, ApplyHistory, Files, NODE_KEYS, WayBackRecord, env_file, sha256, text_of};
 use serde::{Deserialize, Serialize};
 
-/// The run that the hosts' records name during the way back. Release 0.6.0 then finds its folder stale, and applies nothing.
+/// The run that the hosts' records name during the way back. An older copy of the folder is then stale.
 pub const WAY_BACK_RUN: &str = "way-back";
 
 /// The hosts of the replicas that each node's companion reaches.

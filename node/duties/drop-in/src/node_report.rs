@@ -1,6 +1,6 @@
 //! The report that a companion reads from its node's public port, and the reasons why a node cannot work.
 //!
-//! A companion sends its report as a `SET` statement, which replicas of earlier releases accept and ignore.
+//! A companion sends its report as a `SET` statement.
 
 use alloy_primitives::Address;
 use ollin_l1::ExpectedTip;
@@ -24,8 +24,7 @@ pub(crate) struct NodeReport {
     pub(crate) needs_peers: bool,
 }
 
-/// The progress of a node's sync. It is encoded as a time, with zero for a stuck state. Replicas of 0.6.0 can therefore pass it on,
-/// and count such a node as unable too.
+/// The progress of a node's sync. It is encoded as a time, with zero for a stuck state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "u64", into = "u64")]
 pub(crate) enum NodeSync {

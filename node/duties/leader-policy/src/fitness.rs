@@ -65,15 +65,14 @@ pub struct HealthReport {
     /// The ages of the replica's recent hand-overs in milliseconds, newest first. There are at most
     /// [`HealthReport::MAX_HAND_OVERS`].
     pub hand_overs_ms: Vec<u64>,
-    /// The rules versions that the replica's binary supports. The field exists for replicas that still run Ollin's first release,
-    /// since no later release reads it.
+    /// The rules versions that the replica's binary supports. Nothing reads the field, but it is part of the message.
     pub rules: SupportedRules,
     /// The number of the replica's p2p peers, or `None` if p2p is off. It is not serialized with the other fields, but is sent
     /// after them in version 2 of the report message.
     #[serde(skip)]
     pub peers: Option<u16>,
     /// The milliseconds by which the replica's clock is ahead of the receiver's. The receiver measures it, so it is not sent. It
-    /// is `None` if the measurement has failed, as it does for releases up to 0.4.0.
+    /// is `None` if the measurement has failed.
     #[serde(skip)]
     pub clock_offset_ms: Option<i64>,
     /// The fault of the replica's network. The receiver derives it from all members' network reports, so it is not sent.

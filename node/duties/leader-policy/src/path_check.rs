@@ -77,7 +77,7 @@ impl PathChecker {
         join_all(running.into_iter().map(check)).await.into_iter().flatten().collect()
     }
 
-    /// Checks one path. Releases up to 0.4.0, which send no network report, refuse the request, and that counts as a response.
+    /// Checks one path. A refusal counts as a response.
     async fn works(&self, member: ReplicaId) -> bool {
         let message = vec![ECHO_SERVICE.version; MESSAGE_BYTES];
         match self.link.ask_on(None, member, &message, self.log.pace().extend(CHECK_TIMEOUT)).await {

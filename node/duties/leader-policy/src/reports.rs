@@ -219,7 +219,7 @@ impl HealthReports {
 }
 
 fn encode(report: &HealthReport, with_peers: bool) -> Bytes {
-    // Releases up to 0.4.0 know no network reports, and would otherwise hand leadership back to this replica.
+    // A replica that has missed the network report would otherwise hand leadership back to this one.
     let report = &HealthReport { can_grant: report.can_grant && report.network_problem.is_none(), ..report.clone() };
     if with_peers { REPORT_SERVICE_WITH_PEERS.encode(&(report, report.peers)) } else { REPORT_SERVICE.encode(report) }
 }

@@ -64,7 +64,7 @@ fn stops(finding: &Finding, key: Option<Address>) -> bool {
     // A doctor that has given no report has no code either.
     let Some(code) = &finding.code else { return finding.verdict == FindingVerdict::Fail };
     let Ok(diagnosis) = Diagnosis::deserialize(json!(code)) else { return false };
-    // The doctor of release 0.7.0 names no accounts.
+    // A finding that names no accounts concerns all.
     let concerns = |key: Address| finding.accounts.is_empty() || finding.accounts.contains(&key);
     diagnosis.stops_replica() || (diagnosis.stops_keys() && key.is_some_and(concerns))
 }

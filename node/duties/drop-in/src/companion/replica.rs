@@ -29,7 +29,7 @@ use crate::secrets::{Login, Secrets};
 
 /// The PostgreSQL message for the simple query `SELECT 1`, which the companion sends as a health probe.
 const DATABASE_PROBE: Bytes = Bytes::from_static(b"Q\0\0\0\x0dSELECT 1\0");
-/// The health probe of the signer port. Its parameter asks the replica to leave out the accounts, and older replicas ignore it.
+/// The health probe of the signer port. Its parameter asks the replica to leave out the accounts.
 const SIGNER_PROBE: Bytes = Bytes::from_static(br#"{"jsonrpc":"2.0","id":1,"method":"eth_accounts","params":["probe"]}"#);
 
 pub(super) struct ReplicaClient {

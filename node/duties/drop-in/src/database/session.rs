@@ -27,8 +27,7 @@ use crate::companion::AnswerKind;
 /// The maximum number of prepared statements per connection. Official nodes use only the unnamed statement.
 const MAX_PREPARED_STATEMENTS: usize = 64;
 const MAX_STATEMENT_NAME_BYTES: usize = 63;
-/// The SQLSTATE of the notice that tells a companion to pass a refusal on only if no other replica serves the statement. Companions
-/// up to 0.5.0 pass it on at once.
+/// The SQLSTATE of the notice that tells a companion to pass a refusal on only if no other replica serves the statement.
 pub(crate) const LOCAL_REFUSAL_NOTICE: &str = "01000";
 const NO_PORTAL: SqlError = SqlError::Protocol("nothing is bound to that portal");
 

@@ -1,8 +1,8 @@
 //! Compares the replicas' login keys files and secrets files. Each replica applies only its own, and a client may choose any
 //! replica.
 //!
-//! Only a replica with a file asks, and both sides learn the other's fingerprint. A replica of an earlier release refuses the
-//! request. It restricts no login, so its login keys count as different. Nothing is known of its secrets.
+//! Only a replica with a file asks, and both sides learn the other's fingerprint. If a replica refuses the request, its
+//! login keys count as different, and nothing is known of its secrets.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

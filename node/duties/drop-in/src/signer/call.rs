@@ -20,8 +20,7 @@ pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
 const NEEDS_SECRET: &str = "a transaction needs the node's secret, and the URL has only its token: sign through the companion";
 /// The JSON-RPC error code that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: i32 = -32002;
-/// The `data` of a JSON-RPC error that tells a companion to pass a refusal on only if no other replica signs. The value is the one
-/// that older companions know.
+/// The `data` of a JSON-RPC error that tells a companion to pass a refusal on only if no other replica signs.
 pub(crate) const LOCAL_REFUSAL: &str = "account_missing";
 
 #[derive(Debug, PartialEq, Eq)]

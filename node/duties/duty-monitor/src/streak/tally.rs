@@ -50,7 +50,7 @@ pub(crate) enum SecondOpinion {
     Everybody,
 }
 
-/// The tally of each replica that was asked, or `None` for a replica that gave none. A replica of an earlier release gives none.
+/// The tally of each replica that was asked, or `None` for a replica that gave none.
 pub(super) type Opinions = BTreeMap<ReplicaId, Option<SlotTally>>;
 
 impl SlotTally {

@@ -13,7 +13,7 @@ pub(crate) struct NetworkReport {
     pub(crate) failing_paths: BTreeSet<ReplicaId>,
     /// The members to which a check has passed in the last seconds.
     pub(crate) working_paths: BTreeSet<ReplicaId>,
-    /// The members that respond to this replica's small requests in time for an election. Release 0.5.0 lists slower ones too.
+    /// The members that respond to this replica's small requests in time for an election.
     pub(crate) timely: BTreeSet<ReplicaId>,
     /// True while this replica leads, and an entry is slow to commit. All replicas then check their paths.
     pub(crate) has_slow_entry: bool,
@@ -34,7 +34,7 @@ pub enum NetworkProblem {
     PathsFail,
 }
 
-/// The recent network reports of all members. A member of a release up to 0.4.0 has none.
+/// The recent network reports of all members.
 #[derive(Clone, Debug, Default)]
 pub struct NetworkView(pub(crate) BTreeMap<ReplicaId, NetworkReport>);
 
