@@ -210,14 +210,6 @@ impl SigningLog {
         self.first_rollup().duties_in_slot(slot)
     }
 
-    /// Adds a native attester, for which Ollin itself builds the payloads. None of its duties can be bound at or below `floor`.
-    ///
-    /// # Errors
-    /// [`CommandError`]. The guard rejects an attester that is already bound or was ever released.
-    pub async fn add_attester(&self, attester: Address, floor: Slot, deadline: Instant) -> Result<(), CommandError> {
-        self.command(GuardCommand::AddAttester { attester, usage: Usage::Native, floor }, deadline).await
-    }
-
     /// Releases an attester irrevocably after `last_slot`. The next user of its key may sign in later slots.
     ///
     /// # Errors

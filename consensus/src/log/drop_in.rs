@@ -124,16 +124,6 @@ impl DropIn {
         }
     }
 
-    /// Adds an attester that signs for official nodes, on all rollups. `floor` is its floor as a slot of the first rollup.
-    ///
-    /// # Errors
-    /// [`CreateError::DropIn`] if the log has not recorded a family of official nodes. As in [`SigningLog::add_attester`], the
-    /// guard also rejects an attester that is already bound or was ever released.
-    pub async fn add_attester(&self, attester: Address, floor: Slot, deadline: Instant) -> Result<(), CreateError> {
-        self.require_family()?;
-        Ok(self.log.command(ollin_guard::GuardCommand::AddAttester { attester, usage: Usage::DropIn, floor }, deadline).await?)
-    }
-
     /// Checks that this replica may answer official nodes from its own state.
     ///
     /// # Errors

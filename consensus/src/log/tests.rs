@@ -114,11 +114,11 @@ async fn a_new_cluster_refuses_new_claims_up_to_the_last_slot_of_an_imported_his
     cluster::claim_one(&leader, &attestation(21, 7)).await.unwrap();
     let late = leader.import_duties(cluster::binding(), &file, &BTreeSet::new()).await;
     assert!(matches!(late, Err(CreateError::Exists { .. })), "and never into an open log: {late:?}");
-    // An attester that is added later has its own floor. An attester that is already bound cannot be added again.
+    // An attester that is added later has its own floor, and one that is bound already keeps its own.
+    while upgrade::upgrade(&new).await.unwrap().version < crate::RulesVersion::ASSUMED {}
     let newcomer = alloy_primitives::Address::repeat_byte(0xa9);
-    leader.add_attester(newcomer, Slot::new(40), deadline()).await.unwrap();
-    let bound = leader.add_attester(attester, Slot::new(0), deadline()).await;
-    assert!(matches!(bound, Err(CommandError::Refused(_))), "{bound:?}");
+    let added = leader.add_attesters(&[newcomer, attester].into(), Usage::Native, Slot::new(40), deadline()).await;
+    assert_eq!(added.unwrap(), [newcomer].into());
     for (slot, granted) in [(40, false), (41, true)] {
         let payload = attestation(slot, 1);
         let duties = vec![Duty { attester: newcomer, ..duty_of(&payload) }];

@@ -5,7 +5,8 @@ use ollin_guard::{CommandRejection, ForeignSignature, Sighting};
 use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::L1BlockNumber;
 
-use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
+use super::cluster::{attestation, claim_one, duty_of, until};
+use super::upgrade::under_todays_rules;
 use super::*;
 use crate::primitives::seen_signature::SeenSignature;
 use crate::state::audit::AuditEvent;
@@ -37,10 +38,10 @@ async fn claim_for(log: &SigningLog, attester: Address, slot: u64) -> Result<cra
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_foreign_signature_freezes_its_attester_on_all_replicas_until_it_is_unfrozen() {
-    let cluster = Cluster::created().await;
+    let cluster = under_todays_rules().await;
     let leader = cluster.leader().await;
     let (seen, Duty { attester, .. }) = signed(&attestation(20, 2));
-    leader.add_attester(attester, Slot::new(FLOOR), Instant::now() + SECOND * 5).await.unwrap();
+    leader.add_attesters(&[attester].into(), Usage::Native, Slot::new(FLOOR), Instant::now() + SECOND * 5).await.unwrap();
     claim_for(&leader, attester, 10).await.unwrap();
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();
     until(|| follower.attesters().iter().any(|(known, _)| *known == attester)).await;
@@ -73,10 +74,10 @@ async fn a_foreign_signature_freezes_its_attester_on_all_replicas_until_it_is_un
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_leader_rejects_a_foreign_signature_report_for_a_root_the_cluster_bound() {
-    let cluster = Cluster::created().await;
+    let cluster = under_todays_rules().await;
     let leader = cluster.leader().await;
     let (seen, duty) = signed(&attestation(20, 1));
-    leader.add_attester(duty.attester, Slot::new(FLOOR), Instant::now() + SECOND * 5).await.unwrap();
+    leader.add_attesters(&[duty.attester].into(), Usage::Native, Slot::new(FLOOR), Instant::now() + SECOND * 5).await.unwrap();
     claim_for(&leader, duty.attester, 20).await.unwrap();
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();
     let before = last_index(&leader);
@@ -98,11 +99,11 @@ async fn the_leader_rejects_a_foreign_signature_report_for_a_root_the_cluster_bo
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_leader_reports_that_it_cannot_grant_when_all_attesters_are_frozen_or_released() {
-    let cluster = Cluster::created().await;
+    let cluster = under_todays_rules().await;
     let leader = cluster.leader().await;
     let (seen, Duty { attester, .. }) = signed(&attestation(20, 2));
     let deadline = Instant::now() + SECOND * 10;
-    leader.add_attester(attester, Slot::new(FLOOR), deadline).await.unwrap();
+    leader.add_attesters(&[attester].into(), Usage::Native, Slot::new(FLOOR), deadline).await.unwrap();
     for other in cluster::binding().attesters.into_keys() {
         leader.release_attester(other, Slot::new(FLOOR), deadline).await.unwrap();
     }
@@ -119,7 +120,7 @@ async fn a_gossiped_foreign_signature_freezes_its_attester() {
     let (duty, root) = (duty_of(&payload), payload.signing_root());
     let signature = crate::log::signature::tests::signed(&root, 1);
     let evidence = ForeignSignature { duty, root, seen: Sighting::Gossip };
-    let cluster = super::upgrade::under_todays_rules().await;
+    let cluster = under_todays_rules().await;
     let leader = cluster.leader().await;
     leader.report_signature(SeenSignature::verified(evidence, signature).unwrap()).await.unwrap();
     for log in cluster.logs() {

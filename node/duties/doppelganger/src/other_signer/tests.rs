@@ -64,9 +64,9 @@ impl WatchedCluster {
         log.set_slot_horizon(Slot::new(100));
         let mut role = log.role();
         tokio::time::timeout_at(deadline().into(), role.wait_for(|role| role.active_term().is_some())).await.unwrap().unwrap();
-        log.upgrade().await.unwrap();
+        while log.upgrade().await.unwrap().version < RulesVersion::ROLLUPS {}
         log.drop_in().declare_family(Family::V5).await.unwrap();
-        log.drop_in().add_attester(attester, Slot::new(floor), deadline()).await.unwrap();
+        log.add_attesters(&[attester].into(), ollin_consensus::Usage::DropIn, Slot::new(floor), deadline()).await.unwrap();
         Self { recording, attester, log, _directory: directory }
     }
 

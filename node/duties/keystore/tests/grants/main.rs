@@ -401,9 +401,9 @@ async fn a_request_to_an_unresponsive_remote_signer_times_out_with_a_transient_e
 async fn a_remote_signature_of_typed_data_is_accepted_only_for_the_granted_root() {
     let (world, signer, attester) = (KeystoreFixture::created().await, VaryingSigner::start(KEY_1).await, PUBLISHER);
     let log = world.log.drop_in();
-    world.log.upgrade().await.unwrap();
+    while world.log.upgrade().await.unwrap().version < ollin_consensus::RulesVersion::ROLLUPS {}
     log.declare_family(Family::V5).await.unwrap();
-    log.add_attester(attester, Slot::new(5), deadline()).await.unwrap();
+    world.log.add_attesters(&[attester].into(), ollin_consensus::Usage::DropIn, Slot::new(5), deadline()).await.unwrap();
     let validators = json!([{"attester": {"address": attester, "remoteSignerUrl": signer.url}, "publisher": [KEY_0]}]);
     let path = world.directory.path().join("keystore.json");
     fs::write(&path, json!({"schemaVersion": 2, "feeRecipient": B256::ZERO, "validators": validators}).to_string()).unwrap();
