@@ -35,3 +35,42 @@ fn old_rules(version: RulesVersion, members: &[MemberView]) -> Option<StatusWarn
         message: format!("version {version} of the rules is in force, so {effect}: {remedy}"),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use ollin_consensus::{MemberKind, RaftId, ReleaseInfo, SupportedRules};
+    use ollin_protocol::units::ReplicaId;
+
+    use super::*;
+
+    /// Returns a member that has reported `version`, or nothing.
+    fn member(version: Option<&str>) -> MemberView {
+        MemberView {
+            id: ReplicaId::new(2),
+            raft_id: RaftId::new(2),
+            kind: MemberKind::Full,
+            address: String::new(),
+            voter: true,
+            lag: None,
+            program: version.map(|version| ReleaseInfo { version: Some(version.to_owned()), rules: SupportedRules::RELEASED }),
+            last_heard: None,
+            last_answer: None,
+            round_trip: None,
+            stored: None,
+        }
+    }
+
+    #[test]
+    fn a_member_from_before_the_previous_release_is_named() {
+        assert!(old_member(&member(Some("0.7.0"))).unwrap().message.starts_with("replica 2 has release 0.7.0"));
+        assert_eq!([Some("0.8.0"), None].map(|version| old_member(&member(version))), [None, None]);
+    }
+
+    #[test]
+    fn old_rules_are_named_if_they_limit_the_cluster_or_can_be_raised() {
+        let versions = [RulesVersion::LOGINS_AND_TIME, RulesVersion::ASSUMED, SupportedRules::RELEASED.newest()];
+        let warns_beside = |other| versions.map(|rules| old_rules(rules, &[member(Some("0.9.0")), member(other)]).is_some());
+        assert_eq!(warns_beside(Some("0.9.0")), [true, true, false]);
+        assert_eq!(warns_beside(None), [true, false, false]);
+    }
+}
