@@ -24,7 +24,7 @@ use crate::fixture::{REPLICAS, UnpackedFixture};
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The horizon that the test sets on each replica. It is far beyond every slot in the fixture, so no claim is refused as too
 /// early.
-const HORIZON: Slot = Slot::new(1_000_000);
+pub(crate) const HORIZON: Slot = Slot::new(1_000_000);
 
 pub(crate) struct LoopbackCluster {
     pub(crate) logs: Vec<SigningLog>,

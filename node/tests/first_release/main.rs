@@ -1,13 +1,14 @@
 //! Tests that this program opens the stores that three replicas of the first release wrote, finds all their data, and continues
 //! from them.
 //!
-//! The module `later_releases` does the same with the stores of later versions. `fixtures/README.md` describes what
+//! The modules `later_releases` and `drop_in` do the same with the stores of later versions. `fixtures/README.md` describes what
 //! each cluster had done.
 
 #![allow(clippy::disallowed_methods, reason = "tests read their own files")]
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
 mod cluster;
+mod drop_in;
 mod fixture;
 mod l1;
 mod later_releases;

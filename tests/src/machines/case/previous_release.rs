@@ -62,8 +62,12 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
         keystore["validators"][0]["coinbase"] = json!(Address::repeat_byte(0x55));
         node.write_keystore("key2.json", &keystore)?;
     }
-    site.restart_nodes().await?;
-    site.move_to_ollin().await?;
+    if site.folder.desk.run("ollin --version").await?.contains("0.6.0") {
+        move_as_release_6(site).await?;
+    } else {
+        site.restart_nodes().await?;
+        site.move_to_ollin().await?;
+    }
     let before = site.restart_nodes().await?;
     let version = site.folder.run("ollin status --json").await?.json["version"].take();
     upgrade_desk(site).await?;
@@ -79,7 +83,9 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
         for host in &site.hosts {
             host.run("systemctl stop ollin").await?;
         }
-        site.folder.apply("--start-stopped").await?;
+        if site.folder.apply("--start-stopped").await?.text.contains("apply again") {
+            site.folder.apply("").await?;
+        }
         site.folder.run("ollin cluster upgrade --all").await?;
         site.restart_in_turn().await
     })
@@ -91,6 +97,20 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
     site.wait_for_signatures(&delegated).await?;
     site.folder.doctor().await?;
     site.ensure_working().await
+}
+
+/// Follows the set-up of 0.6.0, which takes all nodes' keystores from one folder, and leaves the nodes' units to the operator.
+async fn move_as_release_6(site: &OperatorSite) -> Result<()> {
+    for machine in site.nodes.iter().map(|node| &node.machine) {
+        machine.run("install -d -o aztec -g aztec /etc/ollin-node").await?;
+        machine.run("echo EnvironmentFile=-/etc/ollin-node/node.env >> /etc/systemd/system/aztec.service").await?;
+        let host = machine.name;
+        let copy = format!("for n in 1 2; do scp {host}:/var/lib/keystore/key$n.json old-keys/{host}-key$n.json; done");
+        site.folder.run(&format!("mkdir -p old-keys; {copy}")).await?;
+    }
+    site.restart_nodes().await?;
+    site.init("--keystore old-keys").await?;
+    site.finish_move().await
 }
 
 /// Installs this release on the operator's machine, and makes it the site's package.

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::machines::OperatorSite;
 use crate::machines::site::seen_from_machines;
@@ -11,8 +11,7 @@ use crate::network::run;
 use crate::program::program;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/fixtures");
-/// Each archive, with the stage of its way back.
-const RECORDINGS: [(&str, Option<&str>); 1] = [("folder-0.8.0", None)];
+const FOLDERS: [&str; 3] = ["folder-0.6.0", "folder-0.7.0", "folder-0.8.0"];
 /// The kinds of change that an upgrade may bring. All others concern keys, logins or rewards.
 const HARMLESS_CHANGES: [&str; 3] = ["release", "setting", "companion_setting"];
 
@@ -23,16 +22,22 @@ pub(super) async fn plan_the_upgrade(site: &OperatorSite) -> Result<()> {
         node.machine.run("systemctl stop aztec").await?;
     }
     let package = site.shared.package("next", [std::fs::read(program("ollin")?)?, vec![0]].concat())?;
-    for (name, way_back) in RECORDINGS {
+    for name in FOLDERS {
         unpack(site, name).await?;
         site.folder.set("release", &package)?;
         site.folder.set("settings.ETHEREUM_HOSTS", &seen_from_machines(site.chain.l1_info().rpc_url.as_str()))?;
         let plan = site.folder.apply("--start-stopped --dry-run --json").await.context(name)?.json;
         ensure_only_upgrades(&plan).context(name)?;
-        let stage = site.folder.try_run("ollin status --json").await?.json["way_back"]["stage"].take();
-        ensure!(stage == json!(way_back), "the way back of {name} has the stage {stage}");
     }
-    Ok(())
+    // This way back has released the keys, so its replicas must stay stopped.
+    unpack(site, "way-back-0.7.0").await?;
+    site.folder.set("release", &package)?;
+    site.folder.set("settings.ETHEREUM_HOSTS", &seen_from_machines(site.chain.l1_info().rpc_url.as_str()))?;
+    site.folder.apply_is_refused("--start-stopped", "moved_back").await?;
+    site.folder
+        .run_with_code("ollin status", 1)
+        .await?
+        .ensure_mentions(&["has ended the cluster's signing, and the nodes lack their files"])
 }
 
 async fn unpack(site: &OperatorSite, name: &str) -> Result<()> {
