@@ -25,6 +25,7 @@ mod permission;
 #[cfg(test)]
 mod samples;
 mod server;
+mod sign;
 mod validation;
 
 pub(crate) use client::{CertificateReportError, Responder, TransportCallError, TransportClient, request_certificate_report};
@@ -42,3 +43,4 @@ pub use link::{LinkError, ServiceLink};
 pub(crate) use network::RaftClientFactory;
 pub(crate) use peers::{LocalProcess, TransportState};
 pub(crate) use server::{ForwardedRequest, ForwardedResponder, FrameServer, FrameServerParts};
+pub use sign::MemberSign;

@@ -15,7 +15,7 @@ use crate::primitives::role::{LogIndex, Term};
 use crate::primitives::rules::{RulesVersion, SupportedRules};
 use crate::raft::Raft;
 use crate::recovery::RecoveryStatus;
-use crate::transport::TransportState;
+use crate::transport::{MemberSign, TransportState};
 
 /// One replica's view of the cluster at one moment. It contains no secrets and none of our signing roots.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,6 +85,8 @@ pub struct MemberView {
     /// The time since the member last responded to a request sent to its address. It is `None` for this replica itself, and
     /// before the first response.
     pub last_answer: Option<Duration>,
+    /// The state that a recent request to the member has shown. It is `None` for this replica itself, and for a silent member.
+    pub sign: Option<MemberSign>,
     /// The median round-trip time of small messages to the member.
     pub round_trip: Option<Duration>,
     /// The index of the last entry on the member's disk, as reported by the member.
@@ -110,6 +112,7 @@ impl MemberView {
                 program: shared.program(id),
                 last_heard: shared.last_heard(id).filter(|_| id != shared.me.raft_id),
                 last_answer: shared.contacts.last_answer(id),
+                sign: shared.contacts.recent_sign(id).filter(|_| id != shared.me.raft_id),
                 round_trip: shared.contacts.round_trip(id),
                 stored: shared
                     .recovery

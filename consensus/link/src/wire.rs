@@ -94,6 +94,9 @@ pub enum WireError {
     /// No connection could be made, so the request was not sent.
     #[error("cannot be reached: {reason}")]
     Unreachable { reason: String },
+    /// The member's host has refused the connection, so the request was not sent. Usually nothing listens at that port.
+    #[error("cannot be reached: {reason}")]
+    PortClosed { reason: String },
     /// The connection broke or the response was unusable. The request may still have arrived.
     #[error("gave no usable answer: {reason}")]
     Broken { reason: String },

@@ -68,8 +68,9 @@ pub(crate) enum AdmissionDecision {
 pub enum AdmissionRefusal {
     /// The replica was already active under its Raft id, but with another store, whose votes and entries are now lost.
     #[error(
-        "the store of replica {replica} is empty, but it has taken part as {id}: its earlier votes and log entries are lost. Bring it \
-         back under a new Raft id: `ollin cluster heal {replica}` on any other replica; this one then joins by itself"
+        "the store of replica {replica} is empty, but it has taken part as {id}: if its data directory is only unmounted or \
+         swapped, stop the replica and put that directory back. Otherwise its votes and log entries are lost: run \
+         `ollin cluster heal {replica}` on another replica, and this one joins by itself"
     )]
     Wiped {
         replica: ReplicaId,

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use super::frame::{FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame};
 use super::peers::TransportState;
+use super::sign::MemberSign;
 use super::validation;
 use crate::membership::Member;
 use crate::primitives::checksummed;
@@ -155,8 +156,12 @@ impl TransportClient {
         let name = member.name;
         let outgoing = WireRequest { name, address: member.address, fingerprint: member.fingerprint, lane, route, frame };
         let boot_before = self.shared.recovery.current_boot(to);
-        let answer = self.wire.carry_with_address(outgoing).await.map_err(|error| match error {
-            WireError::Unreachable { reason } => {
+        let answer = self.wire.carry_with_address(outgoing).await;
+        if let Err(WireError::PortClosed { .. }) = answer {
+            self.shared.contacts.note_sign(to, MemberSign::PortClosed);
+        }
+        let answer = answer.map_err(|error| match error {
+            WireError::Unreachable { reason } | WireError::PortClosed { reason } => {
                 if self.shared.contacts.note_unreachable(to) {
                     self.shared.pace.refresh();
                 }
@@ -196,6 +201,9 @@ impl TransportClient {
     ) -> Result<(Responder, FrameResponse), TransportCallError> {
         let (shared, callee) = (&self.shared, MemberLabel::Member(name));
         let sender = frame.sender();
+        if let Some(sign) = MemberSign::of(&frame, name) {
+            shared.contacts.note_sign(to, sign);
+        }
         let is_theirs = (frame.cluster, frame.from, frame.to) == (shared.me.cluster, to, shared.me.raft_id);
         if is_theirs {
             // Ignore the demands of a halted or diverged replica. It can no longer learn that they were settled, and nothing
@@ -272,7 +280,7 @@ pub(crate) async fn request_certificate_report(
     let outgoing = WireRequest { name, address, fingerprint, lane, route, frame };
     let late = |_| CertificateReportError::Silent { reason: format!("no answer within {} ms", wait.as_millis()) };
     let answer = timeout(wait, wire.carry(outgoing)).await.map_err(late)?.map_err(|error| match error {
-        WireError::Unreachable { reason } => CertificateReportError::Silent { reason },
+        WireError::Unreachable { reason } | WireError::PortClosed { reason } => CertificateReportError::Silent { reason },
         WireError::Broken { reason } => CertificateReportError::Unreadable { reason },
     })?;
     checksummed::decode(&answer).map_err(|error| CertificateReportError::Unreadable { reason: error.to_string() })

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::sign::MemberSign;
 use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::primitives::release_info::ReleaseInfo;
 use crate::primitives::sample::Samples;
@@ -36,6 +37,7 @@ struct Contact {
     is_unreachable: bool,
     /// True if the member's last answer showed that it takes no part in Raft, as during its recovery.
     is_passive: bool,
+    sign: Option<(Instant, MemberSign)>,
     appended: Option<Instant>,
     /// The time since which relayed requests of each kind have waited without a result, up to the deadline of the latest one.
     unanswered_relays: BTreeMap<RelayKind, Range<Instant>>,
@@ -58,6 +60,16 @@ impl Contacts {
 
     pub(super) fn note_takes_part(&self, member: RaftId, takes_part: bool) {
         self.0.lock().entry(member).or_default().is_passive = !takes_part;
+    }
+
+    pub(super) fn note_sign(&self, member: RaftId, sign: MemberSign) {
+        self.0.lock().entry(member).or_default().sign = Some((runtime::now(), sign));
+    }
+
+    /// Returns what a recent request to `member` has shown.
+    pub(crate) fn recent_sign(&self, member: RaftId) -> Option<MemberSign> {
+        let (at, sign) = self.0.lock().get(&member)?.sign.clone()?;
+        (runtime::elapsed(at) < MemberView::SILENCE_TIMEOUT).then_some(sign)
     }
 
     /// Records that no connection to `member` could be opened, and returns true if that is news.

@@ -33,8 +33,8 @@ struct Greeter {
     connected: Mutex<BTreeSet<RaftId>>,
 }
 
-/// Sends `Hello` to all other members at a fixed interval, until `stop` is cancelled or this replica halts. The other replicas
-/// then see a halted replica as silent. A round does not wait for the answers to earlier ones.
+/// Sends `Hello` to all other members at a fixed interval, until `stop` is cancelled or this replica halts. A
+/// round does not wait for the answers to earlier ones.
 pub(crate) async fn greet(client: TransportClient, shared: TransportState, stop: CancellationToken) {
     let greeter = Greeter { client, shared, connected: Mutex::default() };
     let Greeter { client, shared, .. } = &greeter;

@@ -115,7 +115,7 @@ impl ServiceLink {
 impl From<WireError> for LinkError {
     fn from(error: WireError) -> Self {
         match error {
-            WireError::Unreachable { reason } => Self::Unreachable { reason },
+            WireError::Unreachable { reason } | WireError::PortClosed { reason } => Self::Unreachable { reason },
             WireError::Broken { reason } => Self::Unknown { reason },
         }
     }

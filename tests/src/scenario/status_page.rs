@@ -55,7 +55,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     // Switch to the new leader's page, because the leader knows which replicas are unreachable and how far each lags.
     let leader_url = world.replica(successor).public().url().to_owned();
     browser.open(&format!("{leader_url}/cluster")).await?;
-    let silent = format!("replica {leader} does not answer: start it");
+    let silent = format!("replica {leader} does not answer, and nothing listens at its address: start it");
     let has_reason = |page: &Value| page["warnings"].as_str().is_some_and(|reasons| reasons.contains(&silent));
     let told = || async { page(&browser).await.filter(|page| page["health"] == "degraded" && has_reason(page)) };
     outcome

@@ -1,6 +1,8 @@
 //! Sends requests to other replicas, keeping one connection open for each member and lane.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,35 +118,33 @@ impl Dialer {
             *held = dialled.as_ref().ok().cloned();
             dialled
         });
-        let dialled = dialled.await.unwrap_or_else(|error| Err(error.to_string()));
-        dialled.map_err(|reason| WireError::Unreachable { reason })
+        dialled.await.unwrap_or_else(|error| Err(unreachable(error)))
     }
 
-    async fn dial(&self, target: DialTarget) -> Result<PooledConnection, String> {
-        let text = |error: &dyn std::error::Error| error.to_string();
+    async fn dial(&self, target: DialTarget) -> Result<PooledConnection, WireError> {
         let replica = target.name;
-        let config = self.inner.tls.client(target.fingerprint).map_err(|error| text(&error))?;
-        let name = ServerName::try_from(server_name(replica)).map_err(|error| text(&error))?;
-        let (host, port) = host_and_port(&target.address).ok_or("the address is not HOST:PORT")?;
+        let config = self.inner.tls.client(target.fingerprint).map_err(unreachable)?;
+        let name = ServerName::try_from(server_name(replica)).map_err(unreachable)?;
+        let (host, port) = host_and_port(&target.address).ok_or_else(|| unreachable("the address is not HOST:PORT"))?;
         let connect = async {
-            let resolved = NameCache::system().resolve(host, port).await.map_err(|error| text(&error))?;
+            let resolved = NameCache::system().resolve(host, port).await.map_err(unreachable)?;
             let stream = tokio::select! {
-                connected = ollin_tcp::connect(&resolved.addresses[..]) => connected.map_err(|error| text(&error))?,
-                () = until_moved(host, port, &resolved.addresses) => return Err("its name has another address now".to_owned()),
+                connected = ollin_tcp::connect(&resolved.addresses[..]) => connected.map_err(not_connected)?,
+                () = until_moved(host, port, &resolved.addresses) => return Err(unreachable("its name has another address now")),
             };
             Ok((resolved, stream))
         };
-        let late = |_| "no handshake in time".to_owned();
+        let late = |_| unreachable("no handshake in time");
         let (resolved, stream) = timeout(CONNECT_TIMEOUT, connect).await.map_err(late)??;
-        let remembered = resolved.remembered(stream.peer_addr().map_err(|error| text(&error))?.ip());
-        stream.set_nodelay(true).map_err(|error| text(&error))?;
+        let remembered = resolved.remembered(stream.peer_addr().map_err(unreachable)?.ip());
+        stream.set_nodelay(true).map_err(unreachable)?;
         let (connected_at, handshake) = (Instant::now(), TlsConnector::from(Arc::new(config)).connect(name, stream));
-        let tls = timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(late)?.map_err(|error| text(&error))?;
+        let tls = timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(late)?.map_err(unreachable)?;
         let ping_timeout = PING_TIMEOUT + MAX_PING_EXTENSION.min(connected_at.elapsed() * HANDSHAKES_PER_PING);
         let mut builder = Builder::new(TokioExecutor::new());
         builder.timer(TokioTimer::new()).initial_stream_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
         builder.keep_alive_interval(PING_INTERVAL).keep_alive_timeout(ping_timeout).keep_alive_while_idle(true);
-        let (send, connection) = builder.handshake(TokioIo::new(tls)).await.map_err(|error| text(&error))?;
+        let (send, connection) = builder.handshake(TokioIo::new(tls)).await.map_err(unreachable)?;
         // The task ends when the connection closes, which happens once the last request sender is dropped.
         tokio::spawn(async move {
             if let Err(error) = connection.await {
@@ -152,6 +152,18 @@ impl Dialer {
             }
         });
         Ok(PooledConnection { target, remembered, send })
+    }
+}
+
+fn unreachable(reason: impl Display) -> WireError {
+    WireError::Unreachable { reason: reason.to_string() }
+}
+
+fn not_connected(error: io::Error) -> WireError {
+    if error.kind() == io::ErrorKind::ConnectionRefused {
+        WireError::PortClosed { reason: error.to_string() }
+    } else {
+        unreachable(error)
     }
 }
 

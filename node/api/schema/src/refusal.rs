@@ -26,6 +26,8 @@ impl CommandRefused {
 pub enum RefusalExit {
     /// The command has failed, or its outcome is unknown.
     Failed,
+    /// The command line is invalid.
+    Usage,
     /// The command has changed nothing.
     Refused,
     /// The command has stopped waiting. Its completed steps stay in effect, and it can be run again.
@@ -37,6 +39,7 @@ impl RefusalExit {
     pub const fn code(self) -> u8 {
         match self {
             Self::Failed => 1,
+            Self::Usage => 2,
             Self::Refused => 3,
             Self::TimedOut => 4,
         }

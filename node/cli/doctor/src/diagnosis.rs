@@ -145,13 +145,16 @@ diagnoses! {
     "replica" {
         Warn NotRunning: "start it; if it ends by itself, the last lines of its log say why",
         Fail NotCreated: "when all replicas run, `ollin cluster migrate` for official nodes, or else `ollin cluster create`",
-        Fail NoQuorum: "start a majority of the replicas, and let them reach each other",
         Fail Hindered: "do what the line says; docs/trouble.md explains each warning",
         Warn ReplicaWarns: "see `ollin status`; docs/trouble.md explains each warning",
         Note AdminKeyUnusable: "give this replica's admin key with --api-key-file, to see the details of all warnings",
         Note SaferSetup: "do what the line says; docs/trouble.md#warnings explains this advice",
-        Warn MemberSilent: "run `ollin doctor` on that replica's host",
         Fail NotSynced: "wait if its checkpoint number rises; if not, fix the L1 and blob problems above",
+    }
+    "cluster" {
+        Fail NoQuorum: "do what the line says; docs/trouble.md#no-quorum explains each cause",
+        Fail TakesNoPart: "do what the line says; docs/trouble.md explains a halt, and the wait after a power cut",
+        Warn MemberSilent: "do what the line says; docs/trouble.md#a-replica-is-down explains each cause",
     }
     "versions" {
         Warn VersionsDiffer: "run one release everywhere: restart the replicas with it, one at a time",

@@ -8,7 +8,8 @@
 //!    checks the certificates, the ports, p2p and the running replica's own status.
 //! 3. Each check adds a [`CheckResult`] to the [`DoctorReport`]. A line that reports a problem carries a [`Diagnosis`], which
 //!    determines its severity and its fix.
-//! 4. [`run`] prints the report, and derives the exit code from the most severe line.
+//! 4. If members take no part, the diagnosis of that outage goes first, and the lines that only follow from it are left out.
+//! 5. [`run`] prints the report, and derives the exit code from the most severe line.
 //!
 //! Invariants:
 //!
@@ -30,6 +31,7 @@ mod disk;
 mod endpoint;
 mod history;
 mod keystore;
+mod outage;
 mod p2p;
 mod port;
 mod replica;
@@ -129,5 +131,6 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
         Some(status) => replica::examine(status, tips),
         None => vec![Diagnosis::NotRunning.with_message(format!("it does not answer at {}", port::local(settings.public)))],
     });
-    DoctorReport { lines }
+    let outages = status.as_ref().map(replica::RawClusterStatus::outages).unwrap_or_default();
+    DoctorReport { lines: outage::put_first(&outages, settings.replica, lines) }
 }

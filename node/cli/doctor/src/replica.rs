@@ -7,7 +7,7 @@ use ollin_client::{AdminClient, AdminKey};
 use ollin_l1::RollupStatus;
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::view::{
-    ClusterPhase, ClusterStatus, DoctorVerdict, MemberStatus, ReplicaFitness, RollupSummary, StatusWarning,
+    ClusterPhase, ClusterStatus, DoctorVerdict, MemberStatus, Outage, ReplicaFitness, RollupSummary, StatusWarning, WarningCode,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -38,6 +38,10 @@ impl RawClusterStatus {
         &self.0["p2p"]
     }
 
+    pub(crate) fn outages(&self) -> Vec<Outage> {
+        self.quorum_fields().outages()
+    }
+
     /// Returns a status that holds only the fields which decide on the quorum. They are read one by one, so that a value that only
     /// another release knows does not hide the rest.
     fn quorum_fields(&self) -> ClusterStatus {
@@ -53,8 +57,12 @@ impl RawClusterStatus {
             halted: self.field("/halted"),
             leader,
             members,
+            unreachable_members: self.field("/unreachable_members"),
+            warnings: self.list("/warnings").iter().filter_map(|warning| StatusWarning::deserialize(warning).ok()).collect(),
             ..ClusterStatus::default()
         };
+        status.replica.id = self.field("/replica/id");
+        status.replica.raft_id = self.field("/replica/raft_id");
         status.replica.role = self.field("/replica/role");
         status.replica.duty_state = self.field("/replica/duty_state");
         status.leadership.replicas = self.list("/leadership/replicas").iter().filter_map(report).collect();
@@ -101,26 +109,31 @@ async fn status_of(client: &AdminClient, id: ReplicaId) -> Option<RawClusterStat
     client.untyped_status().await.ok().filter(|status: &Value| status["replica"]["id"] == id.get()).map(RawClusterStatus)
 }
 
-/// Checks the replica's status for a leader, warnings, unreachable members, sync progress and version differences. `tips` holds
+/// Checks the replica's status for a leader, warnings, sync progress and version differences. `tips` holds
 /// the rollup's tips on L1, read before the status was fetched.
 pub(crate) fn examine(status: &RawClusterStatus, tips: Option<RollupStatus>) -> Vec<CheckResult> {
     let quorum = status.quorum_fields();
-    let mut lines = vec![check_leadership(&quorum)];
-    let warnings = status.list("/warnings").iter().filter_map(|warning| StatusWarning::deserialize(warning).ok());
-    lines.extend(warnings.filter_map(warning));
+    let mut lines = Vec::from_iter(check_leadership(&quorum));
+    let is_out_of_service = quorum.halted.is_some() || quorum.quorum_loss().is_some();
+    // The diagnosis names the wait after a reboot, and the reason why the ports are closed.
+    let has_outage = !quorum.outages().is_empty();
+    let is_diagnosed = |code: &WarningCode| {
+        has_outage && (*code == WarningCode::Recovering || (*code == WarningCode::PortsClosed && is_out_of_service))
+    };
+    lines.extend(quorum.warnings.iter().filter(|warning| !is_diagnosed(&warning.code)).filter_map(warning));
     let advice = status.list("/official_nodes/advice").iter().filter_map(|advice| advice["message"].as_str());
     lines.extend(advice.map(|message| Diagnosis::SaferSetup.with_message(message)));
-    lines.extend(quorum.silent_members().map(silent_member));
     lines.extend(tips.and_then(|tips| check_sync(&status.0, &tips)));
     lines.push(versions(status));
     lines
 }
 
-fn check_leadership(status: &ClusterStatus) -> CheckResult {
-    if let Some(reason) = &status.halted {
-        Diagnosis::Hindered.with_message(format!("halted: {reason}"))
+/// Returns the line about the leader, or `None` if the diagnosis of an outage takes its place.
+fn check_leadership(status: &ClusterStatus) -> Option<CheckResult> {
+    if status.halted.is_some() {
+        None
     } else if status.phase == ClusterPhase::Sealed {
-        Diagnosis::NotCreated.with_message("it runs, and the cluster is not created")
+        Some(Diagnosis::NotCreated.with_message("it runs, and the cluster is not created"))
     } else if let (Some(leader), None) = (status.leader, status.quorum_loss()) {
         let is_silent = status.silent_members().any(|member| member.id == leader);
         let state = if is_silent {
@@ -129,13 +142,13 @@ fn check_leadership(status: &ClusterStatus) -> CheckResult {
             format!("replica {leader} leads")
         };
         let pace = status.leadership.timers.slow_pace().map(|pace| format!("; its pace is {pace}")).unwrap_or_default();
-        CheckResult::ok("replica", format!("it runs, and {state}{pace}"))
+        Some(CheckResult::ok("replica", format!("it runs, and {state}{pace}")))
     } else {
-        Diagnosis::NoQuorum.with_message("it knows no leader that a majority follows")
+        None
     }
 }
 
-fn warning(StatusWarning { code, message }: StatusWarning) -> Option<CheckResult> {
+fn warning(StatusWarning { code, message }: &StatusWarning) -> Option<CheckResult> {
     let diagnosis = match code.meaning().doctor {
         DoctorVerdict::DoctorWarns => Diagnosis::ReplicaWarns,
         DoctorVerdict::DoctorFails => Diagnosis::Hindered,
@@ -143,10 +156,6 @@ fn warning(StatusWarning { code, message }: StatusWarning) -> Option<CheckResult
     };
     let message = message.trim_end_matches(". Run `ollin doctor`").trim_end_matches(". If this lasts, run `ollin doctor`");
     Some(diagnosis.with_message(format!("{code}: {message}")))
-}
-
-fn silent_member(member: &MemberStatus) -> CheckResult {
-    Diagnosis::MemberSilent.with_message(format!("replica {} does not answer in the cluster", member.id))
 }
 
 fn check_sync(status: &Value, l1: &RollupStatus) -> Option<CheckResult> {
@@ -197,7 +206,11 @@ mod tests {
     }
 
     fn verdict(status: Value) -> String {
-        check_leadership(&RawClusterStatus(status).quorum_fields()).message
+        let status = RawClusterStatus(status);
+        let lacks_quorum = status.outages().iter().any(|outage| outage.stops_signing);
+        let leader = check_leadership(&status.quorum_fields());
+        assert_eq!(lacks_quorum, leader.is_none());
+        leader.map_or("no quorum".to_owned(), |line| line.message)
     }
 
     #[test]
@@ -207,7 +220,7 @@ mod tests {
             verdict(status_with_silent(&[1])),
             "it runs, and leader 1 does not answer, but enough voters do to elect another"
         );
-        assert_eq!(verdict(status_with_silent(&[1, 3])), "it knows no leader that a majority follows");
+        assert_eq!(verdict(status_with_silent(&[1, 3])), "no quorum");
     }
 
     #[test]
@@ -222,7 +235,7 @@ mod tests {
         for (field, value) in [("replica", json!({"role": "leader", "duty_state": "standby"})), ("members", json!([1]))] {
             let mut status = status_with_silent(&[]);
             status[field] = value;
-            assert_eq!(verdict(status), "it knows no leader that a majority follows", "{field}");
+            assert_eq!(verdict(status), "no quorum", "{field}");
         }
     }
 }

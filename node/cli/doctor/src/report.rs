@@ -66,7 +66,7 @@ impl Diagnosis {
         )
     }
 
-    pub(crate) fn with_message(self, message: impl Display) -> CheckResult {
+    pub fn with_message(self, message: impl Display) -> CheckResult {
         let (verdict, subject, cure) = self.row();
         CheckResult { verdict, code: Some(self), cure: Some(cure), ..CheckResult::ok(subject, message) }
     }

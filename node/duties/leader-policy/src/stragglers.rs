@@ -76,6 +76,7 @@ mod tests {
             last_heard: Some(Duration::ZERO),
             last_answer: Some(Duration::ZERO),
             round_trip: None,
+            sign: None,
             stored: Some(LogIndex::new(stored)),
         }
     }

@@ -11,8 +11,10 @@ use ollin_duty_monitor::missed::MissedFeed;
 use ollin_gossip::Gossip;
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_schema::view::ClusterStatus;
 use ollin_schema::{AcceptedRisk, CommandRefused, RefusalCode};
 use ollin_votes::Votes;
+use tokio::sync::watch;
 
 use crate::refusal::{from_command_error, refused};
 
@@ -26,6 +28,8 @@ pub struct AdminContext {
     /// The handles to L1 and the keystore. `None` on a witness without L1 settings, and if L1 has not been reachable since the
     /// start.
     pub chain: Option<ChainHandles>,
+    /// The latest status, whose diagnosis explains a refusal during an outage.
+    pub status: watch::Receiver<ClusterStatus>,
     pub missed: MissedFeed,
     pub ports: Option<PortsConfig>,
     /// The requests of official nodes, or `None` if this replica has no port for them.

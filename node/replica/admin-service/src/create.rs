@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_consensus::{Binding, ClusterView, CreateError, RulesVersion, SetupPhase, Usage, format_error_chain};
+use ollin_consensus::{Binding, ClusterView, CommandError, CreateError, RulesVersion, SetupPhase, Usage, format_error_chain};
 use ollin_doppelganger::check::{DoppelgangerCheck, SigningHistory};
 use ollin_drop_in::database_name;
 use ollin_guard::interchange::{ImportRisk, Interchange};
@@ -16,7 +16,7 @@ use ollin_schema::{AcceptedRisk, ClusterCreated, CommandRefused, CreateRequest, 
 
 use crate::context::AdminContext;
 use crate::family::require_schema;
-use crate::refusal::{from_create_error, refused};
+use crate::refusal::{from_command_error, from_create_error, refused};
 use crate::{node_settings, rules};
 
 /// The time that cluster creation waits for replicas that are not reachable yet.
@@ -81,7 +81,8 @@ impl AdminContext {
 
     /// Makes the checks of a creation, and returns the binding and the family that the cluster would get.
     async fn check_creation(&self, order: &CreateRequest) -> Result<(Binding, Option<Family>), CommandRefused> {
-        let (chain, view) = (self.chain()?, self.require_sealed()?);
+        let view = self.require_sealed()?;
+        let chain = self.chain()?;
         let binding = self.binding_to_create(view.binding, order)?;
         let family = match (binding.attesters.values().any(|usage| *usage == Usage::DropIn), order.family) {
             (true, family) => Some(self.family_to_create(family)?),
@@ -267,7 +268,10 @@ impl AdminContext {
 
     fn require_sealed(&self) -> Result<ClusterView, CommandRefused> {
         let view = self.log.view();
-        if view.phase == SetupPhase::Open {
+        // A halted replica may have lost its log, so its phase says nothing about the cluster.
+        if let Some(reason) = view.halted {
+            Err(from_command_error(&CommandError::Halted { reason }))
+        } else if view.phase == SetupPhase::Open {
             Err(from_create_error(&CreateError::Exists { replica: view.replica }))
         } else {
             Ok(view)

@@ -17,6 +17,7 @@ mod forwarding;
 mod members;
 mod node_drain;
 mod node_settings;
+mod outage;
 mod refusal;
 mod rollup;
 mod rules;
@@ -51,6 +52,7 @@ async fn execute_in_turn(
     shutdown: &CancellationToken,
 ) {
     let log = &sources.log;
+    let explain = |refusal| outage::explain(refusal, &sources.status.borrow().diagnosis);
     loop {
         let command = tokio::select! {
             () = shutdown.cancelled() => return,
@@ -67,7 +69,7 @@ async fn execute_in_turn(
                 });
             }
             Some(AdminCommand::CreateCluster { order, reply }) => {
-                let outcome = sources.create_when_all_reachable(&order).await;
+                let outcome = sources.create_when_all_reachable(&order).await.map_err(explain);
                 if let Err(refused) = &outcome {
                     tracing::warn!(reason = %refused, "cluster not created");
                 }
@@ -91,7 +93,7 @@ async fn execute_in_turn(
                 let _ = reply.send(sources.list_offences(rounds).await);
             }
             Some(AdminCommand::ChangeMembers { change, reply }) => {
-                let outcome = members::change(log, &leadership, change).await;
+                let outcome = members::change(log, &leadership, change).await.map_err(explain);
                 // The client may have disconnected. The log and the status still show the outcome.
                 let _ = reply.send(outcome);
             }

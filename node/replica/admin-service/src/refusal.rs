@@ -17,11 +17,7 @@ pub(crate) fn from_log_error<R: std::fmt::Display>(
     if_unknown: &str,
 ) -> CommandRefused {
     match error {
-        LogError::NotLeader { leader: Some(_) } => refused(RefusalCode::NotLeader, format!("{error}: ask again")),
-        LogError::NotLeader { leader: None } => {
-            let lasting = "most voters are down: start them, or, if they are lost for good, see `ollin cluster recover --help`";
-            refused(RefusalCode::NotLeader, format!("{error}: ask again. If that lasts, {lasting}"))
-        }
+        LogError::NotLeader { .. } => refused(RefusalCode::NotLeader, format!("{error}: ask again, or see `ollin status`")),
         LogError::Unknown { .. } => refused(RefusalCode::Unknown, format!("{error}: {if_unknown}")),
         LogError::Halted { .. } => refused(RefusalCode::Halted, error.to_string()),
         LogError::Refused(refusal) => refused(code(refusal), error.to_string()),

@@ -53,6 +53,7 @@ mod tests {
             last_heard,
             last_answer: None,
             round_trip: None,
+            sign: None,
             stored: None,
         }
     }

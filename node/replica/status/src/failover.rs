@@ -94,6 +94,7 @@ pub(crate) mod tests {
                 voter: true,
                 witness: false,
                 reachable,
+                condition: None,
                 rules: None,
                 version: None,
                 lag,

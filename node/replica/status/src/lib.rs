@@ -359,7 +359,7 @@ impl StatusFeed {
         status.warnings.retain(|warning| !facts.has_just_started || warning.code != WarningCode::NodeSilent);
         self.own_opinion.send_replace(signing::conclude(&mut status, facts));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
-        let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
+        let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read && !readiness::has_stale_chain(&status);
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
         metrics::gauge!("ollin_log_live_duties").set(self.sources.log.live_duties() as f64);
         self.l2_tips.send_replace(status.l2_tips);
@@ -423,6 +423,7 @@ impl StatusFeed {
             cluster_id: Some(view.cluster_id.clone()),
             phase: if view.phase == SetupPhase::Open { ClusterPhase::Open } else { ClusterPhase::Sealed },
             health: Default::default(),
+            diagnosis: Vec::new(),
             signing: Default::default(),
             rules: RulesSection { version: view.rules.get(), supported: versions(view.supported) },
             replica: ReplicaSection {
@@ -586,6 +587,7 @@ fn members(view: &ClusterView, timeout: Duration) -> Vec<MemberStatus> {
         voter: member.voter,
         witness: member.kind == MemberKind::Witness,
         reachable: if member.raft_id == view.raft_id { Some(true) } else { leads.then(|| answers(member)) },
+        condition: member.sign.as_ref().and_then(members::condition),
         rules: member.program.as_ref().map(|program| versions(program.rules)),
         version: member.program.as_ref().and_then(|program| program.version.clone()),
         lag: member.lag,

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{ClusterFile, ClusterView, MemberView};
+use ollin_consensus::{ClusterFile, ClusterView, MemberSign, MemberView};
 use ollin_leader_policy::{StragglerProblem, Stragglers};
-use ollin_schema::view::{ClusterStatus, StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterStatus, MemberCondition, StatusWarning, WarningCode};
 use tokio::sync::watch;
 
 /// The interval at which `cluster.json` is reread, so that correcting the file clears its warning without a restart.
@@ -20,6 +20,17 @@ pub(crate) async fn read_cluster_file(path: PathBuf, listed: watch::Sender<Optio
             listed.send_replace(Some(file));
         }
         tokio::time::sleep(READ_INTERVAL).await;
+    }
+}
+
+/// Returns the condition of a member that takes no part.
+pub(crate) fn condition(sign: &MemberSign) -> Option<MemberCondition> {
+    match sign {
+        MemberSign::TakesPart => None,
+        MemberSign::Recovering => Some(MemberCondition::Waiting),
+        MemberSign::Halted { reason } => Some(MemberCondition::Halted { reason: reason.clone() }),
+        MemberSign::EmptyStore => Some(MemberCondition::EmptyData),
+        MemberSign::PortClosed => Some(MemberCondition::PortClosed),
     }
 }
 

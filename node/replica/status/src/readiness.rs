@@ -23,6 +23,12 @@ pub fn unready_because(status: &ClusterStatus) -> Vec<String> {
     lack.into_iter().chain(faults).map(str::to_owned).collect()
 }
 
+/// Checks whether the replica is not ready because its chain may be outdated. A wallet must then not rely on it either.
+pub(crate) fn has_stale_chain(status: &ClusterStatus) -> bool {
+    let causes = [WarningCode::ClockSkew, WarningCode::L1Missing, WarningCode::Archiver, WarningCode::CatchingUp];
+    status.warnings.iter().any(|warning| causes.contains(&warning.code))
+}
+
 pub(crate) fn has_quorum(status: &ClusterStatus) -> bool {
     status.health.verdict != HealthVerdict::NoQuorum
         && status.leader.is_some()
@@ -49,6 +55,15 @@ mod tests {
             unready_because(&ClusterStatus { leader: None, ..warning_of(&[WarningCode::Signer]) }),
             ["no_quorum", "signer"]
         );
+    }
+
+    #[test]
+    fn the_chain_is_stale_for_each_cause_in_l1_or_the_archiver_and_for_no_other() {
+        for code in [WarningCode::ClockSkew, WarningCode::L1Missing, WarningCode::Archiver, WarningCode::CatchingUp] {
+            let status = warning_of(&[code]);
+            assert!(has_stale_chain(&status) && !unready_because(&status).is_empty());
+        }
+        assert!(!has_stale_chain(&warning_of(&[WarningCode::Signer, WarningCode::L1Endpoint])));
     }
 
     #[test]

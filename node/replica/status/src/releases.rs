@@ -56,6 +56,7 @@ mod tests {
             last_heard: None,
             last_answer: None,
             round_trip: None,
+            sign: None,
             stored: None,
         }
     }

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use ollin_schema::view::{
-    ClusterHealth, ClusterPhase, ClusterStatus, KeyRole, KeysSection, NO_ATTESTER, SigningAbility, SigningEffect, StatusWarning,
-    WarningCode,
+    ClusterPhase, ClusterStatus, KeyRole, KeysSection, NO_ATTESTER, SigningAbility, SigningEffect, StatusWarning, WarningCode,
 };
 use ollin_text::{counted, counted_as};
 
@@ -45,7 +44,7 @@ pub(crate) fn conclude(status: &mut ClusterStatus, facts: SigningFacts) -> Signi
         None => obstacle.clone(),
     };
     status.signing = SigningAbility { can_sign: reason.is_none(), reason };
-    status.health = ClusterHealth::from_status(status);
+    status.set_diagnosis(status.outages());
     SigningOpinion { obstacle, is_sure, lost_keys: facts.lost_keys }
 }
 

@@ -42,6 +42,7 @@ pub(super) async fn at_work(
     patient.expect_diagnoses(&host.with("OLLIN_ADMIN_KEY_FILE", "wrong.key"), &[Diagnosis::AdminKeyUnusable]).await;
 
     third.kill().await.unwrap();
+    patient.expect_diagnoses(host, &[Diagnosis::MemberSilent]).await.assert_contains("replica 3 does not answer");
     let (host_3, elsewhere) = (cluster.host(3), format!("{}:{}", cluster.ip(3), UNUSED - 1));
     let unforwarded = host_3.with("OLLIN_CLUSTER_LISTEN", elsewhere).with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
     let third = start(&unforwarded.with("ETHEREUM_HOSTS", cluster.url(3, UNUSED)), START);
@@ -53,10 +54,7 @@ pub(super) async fn at_work(
     until(&drain, async || host.run(&drain).await, |ran| ran.exit == 0).await;
     drop((second, third));
     let host = &host.with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
-    patient
-        .expect_diagnoses(host, &[Diagnosis::NoQuorum, Diagnosis::MemberSilent, Diagnosis::ReplicaWarns])
-        .await
-        .assert_contains("drained");
+    patient.expect_diagnoses(host, &[Diagnosis::NoQuorum, Diagnosis::ReplicaWarns]).await.assert_contains("drained");
 }
 
 /// Tests how `doctor --node` compares the cluster's rollups with L1. A mock server serves a copy of the replica's real status, to
@@ -106,4 +104,9 @@ async fn versions(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture)
         .assert_contains("replica 2 0.0.1");
     patient.expect_diagnoses(&members_at(&Value::Null).await, &[Diagnosis::VersionsUntold, Diagnosis::SaferSetup]).await;
     members_at(&status["version"]).await.run("doctor").await.assert_contains("ok    versions");
+    let mut halted = status.clone();
+    halted["halted"] = json!("its store is empty");
+    halted["replica"]["role"] = json!("follower");
+    let report = patient.expect_diagnoses(&with_status(&host, halted).await, &[Diagnosis::TakesNoPart]).await;
+    report.assert_contains("this replica is halted: its store is empty");
 }

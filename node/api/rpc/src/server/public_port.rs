@@ -22,7 +22,7 @@ struct PublicPort {
 
 pub(super) fn router(views: Views, keys: ReaderKeys) -> Router {
     let routes: Routes<Arc<PublicPort>> = common_routes(&views)
-        .post("/", node_call)
+        .root(node_call, || async { response::redirect("cluster") })
         .get("/metrics/attesters", attester_metrics)
         .get("/cluster/status", status)
         .probe("/cluster/health", cluster_health)

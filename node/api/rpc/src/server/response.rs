@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_HEADERS,
-    ALLOW, CACHE_CONTROL, CONTENT_TYPE, ORIGIN, VARY,
+    ALLOW, CACHE_CONTROL, CONTENT_TYPE, LOCATION, ORIGIN, VARY,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::Response;
@@ -28,6 +28,13 @@ pub(super) fn text(status: StatusCode, text: impl Into<Body>) -> Response {
 /// Builds an HTML response. It has no CORS headers, because the page is meant for this origin only.
 pub(super) fn page(html: &'static str) -> Response {
     plain(StatusCode::OK, HTML, Body::from(html))
+}
+
+/// Sends a browser to `path`. A relative one also works behind a reverse proxy that adds a prefix.
+pub(super) fn redirect(path: &'static str) -> Response {
+    let mut response = text(StatusCode::FOUND, "Found");
+    set(&mut response, LOCATION, HeaderValue::from_static(path));
+    response
 }
 
 /// Builds a response with metrics in Prometheus' text format.

@@ -32,6 +32,11 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
         self.add(path, post(handler), "POST")
     }
 
+    /// Adds the path `/`, which takes calls and also answers a browser.
+    pub(super) fn root<C: 'static, V: 'static>(self, call: impl Handler<C, S>, visit: impl Handler<V, S>) -> Self {
+        self.add("/", post(call).get(visit), "HEAD, GET, POST")
+    }
+
     fn add(self, path: &str, methods: MethodRouter<S>, allow: &'static str) -> Self {
         let methods = methods.fallback(move |method: Method| async move { response::not_allowed(&method, allow) });
         let router = self.0.route(path, methods.clone());

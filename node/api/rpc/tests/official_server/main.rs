@@ -133,6 +133,7 @@ fn views(limits: Limits) -> (Views, Senders) {
         voter: true,
         witness: false,
         reachable: Some(true),
+        condition: None,
         rules: None,
         version: None,
         lag: Some(0),
@@ -343,10 +344,9 @@ async fn a_compressed_request_is_accepted_only_if_it_decompresses_within_the_bod
 async fn http_paths_and_methods_get_the_same_responses_as_on_the_official_server() {
     let server = RpcTestServer::public().await;
     let cases = [
-        ("GET /", 405, "Method Not Allowed", Some("POST")),
-        ("PUT /", 405, "Method Not Allowed", Some("POST")),
-        ("PROPFIND /", 501, "Not Implemented", Some("POST")),
-        ("OPTIONS /", 200, "", Some("POST")),
+        ("PUT /", 405, "Method Not Allowed", Some("HEAD, GET, POST")),
+        ("PROPFIND /", 501, "Not Implemented", Some("HEAD, GET, POST")),
+        ("OPTIONS /", 200, "", Some("HEAD, GET, POST")),
         ("GET /zip", 404, "Not Found", None),
         ("POST /zip", 404, "Not Found", None),
         ("GET /status", 200, "OK", None),
@@ -361,6 +361,8 @@ async fn http_paths_and_methods_get_the_same_responses_as_on_the_official_server
         assert_eq!(answer.header("content-type"), Some("text/plain; charset=utf-8"), "{head}");
         assert_eq!(answer.header("x-aztec-rollupversion"), Some("9"), "{head}");
     }
+    // The official server has no page, and refuses this request.
+    assert_eq!(server.send("GET /", "", b"").await.header("location"), Some("cluster"));
     let head = server.send("HEAD /status", "", b"").await;
     assert_eq!((head.status, head.body.as_str()), (200, ""));
     assert_eq!(server.send("POST /?a=1", JSON, br#"{"id":1,"method":"node_isReady"}"#).await.status, 200);

@@ -63,6 +63,8 @@ refusal_codes! {
     "Any command" {
         /// The command has failed, for example because no replica answers or a file cannot be read.
         Failed = "failed": Failed, Never;
+        /// The command line is invalid. `ollin status` exits with 1 instead.
+        Usage = "usage": Usage, Never;
         /// The command may have taken effect, or may still do so.
         Unknown = "unknown": Failed, IfHarmless;
         /// The replica has halted. Ask another one.
@@ -160,7 +162,7 @@ refusal_codes! {
         Order = "order": Refused, Never;
         /// The moved replica still responds at its old address.
         RunsTwice = "runs_twice": Refused, Never;
-        /// The change would leave no running majority.
+        /// The change would leave no working majority, or [the quorum is lost](trouble.md#when-the-quorum-is-lost) already.
         QuorumLost = "quorum_lost": Refused, Never;
         /// The change would leave no full replica that votes.
         LastVoter = "last_voter": Refused, Never;
@@ -254,7 +256,7 @@ refusal_codes! {
         Released = "released": Refused, Never;
         /// A member is missing in `cluster.toml`. List it, or remove the member first.
         UnlistedMember = "unlisted_member": Refused, Never;
-        /// A replica's certificate, data folder, admin key or ports for nodes would change, or a companion's port that a
+        /// A replica's data folder or ports for nodes would change, its certificate without a renewal, its admin key's hash without `admin.key`, or a companion's port that a
         /// node's own keystore names. Make that change by hand, as the message says.
         ByHand = "by_hand": Refused, Never;
         /// A host has another cluster's or replica's files. Correct its `ssh`, or finish the [recovery](recover.md).

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::P2pSection;
 use super::catch_up::CatchUpSection;
+use super::condition::MemberCondition;
 use super::decimal;
 use super::health::ClusterHealth;
 use super::keys::KeysSection;
@@ -13,6 +14,7 @@ use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
 use super::next_duties::{NextDuties, SlotDuties};
 use super::official_nodes::OfficialNodesSection;
+use super::outage::Outage;
 use super::phase::ClusterPhase;
 use super::publishers::NativePublisher;
 use super::rollup::{RollupSummary, SearchProgress};
@@ -41,6 +43,9 @@ pub struct ClusterStatus {
     pub phase: ClusterPhase,
     /// The verdict on the cluster, with its reasons.
     pub health: ClusterHealth,
+    /// The causes for which members take no part, each with the next step. Absent if all members take part.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub diagnosis: Vec<Outage>,
     /// The answer to whether a duty that is due now would be signed.
     pub signing: SigningAbility,
     #[serde(default)]
@@ -223,6 +228,9 @@ pub struct MemberStatus {
     /// True if the member responded to this replica recently. It is `null` if unknown, since only the leader is in contact with
     /// all members.
     pub reachable: Option<bool>,
+    /// The state that a recent request to the member has shown. Absent if there was no answer, or if the member takes part.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<MemberCondition>,
     /// The oldest and the newest rules version that the member supports, or `null` if it has not reported them recently.
     #[serde(default)]
     pub rules: Option<(u16, u16)>,

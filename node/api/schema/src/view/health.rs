@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ollin_text::comma_separated;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterPhase, ClusterStatus, MemberStatus, ReadinessEffect, SigningEffect, StatusWarning, WarningCode};
+use super::{ClusterPhase, ClusterStatus, Outage, OutageCause, ReadinessEffect, SigningEffect, StatusWarning, WarningCode};
 
 /// The reason why a cluster does not sign once all of its attesters are released.
 pub const NO_ATTESTER: &str = "the cluster has no attester that may sign";
@@ -35,22 +35,30 @@ impl ClusterHealth {
     /// Derives the cluster's health from the other fields of a status. The verdict rests only on fields that are public, so it is
     /// the same for every reader. It is never `healthy` if the field `signing` says that the cluster cannot sign.
     pub fn from_status(status: &ClusterStatus) -> Self {
-        let warnings = status.warnings.iter().filter(|warning| !is_consequence(&warning.code, status)).map(reason_of);
+        Self::with_outages(status, &status.outages())
+    }
+
+    fn with_outages(status: &ClusterStatus, outages: &[Outage]) -> Self {
+        // The outages name a replica's own wait after a reboot.
+        let has_own_line = |code| is_consequence(code, status) || (*code == WarningCode::Recovering && !outages.is_empty());
+        let warnings = status.warnings.iter().filter(|warning| !has_own_line(&warning.code)).map(reason_of);
         let and_warnings = |verdict, first| Self { verdict, reasons: [first].into_iter().chain(warnings.clone()).collect() };
+        if let Some(outage) = outages.iter().find(|outage| outage.stops_signing) {
+            return and_warnings(HealthVerdict::NoQuorum, outage.message.clone());
+        }
         // A halted replica may have no log. It then reports the phase `sealed` even if the cluster exists, so the phase is
         // ignored.
         if status.phase == ClusterPhase::Sealed && status.halted.is_none() {
             return and_warnings(HealthVerdict::Degraded, not_created_message(status.replica.signs_only).to_owned());
         }
-        if let Some(loss) = status.quorum_loss() {
-            let reason = format!("{loss}. Start the replicas that are down, or run `ollin doctor`");
-            return and_warnings(HealthVerdict::NoQuorum, reason);
-        }
-        let halted = status.halted.iter().map(|reason| format!("this replica is halted: {reason}"));
-        let members = unable_members(status).into_iter().chain(silent_members(status));
+        // Each warning `unreachable` names a member that is cut off, with a better remedy.
+        let has_warning = |outage: &&Outage| {
+            outage.cause == OutageCause::CutOff && outage.replicas.iter().all(|id| status.unreachable_members.contains(id))
+        };
+        let absent = outages.iter().filter(|outage| !has_warning(outage)).map(|outage| outage.message.clone());
         let no_attester =
             status.lacks_attesters().then(|| format!("{NO_ATTESTER}: add one with `ollin attester add`, or retire the cluster"));
-        let mut reasons: Vec<_> = halted.chain(members).chain(no_attester).chain(warnings).collect();
+        let mut reasons: Vec<_> = absent.chain(unable_members(status)).chain(no_attester).chain(warnings).collect();
         if let Some(obstacle) = status.signing_obstacle().filter(|_| reasons.is_empty() || !is_obstacle_explained(status)) {
             reasons.insert(0, format!("the cluster cannot sign: {obstacle}. Run `ollin doctor`"));
         }
@@ -77,6 +85,12 @@ impl ClusterStatus {
         if self.health.verdict == HealthVerdict::Healthy && !self.signing.can_sign && !is_unjudged {
             self.health = ClusterHealth::from_status(self);
         }
+    }
+
+    /// Sets the diagnosis, and the health that follows from it and from the other fields.
+    pub fn set_diagnosis(&mut self, outages: Vec<Outage>) {
+        self.health = ClusterHealth::with_outages(self, &outages);
+        self.diagnosis = outages;
     }
 
     fn signing_obstacle(&self) -> Option<&str> {
@@ -164,20 +178,6 @@ fn unable_members(status: &ClusterStatus) -> Vec<String> {
         format!("{subject} cannot work a slot: {problems}. Run `ollin doctor` on {hosts}")
     };
     by_problems.into_iter().map(line).collect()
-}
-
-fn silent_members(status: &ClusterStatus) -> Vec<String> {
-    // Each warning `unreachable` names a member that runs but does not answer, with a better remedy.
-    let is_explained = |member: &MemberStatus| status.unreachable_members.contains(&member.id);
-    let line = |MemberStatus { id, raft_id, .. }: &MemberStatus| {
-        // While a replica is being healed, it is a member under two Raft ids, and the old id never answers again.
-        if status.members.iter().filter(|other| other.id == *id).count() > 1 {
-            format!("replica {id} does not answer under Raft id {raft_id}: let `ollin cluster heal {id}` finish")
-        } else {
-            format!("replica {id} does not answer: start it, or check its network")
-        }
-    };
-    status.silent_members().filter(|member| !is_explained(member)).map(line).collect()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ mod admin_config;
 mod attester_list;
 mod catch_up;
 mod cluster_status;
+mod condition;
 pub(crate) mod decimal;
 mod duties;
 mod health;
@@ -14,6 +15,7 @@ mod leadership;
 mod next_duties;
 mod node_description;
 mod official_nodes;
+mod outage;
 mod p2p;
 mod phase;
 mod public_status;
@@ -37,6 +39,7 @@ pub use cluster_status::{
     ClusterStatus, DutyState, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, MemberStatus, ProtectionName,
     PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, SigningAbility, StatusWarning,
 };
+pub use condition::{KnownMember, MemberCondition};
 pub use duties::{
     AttesterChanged, AttesterSummary, AttestersChanged, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason,
     MissedDuties, MissedDuty,
@@ -49,6 +52,7 @@ pub use next_duties::{ComingDuty, EpochDuties, NextDuties, RollupDuties, SlotDut
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{AttestersWithoutNode, KnownNode, OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
 pub use ollin_protocol::units::DutyName;
+pub use outage::{CommandPlace, MOUNT_FIRST, Outage, OutageCause, diagnose};
 pub use p2p::{AttestationTally, P2pSection};
 pub use phase::{ClusterPhase, LogPhase};
 pub use publishers::{NativePublisher, PendingContent, PendingTransaction, PublisherRefusal};

@@ -1,7 +1,7 @@
 //! Decides from one replica's status whether the cluster has a quorum. `ollin status`, `ollin doctor`, `/ready` and the metrics
 //! all use this rule.
 
-use super::{ClusterStatus, DutyState, FitnessName, MemberStatus, ReplicaFitness, RoleName};
+use super::{ClusterStatus, DutyState, FitnessName, MemberCondition, MemberStatus, ReplicaFitness, RoleName};
 
 /// The reason why a cluster cannot sign anything, as far as one replica knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -10,7 +10,7 @@ pub enum QuorumLoss {
     NoLeader,
     #[error("this replica is the leader but is not active: no quorum answers, or slots must be closed first")]
     InactiveLeader,
-    #[error("neither the leader nor enough other voters answer")]
+    #[error("too few voters answer and take part")]
     SilentVoters,
 }
 
@@ -55,9 +55,12 @@ impl ClusterStatus {
         }
         // A follower that does not start elections keeps reporting a leader that is long gone. A silent leader alone is no loss,
         // because a majority of the voters can elect another.
-        let voters = self.members.iter().filter(|member| member.voter).count();
-        let silent: Vec<_> = self.silent_members().filter(|member| member.voter).collect();
-        let is_leader_silent = silent.iter().any(|member| Some(member.id) == self.leader);
-        (is_following && is_leader_silent && silent.len() * 2 >= voters).then_some(QuorumLoss::SilentVoters)
+        let voters = Vec::from_iter(self.members.iter().filter(|member| member.voter));
+        let absent = Vec::from_iter(voters.iter().filter(|member| self.condition_of(member) != MemberCondition::Running));
+        let is_leader_absent = absent.iter().any(|member| Some(member.id) == self.leader);
+        // A voter that says that it takes no part is missing for the leader too, whereas a silent one may only be cut off from here.
+        let stepped_out = voters.iter().filter(|member| member.condition.as_ref().is_some_and(MemberCondition::has_stepped_out));
+        let missing = if is_leader_absent { absent.len() } else { stepped_out.count() };
+        (is_following && missing > 0 && missing * 2 >= voters.len()).then_some(QuorumLoss::SilentVoters)
     }
 }

@@ -16,6 +16,7 @@ pub fn well() -> ClusterStatus {
         voter: true,
         witness: false,
         reachable: Some(true),
+        condition: None,
         rules: None,
         version: None,
         lag: Some(0),

@@ -1,6 +1,6 @@
 //! Formats the tables about the members.
 
-use ollin_schema::view::{ClusterStatus, FitnessName, MemberStatus};
+use ollin_schema::view::{ClusterStatus, FitnessName, MemberCondition, MemberStatus};
 
 use super::builder::StatusTextBuilder;
 use super::details::milliseconds;
@@ -36,8 +36,19 @@ fn row(member: &MemberStatus, status: &ClusterStatus) -> Vec<String> {
         (true, false) => "follower",
         (false, false) => "learner",
     };
-    if status.silent_members().any(|silent| silent.raft_id == member.raft_id) {
-        return [&id, role, "DOWN", "-", "it does not answer"].map(str::to_owned).into();
+    let absence = match status.condition_of(member) {
+        MemberCondition::Running => None,
+        MemberCondition::Waiting => Some(("waiting", "it waits for the other voters after a reboot".to_owned())),
+        MemberCondition::Halted { reason } => Some(("HALTED", reason)),
+        MemberCondition::EmptyData => Some(("HALTED", "its data directory has no signing log".to_owned())),
+        MemberCondition::CutOff
+        | MemberCondition::PortClosed
+        | MemberCondition::Stopped
+        | MemberCondition::Failing
+        | MemberCondition::Silent => Some(("DOWN", "it does not answer".to_owned())),
+    };
+    if let Some((state, reason)) = absence {
+        return [&id, role, state, "-", &reason].map(str::to_owned).into();
     }
     let lowered = status.lowered_fitness(member);
     let class = lowered.and_then(|fitness| fitness.class).unwrap_or(FitnessName::Fit);

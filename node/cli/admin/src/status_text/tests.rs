@@ -22,6 +22,7 @@ fn status() -> ClusterStatus {
             voter,
             witness: false,
             reachable,
+            condition: None,
             rules: None,
             version: None,
             lag,

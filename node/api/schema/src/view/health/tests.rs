@@ -111,24 +111,24 @@ fn health_exits_with_code_2_if_the_leader_is_unknown_or_on_standby() {
 }
 
 #[test]
-fn health_without_a_leader_also_lists_the_recovery_warning() {
+fn a_replica_that_waits_after_a_reboot_gives_one_reason_which_names_whom_it_needs() {
     let warning = |code: WarningCode| StatusWarning { code, message: "see there".to_owned() };
-    let status = ClusterStatus {
-        leader: None,
-        warnings: vec![warning(WarningCode::NoLeader), warning(WarningCode::Recovering)],
-        ..well()
-    };
-    assert_eq!(
-        ClusterHealth::from_status(&status).reasons,
-        ["no leader is known. Start the replicas that are down, or run `ollin doctor`", "recovering: see there"]
-    );
+    let warnings = vec![warning(WarningCode::NoLeader), warning(WarningCode::Recovering)];
+    let mut status = ClusterStatus { leader: None, warnings, ..well() };
+    status.replica.raft_id = 1;
+    status.members[2].reachable = Some(false);
+    let reason = "there is no quorum; replica 1 waits for the other voters after a reboot; replica 3 does not answer. Begin with \
+                  replica 3: start it, or check its network. Start no replica that `cluster recover` has given up. Only if its disk \
+                  is gone for good, see docs/trouble.md#after-a-power-cut";
+    assert_eq!(ClusterHealth::from_status(&status).reasons, [reason]);
 }
 
 #[test]
 fn a_halted_replica_reports_the_halt_as_its_only_health_reason() {
     let halted = Some("its store is empty".to_owned());
     let status = ClusterStatus { phase: ClusterPhase::Sealed, leader: None, halted, members: Vec::new(), ..well() };
-    assert_eq!(ClusterHealth::from_status(&status).reasons, ["this replica is halted: its store is empty"]);
+    let reasons = ClusterHealth::from_status(&status).reasons;
+    assert!(matches!(&reasons[..], [reason] if reason.starts_with("this replica is halted: its store is empty")), "{reasons:?}");
 }
 
 #[test]
