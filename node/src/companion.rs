@@ -24,6 +24,7 @@ pub(crate) struct CompanionArgs {
 /// # Errors
 /// Fails if a setting is invalid or keeps the companion from starting.
 pub(crate) fn run(arguments: &CompanionArgs) -> anyhow::Result<()> {
+    ollin_telemetry::set_json(arguments.request.wants_json_log(&ollin_config::environment()));
     let settings = CompanionSettings::load(&arguments.request, &ollin_config::environment())?;
     if arguments.print_config {
         out!("{}", settings.print());

@@ -32,7 +32,7 @@ use clap::CommandFactory;
 use cli::{Cli, OllinCommand};
 use ollin_admin::refusal;
 use ollin_config::NodeConfig;
-use ollin_console::{errln, out, output, secret};
+use ollin_console::{errln, out, outln, output, secret};
 use ollin_schema::RefusalCode;
 
 // Cargo merges features across the crates of one build, and `chaos` turns on the planted faults and the simulator. A release gets
@@ -46,9 +46,14 @@ const _: () = assert!(
 fn main() -> ExitCode {
     // Install one crypto provider for all TLS in the process. An error only means that a provider is installed already.
     let _ = ollin_http::crypto_provider().install_default();
+    let arguments = Vec::from_iter(std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned()));
+    // Even the complaint about a service's command line goes to its log.
+    if arguments.first().is_some_and(|command| ["start", "companion"].contains(&command.as_str())) {
+        ollin_telemetry::set_json(ollin_config::StartRequest::default().wants_json_log(&ollin_config::environment()));
+    }
     let cli = match Cli::read() {
         Ok(cli) => cli,
-        Err(error) => return ollin_usage::report(error, &Cli::command()),
+        Err(error) => return report_usage(error, &arguments),
     };
     let outcome = run(cli).and_then(|code| match output::failure() {
         Some(error) if code == ExitCode::SUCCESS => Err(anyhow::anyhow!("standard output cannot be written: {error}")),
@@ -64,9 +69,27 @@ fn main() -> ExitCode {
     }
 }
 
+/// Prints a command-line error, the help or the version, and returns the exit code. Help and version go to standard output and
+/// exit with 0. A usage error exits with 2, or with 1 for `ollin status`, where 2 means that the quorum is lost.
+fn report_usage(error: clap::Error, arguments: &[String]) -> ExitCode {
+    if !error.use_stderr() {
+        // If standard output cannot be written, there is nowhere to report the error.
+        let _ = error.print();
+        return ExitCode::SUCCESS;
+    }
+    let message = ollin_usage::message(error, &Cli::command(), arguments);
+    if arguments.iter().any(|argument| argument == "--json") {
+        outln!("{}", refusal::CliError::new(RefusalCode::Usage, &message).to_json());
+    }
+    ollin_telemetry::print_last_message(message);
+    let is_status = arguments.first().is_some_and(|command| command == "status");
+    ExitCode::from(if is_status { RefusalCode::Failed } else { RefusalCode::Usage }.exit().code())
+}
+
 fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     match cli.command {
         OllinCommand::Start(arguments) => {
+            ollin_telemetry::set_json(arguments.request().wants_json_log(&ollin_config::environment()));
             let config = load_settings(&arguments.request())?;
             if arguments.print_config {
                 config.network.warnings.iter().for_each(|warning| errln!("ollin: warning: {warning}"));
@@ -86,7 +109,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
             }
         }
         OllinCommand::Companion(arguments) => companion::run(&arguments)?,
-        OllinCommand::Operator(command) => return runtime()?.block_on(command.run()),
+        OllinCommand::Operator(command) => return Ok(runtime()?.block_on(command.run())),
         OllinCommand::Keys(arguments) => {
             return Ok(report_outcome(ollin_keys::run(&arguments), ollin_keys::KeysError::code, arguments.json));
         }

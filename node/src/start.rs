@@ -247,11 +247,13 @@ impl ReplicaRuntime {
         // go unnoticed.
         spawn(tasks, "signing log", ok(log::wait_until_raft_stops(log.role(), shutdown.clone())));
         let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1, config)));
+        let latest_status = status.views.cluster.clone();
         let views = http.views(node.zip(transactions), gossip.clone().map(P2pStatusView), config, status.views);
         let commands = http.serve(views, (config, votes.clone()), tasks, shutdown);
         let sources = ollin_admin_service::AdminContext {
             log: log.clone(),
             chain,
+            status: latest_status,
             missed,
             ports: config.ports.clone(),
             activity,

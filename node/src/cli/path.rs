@@ -1,7 +1,6 @@
 //! Explains why a path on the command line does not exist. The tests make sure that every such path is a [`PathArgument`].
 
 use clap::{ArgMatches, Command};
-use ollin_console::errln;
 use ollin_console::path::PathArgument;
 
 /// Prints the cause for each input that is missing because of a mistake in its path, such as a `~` that no shell has expanded.
@@ -13,7 +12,7 @@ pub(super) fn explain_missing_inputs(command: &Command, matches: &ArgMatches) {
         if let Some(mistake) = paths.find_map(PathArgument::cause_of_absence) {
             let name = argument.get_long().map_or_else(|| format!("<{}>", id.to_uppercase()), |flag| format!("--{flag}"));
             let variable = argument.get_env().map(|variable| format!(" ({})", variable.display())).unwrap_or_default();
-            errln!("ollin: the path given for {name}{variable} does not exist: {mistake}");
+            ollin_telemetry::print_last_message(format!("ollin: the path given for {name}{variable} does not exist: {mistake}"));
         }
     }
     if let Some((name, matches)) = matches.subcommand()

@@ -1,4 +1,4 @@
-//! Reports errors in the command line without repeating a secret.
+//! Describes errors in the command line without repeating a secret.
 //!
 //! An argument that is out of place may be anything, and a password has no recognisable form. An argument is therefore repeated
 //! only if it has a form that is known to be harmless. Any other argument is named by its position.
@@ -10,26 +10,17 @@ mod official;
 mod suggestion;
 
 use std::error::Error;
-use std::process::ExitCode;
 
 use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use ollin_console::path::PathMistake;
-use ollin_console::{errln, secret};
+use ollin_console::secret;
 
 use suggestion::{Likeness, Suggestion};
 
-/// Prints a command-line error, the help or the version, and returns the exit code. Help and version go to standard output and
-/// exit with 0. A usage error exits with 2, or with 1 for `ollin status`, where 2 means that the quorum is lost.
-pub fn report(error: clap::Error, program: &Command) -> ExitCode {
-    if !error.use_stderr() {
-        // If standard output cannot be written, there is nowhere to report the error.
-        let _ = error.print();
-        return ExitCode::SUCCESS;
-    }
-    let arguments: Vec<String> = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned()).collect();
-    errln!("{}", secret::hide_arguments(describe(error, program, &arguments).trim_end()));
-    ExitCode::from(if arguments.first().is_some_and(|command| command == "status") { 1 } else { 2 })
+/// Returns the message for a command-line error, given the program's `arguments`.
+pub fn message(error: clap::Error, program: &Command, arguments: &[String]) -> String {
+    secret::hide_arguments(describe(error, program, arguments).trim_end())
 }
 
 fn describe(mut error: clap::Error, program: &Command, arguments: &[String]) -> String {

@@ -152,6 +152,13 @@ pub struct CompanionRequest {
     flags: CompanionFlags,
 }
 
+impl CompanionRequest {
+    /// Checks whether the settings ask for a log of JSON, whatever faults the others have.
+    pub fn wants_json_log(&self, environment: &Environment) -> bool {
+        crate::log_format::wants_json(SETTINGS, self.config.as_deref(), environment)
+    }
+}
+
 /// The settings of a companion that were given as flags.
 #[derive(Clone, Debug, Default)]
 struct CompanionFlags(SettingFlags);

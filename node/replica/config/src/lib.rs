@@ -27,6 +27,7 @@ mod hardware_module;
 mod layer;
 mod local_address;
 mod log_filter;
+mod log_format;
 mod markdown;
 mod network;
 mod origin;

@@ -6,6 +6,8 @@
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+mod journal;
+mod json_line;
 mod log_queue;
 pub mod metric;
 
@@ -17,6 +19,7 @@ use std::time::Duration;
 
 use ollin_config::{LogConfig, NodeConfig};
 use ollin_console::errln;
+use tracing::Level;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::ParseError;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
@@ -39,6 +42,9 @@ static QUEUE: OnceLock<LogQueue> = OnceLock::new();
 /// True while an earlier message waits for the reader of standard error. Later messages are then dropped without a wait.
 static IS_STDERR_BLOCKED: AtomicBool = AtomicBool::new(false);
 
+/// True if the last message is a line of JSON.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
+
 /// The reason why logging could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum LoggingError {
@@ -55,6 +61,7 @@ pub enum LoggingError {
 /// # Errors
 /// If the filter cannot be parsed or logging was started already.
 pub fn init(config: &LogConfig) -> Result<(), LoggingError> {
+    set_json(config.json);
     let unnamed = QUIET_UNLESS_NAMED.into_iter().filter(|(library, _)| !config.directives.contains(library));
     let directives = unnamed.fold(config.directives.clone(), |directives, (_, quiet)| format!("{directives},{quiet}"));
     let filter = EnvFilter::try_new(&directives).map_err(|source| LoggingError::Filter { directives, source })?;
@@ -64,8 +71,17 @@ pub fn init(config: &LogConfig) -> Result<(), LoggingError> {
     std::panic::set_hook(Box::new(|panic| print_last_message(describe_panic(panic))));
     // The library would report its own errors with `eprintln!`, which panics or blocks if standard error has no reader.
     let builder = tracing_subscriber::fmt().log_internal_errors(false).with_env_filter(filter).with_writer(queue.clone());
-    let started = if config.json { builder.json().finish().try_init() } else { builder.with_ansi(false).finish().try_init() };
+    let started = if config.json {
+        builder.event_format(json_line::JsonFormat).finish().try_init()
+    } else {
+        builder.with_ansi(false).finish().try_init()
+    };
     started.map_err(LoggingError::AlreadyStarted)
+}
+
+/// Sets the format of [`print_last_message`], for an error that precedes [`init`].
+pub fn set_json(is_json: bool) {
+    IS_JSON.store(is_json, Ordering::Relaxed);
 }
 
 fn describe_panic(panic: &PanicHookInfo<'_>) -> String {
@@ -109,6 +125,8 @@ pub fn flush() {
 /// Prints a panic, or the error with which the process ends. A replica or a companion waits only briefly for the reader,
 /// because its supervisor can restart it only after it has exited.
 pub fn print_last_message(message: String) {
+    let message = if IS_JSON.load(Ordering::Relaxed) { json_line::last_line(message) } else { message };
+    let message = if journal::reads(std::io::stderr()) { journal::with_priority(Level::ERROR, &message) } else { message };
     if QUEUE.get().is_none() {
         return errln!("{message}");
     }

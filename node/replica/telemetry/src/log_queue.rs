@@ -2,12 +2,15 @@
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
+use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
+
+use crate::journal;
 
 /// The maximum size of the lines that wait to be written. Further lines are dropped.
 const MAX_QUEUED_BYTES: usize = 256 << 10;
@@ -21,6 +24,8 @@ pub(crate) struct LogQueue(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
+    /// True if systemd's journal reads the lines.
+    is_journal: bool,
     state: Mutex<QueueState>,
     /// The signal that a line was added or has been written.
     changed: Condvar,
@@ -39,14 +44,13 @@ struct QueueState {
 /// The destination of one log line.
 pub(crate) struct LineWriter<'a> {
     queue: &'a LogQueue,
-    /// True for an error. The process may abort right after it, so the line is flushed.
-    is_urgent: bool,
+    level: Level,
 }
 
 impl LogQueue {
     /// Starts the thread that writes the queue's lines to `output` for as long as the process runs.
-    pub(crate) fn start(mut output: impl Write + Send + 'static) -> io::Result<Self> {
-        let queue = Self::default();
+    pub(crate) fn start(mut output: impl Write + AsFd + Send + 'static) -> io::Result<Self> {
+        let queue = Self(Arc::new(Shared { is_journal: journal::reads(&output), ..Shared::default() }));
         let own = queue.clone();
         std::thread::Builder::new().name("log".to_owned()).spawn(move || {
             let mut reported = 0;
@@ -109,19 +113,24 @@ impl<'a> MakeWriter<'a> for LogQueue {
     type Writer = LineWriter<'a>;
 
     fn make_writer(&'a self) -> LineWriter<'a> {
-        LineWriter { queue: self, is_urgent: false }
+        LineWriter { queue: self, level: Level::INFO }
     }
 
     fn make_writer_for(&'a self, event: &Metadata<'_>) -> LineWriter<'a> {
-        LineWriter { queue: self, is_urgent: *event.level() == Level::ERROR }
+        LineWriter { queue: self, level: *event.level() }
     }
 }
 
 impl Write for LineWriter<'_> {
     /// Queues one line. The formatter passes each line in a single call.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.queue.push(line);
-        if self.is_urgent {
+        if self.queue.0.is_journal {
+            self.queue.push(journal::with_priority(self.level, &String::from_utf8_lossy(line)).as_bytes());
+        } else {
+            self.queue.push(line);
+        }
+        // The process may abort right after an error.
+        if self.level == Level::ERROR {
             self.queue.flush();
         }
         Ok(line.len())
@@ -144,7 +153,7 @@ mod tests {
         let (reader, pipe) = io::pipe().unwrap();
         let queue = LogQueue::start(pipe).unwrap();
         for number in 0..LINES {
-            LineWriter { queue: &queue, is_urgent: true }.write_all(format!("{number:099}\n").as_bytes()).unwrap();
+            LineWriter { queue: &queue, level: Level::ERROR }.write_all(format!("{number:099}\n").as_bytes()).unwrap();
         }
         let kept = LINES - queue.dropped();
         assert!((1..LINES).contains(&kept), "{kept} lines were kept");

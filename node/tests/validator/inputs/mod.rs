@@ -3,6 +3,7 @@
 mod addresses;
 mod closed_output;
 mod endpoints;
+mod json_output;
 mod key_files;
 mod keystores;
 mod paths;

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::error::ErrorKind;
 use ollin_client::AdminClient;
 use ollin_console::{errln, outln};
 use ollin_migrate::{WayBackArgs, create_cluster, raise_rules};
@@ -43,8 +42,8 @@ async fn move_by_hand(arguments: &MigrateArgs) -> Result<ExitCode, CliError> {
     let MigrateArgs { order, admin } = arguments;
     if order.from_postgres.is_none() {
         let message = "run this command in the cluster's folder after `ollin cluster apply`, or give the database's URL \
-                       in OLLIN_FROM_POSTGRES or --from-postgres\n";
-        clap::Error::raw(ErrorKind::MissingRequiredArgument, message).exit()
+                       in OLLIN_FROM_POSTGRES or --from-postgres";
+        return Err(CliError::new(RefusalCode::Usage, message));
     }
     errln!("warning: no node is examined, because this command does not run in a folder of `ollin cluster apply`");
     let import_arguments = import_arguments(arguments);
