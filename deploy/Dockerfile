@@ -57,7 +57,7 @@ EXPOSE 8545 8546
 HEALTHCHECK --interval=2s --timeout=3s --retries=5 --start-period=60s CMD ["bash", "-c", \
     "[ -f /tmp/l1.json ] && exec 3<> /dev/tcp/127.0.0.1/8545"]
 ENTRYPOINT ["ollin-dev-l1"]
-CMD ["--profile", "demo", "--funded", "test-accounts", "--listen", "0.0.0.0", "--out", "/tmp/l1.json"]
+CMD ["--profile", "demo", "--funded", "test-accounts", "--prover", "--listen", "0.0.0.0", "--out", "/tmp/l1.json"]
 
 FROM ${NODE_IMAGE} AS bb
 COPY deploy/setup/bb deploy/setup/bb.copyright deploy/setup/npm-into /setup/

@@ -70,7 +70,7 @@ x-node: &node
 
 services:
   l1:
-    command: [--profile, committee, --funded, test-accounts, --listen, 0.0.0.0, --out, /tmp/l1.json]
+    command: [--profile, committee, --funded, test-accounts, --prover, --listen, 0.0.0.0, --out, /tmp/l1.json]
     networks: {ollin: {ipv4_address: "${DEMO_SUBNET}.2"}}
   certificates:
     networks: {ollin: {ipv4_address: "${DEMO_SUBNET}.3"}}

@@ -16,9 +16,6 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    logging:
-      driver: json-file
-      options: {max-size: 20m, max-file: "3"}
     working_dir: /etc/ollin/companion
     volumes: ["./companion:/etc/ollin/companion:ro"]
     env_file: companion/companion.env

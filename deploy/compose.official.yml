@@ -84,7 +84,7 @@ x-node: &node
 services:
   # Slots of 12 s: official nodes lose slots of 6 s on a small machine.
   l1:
-    command: [--profile, failover, --funded, test-accounts, --listen, 0.0.0.0, --out, /tmp/l1.json]
+    command: [--profile, failover, --funded, test-accounts, --prover, --listen, 0.0.0.0, --out, /tmp/l1.json]
   replica-1: *replica
   replica-2: *replica
   replica-3: *replica

@@ -17,9 +17,6 @@ services:
     tmpfs: [/tmp]
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    logging:
-      driver: json-file
-      options: {max-size: 50m, max-file: "5"}
     ports:
       # Like the three folders, the address is the host's: in the container the replica listens on all.
       - ${OLLIN_LISTEN_ADDRESS:-127.0.0.1}:${AZTEC_PORT:-8080}:${AZTEC_PORT:-8080}

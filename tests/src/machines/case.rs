@@ -12,6 +12,7 @@ mod native;
 mod node_release;
 mod official;
 mod old_keys;
+mod outage;
 mod previous_release;
 mod question;
 mod recorded_folders;
@@ -21,6 +22,7 @@ mod release;
 mod remote_signer;
 mod restart;
 mod round_trip;
+mod routine;
 mod setup;
 mod single_node;
 mod troubled_way_back;
@@ -56,6 +58,8 @@ pub const CASES: &[MachineCase] = &[
     MachineCase { name: "troubled-way-back", start: OnPostgres, body: |site| Box::pin(troubled_way_back::through_faults(site)) },
     MachineCase { name: "way-back-by-hand", start: OnPostgres, body: |site| Box::pin(troubled_way_back::by_hand(site)) },
     MachineCase { name: "two-rollups", start: OnPostgres, body: |site| Box::pin(two_rollups::go_back(site)) },
+    MachineCase { name: "outages", start: OnPostgres, body: |site| Box::pin(outage::follow_the_messages(site)) },
+    MachineCase { name: "routine", start: OnPostgres, body: |site| Box::pin(routine::all_tasks(site)) },
     MachineCase { name: "native", start: ForNativeMode, body: |site| Box::pin(native::first_cluster(site)) },
     MachineCase { name: "official-nodes", start: ForOfficialNodes, body: |site| Box::pin(official::round_trip(site)) },
     MachineCase { name: "rollback", start: Moved, body: |site| Box::pin(restart::rollback(site)) },

@@ -81,6 +81,11 @@ impl ClusterFolder {
         self.run_with_code(&format!("echo {answer} | script --quiet --return --command '{command}' /dev/null"), code).await
     }
 
+    /// Runs a command at a terminal, at which the operator agrees to each question. It must succeed, but may leave a task.
+    pub async fn run_agreeing(&self, command: &str) -> Result<CommandOutput> {
+        self.run(&format!("printf 'y\\n%.0s' 1 2 3 | script --quiet --return --command '{command}' /dev/null")).await
+    }
+
     /// Runs a command that must be refused, and lets `change` happen between its question and the operator's consent.
     pub async fn is_refused_after_question(
         &self,

@@ -9,11 +9,12 @@ use ollin_consensus::certificates::{self, NewReplica};
 use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
 use ollin_console::{errln, outln};
 use ollin_folder::port_names::{host_names, shared_names};
+use ollin_folder::source::{SourceFolder, Standing};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::RefusalCode;
 use serde::Serialize;
 
-use crate::cli::CertificatesArgs;
+use crate::cli::{CertificatesArgs, RenewedReplicas};
 use crate::refusal::{CliError, exit};
 
 /// A replica for which a certificate was generated, as shown in the command's output.
@@ -85,6 +86,11 @@ fn generate_and_print(arguments: &CertificatesArgs) -> Result<(), CliError> {
         outln!("{}", serde_json::json!({ "cluster_id": made.cluster_id, "replicas": replicas, "ca_key": ca_key }));
         return Ok(());
     }
+    let managed = managed_members(out).unwrap_or_default();
+    if arguments.rotation.renew.is_some() && listed.iter().all(|listed| managed.contains(&listed.id)) {
+        outln!("the new certificates are in {}: run `ollin cluster apply`, which exchanges them one at a time", out.display());
+        return Ok(());
+    }
     outln!("cluster {}", made.cluster_id);
     for CertifiedReplica { replica, address, directory, .. } in replicas {
         let (files, setting) = match arguments.ports {
@@ -102,32 +108,66 @@ fn generate_and_print(arguments: &CertificatesArgs) -> Result<(), CliError> {
 
 /// Writes the certificate files. Returns the cluster file and the replicas for which files were written.
 fn write_certificates(arguments: &CertificatesArgs, new: &[NewReplica]) -> anyhow::Result<(ClusterFile, Vec<ReplicaAddress>)> {
-    let renewed = arguments.rotation.renew.map(ReplicaId::new);
+    if let Some(renewed) = arguments.rotation.renew {
+        return renew(arguments, renewed);
+    }
     let mut port_names = arguments.port_names.clone();
-    let cluster = match (renewed, arguments) {
-        (Some(replica), CertificatesArgs { out, .. }) => {
-            // Official nodes may reach the replica by any name in its old certificate.
-            if port_names.is_empty() {
-                port_names = old_port_names(out, replica)?;
-            }
-            certificates::renew(out, replica)?
-        }
-        (None, CertificatesArgs { ports: true, out, .. }) => ClusterFile::load(&out.join("cluster.json"))?,
-        (None, CertificatesArgs { extend: true, out, .. }) => {
+    let cluster = match arguments {
+        CertificatesArgs { ports: true, out, .. } => ClusterFile::load(&out.join("cluster.json"))?,
+        CertificatesArgs { extend: true, out, .. } => {
             if port_names.is_empty() {
                 port_names = shared_names(out).context("repair that file, or give each name with --port-name")?;
             }
             certificates::extend(out, new)?
         }
-        (None, CertificatesArgs { out, .. }) => certificates::create(out, new)?,
+        CertificatesArgs { out, .. } => certificates::create(out, new)?,
     };
-    let is_new = |id| renewed == Some(id) || new.iter().any(|new| new.replica == id);
+    let is_new = |id| new.iter().any(|new| new.replica == id);
     let mut listed = cluster.replicas.clone();
     listed.retain(|listed| (arguments.ports && listed.kind == MemberKind::Full) || is_new(listed.id));
     for replica in listed.iter().filter(|replica| replica.kind == MemberKind::Full) {
         certificates::for_ports(&arguments.out, replica, &port_names)?;
     }
     Ok((cluster, listed))
+}
+
+/// Renews the certificates of some replicas. Returns the cluster file and those replicas.
+fn renew(arguments: &CertificatesArgs, renewed: RenewedReplicas) -> anyhow::Result<(ClusterFile, Vec<ReplicaAddress>)> {
+    let CertificatesArgs { out, port_names, .. } = arguments;
+    let mut cluster = ClusterFile::load(&out.join("cluster.json"))?;
+    let ids = match renewed {
+        RenewedReplicas::One(id) => vec![id],
+        RenewedReplicas::All => {
+            let managed = managed_members(out);
+            let all = cluster.replicas.iter().map(|listed| listed.id);
+            let (ids, others): (Vec<_>, Vec<_>) = all.partition(|id| managed.as_ref().is_none_or(|managed| managed.contains(id)));
+            for id in others {
+                errln!(
+                    "warning: replica {id} is left out, because `apply` does not manage it as a member: see docs/certificates.md"
+                );
+            }
+            ids
+        }
+    };
+    // Official nodes may reach a replica by any name in its old certificate. All are read before the first file changes.
+    let names_of = |id: &ReplicaId| if port_names.is_empty() { old_port_names(out, *id) } else { Ok(port_names.clone()) };
+    let names = ids.iter().map(names_of).collect::<anyhow::Result<Vec<_>>>()?;
+    for (id, names) in ids.iter().zip(names) {
+        cluster = certificates::renew(out, *id)?;
+        if let Some(replica) = cluster.replica(*id).filter(|replica| replica.kind == MemberKind::Full) {
+            certificates::for_ports(out, replica, &names)?;
+        }
+    }
+    let listed = cluster.replicas.iter().filter(|listed| ids.contains(&listed.id)).cloned().collect();
+    Ok((cluster, listed))
+}
+
+/// Returns the members whose certificates `ollin cluster apply` exchanges, if `out` lies in a folder that has been applied.
+fn managed_members(out: &Path) -> Option<Vec<ReplicaId>> {
+    let folder =
+        SourceFolder::open(std::path::absolute(out).ok()?.parent().filter(|root| SourceFolder::has_been_applied(root))?).ok()?;
+    let members = folder.description().hosts.iter().filter(|(_, host)| host.standing == Standing::Member);
+    Some(members.map(|(id, _)| ReplicaId::new(*id)).collect())
 }
 
 /// Returns the names in the `ports-cert.pem` of a replica that is about to be renewed. A missing file causes only a warning,
@@ -176,6 +216,12 @@ mod tests {
         assert_ne!(run("--renew 1"), first);
         assert_eq!(host_names(&out.path().join("replica-1/ports-cert.pem")).unwrap(), ["10.0.0.1", "ollin.example", "fd00::1"]);
         run("--extend --replica 2=10.0.0.2:7000");
+        assert_eq!(host_names(&out.path().join("replica-2/ports-cert.pem")).unwrap(), ["10.0.0.2", "ollin.example", "fd00::1"]);
+        let fingerprints =
+            || ClusterFile::load(&out.path().join("cluster.json")).unwrap().replicas.into_iter().map(|one| one.fingerprint);
+        let before = fingerprints();
+        run("--renew all");
+        assert_eq!(Vec::from_iter(before.zip(fingerprints()).map(|(old, new)| old != new)), [true, true]);
         assert_eq!(host_names(&out.path().join("replica-2/ports-cert.pem")).unwrap(), ["10.0.0.2", "ollin.example", "fd00::1"]);
     }
 }

@@ -81,7 +81,7 @@ pub struct ClusterStatusArgs {
 pub enum ClusterCommand {
     /// Bring the hosts in line with the folder of `cluster init`, over SSH and while the cluster keeps signing
     Apply(ollin_apply::arguments::ApplyArgs),
-    /// Show the end of a replica's or a companion's log, in the cluster's folder
+    /// Show the replicas' logs merged by time, or the log of one replica or companion, in the cluster's folder
     Logs(ollin_hosts::LogsArgs),
     /// Add a host or an official node to the folder of `cluster init`, or change a host's address, and print the remaining steps
     Extend(ollin_folder::ExtendArgs),
@@ -116,7 +116,7 @@ pub enum ClusterCommand {
 #[derive(Debug, Args)]
 pub struct CertificatesArgs {
     /// Output directory. It gets one subdirectory to copy to each replica, and ca-key.pem, which you keep off the replicas
-    #[arg(long, value_name = "DIRECTORY")]
+    #[arg(long, value_name = "DIRECTORY", default_value = "certificates")]
     pub(crate) out: PathArgument,
     /// A replica's id and the address at which the other replicas reach it, such as 1=replica-one:7000. Repeat for each replica
     #[arg(long = "replica", value_name = "ID=HOST:PORT", required_unless_present_any = ["witnesses", "ports", "rotation"], value_parser = parse_replica_address)]
@@ -145,15 +145,22 @@ pub struct CertificatesArgs {
 #[derive(Debug, Args)]
 #[group(id = "rotation", multiple = false, conflicts_with_all = ["replicas", "witnesses", "extend", "ports"])]
 pub(crate) struct RotationArgs {
-    /// Generate new keys and certificates for this replica, which keeps its id and address. See docs/certificates.md
-    #[arg(long, value_name = "ID")]
-    pub(crate) renew: Option<u64>,
+    /// Generate new keys and certificates for this replica, or for all. `ollin cluster apply` then exchanges them
+    #[arg(long, value_name = "ID|all", value_parser = parse_renewed)]
+    pub(crate) renew: Option<RenewedReplicas>,
     /// Generate a new certificate authority, and add it to ca.pem beside the old one
     #[arg(long)]
     pub(crate) new_authority: bool,
     /// Remove the old certificate authority from ca.pem, after every replica's certificate has been renewed
     #[arg(long)]
     pub(crate) retire_authority: bool,
+}
+
+/// The replicas that get new certificates.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RenewedReplicas {
+    One(ReplicaId),
+    All,
 }
 
 /// The arguments of `ollin cluster create`.
@@ -198,6 +205,13 @@ pub(crate) fn parse_http_url(text: &str) -> Result<Url, &'static str> {
 /// Returns the parser of an `--accept` that takes only these words.
 pub(crate) fn risk_among(risks: &'static [AcceptedRisk]) -> impl TypedValueParser<Value = AcceptedRisk> {
     PossibleValuesParser::new(risks.iter().map(AcceptedRisk::as_str)).try_map(|word| word.parse())
+}
+
+fn parse_renewed(text: &str) -> Result<RenewedReplicas, &'static str> {
+    match text {
+        "all" => Ok(RenewedReplicas::All),
+        id => id.parse().map(|id| RenewedReplicas::One(ReplicaId::new(id))).map_err(|_| "expected a replica's number, or `all`"),
+    }
 }
 
 fn parse_server_name(text: &str) -> Result<String, InvalidDnsNameError> {

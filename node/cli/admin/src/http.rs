@@ -10,14 +10,15 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use ollin_console::address::AddressList;
-use ollin_console::{out, outln, output, secret};
+use ollin_console::{errln, out, outln, output, secret};
 use ollin_folder::source::SourceFolder;
+use ollin_hosts::find_outages;
 use ollin_migrate::WayBackProgress;
-use ollin_schema::view::{ClusterStatus, not_created_message};
-use ollin_schema::{CompanionSetup, CreateRequest, RefusalCode};
+use ollin_schema::view::{ClusterPhase, ClusterStatus, not_created_message};
+use ollin_schema::{CommandRefused, CompanionSetup, CreateRequest, RefusalCode};
 use serde::Serialize;
 use target::TargetPort;
-pub(crate) use target::{AdminConnection, connect, uses_folder};
+pub(crate) use target::{AdminConnection, connect, connect_beside, uses_folder};
 
 use crate::cli::{ClusterStatusArgs, CreateArgs};
 use crate::refusal::{CliError, exit};
@@ -39,16 +40,19 @@ struct FolderStatus<'a> {
 
 /// Runs `ollin status` once, or with `--watch` until it is interrupted or its reader has gone. The exit code of a single run
 /// reflects the cluster's health.
-///
-/// # Errors
-/// If the replica cannot be reached, or its response is not a status. With `--watch`, such errors are printed and polling
-/// continues.
-pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<ExitCode> {
-    let port = TargetPort::of_status(arguments).await.map_err(|error| match way_back(arguments) {
-        // The replicas are retired at the end of the way back.
-        Some(progress) => anyhow!("{progress}. In addition, {error:#}"),
-        None => error,
-    })?;
+pub(crate) async fn status(arguments: &ClusterStatusArgs) -> ExitCode {
+    show_status(arguments).await.unwrap_or_else(|error| {
+        // The exit codes of refusals do not apply, because this command's own describe the health.
+        let _ = CliError::from(error).report(arguments.json);
+        ExitCode::FAILURE
+    })
+}
+
+async fn show_status(arguments: &ClusterStatusArgs) -> anyhow::Result<ExitCode> {
+    let port = match TargetPort::of_status(arguments).await {
+        Ok(port) => port,
+        Err(error) => return Err(explain_silence(error, arguments).await),
+    };
     if arguments.wait {
         let status = restart_wait::until_next_host_may_stop(&port, Duration::from_secs(arguments.timeout.into())).await?;
         out!("{}", format_status(&status, arguments)?);
@@ -58,7 +62,7 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
         return Ok(ExitCode::SUCCESS);
     }
     if !arguments.watch {
-        let status = fetch(&port).await?;
+        let status = fetch_with_diagnosis(&port, arguments).await?;
         out!("{}", format_status(&status, arguments)?);
         return Ok(ExitCode::from(status.health.verdict.exit_code()));
     }
@@ -69,8 +73,9 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
             interrupted = tokio::signal::ctrl_c() => return Ok(interrupted.map(|()| ExitCode::SUCCESS)?),
             _ = tick.tick() => {}
         }
-        let text = match fetch(&port).await {
+        let text = match fetch_with_diagnosis(&port, arguments).await {
             Ok(status) => format_status(&status, arguments)?,
+            Err(error) if arguments.json => format!("{}\n", CliError::from(error).to_json()),
             Err(error) => secret::hide_arguments(&format!("{error:#}\n")),
         };
         if let Err(error) = output::try_print(format_args!("{clear}{text}")) {
@@ -86,6 +91,35 @@ async fn fetch(port: &TargetPort) -> anyhow::Result<ClusterStatus> {
         unconnected::add_warnings(&mut status, SourceFolder::open(".".as_ref())?.description());
     }
     Ok(status)
+}
+
+/// Fetches the status. If it shows an outage, and the operator has not asked for one replica's view, the hosts are looked at too.
+async fn fetch_with_diagnosis(port: &TargetPort, arguments: &ClusterStatusArgs) -> anyhow::Result<ClusterStatus> {
+    let mut status = fetch(port).await?;
+    let is_suspect = !status.outages().is_empty() || status.phase == ClusterPhase::Sealed;
+    if is_suspect && port.is_through_folder() && arguments.via.is_none() {
+        let outages = find_outages(&SourceFolder::open(".".as_ref())?).await;
+        // The outage may have ended meanwhile, and the rest of this status is from before that.
+        if outages.iter().any(|outage| outage.stops_signing) || (!outages.is_empty() && status.quorum_loss().is_none()) {
+            status.set_diagnosis(outages);
+        }
+    }
+    Ok(status)
+}
+
+/// Adds to `error` what the folder knows about a cluster of which no replica answers.
+async fn explain_silence(error: anyhow::Error, arguments: &ClusterStatusArgs) -> anyhow::Error {
+    // The replicas are retired at the end of the way back.
+    if let Some(progress) = way_back(arguments) {
+        return anyhow!("{progress}. In addition, {error:#}");
+    }
+    let asks_all =
+        arguments.via.is_none() && !arguments.wait && uses_folder(arguments.url.as_ref()) && !error.is::<CommandRefused>();
+    let Some(folder) = SourceFolder::open(".".as_ref()).ok().filter(|_| asks_all) else { return error };
+    match find_outages(&folder).await.first() {
+        Some(outage) => anyhow!("{}. In addition, {error:#}", outage.message),
+        None => error,
+    }
 }
 
 fn format_status(status: &ClusterStatus, arguments: &ClusterStatusArgs) -> anyhow::Result<String> {
@@ -124,6 +158,11 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
         }
         outcome => outcome?,
     };
+    if arguments.admin.uses_folder()
+        && let Err(error) = note_creation()
+    {
+        errln!("warning: this folder cannot note the creation, so run `ollin cluster apply`: {error:#}");
+    }
     if arguments.admin.json {
         outln!("{}", serde_json::to_string_pretty(&created).context("the answer as JSON")?);
         return Ok(());
@@ -145,6 +184,12 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
         }
     }
     Ok(())
+}
+
+fn note_creation() -> anyhow::Result<()> {
+    let mut folder = SourceFolder::open(".".as_ref())?;
+    folder.history.is_created = true;
+    folder.save()
 }
 
 fn print_companion(companion: &CompanionSetup) {

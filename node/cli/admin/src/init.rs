@@ -13,6 +13,7 @@ use ollin_migrate::FolderDiagnosis;
 use ollin_schema::RefusalCode;
 use serde::Serialize;
 
+use crate::member_offer;
 use crate::refusal::{CliError, exit};
 
 pub(crate) async fn run(arguments: &InitArgs) -> ExitCode {
@@ -25,13 +26,17 @@ pub(crate) async fn extend(arguments: &ExtendArgs) -> ExitCode {
 }
 
 pub(crate) async fn apply(arguments: &ApplyArgs) -> ExitCode {
-    let printed = ollin_apply::command::run(arguments).await.inspect(|report| print_report(report, arguments.json));
-    exit(arguments.json, printed.map(|report| report.exit_code().into()).map_err(CliError::from))
+    let printed = member_offer::apply(arguments).await.inspect(|report| print_report(report, arguments.json));
+    exit(arguments.json, printed.map(|report| report.exit_code().into()))
 }
 
 pub(crate) async fn logs(arguments: &LogsArgs) -> ExitCode {
-    let printed = ollin_hosts::read_log(arguments).await.inspect(|log| outln!("{}", log.trim_end()));
-    exit(false, printed.map(|_| ExitCode::SUCCESS).map_err(CliError::from))
+    let printed = if arguments.follow {
+        ollin_hosts::follow_logs(arguments).await
+    } else {
+        ollin_hosts::read_logs(arguments).await.map(|log| print_report(&log, arguments.json))
+    };
+    exit(arguments.json, printed.map(|()| ExitCode::SUCCESS).map_err(CliError::from))
 }
 
 /// Runs `ollin doctor` for all hosts. Returns `None` outside a folder of `ollin cluster apply`.

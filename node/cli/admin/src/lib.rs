@@ -22,6 +22,7 @@ mod duties;
 mod http;
 mod init;
 mod leadership;
+mod member_offer;
 mod members;
 mod node_check;
 mod node_drain;
@@ -40,13 +41,9 @@ pub use init::examine_folder;
 
 impl OperatorCommand {
     /// Runs the command, prints its result and returns its exit code.
-    ///
-    /// # Errors
-    /// Only `ollin status` returns an error, if it cannot get a status from the replica. The other commands print their own
-    /// errors.
-    pub async fn run(&self) -> anyhow::Result<ExitCode> {
-        Ok(match self {
-            Self::Status(arguments) => http::status(arguments).await?,
+    pub async fn run(&self) -> ExitCode {
+        match self {
+            Self::Status(arguments) => http::status(arguments).await,
             Self::Duties(command) => duties::duties(command).await,
             Self::Attester(command) => duties::attester(command).await,
             Self::Rollup(command) => rollup::run(command).await,
@@ -72,6 +69,6 @@ impl OperatorCommand {
             Self::Cluster(ClusterCommand::Upgrade(arguments)) => upgrade::run(arguments).await,
             Self::Cluster(ClusterCommand::Recover(arguments)) => recover::run(arguments).await,
             Self::Cluster(ClusterCommand::Members(command)) => members::run(command).await,
-        })
+        }
     }
 }

@@ -4,19 +4,21 @@
 //! The replica keeps no state between these requests, and each request is safe on its own. An interrupted command can therefore
 //! be run again.
 
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ollin_client::AdminClient;
+use ollin_client::{AdminClient, StopRule};
 use ollin_consensus::{ClusterFile, MemberKind};
 use ollin_console::{errln, outln};
+use ollin_folder::source::{SourceFolder, Standing};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::{MemberChange, MembersChanged, RefusalCode};
 use serde::Serialize;
 
 use crate::cli::{AddMemberArgs, MemberArgs, MembersCommand, MembershipOptions, NewReplicaArgs, ReplaceArgs};
 use crate::discard;
-use crate::http::connect;
+use crate::http::{connect, connect_beside};
 use crate::refusal::{CliError, exit};
 
 const NOTE_AFTER_MOVE: &str = "note: official nodes accept the replica under a new name only if its ports-cert.pem has that name. \
@@ -33,34 +35,63 @@ struct MembershipOutput {
 /// Runs a membership command and prints its result. The exit code is 0 for success, 1 for a failure or unknown outcome, 3 for a
 /// refusal and 4 for a timeout.
 pub(crate) async fn run(command: &MembersCommand) -> ExitCode {
-    let (json, outcome) = match command {
-        MembersCommand::Add(arguments) => (arguments.target.admin.json, add(arguments).await),
+    exit(command.wants_json(), change(command).await.map(|()| ExitCode::SUCCESS))
+}
+
+/// Makes the change, and prints what it has done.
+pub(crate) async fn change(command: &MembersCommand) -> Result<(), CliError> {
+    let done = match command {
+        MembersCommand::Add(arguments) => add(arguments).await?,
         MembersCommand::Promote(arguments) => {
-            let change = MemberChange::Promote { replica: arguments.replica };
-            (arguments.target.admin.json, change_member("promoted", arguments, change).await)
+            change_member("promoted", arguments, MemberChange::Promote { replica: arguments.replica }).await?
         }
         MembersCommand::Demote(arguments) => {
-            let change = MemberChange::Demote { replica: arguments.replica };
-            (arguments.target.admin.json, change_member("demoted", arguments, change).await)
+            change_member("demoted", arguments, MemberChange::Demote { replica: arguments.replica }).await?
         }
+        MembersCommand::Remove(arguments) if arguments.target.admin.uses_folder() => return remove_host(arguments).await,
         MembersCommand::Remove(arguments) => {
-            let change = MemberChange::Remove { replica: arguments.replica };
-            (arguments.target.admin.json, change_member("removed", arguments, change).await)
+            change_member("removed", arguments, MemberChange::Remove { replica: arguments.replica }).await?
         }
         MembersCommand::Move(arguments) => {
             let change = MemberChange::Move { replica: arguments.member.replica, address: arguments.address.clone() };
-            let moved = change_member("moved", &arguments.member, change).await;
-            (arguments.member.target.admin.json, moved.inspect(|_| errln!("{NOTE_AFTER_MOVE}")))
+            change_member("moved", &arguments.member, change).await.inspect(|_| errln!("{NOTE_AFTER_MOVE}"))?
         }
-        MembersCommand::Replace(arguments) => (arguments.target.admin.json, replace(arguments).await),
-        MembersCommand::Heal(arguments) => (arguments.target.admin.json, heal(arguments).await),
+        MembersCommand::Replace(arguments) => replace(arguments).await?,
+        MembersCommand::Heal(arguments) => heal(arguments).await?,
         MembersCommand::Discard(arguments) => return discard::run(arguments),
     };
-    let printed = outcome.map(|done| {
-        print(&done, json);
-        ExitCode::SUCCESS
-    });
-    exit(json, printed)
+    print(&done, command.wants_json());
+    Ok(())
+}
+
+/// Removes a host from the members, if it is one, and marks it as removed in the current folder.
+async fn remove_host(MemberArgs { replica, target }: &MemberArgs) -> Result<(), CliError> {
+    let id = replica.get();
+    let mut folder = SourceFolder::open(Path::new("."))?;
+    let is_listed = folder.description().hosts.contains_key(&id);
+    let client = connect_beside(&target.admin, id).await?;
+    let status = client.status().await?;
+    if let Some(obstacle) = StopRule::of(&status).removal_obstacle(id).filter(|_| status.quorum_loss().is_none()) {
+        let message = format!("replica {id} is not removed, because {obstacle}: see `ollin status`");
+        return Err(CliError::new(RefusalCode::QuorumLost, message));
+    }
+    let changed = match send_change(&client, target, &MemberChange::Remove { replica: *replica }).await {
+        // The leader says that this host has never joined.
+        Err(refused) if refused.is(&RefusalCode::UnknownReplica) && is_listed => None,
+        outcome => Some(outcome?),
+    };
+    if is_listed {
+        folder.history.renewal.take_if(|renewal| renewal.replica == id);
+        let marked = folder.set_standing(id, Standing::Removed).and_then(|()| folder.save());
+        marked.map_err(|error| CliError::from(error).after_change("The replica is no member any more: repeat this command"))?;
+    }
+    match changed {
+        Some(changed) => print(&MembershipOutput { done: "removed", changed }, target.admin.json),
+        None if target.admin.json => outln!("{}", serde_json::json!({ "done": "removed", "replica": replica })),
+        None => outln!("replica {id} had not joined, and is marked as removed"),
+    }
+    print_progress(target, "run `ollin cluster apply`, which takes it off the other hosts' lists");
+    Ok(())
 }
 
 fn print(done: &MembershipOutput, json: bool) {

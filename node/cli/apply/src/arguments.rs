@@ -44,6 +44,9 @@ pub struct ApplyArgs {
     /// True if the run is a part of `cluster migrate`. The nodes' first files then need no question, and their old settings no warning.
     #[arg(skip)]
     pub(crate) finishes_move: bool,
+    /// True if the run follows a renewal, whose question covers the steps that it leaves.
+    #[arg(skip)]
+    pub(crate) follows_renewal: bool,
 }
 
 impl ApplyArgs {
@@ -59,6 +62,17 @@ impl ApplyArgs {
 
     pub(crate) const fn only_fetches(&self) -> bool {
         self.fetch || self.fetch_keys
+    }
+
+    /// Checks whether the run asks its questions, and prints for a person.
+    pub const fn is_interactive(&self) -> bool {
+        !(self.yes || self.json || self.dry_run)
+    }
+
+    /// Makes the cluster's folder the current one, and returns the arguments for a further run in it.
+    pub fn enter_folder(&self) -> std::io::Result<Self> {
+        self.out.as_deref().map(std::env::set_current_dir).transpose()?;
+        Ok(Self { out: None, ..self.clone() })
     }
 
     pub fn timeout(&self) -> Duration {
@@ -83,6 +97,7 @@ impl ApplyArgs {
             timeout: DEFAULT_TIMEOUT_S,
             json: false,
             finishes_move: true,
+            follows_renewal: false,
         }
     }
 }

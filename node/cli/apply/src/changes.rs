@@ -122,6 +122,7 @@ impl Comparison<'_> {
             ApplyStep::ListFiles { .. }
             | ApplyStep::SetKeysAside { .. }
             | ApplyStep::Confirm { .. }
+            | ApplyStep::Renew { .. }
             | ApplyStep::Bind { .. }
             | ApplyStep::EndDrain { .. } => Vec::new(),
         }
@@ -149,6 +150,12 @@ impl Comparison<'_> {
         let old = if host.running_release.is_some() { &host.running_version } else { &host.installed_version };
         (hash != host.running_release.as_ref().or(host.installed_release.as_ref()))
             .then(|| release_change(old.clone(), version.clone()))
+    }
+}
+
+impl Changes {
+    pub(crate) fn append(&mut self, later: Self) {
+        later.0.into_iter().for_each(|(change, hosts)| self.0.entry(change).or_default().extend(hosts));
     }
 }
 

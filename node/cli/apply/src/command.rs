@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use ollin_console::errln;
 use ollin_folder::source::{DESCRIPTION_FILE, RenderedCluster, SourceFolder, Standing};
 use ollin_hosts::examination::ExaminedHosts;
@@ -15,14 +15,16 @@ use ollin_hosts::release::LocalRelease;
 use ollin_hosts::session::{FolderSession, confirm, invalid_folder};
 use ollin_hosts::stage::{ApplyScope, moved_back};
 use ollin_schema::release::{PREVIOUS_RELEASE, require_supported};
+use ollin_schema::view::{Outage, OutageCause};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;
 use crate::changes::Comparison;
 use crate::execute::{AccessLost, StepExecutor};
 use crate::fetch::{Fetch, FetchScope};
-use crate::plan::{AcceptWord, ApplyPlan, ApplyStep, Planner, require_cluster};
+use crate::plan::{AcceptWord, ApplyFindings, ApplyPlan, ApplyStep, Planner, require_cluster};
 use crate::recovery::{follow_recovery, is_recorded_as_retired};
+use crate::renewal;
 use crate::repair::{forget_key_release, purpose_of_run};
 use crate::report::{ApplyReport, SecretFilter, numbered};
 use crate::wanted::{RunPurpose, Wanted};
@@ -55,16 +57,51 @@ pub async fn run(arguments: &ApplyArgs) -> Result<ApplyReport> {
         folder.make_publishers().await.map_err(invalid_folder)?;
         folder.save()?;
     }
+    let key_tasks = if arguments.only_fetches() { Vec::new() } else { folder.take_new_access_keys().map_err(invalid_folder)? };
     if arguments.files_only {
         let rendered = folder.render().await.map_err(invalid_folder)?;
         report.folder_changes = folder.unsaved();
-        report.findings.warnings = [rendered.warnings.clone(), rendered.publisher_warnings(), folder.funding_requests()].concat();
+        report.findings.warnings =
+            [rendered.warnings.clone(), rendered.publisher_warnings(), folder.funding_requests(), key_tasks].concat();
         folder.clear_funding_requests();
         folder.save()?;
         report.findings.warnings.extend(folder.write_generated(&rendered)?);
         return Ok(report);
     }
-    apply_to_hosts(&mut FolderSession::lock(folder).await?, arguments).await
+    let mut session = FolderSession::lock(folder).await?;
+    let mut report = apply_to_hosts(&mut session, arguments).await?;
+    report.unrepeated_tasks.extend_from_slice(&key_tasks);
+    report.findings.remaining.extend(key_tasks);
+    if arguments.only_fetches() || session.stage().apply_scope() != ApplyScope::Everything {
+        return Ok(report);
+    }
+    renew_certificates(&mut session, arguments, report).await
+}
+
+/// Continues the run that `report` describes with the renewals. After each, all hosts get the `cluster.json` that is then true.
+async fn renew_certificates(session: &mut FolderSession, arguments: &ApplyArgs, mut report: ApplyReport) -> Result<ApplyReport> {
+    let due = renewal::due(session);
+    if arguments.dry_run || due.is_empty() {
+        report.steps.extend(renewal::steps(&due));
+        return Ok(report);
+    }
+    match renewal::ask(&due, arguments).await {
+        Err(declined) if !report.has_steps() => return Err(declined),
+        Err(_) => report.add_task("apply again to renew the certificates".to_owned()),
+        Ok(()) => {
+            let following = ApplyArgs { follows_renewal: true, ..arguments.clone() };
+            for _ in due {
+                if !renewal::renew_next(session, arguments, &mut report).await? {
+                    break;
+                }
+                session.observe_again().await;
+                // A refusal would say that no host was changed.
+                let later = apply_to_hosts(session, &following).await.map_err(|error| anyhow!("after a renewal, {error:#}"))?;
+                report = report.followed_by(later);
+            }
+        }
+    }
+    Ok(report)
 }
 
 /// Brings the hosts in line with the folder, or fetches from them.
@@ -104,13 +141,16 @@ impl ApplyRun<'_> {
     fn update_members_and_logins(&mut self) -> Result<()> {
         let Some(cluster) = &self.session.observed.cluster else { return Ok(()) };
         let description = self.session.folder.description().clone();
-        for (id, host) in &description.hosts {
+        let renewed = self.session.folder.history.renewal.as_ref().map(|renewal| renewal.replica);
+        for (id, host) in description.hosts.iter().filter(|(id, _)| Some(**id) != renewed) {
             let is_replacing = host.replaces.is_some_and(|old| cluster.members.contains_key(&old));
+            let awaits_vote =
+                host.standing == Standing::Joining && cluster.members.get(id).is_some_and(|member| !member.is_voter);
             let is_replaced = description.hosts.values().any(|other| other.replaces == Some(*id));
             match (host.standing, cluster.members.contains_key(id)) {
                 (Standing::Member, false) => self.session.folder.set_standing(*id, Standing::Removed)?,
                 (Standing::Joining, false) if is_replaced => self.session.folder.set_standing(*id, Standing::Removed)?,
-                (Standing::Joining | Standing::Removed, true) if !is_replacing => {
+                (Standing::Joining | Standing::Removed, true) if !is_replacing && !awaits_vote => {
                     self.session.folder.set_standing(*id, Standing::Member)?
                 }
                 (Standing::Joining | Standing::Member | Standing::Removed, _) => {}
@@ -151,6 +191,7 @@ impl ApplyRun<'_> {
     async fn apply(&mut self) -> Result<()> {
         self.report.findings.warnings.extend(self.session.folder.funding_requests());
         let mut rendered = self.session.render().await?;
+        self.session.folder.hold_back_certificates(&mut rendered, &renewal::waiting(self.session))?;
         let release = LocalRelease::find(&self.session.folder).await.map_err(invalid_folder)?;
         if let Some(version) = release.as_ref().and_then(|release| release.version.as_ref()) {
             require_supported("cluster.toml", version).map_err(|refusal| {
@@ -217,8 +258,11 @@ impl ApplyRun<'_> {
                 failed
             });
         }
+        self.add_diagnosis(&mut plan.findings).await;
+        self.report.findings.member_commands = plan.findings.member_commands;
         self.report.findings.errors = plan.findings.errors.iter().map(|error| filter.hide(error)).collect();
         let keystore_tasks = self.planner(&wanted, &hosts).own_keystore_tasks(&self.report.steps);
+        self.report.unrepeated_tasks.clone_from(&keystore_tasks);
         let held_back_tasks = held_back.into_values().map(|(_, task)| task).collect();
         self.report.findings.remaining = [plan.findings.remaining, held_back_tasks, keystore_tasks].concat();
         self.report.findings.warnings.extend(plan.findings.warnings.iter().map(|warning| filter.hide(warning)));
@@ -229,6 +273,33 @@ impl ApplyRun<'_> {
             self.report.findings.warnings.extend(self.session.share_own_keys_record().await);
         }
         Ok(())
+    }
+
+    /// Adds the outages that the steps leave, so that a created cluster without a quorum never counts as a success.
+    async fn add_diagnosis(&mut self, findings: &mut ApplyFindings) {
+        let has_started = self.report.steps.iter().any(|step| matches!(step, ApplyStep::Start { .. }));
+        if self.arguments.dry_run && has_started {
+            return;
+        }
+        let started = Instant::now();
+        let is_passing = |outage: &Outage| outage.stops_signing && outage.may_pass();
+        if let Some(outage) = self.session.observed.outages.iter().find(|outage| has_started && is_passing(outage)) {
+            errln!("waiting up to {} s: {}", self.arguments.timeout, outage.message);
+        }
+        while has_started && self.session.observed.outages.iter().any(is_passing) && started.elapsed() < self.arguments.timeout()
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.session.observe_again().await;
+        }
+        // During the way back, an error of the plan says why the replicas must stay as they are.
+        let is_explained = matches!(self.purpose, RunPurpose::Repair { .. }) && !findings.errors.is_empty();
+        for outage in &self.session.observed.outages {
+            if outage.stops_signing && !is_explained {
+                findings.errors.insert(0, outage.message.clone());
+            } else if [OutageCause::CutOff, OutageCause::Waiting].contains(&outage.cause) && self.report.steps.is_empty() {
+                findings.warnings.push(outage.message.clone());
+            }
+        }
     }
 
     fn wanted(&self, rendered: &RenderedCluster, release: Option<&LocalRelease>) -> Wanted {
@@ -291,7 +362,8 @@ impl ApplyRun<'_> {
             matches!(step, ApplyStep::Deliver { host: HostName::Node(name), .. } | ApplyStep::SetKeysAside { node: name, .. }
                 if self.arguments.finishes_move && !self.session.observed.nodes[name].has_files_of(self.session.cluster_id()))
         };
-        if self.arguments.yes || plan.steps.iter().all(|step| step.only_records() || moves_node(step)) {
+        let is_approved = |step: &ApplyStep| moves_node(step) || (self.arguments.follows_renewal && step.follows_renewal());
+        if self.arguments.yes || plan.steps.iter().all(|step| step.only_records() || is_approved(step)) {
             return Ok(());
         }
         confirm(if self.arguments.finishes_move { "--yes to `ollin cluster apply`" } else { "--yes" }).await

@@ -2,6 +2,7 @@
 
 mod access;
 mod companion;
+mod renewal;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -21,11 +22,12 @@ use ollin_hosts::observed::{HostName, Observed};
 use ollin_hosts::record::{AppliedRecord, ReachedHosts};
 use ollin_hosts::release::LocalRelease;
 use ollin_hosts::remote::{HostAction, HostFact, HostFlag};
+use ollin_hosts::session::FolderSession;
 use ollin_hosts::setup::ListChange;
 use ollin_hosts::ssh::last_lines;
 use ollin_schema::{AcceptedRisk, AddAttestersRequest, DropInRequest, DutiesRequest, NodeDrainAction};
 
-use crate::plan::{ApplyStep, records_for};
+use crate::plan::{ApplyStep, Planner, records_for};
 use crate::report::SecretFilter;
 use crate::wanted::{FileScope, Wanted, files_for};
 
@@ -46,7 +48,18 @@ pub struct StepExecutor<'a> {
     pub timeout: Duration,
 }
 
-impl StepExecutor<'_> {
+impl<'a> StepExecutor<'a> {
+    /// Returns the executor of a single step that sends no release.
+    pub(crate) fn without_release(
+        session: &'a FolderSession,
+        (wanted, rendered): (&'a Wanted, &'a RenderedCluster),
+        planner: Planner<'a>,
+        (run, timeout): (&'a str, Duration),
+    ) -> Self {
+        let FolderSession { fleet, observed, .. } = session;
+        Self { fleet, wanted, rendered, observed, guard: planner.key_guard(), release: None, run, finished: &[], timeout }
+    }
+
     pub async fn execute(&self, step: &ApplyStep) -> Result<()> {
         match step {
             ApplyStep::SendRelease { host } => self.release.context("there is no release")?.send_to(self.fleet.host(host)?).await,
@@ -75,6 +88,7 @@ impl StepExecutor<'_> {
                 self.restart(*replica, files).await
             }
             ApplyStep::Confirm { replica } => self.confirm(*replica).await,
+            ApplyStep::Renew { replica } => self.renew(*replica).await,
             ApplyStep::Bind { attesters } => self.bind(attesters).await,
             ApplyStep::StartCompanion { node } => self.start_companion(node).await,
             ApplyStep::RestartCompanion { node } => self.restart_companion(node).await,
@@ -180,7 +194,8 @@ impl StepExecutor<'_> {
     }
 
     async fn with_log(&self, name: &HostName, error: anyhow::Error) -> anyhow::Error {
-        let report = async { self.fleet.host(name)?.call(HostAction::Log { lines: 6 }).await }.await.unwrap_or_default();
+        let report =
+            async { self.fleet.host(name)?.call(HostAction::Log { lines: 6, since: None }).await }.await.unwrap_or_default();
         match report.fact(HostFact::Log).filter(|log| !log.is_empty()) {
             Some(log) => anyhow!("{error:#} (its log ends with: {})", last_lines(log.as_bytes())),
             None => error,

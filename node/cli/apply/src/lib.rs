@@ -18,6 +18,7 @@ pub mod execute;
 mod fetch;
 pub mod plan;
 mod recovery;
+mod renewal;
 mod repair;
 pub mod report;
 pub mod wanted;

@@ -2,9 +2,11 @@
 
 mod bypasses;
 mod companions;
+mod members;
 mod nodes;
 mod old_keys;
 mod refusals;
+mod renewal;
 mod replicas;
 mod step;
 #[cfg(test)]
@@ -69,6 +71,9 @@ pub struct ApplyFindings {
     /// The work that only the operator may do.
     pub remaining: Vec<String>,
     pub warnings: Vec<String>,
+    /// The changes of the members among the remaining work, each as the arguments of `ollin cluster`.
+    #[serde(skip)]
+    pub member_commands: Vec<String>,
 }
 
 /// The inputs of one decision.
@@ -127,12 +132,18 @@ impl<'a> Planner<'a> {
             if matches!(name, HostName::Node(_)) && self.wanted.only_repairs() {
                 continue;
             }
-            if matches!(name, HostName::Replica(id) if !self.is_in_use(*id)) {
+            if matches!(name, HostName::Replica(id) if !self.is_in_use(*id) && !self.wanted.is_being_renewed(*id)) {
                 findings
                     .warnings
                     .push(format!("{name} is removed, and may still hold keys: wipe it, and delete it from cluster.toml"));
             } else {
-                findings.errors.push(format!("{name} is not up to date: {reason}"));
+                let way_out = match name {
+                    HostName::Replica(id) if self.observed.cluster.is_some() => {
+                        format!(". If that host is gone for good, replace it, or run `ollin cluster remove {id}`")
+                    }
+                    HostName::Replica(_) | HostName::Node(_) => String::new(),
+                };
+                findings.errors.push(format!("{name} is not up to date: {reason}{way_out}"));
             }
         }
         self.replica_findings(&mut findings);

@@ -26,11 +26,27 @@ pub struct ApplyReport {
     pub folder_changes: BTreeSet<String>,
     #[serde(flatten)]
     pub findings: ApplyFindings,
+    /// The tasks among the findings that follow from this run's steps, and that a later run would not name again.
+    #[serde(skip)]
+    pub(crate) unrepeated_tasks: Vec<String>,
 }
 
 impl ApplyReport {
     pub fn exit_code(&self) -> u8 {
         self.findings.exit_code()
+    }
+
+    /// Joins this report with that of a later run, whose findings are the current ones.
+    #[must_use]
+    pub fn followed_by(mut self, mut later: Self) -> Self {
+        self.steps.append(&mut later.steps);
+        self.changes.append(later.changes);
+        self.folder_changes.append(&mut later.folder_changes);
+        self.findings.warnings.retain(|warning| !later.findings.warnings.contains(warning));
+        later.findings.warnings.append(&mut self.findings.warnings);
+        later.findings.remaining.extend_from_slice(&self.unrepeated_tasks);
+        self.unrepeated_tasks.append(&mut later.unrepeated_tasks);
+        Self { findings: later.findings, ..self }
     }
 
     /// Adds work that only the operator can do.
@@ -72,7 +88,7 @@ impl ApplyFindings {
 
 impl fmt::Display for ApplyFindings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { errors, remaining, warnings } = self;
+        let Self { errors, remaining, warnings, .. } = self;
         for (label, lines) in [("warning", warnings), ("to do", remaining), ("error", errors)] {
             lines.iter().try_for_each(|line| write!(f, "\n{label}: {line}"))?;
         }

@@ -16,6 +16,10 @@ pub struct Wanted {
     pub description: Description,
     /// Each replica's address in `cluster.json`.
     pub addresses: BTreeMap<u64, String>,
+    /// The fingerprint of each replica's certificate in the folder.
+    pub fingerprints: BTreeMap<u64, String>,
+    /// The hash of the folder's `admin.key`.
+    pub admin_key_hash: Option<String>,
     pub history: ApplyHistory,
     /// The description of the folder for the replicas' records.
     pub folder: AppliedFolder,
@@ -54,6 +58,13 @@ impl Wanted {
             cluster_id: folder.cluster().cluster_id.clone(),
             description: folder.description().clone(),
             addresses: folder.cluster().replicas.iter().map(|replica| (replica.id.get(), replica.address.clone())).collect(),
+            fingerprints: folder
+                .cluster()
+                .replicas
+                .iter()
+                .map(|replica| (replica.id.get(), replica.fingerprint.clone()))
+                .collect(),
+            admin_key_hash: folder.admin_key_hash().ok(),
             history: folder.history.clone(),
             rendered,
             release,
@@ -108,6 +119,11 @@ impl Wanted {
             paths.insert("node.env".to_owned());
         }
         paths
+    }
+
+    /// Checks whether a run has begun to renew the certificate of replica `id`. No other step touches that replica meanwhile.
+    pub(crate) fn is_being_renewed(&self, id: u64) -> bool {
+        self.history.renewal.as_ref().is_some_and(|renewal| renewal.replica == id)
     }
 
     pub(crate) fn is_joining(&self, id: u64) -> bool {

@@ -31,15 +31,21 @@ impl AdminKey {
     /// # Errors
     /// If the file cannot be read, or holds more than a key.
     pub fn read(file: &Path) -> Result<Self> {
-        let value = || {
-            let text = ollin_text::read(file, limit::KEY)?;
-            let text = text.trim();
-            HeaderValue::from_str(text).ok().with_context(|| format!("it holds {}, expected only the key", describe(text)))
-        };
         // The operator may have given the key in place of its file.
         let file_name = ollin_console::secret::hide(&file.to_string_lossy());
-        let value = value().with_context(|| format!("the admin key in {file_name}{}", sought_in(file)))?;
-        Ok(Self { value, file_name })
+        let key = || Self::parse(&ollin_text::read(file, limit::KEY)?, &file_name);
+        key().with_context(|| format!("the admin key in {file_name}{}", sought_in(file)))
+    }
+
+    /// Takes the key from the text of the file that messages call `file_name`.
+    ///
+    /// # Errors
+    /// If the text is more than a key.
+    pub fn parse(text: &str, file_name: &str) -> Result<Self> {
+        let text = text.trim();
+        let value =
+            HeaderValue::from_str(text).ok().with_context(|| format!("it holds {}, expected only the key", describe(text)))?;
+        Ok(Self { value, file_name: file_name.to_owned() })
     }
 
     pub(crate) fn add_to(&self, request: RequestBuilder) -> RequestBuilder {

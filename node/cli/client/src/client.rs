@@ -81,10 +81,11 @@ impl AdminClient {
         Self { reports_retries: true, ..self }
     }
 
-    /// Checks whether the port refuses a request without a key, as an admin port does.
+    /// Checks whether the port demands a key that this client lacks, as an admin port does.
     pub async fn demands_key(&self) -> Result<bool> {
         let url = self.status_url();
-        let response = self.http.head(url.clone()).timeout(self.query_limits().timeout).send().await;
+        let request = self.key.iter().fold(self.http.head(url.clone()), |request, key| key.add_to(request));
+        let response = request.timeout(self.query_limits().timeout).send().await;
         Ok(response.map_err(|error| self.no_answer(error, &url))?.status() == StatusCode::UNAUTHORIZED)
     }
 

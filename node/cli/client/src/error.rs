@@ -10,7 +10,6 @@ use ollin_console::address::AddressMistake;
 use ollin_console::sandbox::Restriction;
 use ollin_console::{errln, outln};
 use ollin_schema::{CommandRefused, RefusalCode, RefusalExit};
-use serde::Serialize;
 
 use crate::client::AdminError;
 
@@ -19,11 +18,6 @@ use crate::client::AdminError;
 pub struct CliError {
     refusal: CommandRefused,
     exit: RefusalExit,
-}
-
-#[derive(Serialize)]
-struct JsonErrorOutput {
-    error: CommandRefused,
 }
 
 impl CliError {
@@ -59,16 +53,25 @@ impl CliError {
         Self { exit: RefusalExit::Failed, ..self.with_advice(sentence) }
     }
 
+    /// Returns the object that `--json` prints.
+    pub fn to_json(&self) -> String {
+        serde_json::json!({ "error": self.without_secrets() }).to_string()
+    }
+
+    fn without_secrets(&self) -> CommandRefused {
+        CommandRefused::new(self.refusal.code.clone(), ollin_console::secret::hide_arguments(&self.refusal.message))
+    }
+
     /// Prints the error and returns its exit code.
     pub fn report(&self, json: bool) -> ExitCode {
-        let error = CommandRefused::new(self.refusal.code.clone(), ollin_console::secret::hide_arguments(&self.refusal.message));
+        let error = self.without_secrets();
         if self.is(&RefusalCode::Failed) {
             errln!("ollin: {}", error.message);
         } else {
             errln!("ollin: {error}");
         }
-        if json && let Ok(text) = serde_json::to_string(&JsonErrorOutput { error }) {
-            outln!("{text}");
+        if json {
+            outln!("{}", self.to_json());
         }
         ExitCode::from(self.exit.code())
     }

@@ -79,6 +79,16 @@ impl StopRule {
     ///
     /// The others never have to be healthier than that replica, so a fault that all replicas share can be repaired by restarts.
     pub fn obstacle(&self, id: u64) -> Option<StopObstacle> {
+        self.obstacle_among(id, self.voters.len())
+    }
+
+    /// Returns the reason why replica `id` must stay a member, or `None` if the others work as a cluster without it.
+    pub fn removal_obstacle(&self, id: u64) -> Option<StopObstacle> {
+        self.obstacle_among(id, self.voters.len().saturating_sub(1))
+    }
+
+    /// Returns the reason why a cluster of `voter_count` voters could not sign without replica `id`.
+    fn obstacle_among(&self, id: u64, voter_count: usize) -> Option<StopObstacle> {
         let health = match self.voters.get(&id)? {
             VoterState::Unknown => return None,
             VoterState::Witness => ReplicaHealth::Serving,
@@ -93,7 +103,7 @@ impl StopRule {
         // A replica that cannot work may have a full or stalled disk, so the quorum must not come to depend on it.
         let reliable = health.clamp(ReplicaHealth::Voting, ReplicaHealth::Serving);
         let remaining = self.others(id, |other| other == VoterState::Witness || other.is_at_least(reliable));
-        let quorum = self.voters.len() / 2 + 1;
+        let quorum = voter_count / 2 + 1;
         if remaining.len() < quorum {
             return Some(StopObstacle::NoQuorum);
         }
@@ -145,6 +155,18 @@ mod tests {
         assert_eq!(may_stop(&[Full(Fit), Full(Serving), Witness], &[]), [2, 3], "one depends on the first");
         assert_eq!(may_stop(&[Full(Voting); 3], &[]), [1, 2, 3], "all share a fault");
         assert_eq!(may_stop(&[Full(Fit), Full(Fit), Full(Fit), Full(Fit), Unknown], &[]).len(), 5, "five can spare two");
+    }
+
+    #[test]
+    fn a_replica_may_be_removed_if_the_smaller_cluster_has_a_working_quorum() {
+        let removable = |voters: &[VoterState]| {
+            let rule =
+                StopRule { voters: (1..).zip(voters.iter().copied()).collect(), keys: Vec::new(), awaits_key_comparison: false };
+            Vec::from_iter(rule.voters.keys().copied().filter(|id| rule.removal_obstacle(*id).is_none()))
+        };
+        assert_eq!(removable(&[Full(Fit), Full(Fit), Unknown]), [3], "one is down");
+        assert_eq!(removable(&[Full(Fit), Full(Fit), Full(Voting)]), [3], "one cannot work");
+        assert_eq!(removable(&[Full(Fit), Full(Fit), Full(Fit), Unknown]), [1, 2, 3, 4], "two of three are a quorum");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! [`SourceFolder`] holds them in memory, so that a dry run can change them without writing anything.
 
 mod absorb;
+mod access_keys;
 mod applied;
 mod before_move;
 mod checks;
@@ -15,6 +16,7 @@ mod hand_edits;
 mod held_key;
 mod keys;
 mod layout;
+mod log_limits;
 pub mod logins;
 mod lost_lines;
 pub(crate) mod members;
@@ -30,6 +32,7 @@ pub(crate) mod old_keys;
 mod publishers;
 mod remote_keys;
 mod render;
+mod renewal;
 mod validation;
 mod way_back;
 
@@ -37,12 +40,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 pub use absorb::{FileChanges, must_be_equal};
+pub use access_keys::ADMIN_KEY_HASH;
 use anyhow::{Context, Result, ensure};
 pub use applied::{AppliedFolder, FetchedEdits};
 use before_move::BEFORE_MOVE_FILE;
 pub use before_move::{BeforeMove, NodeKeys};
 pub use checks::COMPANION_SETTINGS;
 pub use description::{DESCRIPTION_FILE, Description, HostDescription, NodeDescription, Standing};
+pub use log_limits::FileLogDriver;
 pub use node_files::{HOST_OVERRIDE_FILE, NODE_KEYS, OVERRIDE_FILE, RenderedNode};
 pub use node_flag::{FlagEffect, NodeFlag};
 pub use node_layout::{NodeLayout, NodeNetwork};
@@ -53,6 +58,7 @@ pub use node_override::{
 pub use node_variables::{AccountList, NodeVariables};
 use ollin_consensus::ClusterFile;
 pub use render::RenderedCluster;
+pub use renewal::{CERTIFICATE, Renewal, is_certificate_file};
 use serde::{Deserialize, Serialize};
 use toml_edit::DocumentMut;
 pub use way_back::{
@@ -120,6 +126,15 @@ pub struct ApplyHistory {
     /// The nodes whose hosts were last seen to have Ollin's Compose file as [`HOST_OVERRIDE_FILE`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub renamed_overrides: BTreeSet<String>,
+    /// True once a command in this folder has seen the created cluster. Replicas without a log have then lost it.
+    #[serde(default)]
+    pub is_created: bool,
+    /// The renewal of a certificate that a run has begun, and that the next run must finish.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewal: Option<Renewal>,
+    /// The hosts whose Docker was last seen to write logs to files, by their generated folders.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub log_drivers: BTreeMap<String, FileLogDriver>,
 }
 
 impl SourceFolder {
@@ -144,6 +159,7 @@ impl SourceFolder {
         }
         for name in [PUBLISHERS_FILE, HISTORY_FILE, CHECKED_KEYS_FILE, UNFUNDED_FILE, BEFORE_MOVE_FILE]
             .into_iter()
+            .chain([access_keys::METRICS_KEY_RECORD])
             .filter(|name| root.join(name).exists())
         {
             folder.files.insert(name.to_owned(), disk::read(&root.join(name))?);

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use futures::future::{join, join_all};
 use ollin_client::{ReplicaHealth, StopRule};
-use ollin_folder::Runtime;
 use ollin_folder::source::{Description, FetchedEdits, FileChanges, Files, SourceFolder, env_file};
 use ollin_protocol::official::Family;
 use ollin_schema::view::{AttesterSummary, ClusterPhase, ClusterStatus, KeyRole, KnownNode};
@@ -22,6 +21,7 @@ use crate::observed::{
     HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica, PendingRestart, settings_in,
 };
 use crate::old_keys::OldKeys;
+use crate::outage::{ReplicaSighting, SeenCluster, recency};
 use crate::release::printed_version;
 use crate::remote::{HostAction, HostFact, HostFlag, HostReport, HostUse, RemoteHost};
 use crate::setup::NodeSetup;
@@ -31,11 +31,19 @@ pub const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which the hosts are read again while the cluster is not settled. It outlasts an election and a key comparison.
 pub const SETTLING_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// What one replica reports about the cluster.
-type ReplicaView = (ClusterStatus, Vec<AttesterSummary>);
+/// The answers of one replica.
+#[derive(Default)]
+struct ReplicaView {
+    status: Option<ClusterStatus>,
+    /// The cluster's attesters, if the replica is part of a quorum.
+    attesters: Option<Vec<AttesterSummary>>,
+}
 
 pub struct Fleet {
     root: PathBuf,
+    cluster_id: String,
+    /// True if the folder knows that the cluster has been created.
+    is_created: bool,
     pub(crate) description: Description,
     hosts: BTreeMap<HostName, RemoteHost>,
     unreachable: BTreeMap<HostName, String>,
@@ -65,6 +73,8 @@ impl Fleet {
         }
         Ok(Self {
             root: folder.root().to_owned(),
+            cluster_id: folder.cluster().cluster_id.clone(),
+            is_created: folder.history.is_created,
             description: description.clone(),
             hosts,
             unreachable,
@@ -107,7 +117,7 @@ impl Fleet {
     /// Opens the admin port of a replica that runs with `files`.
     pub async fn admin_port(&self, id: u64, files: &Files) -> Result<AdminPort> {
         let address = admin_address(self.description.runtime, &settings_in(files));
-        AdminPort::open(&self.host(&HostName::Replica(id))?.ssh, address, &self.root).await
+        AdminPort::open(self.host(&HostName::Replica(id))?, address, (&self.root, &self.cluster_id)).await
     }
 
     /// Opens the admin port of the replica that has given the view of the cluster.
@@ -118,16 +128,6 @@ impl Fleet {
 
     pub fn service_of(&self, node: &str) -> &str {
         &self.description.nodes[node].service
-    }
-
-    pub fn data_directory(&self, id: u64) -> &str {
-        let default = if self.description.runtime == Runtime::Compose { "data" } else { "/var/lib/ollin" };
-        self.named_data_directory(id).map_or(default, String::as_str)
-    }
-
-    fn named_data_directory(&self, id: u64) -> Option<&String> {
-        let Description { hosts, settings, .. } = &self.description;
-        hosts[&id].settings.get("DATA_DIRECTORY").or(settings.get("DATA_DIRECTORY")).filter(|path| !path.is_empty())
     }
 
     /// Reads all hosts. If the cluster is not settled, it repeats that for a limited time, and returns the last result.
@@ -172,19 +172,22 @@ impl Fleet {
         });
         let replicas = join_all(replicas).await;
         let mut views = Vec::new();
+        let mut sightings = BTreeMap::new();
         for (id, result) in replicas {
             match result {
-                Ok((replica, view)) => {
+                Ok((replica, ReplicaView { status, attesters })) => {
+                    views.extend(status.clone().zip(attesters));
+                    sightings
+                        .insert(id, ReplicaSighting { is_running: replica.host.is_running, has_data: replica.has_data, status });
                     observed.replicas.insert(id, replica);
-                    views.extend(view);
                 }
                 Err(error) => self.give_up(HostName::Replica(id), format!("{error:#}")),
             }
         }
         observed.add_fetched(&self.fetched);
-        let newest = views
-            .into_iter()
-            .max_by_key(|(status, _)| (status.term, status.leader == Some(status.replica.id), status.log.applied));
+        observed.outages =
+            SeenCluster { description: &self.description, is_created: self.is_created, replicas: sightings }.outages();
+        let newest = views.into_iter().max_by_key(|(status, _)| recency(status));
         observed.cluster = newest.map(|(status, attesters)| cluster_of(&status, &attesters));
         Observed { unreachable: self.unreachable.clone(), ..observed }
     }
@@ -193,20 +196,20 @@ impl Fleet {
     async fn observe_replica_host(&self, id: u64) -> Result<ObservedReplica> {
         let runtime = &self.description.runtime;
         let remote = self.host(&HostName::Replica(id))?;
-        let data_directory = self.data_directory(id);
+        let data_directory = self.description.data_directory(id);
         let mut replica = replica_of(remote.call(HostAction::ObserveReplica { data_directory }).await?)?;
         // The script has looked where the folder says. A host that names another place may have its data there.
         let own = settings_in(&replica.host.files)
             .remove("DATA_DIRECTORY")
             .filter(|path| !env_file::is_default(*runtime, "DATA_DIRECTORY", path));
-        replica.has_data |= replica.host.has_replica() && own.as_ref() != self.named_data_directory(id);
+        replica.has_data |= replica.host.has_replica() && own.as_ref() != self.description.named_data_directory(id);
         Ok(replica)
     }
 
-    /// Completes a replica's state from its status. If the replica is part of a quorum, this also returns its view.
-    async fn add_status(&self, id: u64, mut replica: ObservedReplica) -> Result<(ObservedReplica, Option<ReplicaView>)> {
+    /// Completes a replica's state from its status, and also returns its answers.
+    async fn add_status(&self, id: u64, mut replica: ObservedReplica) -> Result<(ObservedReplica, ReplicaView)> {
         if !replica.host.is_running {
-            return Ok((replica, None));
+            return Ok((replica, ReplicaView::default()));
         }
         let port = self.admin_port(id, &replica.host.files).await?;
         let status = match port.status().await {
@@ -217,7 +220,7 @@ impl Fleet {
                 let probed = self.host(&HostName::Replica(id))?.call(HostAction::Probe(address)).await?;
                 replica.health = (!probed.has(HostFlag::Answers)).then_some(ReplicaHealth::Failing);
                 replica.fault = format!("{error:#}");
-                return Ok((replica, None));
+                return Ok((replica, ReplicaView::default()));
             }
         };
         replica.health = Some(ReplicaHealth::of(&status));
@@ -226,14 +229,15 @@ impl Fleet {
         replica.is_sealed = status.phase == ClusterPhase::Sealed && status.halted.is_none();
         replica.cluster_ids.extend(status.cluster_id.clone());
         if replica.health < Some(ReplicaHealth::Voting) {
-            return Ok((replica, None));
+            return Ok((replica, ReplicaView { status: Some(status), attesters: None }));
         }
         let Ok(attesters) = port.attester_states().await else {
-            return Ok((ObservedReplica { health: None, fault: "it does not list its attesters".to_owned(), ..replica }, None));
+            let replica = ObservedReplica { health: None, fault: "it does not list its attesters".to_owned(), ..replica };
+            return Ok((replica, ReplicaView { status: Some(status), attesters: None }));
         };
         replica.loaded_keys =
             attesters.iter().filter(|attester| attester.key == Some(true)).map(|attester| attester.address).collect();
-        Ok((replica, Some((status, attesters))))
+        Ok((replica, ReplicaView { status: Some(status), attesters: Some(attesters) }))
     }
 
     /// Asks the companions whether they reach a replica. Only that shows a bad setting where no step may restart a companion.
@@ -283,6 +287,7 @@ fn installation_of(report: &HostReport) -> Result<Installation> {
             .unwrap_or_default(),
         is_running: report.has(HostFlag::Running),
         machine: known(HostFact::Machine),
+        log_driver: known(HostFact::LogDriver).map(|name| name.trim().to_owned()),
         installed_release: known(HostFact::InstalledRelease),
         installed_version: report.fact(HostFact::InstalledVersion).and_then(printed_version),
         running_release: known(HostFact::RunningRelease),

@@ -8,6 +8,8 @@
 //!
 //! `old_keys` describes the keys with which a node could sign by itself, and `key_guard` keeps each such key from all other nodes.
 //!
+//! `outage` joins the hosts' facts for the diagnosis of an outage, and `logs` merges the replicas' logs.
+//!
 //! This crate decides no step. `ollin_apply` and `ollin_migrate` do.
 
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
@@ -30,6 +32,7 @@ mod logs;
 mod move_facts;
 pub mod observed;
 pub mod old_keys;
+mod outage;
 pub mod probe;
 pub mod record;
 pub mod release;
@@ -39,6 +42,7 @@ pub mod setup;
 pub mod ssh;
 pub mod stage;
 
-pub use admin_port::AdminTunnel;
+pub use admin_port::{AdminPort, AdminTunnel, RemovedMember, ReplicaChoice};
 pub use discovery::read_nodes;
-pub use logs::{LogsArgs, read_log};
+pub use logs::{LogsArgs, follow_logs, read_logs};
+pub use outage::find_outages;

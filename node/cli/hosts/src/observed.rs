@@ -12,6 +12,7 @@ use ollin_folder::source::{
     WayBackStage, has_way_back_notice, node_variables, text_of,
 };
 use ollin_protocol::official::Family;
+use ollin_schema::view::{Outage, OutageCause};
 use serde::Serialize;
 
 use crate::bypass::Bypass;
@@ -37,6 +38,8 @@ pub struct Observed {
     pub unreachable: BTreeMap<HostName, String>,
     /// The cluster as a running majority sees it, or `None` if there is none or the cluster is not created.
     pub cluster: Option<ObservedCluster>,
+    /// The diagnosis at the time of the observation. A planned step does not change it.
+    pub outages: Vec<Outage>,
     /// The attesters for which each node was last known to be able to sign by itself. A node that is not listed may have any.
     pub recorded_own_keys: BTreeMap<String, BTreeSet<Address>>,
 }
@@ -50,6 +53,8 @@ pub struct Installation {
     pub is_running: bool,
     /// A text that is equal for all installations on one machine, by whatever name `ssh` reaches it.
     pub machine: Option<String>,
+    /// The default log driver of the host's Docker, if that has answered.
+    pub log_driver: Option<String>,
     /// The hash of the release with which the service would start.
     pub installed_release: Option<String>,
     pub running_release: Option<String>,
@@ -194,6 +199,7 @@ impl Observed {
     pub fn is_settled(&self) -> bool {
         match &self.cluster {
             Some(cluster) => !cluster.awaits_key_comparison,
+            None if self.outages.iter().any(|outage| outage.cause == OutageCause::LogsLost) => true,
             // Running replicas without a quorum may be electing a leader.
             None => !self.replicas.values().any(|replica| replica.host.is_running && !replica.is_sealed && replica.has_data),
         }
@@ -338,6 +344,14 @@ pub fn settings_in(files: &Files) -> EnvVariables {
 }
 
 impl HostName {
+    /// Returns the generated folder that has this host's files.
+    pub fn folder(&self) -> String {
+        match self {
+            Self::Replica(id) => format!("host-{id}"),
+            Self::Node(name) => name.clone(),
+        }
+    }
+
     /// Returns the name under which an operator finds a file on this host. A node's default override may be another tool's.
     pub fn shown_path<'a>(&self, path: &'a str) -> &'a str {
         if matches!(self, Self::Node(_)) && path == OVERRIDE_FILE { HOST_OVERRIDE_FILE } else { path }

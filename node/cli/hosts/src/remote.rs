@@ -91,6 +91,11 @@ impl RemoteHost {
         HostReport::parse(&self.ssh.run(&command, encode(files, facts).as_bytes(), ACTION_TIMEOUT).await?)
     }
 
+    /// Starts an action whose output has no end. It is stopped when the result is dropped.
+    pub(crate) fn spawn(&self, action: HostAction<'_>) -> Result<tokio::process::Child> {
+        Ok(self.ssh.command(&command_line(&self.call, action)?).spawn()?)
+    }
+
     /// Installs an image or a package.
     pub(crate) async fn load(&self, release: impl AsyncRead + Unpin) -> Result<()> {
         self.ssh.run(&command_line(&self.call, HostAction::Load)?, release, TRANSFER_TIMEOUT).await.map(drop)

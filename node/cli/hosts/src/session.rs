@@ -34,6 +34,9 @@ impl FolderSession {
         let mut session =
             Self { observed: fleet.observe().await, folder, fleet, bypasses: BypassCache::default(), has_created_cluster: false };
         session.await_first_requests().await;
+        for (name, host) in session.observed.hosts() {
+            host.log_driver.iter().for_each(|driver| session.folder.note_log_driver(name.folder(), driver));
+        }
         Ok(session)
     }
 
@@ -111,6 +114,7 @@ impl FolderSession {
             folder.note_node_layout(name, node.layout)?;
         }
         let cluster_id = folder.cluster().cluster_id.clone();
+        folder.history.is_created |= observed.cluster.is_some();
         let has_begun = folder.history.has_begun_migration;
         folder.edit_before_move(|record| {
             record.awaits_creation &= observed.cluster.is_none();

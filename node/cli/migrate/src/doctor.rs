@@ -6,6 +6,7 @@ use std::fmt;
 use anyhow::{Context, Result};
 use futures::future::{join, join_all};
 use ollin_apply::report::SecretFilter;
+use ollin_doctor::Diagnosis;
 use ollin_folder::source::{RenderedCluster, SourceFolder};
 use ollin_hosts::fallback::fallback_finding;
 use ollin_hosts::finding::{CheckTopic, Finding, FindingVerdict};
@@ -13,11 +14,12 @@ use ollin_hosts::observed::{HostName, ObservedCluster, ObservedNode};
 use ollin_hosts::remote::{HostAction, HostFact};
 use ollin_hosts::session::FolderSession;
 use ollin_hosts::stage::BackStage;
+use ollin_schema::view::Outage;
 use ollin_text::counted;
 use serde::{Deserialize, Serialize};
 
 use crate::back::{WAY_BACK_SUBJECT, way_back_findings};
-use crate::node_check::NodeChecks;
+use crate::node_check::{COMPANION_SUBJECT, NodeChecks, REPLICAS_SUBJECT};
 
 /// The report. A replica's own doctor prints the same JSON, without the hosts.
 #[derive(Serialize, Deserialize)]
@@ -60,13 +62,37 @@ async fn examine_cluster(session: &mut FolderSession, rendered: &RenderedCluster
     session.examine_hosts(rendered).await;
     let replicas = join_all(rendered.replicas.keys().map(|id| examine_replica(session, *id)));
     let (replicas, nodes) = join(replicas, examine_nodes(NodeChecks { session, rendered })).await;
-    let mut checks = [replicas.concat(), nodes?].concat();
+    let mut checks = after_diagnosis(&session.observed.outages, [replicas.concat(), nodes?].concat());
     // Before the move, a cluster that is not created is the normal state.
     if session.observed.is_new() && !session.folder.history.has_begun_migration {
         let not_created = checks.iter_mut().filter(|finding| finding.code.as_deref() == Some("not_created"));
         not_created.for_each(|finding| finding.verdict = FindingVerdict::Warn);
     }
     Ok(checks)
+}
+
+/// Puts the diagnosis before `checks`, and leaves out those that only follow from it.
+fn after_diagnosis(outages: &[Outage], mut checks: Vec<Finding>) -> Vec<Finding> {
+    let is_signing_stopped = outages.iter().any(|outage| outage.stops_signing);
+    let is_failed = |finding: &Finding, subject| finding.verdict == FindingVerdict::Fail && finding.subject == subject;
+    let missing =
+        Vec::from_iter(checks.iter().filter(|finding| is_failed(finding, REPLICAS_SUBJECT)).map(|finding| finding.host.clone()));
+    // A node that misses more replicas than are out has a fault of its own.
+    let is_explained =
+        |node: &String| is_signing_stopped || missing.iter().filter(|other| *other == node).count() <= outages.len();
+    checks.retain(|finding| {
+        let code = serde_json::from_value::<Diagnosis>(serde_json::json!(finding.code));
+        let is_missed_replica = is_failed(finding, REPLICAS_SUBJECT) && is_explained(&finding.host);
+        let is_failed_login = is_signing_stopped && is_failed(finding, COMPANION_SUBJECT);
+        !is_missed_replica && !is_failed_login && !code.is_ok_and(|code| code.follows_from(outages))
+    });
+    let row = |outage: &Outage| {
+        let line = Diagnosis::of_outage(outage, None).with_message(&outage.message);
+        let finding: Finding =
+            serde_json::from_value(serde_json::json!(line)).expect("a finding has the fields of a doctor's line");
+        Finding { host: "all".to_owned(), ..finding }
+    };
+    outages.iter().map(row).chain(checks).collect()
 }
 
 async fn examine_way_back(checks: NodeChecks<'_>, stage: BackStage) -> Vec<Finding> {

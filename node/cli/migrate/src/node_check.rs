@@ -12,6 +12,10 @@ use ollin_hosts::finding::{CheckTopic, Finding};
 use ollin_hosts::observed::{HostName, ObservedNode};
 use ollin_hosts::session::FolderSession;
 
+/// The subject of the findings on whether a companion reaches each replica.
+pub(crate) const REPLICAS_SUBJECT: &str = "replicas";
+/// The subject of the finding on whether a node can log in through its companion.
+pub(crate) const COMPANION_SUBJECT: &str = "companion";
 /// The remedy for a check that the node's host could not run.
 const REPAIR_HOST: &str = "correct that on its host";
 

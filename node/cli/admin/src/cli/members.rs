@@ -15,7 +15,7 @@ pub enum MembersCommand {
     Promote(MemberArgs),
     /// Demote a voter to learner
     Demote(MemberArgs),
-    /// Remove a member from the cluster for good
+    /// Remove a member for good. In the cluster's folder, also mark its host as removed, even if it has never joined
     Remove(MemberArgs),
     /// Replace a voter with a new replica, in one change of membership
     Replace(ReplaceArgs),
@@ -25,6 +25,21 @@ pub enum MembersCommand {
     Heal(MemberArgs),
     /// Move aside the old store of a replica that is being healed or was removed. Run this on the replica's host
     Discard(DiscardArgs),
+}
+
+impl MembersCommand {
+    pub(crate) const fn wants_json(&self) -> bool {
+        match self {
+            Self::Add(AddMemberArgs { target, .. })
+            | Self::Promote(MemberArgs { target, .. })
+            | Self::Demote(MemberArgs { target, .. })
+            | Self::Remove(MemberArgs { target, .. })
+            | Self::Heal(MemberArgs { target, .. })
+            | Self::Replace(ReplaceArgs { target, .. })
+            | Self::Move(MoveArgs { member: MemberArgs { target, .. }, .. }) => target.admin.json,
+            Self::Discard(arguments) => arguments.json,
+        }
+    }
 }
 
 /// The arguments shared by the membership commands: the admin port to use, the output format and the timeout.

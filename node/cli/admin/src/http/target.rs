@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use anyhow::{Result, anyhow, ensure};
 use ollin_client::{AdminClient, AdminKey};
 use ollin_folder::source::SourceFolder;
-use ollin_hosts::AdminTunnel;
+use ollin_hosts::{AdminTunnel, ReplicaChoice};
 use reqwest::Url;
 
 use crate::cli::{AdminAccess, ClusterStatusArgs, parse_http_url};
@@ -44,19 +44,21 @@ enum KeyFile {
 
 impl TargetPort {
     /// Reaches a replica of the current folder through SSH.
-    async fn through_ssh(via: Option<u64>, key_file: Option<&Path>) -> Result<Self> {
-        let tunnel = AdminTunnel::open(Path::new("."), via).await?;
+    async fn through_ssh(choice: ReplicaChoice, key_file: Option<&Path>) -> Result<Self> {
+        let tunnel = AdminTunnel::open(Path::new("."), choice).await?;
+        let key = if key_file.is_some() { OnceLock::new() } else { tunnel.key().into() };
         let key_file = KeyFile::ForThisPort(key_file.unwrap_or(Path::new("admin.key")).to_owned());
-        Ok(Self::new(PortLocation::Tunnel(tunnel.into()), Some(key_file)))
+        Ok(Self { location: PortLocation::Tunnel(tunnel.into()), key_file: Some(key_file), key })
     }
 
     const fn new(location: PortLocation, key_file: Option<KeyFile>) -> Self {
         Self { location, key_file, key: OnceLock::new() }
     }
 
-    async fn of_command(admin: &AdminAccess) -> Result<Self> {
-        if admin.via.is_some() || uses_folder(admin.admin_url.as_ref()) {
-            return Self::through_ssh(admin.via, admin.api_key_file.as_deref()).await;
+    /// In the folder, `default` chooses the replica unless the operator has named one.
+    async fn of_command(admin: &AdminAccess, default: ReplicaChoice) -> Result<Self> {
+        if admin.uses_folder() {
+            return Self::through_ssh(admin.via.map_or(default, ReplicaChoice::Only), admin.api_key_file.as_deref()).await;
         }
         let is_url_from_variable = admin.admin_url.is_none() && variable(URL_VARIABLE).is_some();
         let key_file = if is_url_from_variable { KeyFile::IfDemanded } else { KeyFile::ForThisPort };
@@ -72,7 +74,11 @@ impl TargetPort {
                 !arguments.wait || arguments.via.is_some(),
                 "--wait waits for one replica: name the restarted one with --via"
             );
-            return Self::through_ssh(arguments.via, arguments.api_key_file.as_deref()).await;
+            return Self::through_ssh(
+                arguments.via.map_or(ReplicaChoice::Any, ReplicaChoice::Only),
+                arguments.api_key_file.as_deref(),
+            )
+            .await;
         }
         let named = arguments.api_key_file.clone().map(PathBuf::from);
         if let Some(url) = arguments.url.clone() {
@@ -107,6 +113,13 @@ impl TargetPort {
     }
 }
 
+impl AdminAccess {
+    /// Checks whether the command reaches the cluster through the current folder.
+    pub(crate) fn uses_folder(&self) -> bool {
+        self.via.is_some() || uses_folder(self.admin_url.as_ref())
+    }
+}
+
 impl Deref for AdminConnection {
     type Target = AdminClient;
 
@@ -117,7 +130,16 @@ impl Deref for AdminConnection {
 
 /// Connects to the admin port of a command.
 pub(crate) async fn connect(admin: &AdminAccess) -> Result<AdminConnection> {
-    let port = TargetPort::of_command(admin).await?;
+    connect_to(admin, ReplicaChoice::Any).await
+}
+
+/// Connects to the admin port of a command that concerns replica `id`, which may not answer to the end.
+pub(crate) async fn connect_beside(admin: &AdminAccess, id: u64) -> Result<AdminConnection> {
+    connect_to(admin, ReplicaChoice::AnyBut(id)).await
+}
+
+async fn connect_to(admin: &AdminAccess, default: ReplicaChoice) -> Result<AdminConnection> {
+    let port = TargetPort::of_command(admin, default).await?;
     let client = port.client().await?;
     Ok(AdminConnection { client: if admin.json { client } else { client.reporting_retries() }, _port: port })
 }

@@ -31,7 +31,7 @@ pub(super) struct NodeAccess {
 
 impl StepExecutor<'_> {
     /// Returns the names by which the nodes with a valid secret reach replica `id`. A name of no other replica may be one of them.
-    pub(super) async fn reached_hosts(&self, id: u64) -> ReachedHosts {
+    pub(crate) async fn reached_hosts(&self, id: u64) -> ReachedHosts {
         let others =
             self.wanted.addresses.iter().filter(|(other, _)| **other != id && self.wanted.rendered.replicas.contains_key(other));
         let others = BTreeSet::from_iter(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use alloy_primitives::Address;
 use ollin_client::ReplicaHealth;
 use ollin_folder::source::logins::{login_keys, secrets};
-use ollin_folder::source::{AppliedFolder, ApplyHistory, OVERRIDE_FILE};
+use ollin_folder::source::{ADMIN_KEY_HASH, AppliedFolder, ApplyHistory, CERTIFICATE, OVERRIDE_FILE};
 use ollin_hosts::companion_files::{COMPANION_SETTINGS, companion_setting};
 use ollin_hosts::list::first_few;
 use ollin_hosts::observed::{HostName, Observed, ObservedNode, ObservedReplica, settings_in};
@@ -19,9 +19,8 @@ use crate::wanted::FileScope;
 
 /// The settings that other hosts rely on. A replica with another value looks healthy, so all would be changed in turn.
 const FIXED_SETTINGS: [&str; 3] = ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT", "OLLIN_PORTS_LISTEN_ADDRESS"];
-/// The settings that select a replica's own files and its admin key.
-const IDENTITY_SETTINGS: [&str; 4] =
-    ["DATA_DIRECTORY", "OLLIN_CLUSTER_DIRECTORY", "OLLIN_PORTS_SECRET_FILE", "AZTEC_ADMIN_API_KEY_HASH"];
+/// The settings that select a replica's own files.
+const IDENTITY_SETTINGS: [&str; 3] = ["DATA_DIRECTORY", "OLLIN_CLUSTER_DIRECTORY", "OLLIN_PORTS_SECRET_FILE"];
 
 /// Refuses with `message` if there are any `culprits`.
 fn require_none<T: std::fmt::Display + Ord>(
@@ -169,8 +168,16 @@ impl Planner<'_> {
         require_none(RefusalCode::ByHand, changed.filter(|name| old.get(*name) != new.get(*name)), |names| {
             format!("a change of {names} could cut replica {id} off: undo it, or make it on the host and then use --fetch")
         })?;
-        require_none(RefusalCode::ByHand, self.differences(id).take("cluster/cert.pem").filter(|_| replica.has_data), |_| {
-            format!("the members do not know the folder's certificate for replica {id}: follow docs/certificates.md")
+        let hash = new.get(ADMIN_KEY_HASH);
+        let is_foreign_hash = hash != old.get(ADMIN_KEY_HASH) && hash != self.wanted.admin_key_hash.as_ref();
+        require_none(RefusalCode::ByHand, is_foreign_hash.then_some(ADMIN_KEY_HASH), |name| {
+            format!(
+                "{name} would lock this folder out of replica {id}: delete it from cluster.toml, and write the new key into admin.key"
+            )
+        })?;
+        // A renewal that this folder has made is held back, and makes no difference here.
+        require_none(RefusalCode::ByHand, self.differences(id).take(CERTIFICATE).filter(|_| replica.has_data), |_| {
+            format!("replica {id} has another certificate than the folder: take it with --fetch, or see docs/certificates.md")
         })
     }
 

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use alloy_primitives::Address;
 use ollin_client::{NeededKey, ReplicaHealth, StopRule, VoterState};
 use ollin_folder::ClusterUse;
+use ollin_folder::source::ADMIN_KEY_HASH;
 use ollin_folder::source::logins::login_files;
 use ollin_hosts::list::first_few;
-use ollin_hosts::observed::{HostName, ObservedCluster, ObservedHalt, ObservedMember, ObservedReplica, settings_in};
+use ollin_hosts::observed::{HostName, ObservedCluster, ObservedMember, ObservedReplica, settings_in};
 use ollin_hosts::record::{differing, is_keystore};
 use ollin_schema::view::KeyRole;
 use ollin_text::counted;
@@ -27,7 +28,7 @@ impl<'a> Planner<'a> {
         let is_retired = self.observed.replicas.get(&id).is_some_and(|replica| replica.is_retired(&self.wanted.history));
         // A cluster that the nodes are leaving gains no member.
         let is_wanted = |id| if self.wanted.is_joining(id) { !self.wanted.only_repairs() } else { may_be_member };
-        !is_retired && self.wanted.rendered.replicas.contains_key(&id) && is_wanted(id)
+        !is_retired && !self.wanted.is_being_renewed(id) && self.wanted.rendered.replicas.contains_key(&id) && is_wanted(id)
     }
 
     /// Returns the paths at which a replica's host differs from the folder.
@@ -49,9 +50,12 @@ impl<'a> Planner<'a> {
     fn live_and_restart_files(self, id: u64) -> (BTreeSet<String>, BTreeSet<String>) {
         let logins = login_files(&self.wanted.rendered.replicas[&id]);
         let reloads_keys = self.wanted.description.usage == ClusterUse::Signing;
+        let [old, new] = [&self.observed.replicas[&id].host.files, &self.wanted.rendered.replicas[&id]].map(settings_in);
         let is_live = |path: &String| {
             logins.contains(path)
-                || ["cluster/cluster.json", "admin.key"].contains(&path.as_str())
+                || path == "cluster/cluster.json"
+                // A host must always have the key that its replica takes.
+                || (path == "admin.key" && old.get(ADMIN_KEY_HASH) == new.get(ADMIN_KEY_HASH))
                 || (reloads_keys && is_keystore(path))
         };
         self.deliverable(id).into_iter().partition(is_live)
@@ -123,14 +127,14 @@ impl<'a> Planner<'a> {
         Some(self.after_release(HostName::Replica(id), ApplyStep::Restart { replica: id, files: self.deliverable(id), settings }))
     }
 
-    fn needs_restart(self, id: u64) -> bool {
+    pub(super) fn needs_restart(self, id: u64) -> bool {
         let ObservedReplica { host, pending, .. } = &self.observed.replicas[&id];
         let has_other_release = self.lacks_release(&HostName::Replica(id)) || host.runs_old_release();
         host.is_running && (has_other_release || pending.is_some() || !self.live_and_restart_files(id).1.is_empty())
     }
 
     /// Returns the reason why stopping this replica could interrupt the signing.
-    fn stop_obstacle(self, id: u64) -> Option<String> {
+    pub(super) fn stop_obstacle(self, id: u64) -> Option<String> {
         let replica = &self.observed.replicas[&id];
         let Some(health) = replica.health else { return Some(format!("its status cannot be read: {}", replica.fault)) };
         let Some(cluster) = &self.observed.cluster else {
@@ -201,7 +205,9 @@ impl<'a> Planner<'a> {
         for (id, replica) in &self.observed.replicas {
             if self.is_in_use(*id) {
                 findings.errors.extend(self.replica_error(*id, replica));
-                findings.remaining.extend(self.membership_command(*id, replica));
+                self.member_findings(*id, findings);
+            } else if self.wanted.is_being_renewed(*id) {
+                // The renewal reports what it lacks.
             } else if replica.is_retired(&self.wanted.history) && self.wanted.is_joining(*id) && !self.wanted.only_repairs() {
                 findings.errors.push(format!("replica {id} has the data of the cluster that was given up, so it is not started: keep it stopped, empty its \
                      data directory, and apply again"));
@@ -260,31 +266,5 @@ impl<'a> Planner<'a> {
             (replica.health <= Some(ReplicaHealth::Failing))
                 .then(|| format!("replica {id} runs, but {}: see its log", replica.fault))
         }
-    }
-
-    fn membership_command(self, id: u64, replica: &ObservedReplica) -> Option<String> {
-        const FILE: &str = "--cluster-file certificates/cluster.json";
-        let cluster = self.observed.cluster.as_ref()?;
-        let replaced = self.wanted.description.hosts[&id].replaces.filter(|old| cluster.members.contains_key(old));
-        let address = &self.wanted.addresses[&id];
-        let can_be_asked = |(other, asked): &(u64, &ObservedReplica)| {
-            *other != id && Some(*other) != replaced && asked.health >= Some(ReplicaHealth::Voting)
-        };
-        let via = self.replicas().find(can_be_asked).map_or(cluster.source_replica, |(other, _)| other);
-        // A voter has had entries, so its log is empty only if the store was lost.
-        let has_lost_store =
-            |member: &ObservedMember| !replica.has_data || (member.is_voter && replica.halt == Some(ObservedHalt::WithEmptyLog));
-        let command = match (cluster.members.get(&id), replaced) {
-            (_, Some(old)) => format!("replace {old} {id} {FILE}"),
-            (None, None) => format!("add {id} {FILE} && ollin cluster promote {id}"),
-            (Some(member), None) if has_lost_store(member) => format!("heal {id}"),
-            (Some(_), None) if replica.halt.is_some() => {
-                let remedy = format!("Repair it, with `--via {via}` for a change of the members, and apply again");
-                return Some(format!("replica {id} is halted: {}. {remedy}", replica.fault));
-            }
-            (Some(member), None) if member.address != *address => format!("move {id} {address}"),
-            (Some(_), None) => return None,
-        };
-        Some(format!("change the members for replica {id}, and apply again: ollin cluster {command} --via {via}"))
     }
 }

@@ -54,6 +54,10 @@ pub enum ApplyStep {
     Confirm {
         replica: u64,
     },
+    /// The step removes a replica, discards its log, and adds it again with the folder's certificate. It follows all other steps.
+    Renew {
+        replica: u64,
+    },
     Bind {
         attesters: BTreeSet<Address>,
     },
@@ -140,6 +144,8 @@ impl ApplyStep {
                     replica.loaded_keys = all_keys;
                 }
             }
+            // The hosts are observed and planned anew after a renewal.
+            Self::Renew { .. } => {}
             Self::Bind { attesters } => state.cluster.iter_mut().for_each(|cluster| cluster.bound.extend(attesters)),
             Self::StartCompanion { node } | Self::RestartCompanion { node } => {
                 let node = state.nodes.entry(node.clone()).or_default();
@@ -168,6 +174,12 @@ impl ApplyStep {
         matches!(self, Self::Deliver { files, .. } if files.is_empty())
     }
 
+    /// Checks whether the step is one that every renewal leaves to do.
+    pub(crate) fn follows_renewal(&self) -> bool {
+        matches!(self, Self::Confirm { .. })
+            || matches!(self, Self::Deliver { files, .. } if files.iter().all(|path| path == "cluster/cluster.json"))
+    }
+
     pub(crate) fn gives_keys_to_replica(&self) -> bool {
         let (Self::Deliver { host: HostName::Replica(_), files, .. } | Self::Start { files, .. } | Self::Restart { files, .. }) =
             self
@@ -181,7 +193,7 @@ impl ApplyStep {
     pub fn host(&self) -> Option<HostName> {
         match self {
             Self::SendRelease { host } | Self::Deliver { host, .. } => Some(host.clone()),
-            Self::Start { replica, .. } | Self::Restart { replica, .. } | Self::Confirm { replica } => {
+            Self::Start { replica, .. } | Self::Restart { replica, .. } | Self::Confirm { replica } | Self::Renew { replica } => {
                 Some(HostName::Replica(*replica))
             }
             Self::StartCompanion { node }
@@ -246,6 +258,9 @@ impl fmt::Display for ApplyStep {
                 write!(f, "replica {replica}: restart it to change {}", first_few(&changes))
             }
             Self::Confirm { replica } => write!(f, "replica {replica}: wait until it works"),
+            Self::Renew { replica } => {
+                write!(f, "replica {replica}: remove it, discard its log, and let it join again with its new certificate")
+            }
             Self::Bind { attesters } => {
                 write!(f, "bind {} for good: {}", counted(attesters.len(), "attester"), comma_separated(attesters))
             }

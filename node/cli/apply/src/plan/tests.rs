@@ -6,6 +6,7 @@ mod model;
 mod old_keys;
 mod recovery;
 mod repair;
+mod routine;
 
 use alloy_primitives::Address;
 use model::{HostsModel, NODES, WRONG_SETTING};
@@ -177,7 +178,8 @@ fn a_revocation_comes_first_and_does_not_wait_for_a_host_that_is_down() {
     model.consent.remove.push("b".to_owned());
     let ApplyPlan { steps, findings, .. } = model.plan().unwrap();
     assert_eq!([0, 1].map(|index| steps[index].to_string()), [2, 3].map(|id| format!("replica {id}: update cluster/secrets")));
-    assert_eq!(findings.errors, ["replica 1 is not up to date: down"]);
+    let way_out = "If that host is gone for good, replace it, or run `ollin cluster remove 1`";
+    assert_eq!(findings.errors, [format!("replica 1 is not up to date: down. {way_out}")]);
 }
 
 #[test]

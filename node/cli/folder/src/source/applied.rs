@@ -58,6 +58,8 @@ impl SourceFolder {
                 applied_hashes: BTreeMap::new(),
                 fetched: BTreeMap::new(),
                 renamed_overrides: BTreeSet::new(),
+                renewal: None,
+                log_drivers: BTreeMap::new(),
                 ..self.history.clone()
             },
         }
@@ -89,6 +91,7 @@ impl SourceFolder {
         self.history.retired_logins.extend(newer.history.retired_logins.clone());
         self.history.retired_clusters.extend(newer.history.retired_clusters.clone());
         self.history.is_old_database_closed |= newer.history.is_old_database_closed;
+        self.history.is_created |= newer.history.is_created;
         self.history.has_begun_migration |= newer.history.has_begun_migration;
         Ok(warnings)
     }

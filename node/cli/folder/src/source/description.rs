@@ -129,6 +129,16 @@ impl Description {
         Ok(())
     }
 
+    /// Returns the data directory of replica `id`, as its host sees it.
+    pub fn data_directory(&self, id: u64) -> &str {
+        let default = if self.runtime == Runtime::Compose { "data" } else { "/var/lib/ollin" };
+        self.named_data_directory(id).map_or(default, String::as_str)
+    }
+
+    pub fn named_data_directory(&self, id: u64) -> Option<&String> {
+        self.hosts[&id].settings.get("DATA_DIRECTORY").or(self.settings.get("DATA_DIRECTORY")).filter(|path| !path.is_empty())
+    }
+
     pub fn image(&self) -> &str {
         self.release.as_deref().unwrap_or(DEFAULT_IMAGE)
     }

@@ -8,6 +8,7 @@ use ollin_protocol::units::ReplicaId;
 use toml_edit::{Item, value};
 use url::Url;
 
+use super::access_keys::METRICS_KEY_RECORD;
 use super::description::{DEFAULT_IMAGE, first_description, write_variables};
 use super::env_file::EnvVariables;
 use super::monitoring::{METRICS_KEY_FILE, METRICS_KEY_HASH};
@@ -124,11 +125,13 @@ impl SourceFolder {
     fn make_metrics_key(&mut self, out: &Path, warnings: &mut Vec<String>) -> Option<String> {
         if out.join(METRICS_KEY_FILE).symlink_metadata().is_ok() {
             warnings.push(format!(
-                "{METRICS_KEY_FILE} exists already, and is kept: to use it, set {METRICS_KEY_HASH} in cluster.toml"
+                "{METRICS_KEY_FILE} exists already, and is kept: `ollin cluster apply` makes it the replicas' metrics key"
             ));
             return None;
         }
-        Some(sha256(self.files.entry(METRICS_KEY_FILE.to_owned()).or_insert(random_secret().into_bytes())))
+        let hash = sha256(self.files.entry(METRICS_KEY_FILE.to_owned()).or_insert(random_secret().into_bytes()));
+        self.files.insert(METRICS_KEY_RECORD.to_owned(), hash.clone().into_bytes());
+        Some(hash)
     }
 }
 

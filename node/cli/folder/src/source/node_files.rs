@@ -193,7 +193,7 @@ impl SourceFolder {
             // Without its inherited variables, a node that has come back from another cluster could sign without a database.
             let inherited = self.inherited_variables.get(name).cloned().unwrap_or_default();
             for (files, environment) in [(&mut node.companion_files, &inherited), (&mut node.signing_files, &node.environment)] {
-                files.insert(OVERRIDE_FILE.to_owned(), self.description.override_with_companion(name, environment));
+                files.insert(OVERRIDE_FILE.to_owned(), self.override_with_companion(name, environment));
             }
         }
         Ok(())

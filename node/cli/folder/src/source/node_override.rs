@@ -10,9 +10,10 @@ use serde_json::{Value, json};
 
 use super::description::DEFAULT_IMAGE;
 use super::env_file::{self, EnvVariables};
+use super::log_limits::{COMPANION_LOG_LIMITS, FileLogDriver, with_log_limits};
 use super::node_layout::{COMPANION_STATUS_PORT, CompanionLink, NodeNetwork};
 use super::render::GENERATED_NOTICE;
-use super::{Description, Files, NODE_KEYS, OVERRIDE_FILE, SourceFolder, sha256, text_of, way_back};
+use super::{Files, NODE_KEYS, OVERRIDE_FILE, SourceFolder, sha256, text_of, way_back};
 use crate::runtime::Runtime;
 use crate::templates::COMPOSE_COMPANION;
 
@@ -34,6 +35,7 @@ pub struct NodeOverride {
 pub struct CompanionService {
     pub image: String,
     pub network: CompanionNetwork,
+    pub log_driver: Option<FileLogDriver>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,7 +102,8 @@ impl CompanionService {
         } else {
             CompanionNetwork::Guide
         };
-        Some(Self { image: companion["image"].as_str()?.to_owned(), network })
+        let log_driver = companion["logging"]["driver"].as_str().and_then(FileLogDriver::named);
+        Some(Self { image: companion["image"].as_str()?.to_owned(), network, log_driver })
     }
 
     /// Writes the companion's service, followed by the networks.
@@ -109,6 +112,7 @@ impl CompanionService {
         // `docker compose pull` gives up the node's image too if it looks for one that no registry has.
         let policy = if self.image.contains('/') { "if_not_present" } else { "never" };
         let image = format!("{}\n    pull_policy: {policy}", self.image);
+        let template = with_log_limits(template, self.log_driver, COMPANION_LOG_LIMITS);
         let guide = template.replace(&format!("${{OLLIN_IMAGE:-{DEFAULT_IMAGE}}}"), &image);
         let (common, _) = guide.split_once("    environment:\n").expect("the companion's service has variables");
         match &self.network {
@@ -174,20 +178,22 @@ impl SourceFolder {
         };
         Ok([(path.to_owned(), text.into_bytes())].into())
     }
-}
 
-impl Description {
     /// Returns the override that runs a node's companion, and gives the node these variables.
     pub(super) fn override_with_companion(&self, name: &str, environment: &EnvVariables) -> Vec<u8> {
-        let node = &self.nodes[name];
-        let link = self.companion_link(name);
+        let description = &self.description;
+        let node = &description.nodes[name];
+        let link = description.companion_link(name);
         let network = match link {
             CompanionLink::GuideNetworks => CompanionNetwork::Guide,
             CompanionLink::Loopback => CompanionNetwork::Host {
-                status_port: self.companion_settings(name).remove("AZTEC_PORT").unwrap_or(COMPANION_STATUS_PORT.to_string()),
+                status_port: description
+                    .companion_settings(name)
+                    .remove("AZTEC_PORT")
+                    .unwrap_or(COMPANION_STATUS_PORT.to_string()),
             },
             CompanionLink::PrivateNetwork => CompanionNetwork::Private {
-                alias: self.companion_host(name),
+                alias: description.companion_host(name),
                 keeps_default: node.network.is_none_or(|network| network == NodeNetwork::Default),
             },
         };
@@ -195,7 +201,11 @@ impl Description {
         let file = NodeOverride {
             service: changes_node.then(|| node.service.clone()),
             variables: environment.clone(),
-            companion: Some(CompanionService { image: self.image().to_owned(), network }),
+            companion: Some(CompanionService {
+                image: description.image().to_owned(),
+                network,
+                log_driver: self.log_driver(name),
+            }),
         };
         file.to_string().into_bytes()
     }

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow, ensure};
 
+use super::access_keys::ADMIN_KEY_HASH;
 use super::description::DEFAULT_IMAGE;
 use super::env_file::{self, EnvVariables};
+use super::log_limits::{REPLICA_LOG_LIMITS, with_log_limits};
 use super::node_files::{OVERRIDE_FILE, RenderedNode};
 use super::remote_keys::{RemoteKeys, remote_keys};
-use super::{ALL_HOSTS, CLUSTER_FILE, Files, SourceFolder, Standing, sha256};
+use super::{ALL_HOSTS, CLUSTER_FILE, Files, SourceFolder, Standing};
 use crate::arguments::{ClusterUse, DEFAULT_CLUSTER_PORT, Host};
 use crate::runtime::Runtime;
 use crate::settings::SHARED_PUBLIC_PORT;
@@ -84,7 +86,7 @@ impl SourceFolder {
         let mut variables = EnvVariables::new();
         let mut set = |name: &str, value: &dyn ToString| variables.insert(name.to_owned(), value.to_string());
         set("OLLIN_REPLICA_ID", &id);
-        set("AZTEC_ADMIN_API_KEY_HASH", &sha256(self.text("admin.key").trim()));
+        set(ADMIN_KEY_HASH, &self.admin_key_hash()?);
         let port = self.address(id)?.port;
         if description.runtime == Runtime::Compose && port != DEFAULT_CLUSTER_PORT {
             set("OLLIN_CLUSTER_PORT", &port);
@@ -134,7 +136,7 @@ impl SourceFolder {
     pub(super) fn built_in_files(&self, id: u64) -> Files {
         let mut files = Files::new();
         if self.description.runtime == Runtime::Compose {
-            let mut text = COMPOSE_FILE.to_owned();
+            let mut text = with_log_limits(COMPOSE_FILE, self.log_driver(&format!("host-{id}")), REPLICA_LOG_LIMITS);
             if self.description.hosts[&id].shared {
                 // On the node's network, both services would answer to one name.
                 text = text

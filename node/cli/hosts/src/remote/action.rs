@@ -7,37 +7,88 @@ use ollin_client::ReplicaHealth;
 use ollin_folder::ClusterUse;
 use serde_json::json;
 
+use crate::admin_port::RemovedMember;
 use crate::key_guard::KeysCleared;
 
 /// A call of the script that runs on a host. The script's function of the same name describes it.
 #[derive(Clone, Copy)]
 pub enum HostAction<'a> {
     Lock,
-    ObserveReplica { data_directory: &'a str },
-    ObserveNode { service: &'a str, name: &'a str },
+    ObserveReplica {
+        data_directory: &'a str,
+    },
+    ObserveNode {
+        service: &'a str,
+        name: &'a str,
+    },
+    Presence {
+        data_directory: &'a str,
+    },
     ReadKeys,
+    ReadAdminKeys,
     Probe(SocketAddr),
-    Log { lines: u16 },
+    /// `since` is a Unix time.
+    Log {
+        lines: u16,
+        since: Option<u64>,
+    },
+    FollowLog {
+        lines: u16,
+        since: Option<u64>,
+    },
+    Discard {
+        removed: &'a RemovedMember,
+        data_directory: &'a str,
+    },
     Doctor(ClusterUse),
     CheckCompanion,
-    ExamineStart { service: &'a str, name: &'a str },
-    ProbeRunning { service: &'a str, name: &'a str },
-    ProbeStaged { service: &'a str, name: &'a str },
-    Retire { cluster_id: &'a str, data_directory: Option<&'a str> },
+    ExamineStart {
+        service: &'a str,
+        name: &'a str,
+    },
+    ProbeRunning {
+        service: &'a str,
+        name: &'a str,
+    },
+    ProbeStaged {
+        service: &'a str,
+        name: &'a str,
+    },
+    Retire {
+        cluster_id: &'a str,
+        data_directory: Option<&'a str>,
+    },
     Load,
     DeliverToReplica,
     DeliverToNode(&'a KeysCleared),
-    ProbeOldKeys { service: &'a str, name: &'a str },
-    SetAside { cluster_id: &'a str, service: &'a str, name: &'a str },
-    PutBack { cluster_id: &'a str },
+    ProbeOldKeys {
+        service: &'a str,
+        name: &'a str,
+    },
+    SetAside {
+        cluster_id: &'a str,
+        service: &'a str,
+        name: &'a str,
+    },
+    PutBack {
+        cluster_id: &'a str,
+    },
     KeepOwnKeys,
     LinkOverride,
-    ListOverride { service: &'a str },
-    Restart { health_before: ReplicaHealth, usage: ClusterUse },
+    ListOverride {
+        service: &'a str,
+    },
+    Restart {
+        health_before: ReplicaHealth,
+        usage: ClusterUse,
+    },
     Confirm,
     Restore,
     RestoreRelease,
-    StartCompanion { awaits_replica: bool, timeout: Duration },
+    StartCompanion {
+        awaits_replica: bool,
+        timeout: Duration,
+    },
     ConfirmCompanion,
     RevertCompanion,
     ReadPrevious,
@@ -48,13 +99,18 @@ pub enum HostAction<'a> {
 impl HostAction<'_> {
     /// Returns the action's name and its arguments.
     pub(super) fn words(self) -> Vec<String> {
+        let or_empty = |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
         let words: &[&str] = match self {
             Self::Lock => &["lock"],
             Self::ObserveReplica { data_directory } => &["observe", data_directory],
             Self::ObserveNode { service, name } => &["observe", service, name],
             Self::ReadKeys => &["read_keys"],
             Self::Probe(address) => &["probe", &address.ip().to_string(), &address.port().to_string()],
-            Self::Log { lines } => &["last_log", &lines.to_string()],
+            Self::Log { lines, since } => &["last_log", &lines.to_string(), &or_empty(since)],
+            Self::FollowLog { lines, since } => &["follow_log", &lines.to_string(), &or_empty(since)],
+            Self::Discard { removed, data_directory } => &["discard", &removed.id().to_string(), data_directory],
+            Self::Presence { data_directory } => &["presence", data_directory],
+            Self::ReadAdminKeys => &["read_admin_keys"],
             Self::Doctor(ClusterUse::Signing) => &["doctor", "--node"],
             Self::Doctor(ClusterUse::Sequencer) => &["doctor", "--sequencer"],
             Self::CheckCompanion => &["check_companion"],

@@ -36,6 +36,8 @@ pub enum HostFact {
     NodeVariables,
     RawKeys,
     Log,
+    /// The default log driver of the host's Docker.
+    LogDriver,
     /// The output of `ollin node probe`.
     Probe,
     /// The companion's answer to `/check`.

@@ -105,9 +105,9 @@ impl WayBack<'_> {
 
     async fn retire(&mut self, mut names: Vec<HostName>) {
         names.retain(|name| self.session.stage_on(self.session.observed.host(name)) < Some(WayBackStage::Retired));
-        let fleet = &self.session.fleet;
+        let (fleet, description) = (&self.session.fleet, self.session.folder.description());
         let results = join_all(names.iter().map(async |name| {
-            let data_directory = if let HostName::Replica(id) = name { Some(fleet.data_directory(*id)) } else { None };
+            let data_directory = if let HostName::Replica(id) = name { Some(description.data_directory(*id)) } else { None };
             fleet.host(name)?.call(HostAction::Retire { cluster_id: self.cluster_id_on(name), data_directory }).await
         }));
         let mut retired = Vec::new();

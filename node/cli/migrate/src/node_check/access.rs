@@ -13,7 +13,7 @@ use ollin_hosts::remote::HostAction;
 use ollin_hosts::setup::{NodeSetup, Obstacle};
 use ollin_text::counted;
 
-use super::{NodeChecks, REPAIR_HOST};
+use super::{COMPANION_SUBJECT, NodeChecks, REPAIR_HOST, REPLICAS_SUBJECT};
 
 impl NodeChecks<'_> {
     pub(crate) async fn access(self) -> Vec<Finding> {
@@ -48,7 +48,7 @@ impl NodeChecks<'_> {
     }
 
     async fn paths(self, name: &str) -> Vec<Finding> {
-        let topic = CheckTopic { host: name, subject: "replicas" };
+        let topic = CheckTopic { host: name, subject: REPLICAS_SUBJECT };
         let finding = |path: &ReplicaPath| {
             if path.reached {
                 topic.ok(format!("its companion reaches {}", path.host))
@@ -58,7 +58,10 @@ impl NodeChecks<'_> {
         };
         match self.session.fleet.companion_view(name).await {
             Ok(Some(view)) => view.replicas.iter().map(finding).collect(),
-            Ok(None) => vec![topic.fail("its companion does not answer", &format!("see `ollin cluster logs {name}`"))],
+            Ok(None) => vec![
+                CheckTopic { subject: "host", ..topic }
+                    .fail("its companion does not answer", &format!("see `ollin cluster logs {name}`")),
+            ],
             Err(error) => vec![topic.unknown(error, REPAIR_HOST)],
         }
     }
@@ -82,7 +85,7 @@ impl NodeChecks<'_> {
     }
 
     async fn login(self, name: &str, wanted: &RenderedNode, attesters: &BTreeSet<Address>) -> Finding {
-        let topic = CheckTopic { host: name, subject: "companion" };
+        let topic = CheckTopic { host: name, subject: COMPANION_SUBJECT };
         let state = NodeState::Staged(&wanted.signing_files);
         match self.session.fleet.probe::<BTreeSet<Address>>(name, state, &ProbeRequest::login_of(wanted)).await {
             Ok(ProbeReply::Seen(listed)) if attesters.is_subset(&listed) => topic.ok("it can log in at its companion"),

@@ -91,7 +91,7 @@ fn the_signer_port_of_a_running_node_with_its_own_keystore_stays() {
 #[test]
 fn a_companion_gets_an_image_under_a_new_name_after_the_replicas_and_before_its_override() {
     let file = |image: &str| {
-        let companion = CompanionService { image: image.to_owned(), network: CompanionNetwork::Guide };
+        let companion = CompanionService { image: image.to_owned(), network: CompanionNetwork::Guide, log_driver: None };
         NodeOverride { companion: Some(companion), ..NodeOverride::default() }.to_string()
     };
     let mut model = HostsModel::signing();

@@ -80,6 +80,8 @@ impl ModelFolder {
             cluster_id: "c".to_owned(),
             description: serde_json::from_value(description).unwrap(),
             addresses: (1..=3).map(|id| (id, String::new())).collect(),
+            fingerprints: BTreeMap::new(),
+            admin_key_hash: Some("new".to_owned()),
             history: ApplyHistory { is_old_database_closed: self.is_imported, ..ApplyHistory::default() },
             folder: AppliedFolder {
                 hashes: [("cluster.toml".to_owned(), self.companion_setting.clone())].into(),
@@ -269,6 +271,7 @@ impl HostsModel {
             | ApplyStep::ListFiles { .. }
             | ApplyStep::SetKeysAside { .. }
             | ApplyStep::Confirm { .. }
+            | ApplyStep::Renew { .. }
             | ApplyStep::EndDrain { .. } => {}
         }
     }

@@ -10,7 +10,11 @@ fn examples() -> Vec<NodeOverride> {
     Vec::from(networks.map(|network| NodeOverride {
         service: Some("node".to_owned()),
         variables: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-        companion: network.map(|network| CompanionService { image: "registry.test:5000/ollin:1".to_owned(), network }),
+        companion: network.map(|network| CompanionService {
+            image: "registry.test:5000/ollin:1".to_owned(),
+            network,
+            log_driver: Some(FileLogDriver::Local),
+        }),
     }))
 }
 
@@ -54,7 +58,8 @@ fn every_companion_gets_a_larger_share_of_the_processor() {
 #[test]
 fn the_override_that_earlier_releases_delivered_is_recognised_unless_it_is_edited() {
     let is_new = |line: &&str| line.contains("cpu_shares") || line.contains("share of a busy processor");
-    let earlier = String::from_iter(COMPOSE_COMPANION.split_inclusive('\n').filter(|line| !is_new(line)));
+    let with_limits = with_log_limits(COMPOSE_COMPANION, Some(FileLogDriver::JsonFile), COMPANION_LOG_LIMITS);
+    let earlier = String::from_iter(with_limits.split_inclusive('\n').filter(|line| !is_new(line)));
     assert!(is_generated_override(earlier.as_bytes()));
     assert!(!is_generated_override(earlier.replace("256m", "512m").as_bytes()));
 }
