@@ -24,15 +24,14 @@ RUN useradd --uid 10001 --user-group --no-create-home --home-dir /var/lib/data -
 # The official image is started as `node --no-warnings .../index.js start ...`: with this, that entry point starts Ollin.
 RUN printf '%s\n' '#!/bin/sh' 'while [ $# -gt 0 ] && [ "$1" != start ]; do shift; done' 'exec ollin "$@"' > /usr/local/bin/node \
     && chmod 755 /usr/local/bin/node
-ENV DATA_DIRECTORY=/var/lib/data KEY_STORE_DIRECTORY=/var/lib/keystore OLLIN_CLUSTER_DIRECTORY=/var/lib/cluster \
-    AZTEC_PORT=8080 AZTEC_ADMIN_PORT=8880
+ENV DATA_DIRECTORY=/var/lib/data KEY_STORE_DIRECTORY=/var/lib/keystore OLLIN_CLUSTER_DIRECTORY=/var/lib/cluster
 USER 10001:10001
 WORKDIR /var/lib/data
 EXPOSE 8080 8880 7000 40400/tcp 40400/udp
 VOLUME ["/var/lib/data"]
 # No HTTP client is in a slim image; bash is.
 HEALTHCHECK --interval=5s --timeout=3s --retries=3 --start-period=60s CMD ["bash", "-c", \
-    "exec 3<> /dev/tcp/127.0.0.1/${AZTEC_PORT:-8080} && printf 'GET /status HTTP/1.0\\r\\n\\r\\n' >&3 && read -r line <&3 && [[ $line == *' 200 '* ]]"]
+    "port=8080; ! grep -qxz companion /proc/1/cmdline || port=18080; exec 3<> /dev/tcp/127.0.0.1/${AZTEC_PORT:-$port} && printf 'GET /status HTTP/1.0\\r\\n\\r\\n' >&3 && read -r line <&3 && [[ $line == *' 200 '* ]]"]
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["ollin"]
 CMD ["start", "--node", "--archiver", "--sequencer"]

@@ -130,14 +130,14 @@ impl Companion {
             check_turn: Semaphore::new(1),
             stop: CancellationToken::new(),
         };
-        let listen = async |setting, port: Option<u16>| {
-            let Some(address) = port.map(|port| SocketAddr::new(config.listen, port)) else { return Ok(PortListener::new(None)) };
+        let listen = async |setting, host, port: Option<u16>| {
+            let Some(address) = port.map(|port| SocketAddr::new(host, port)) else { return Ok(PortListener::new(None)) };
             PortListener::bound(address).await.map_err(|source| PortsError::Listen { setting, address, source })
         };
         Ok(Self {
-            database: listen("OLLIN_DATABASE_PORT", Some(config.database_port)).await?,
-            signer: listen("OLLIN_SIGNER_PORT", config.replica_signer_port.and(Some(config.signer_port))).await?,
-            status: listen("AZTEC_PORT", Some(config.status_port)).await?,
+            database: listen("OLLIN_DATABASE_PORT", config.listen, Some(config.database_port)).await?,
+            signer: listen("OLLIN_SIGNER_PORT", config.listen, config.replica_signer_port.and(Some(config.signer_port))).await?,
+            status: listen("AZTEC_PORT", config.status_listen, Some(config.status_port)).await?,
             shared: Arc::new(shared),
             node_url: config.node_url.clone(),
             hosts_file,

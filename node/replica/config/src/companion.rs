@@ -98,7 +98,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "ports.listen_address",
         "OLLIN_PORTS_LISTEN_ADDRESS",
         PublishedAddress,
-        "The address on which the companion's three ports listen. These ports have no TLS, so any other address causes a \
+        "The address on which the companion's ports listen. These ports have no TLS, so any other address causes a \
          warning.",
     )
     .default("127.0.0.1"),
@@ -118,6 +118,13 @@ pub(crate) static SETTINGS: SettingsTable = &[
     )
     .number()
     .default("19000"),
+    setting(
+        "rpc.listen_address",
+        "OLLIN_STATUS_LISTEN_ADDRESS",
+        PublishedAddress,
+        "The address on which only the status port listens, for probes and Prometheus. That port signs nothing.",
+    )
+    .when_unset("`OLLIN_PORTS_LISTEN_ADDRESS`"),
     setting("rpc.port", "AZTEC_PORT", Portable, "The port that serves `/status`, `/check` and `/metrics`.")
         .number()
         .flag("port")
@@ -206,6 +213,7 @@ fn read(reader: &mut SettingsReader<'_>) -> Option<CompanionConfig> {
     let secret_file =
         reader.required("ports.secret_file", |text| existing_file(text, "write this node's line `NAME SECRET` into it"));
     let listen = reader.required("ports.listen_address", parse::ip);
+    let status_listen = reader.optional("rpc.listen_address", parse::ip);
     let [database_port, signer_port, status_port] =
         distinct_ports(reader, ["ports.database_port", "ports.signer_port", "rpc.port"]);
     Some(CompanionConfig {
@@ -217,6 +225,7 @@ fn read(reader: &mut SettingsReader<'_>) -> Option<CompanionConfig> {
         authority,
         secret_file: secret_file?,
         listen: listen?,
+        status_listen: status_listen.or(listen)?,
         database_port: database_port?,
         signer_port: signer_port?,
         status_port: status_port?,
@@ -337,6 +346,14 @@ mod tests {
     fn a_public_listen_address_and_a_misspelt_variable_each_cause_a_companion_warning() {
         let notes = load(&[("OLLIN_PORTS_LISTEN_ADDRESS", "0.0.0.0"), ("OLLIN_REPLICA_HOST", "a")]).unwrap().notes;
         assert!(notes[0].starts_with("OLLIN_REPLICA_HOST is set") && notes[1].contains("no TLS"), "{notes:?}");
+    }
+
+    #[test]
+    fn the_status_port_opens_alone_without_a_warning_and_otherwise_follows_the_other_ports() {
+        let alone = load(&[("OLLIN_STATUS_LISTEN_ADDRESS", "::")]).unwrap();
+        assert!(alone.notes.is_empty() && alone.companion.listen.is_loopback() && alone.companion.status_listen.is_unspecified());
+        assert!(load(&[("OLLIN_PORTS_LISTEN_ADDRESS", "0.0.0.0")]).unwrap().companion.status_listen.is_unspecified());
+        assert!(load(&[]).unwrap().companion.status_listen.is_loopback());
     }
 
     #[test]

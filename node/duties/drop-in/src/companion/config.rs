@@ -36,8 +36,10 @@ pub struct CompanionConfig {
     pub authority: Option<PathBuf>,
     /// The file that holds the node's `NAME SECRET` line (`OLLIN_PORTS_SECRET_FILE`).
     pub secret_file: PathBuf,
-    /// The address on which the database, signer and status ports listen (`OLLIN_PORTS_LISTEN_ADDRESS`).
+    /// The address on which the database port and the signer port listen (`OLLIN_PORTS_LISTEN_ADDRESS`).
     pub listen: IpAddr,
+    /// The address on which the status port listens (`OLLIN_STATUS_LISTEN_ADDRESS`).
+    pub status_listen: IpAddr,
     /// The companion's own database port, to which the node connects (`OLLIN_DATABASE_PORT`).
     pub database_port: u16,
     /// The companion's own signer port, to which the node connects (`OLLIN_SIGNER_PORT`).
