@@ -30,6 +30,7 @@ pub(super) async fn add_and_release(stage: &KeysFixture<'_>, outcome: &mut Scena
         .ensure_success()?;
     for (what, line, code) in [
         ("a half-written keystore", format!("add {stranger} --keystore {half} --drop-in"), "keystore"),
+        ("a keystore without a new key", format!("add --keystore {whole} --drop-in"), "keystore"),
         ("an absent keystore", format!("add --keystore {whole}.absent --drop-in"), "keystore"),
         ("a named key that is released", format!("add {stranger},{leaving} --drop-in"), "rejected"),
         ("a named key that the file of --after lacks", format!("add {stranger},{leaving} --after {file} --drop-in"), "file"),

@@ -11,7 +11,7 @@ use ollin_console::errln;
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
 use ollin_schema::view::AttestersChanged;
-use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, RefusalCode};
+use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResponse, RefusalCode};
 use ollin_stake::display::date;
 use ollin_text::{counted, counted_as};
 
@@ -34,7 +34,19 @@ pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliErro
         add_stop_lines(&mut request, file)?;
     }
     let (&[attester], None) = (attesters.as_slice(), keystore) else {
-        return print_response(admin, &connect(admin).await?.duties_with_progress(&DutiesRequest::AddAttesters(request)).await?);
+        let response = connect(admin).await?.duties_with_progress(&DutiesRequest::AddAttesters(request)).await?;
+        // Without an address, only a new attester shows that the keystore is the one that the operator means.
+        if let (DutiesResponse::AttestersAdded(added), [], None) = (&response, attesters.as_slice(), after)
+            && added.changed.is_empty()
+        {
+            let known = counted(added.unchanged.len() + added.released.len(), "attester");
+            let message = format!(
+                "nothing was added, because the cluster knows the keystore's {known} already. If you expect a new one, wait until its \
+                 file has arrived, or name its address"
+            );
+            return Err(CliError::new(RefusalCode::Keystore, message));
+        }
+        return print_response(admin, &response);
     };
     let AddAttestersRequest { after, drop_in, accept, .. } = request;
     request_and_print(admin, DutiesRequest::AddAttester { attester, after: after.get(&attester).copied(), drop_in, accept }).await
