@@ -37,7 +37,7 @@ impl ReplicaHealth {
             status.leadership.replicas.iter().find(|fitness| fitness.id == status.replica.id).and_then(|fitness| fitness.class);
         let has_closed_ports = status.replica.signs_only && status.official_nodes.as_ref().is_none_or(|nodes| !nodes.ports_open);
         let lacks_l1 = !status.l1.endpoints.iter().any(|endpoint| endpoint.healthy);
-        if has_closed_ports || class <= Some(FitnessName::Unable) {
+        if has_closed_ports || wrong_mode(status).is_some() || class <= Some(FitnessName::Unable) {
             Self::Voting
         } else if lacks_l1
             || codes.any(|code| code.meaning().restart == RestartEffect::HoldsRestart || *code == WarningCode::Signer)
@@ -48,5 +48,19 @@ impl ReplicaHealth {
         } else {
             Self::Working
         }
+    }
+}
+
+/// Returns the fault of a replica whose mode serves none of its cluster's attesters.
+pub fn wrong_mode(status: &ClusterStatus) -> Option<&'static str> {
+    let nodes = status.official_nodes.as_ref();
+    let has_drop_in = nodes.is_some_and(|nodes| !nodes.attesters.is_empty());
+    let has_native = status.attesters.len() > nodes.map_or(0, |nodes| nodes.attesters.len());
+    match (has_drop_in, has_native, status.replica.signs_only) {
+        (true, false, false) if nodes.is_some_and(|nodes| !nodes.ports_open) => {
+            Some("it runs with --sequencer and has no open port for official nodes, but the cluster signs only for those")
+        }
+        (false, true, true) => Some("it runs without --sequencer, but the cluster has only native attesters"),
+        _ => None,
     }
 }

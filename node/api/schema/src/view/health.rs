@@ -131,7 +131,8 @@ fn reason_of(warning: &StatusWarning) -> String {
 /// Names the command that creates the cluster, for a replica that only signs for official nodes or for one that builds blocks.
 pub const fn not_created_message(signs_only: bool) -> &'static str {
     if signs_only {
-        "the cluster is not created yet: run `ollin cluster migrate`, which moves the official nodes to it"
+        "the cluster is not created yet: run `ollin cluster migrate` in its folder, which moves the official nodes to it. \
+         Without a folder, add --from-postgres, or run `ollin cluster create --drop-in ADDRESS` for keys that sign nowhere else"
     } else {
         "the cluster is not created yet: run `ollin cluster create` once, on one replica"
     }

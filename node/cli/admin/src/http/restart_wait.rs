@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use ollin_client::{StopObstacle, StopRule};
+use ollin_client::{StopObstacle, StopRule, wrong_mode};
 use ollin_console::{errln, secret};
 use ollin_schema::view::{ClusterStatus, FitnessName, RestartEffect};
 
@@ -84,6 +84,9 @@ fn own_obstacle(status: &ClusterStatus) -> Option<String> {
         let able = replicas.iter().filter(|other| other.id != member.id && other.class > Some(FitnessName::Unable));
         return (able.count() < 2).then(|| "fewer than two replicas are able to lead".to_owned());
     }
+    if let Some(fault) = wrong_mode(status) {
+        return Some(format!("this replica is in the wrong mode: {fault}"));
+    }
     let fitness = replicas.iter().find(|replica| replica.id == member.id);
     // A degraded replica may lack keys, or in drop-in mode all of L1.
     if fitness.is_some_and(|fitness| fitness.class == Some(FitnessName::Fit)) {
@@ -161,6 +164,13 @@ mod tests {
             [WarningCode::NodeSilent, WarningCode::OfficialRefused, WarningCode::SecretsDiffer, WarningCode::NoSuccessor];
         assert_eq!(harmless.map(blocks), [false; 4]);
         assert_eq!([WarningCode::Recovering, WarningCode::PortsClosed].map(blocks), [true; 2]);
+    }
+
+    #[test]
+    fn a_restart_waits_for_a_replica_whose_mode_serves_no_attester() {
+        let drop_in = OfficialNodesSection { attesters: vec![Address::ZERO], ..OfficialNodesSection::default() };
+        assert!(obstacle_after(|status| status.official_nodes = Some(drop_in)).unwrap().contains("with --sequencer"));
+        assert!(obstacle_after(|status| status.replica.signs_only = true).unwrap().contains("without --sequencer"));
     }
 
     #[test]
