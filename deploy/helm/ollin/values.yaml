@@ -1,7 +1,7 @@
 # The settings of the chart. docs/kubernetes.md explains how to use them.
 
-# `sequencer` runs Ollin's own sequencer. `signing` runs the signing log for official nodes.
-use: sequencer
+# `signing` runs the signing log for official nodes. `sequencer` runs Ollin's own sequencer. Required.
+use: ""
 
 # The number of pods. Pod N is replica N of cluster.json. Changing this number does not change the cluster's members.
 replicas: 3
@@ -33,10 +33,28 @@ secrets:
   metrics: ""
 
 monitoring:
-  # Creates a PodMonitor, which needs the Prometheus Operator.
+  # Creates PodMonitors for the replicas and the companions, which needs the Prometheus Operator.
   enabled: false
-  # The labels by which your Prometheus selects PodMonitors.
+  # Creates a PrometheusRule with Ollin's alerts. They cover all clusters, so one release is enough for each Prometheus.
+  alerts: false
+  # The labels by which your Prometheus selects both kinds.
   labels: {}
+  # Creates a ConfigMap with the dashboard, and the label `grafana_dashboard` by which Grafana's sidecar finds it.
+  dashboard: false
+
+networkPolicy:
+  # Limits the traffic that reaches the replicas. Their own connections are not limited.
+  enabled: true
+  # The peers that may use the ports for official nodes, as in a policy's `from`. An empty list admits all.
+  nodes: []
+
+update:
+  # The seconds in which a new pod must work as well as the others. A native replica may need longer to open a large archive.
+  timeoutSeconds: 300
+
+eviction:
+  # The seconds for which a pod that is being deleted keeps running while the quorum needs it.
+  delaySeconds: 300
 
 signing:
   # If this is false, the attester keys stay on the official nodes. The replicas then have no keystore and no signer port.
@@ -63,7 +81,11 @@ topologyKey: kubernetes.io/hostname
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+# These are added to the annotations that keep autoscalers from evicting a pod, and override them.
 podAnnotations: {}
+podLabels: {}
+# A service account of yours, for example with an identity at your cloud. Its token for Kubernetes is not mounted.
+serviceAccountName: ""
 
 # Further volumes, mounts, variables and groups, in the form of a pod's specification. A hardware module's library may need them.
 extraVolumes: []
@@ -71,3 +93,5 @@ extraVolumeMounts: []
 # Ollin's own variables belong in `settings`.
 extraEnv: []
 supplementalGroups: []
+# Further containers, such as an agent for logs.
+extraContainers: []

@@ -16,8 +16,40 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ .Values.secrets.replicaPrefix | default (printf "%s-replica" .Release.Name) }}
 {{- end }}
 
+{{- define "ollin.image" -}}
+image: {{ required "image is empty: set it to the name and tag of Ollin's image in your registry" .Values.image | quote }}
+imagePullPolicy: {{ .Values.imagePullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* Gives what the pods of the hooks have in common. They lack the replicas' labels, so no Service and no budget counts them. */}}
+{{- define "ollin.hookPod" -}}
+restartPolicy: Never
+enableServiceLinks: false
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, seccompProfile: {type: RuntimeDefault}}
+{{- end }}
+
+{{- define "ollin.hookResources" -}}
+resources: {requests: {cpu: 10m, memory: 64Mi}, limits: {memory: 256Mi}}
+{{- end }}
+
+{{/* Gives the names of the replicas' pods, separated by spaces. */}}
+{{- define "ollin.pods" -}}
+{{- range $id := untilStep 1 (add1 .Values.replicas | int) 1 }}{{ if gt $id 1 }} {{ end }}{{ $.Release.Name }}-{{ $id }}{{ end }}
+{{- end }}
+
 {{/* Checks the values, and gives the warnings about them as YAML comments. */}}
 {{- define "ollin.warnings" -}}
+{{- $_ := required "use is empty: write `use: signing` for official nodes, or `use: sequencer`, into your values.yaml" .Values.use }}
+{{- if not (and .Values.update .Values.eviction .Values.networkPolicy) }}
+{{- fail "the chart's defaults are missing: upgrade with --values or --reset-then-reuse-values, in place of --reuse-values" }}
+{{- end }}
 {{- include "ollin.checkQuoting" . }}
 {{- range print (include "ollin.numericKeys" .) (include "ollin.numericLists" .) (include "ollin.checkSettings" .) | splitList "\n" | compact }}
 # warning: {{ . }}

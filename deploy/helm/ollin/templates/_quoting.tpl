@@ -17,10 +17,11 @@ or key as a number. No message shows the number, because it may be the start of 
 
 {{/* Refuses the values that YAML has changed. The schema lets them pass, because its messages cannot name a remedy. */}}
 {{- define "ollin.checkQuoting" -}}
-{{- $values := omit .Values "extraVolumes" "extraVolumeMounts" "extraEnv" "supplementalGroups" }}
-{{- range $name, $value := omit $values "global" "replicas" "settings" "signing" "monitoring" "p2p" "resources" }}
+{{- $values := omit .Values "extraVolumes" "extraVolumeMounts" "extraEnv" "extraContainers" "supplementalGroups" "update" "eviction" }}
+{{- range $name, $value := omit $values "global" "replicas" "settings" "signing" "monitoring" "p2p" "resources" "networkPolicy" }}
   {{- include "ollin.requireText" (dict "path" $name "value" $value) }}
 {{- end }}
+{{- include "ollin.requireText" (dict "path" "networkPolicy.nodes" "value" ((.Values.networkPolicy).nodes | default list)) }}
 {{- $declared := .Files.Get "settings.yaml" | fromYaml }}
 {{- range $name, $value := .Values.settings }}
   {{- if kindIs "slice" $value }}
@@ -40,7 +41,7 @@ or key as a number. No message shows the number, because it may be the start of 
 
 {{/* Gives a line for each key that is a number. It is only a warning, because Helm does not tell whether a key had quotes. */}}
 {{- define "ollin.numericKeys" -}}
-{{- range $name, $map := pick .Values "podAnnotations" "nodeSelector" }}
+{{- range $name, $map := pick .Values "podAnnotations" "podLabels" "nodeSelector" }}
   {{- range $key, $_ := $map }}
     {{- if regexMatch "^[0-9]+$|^[0-9.]+e[+][0-9]+$" $key }}
       {{- printf "%s has the key %s: if YAML made this number of an address, put the key in quotes\n" $name $key }}

@@ -1,5 +1,5 @@
 {{- if (.Values.monitoring).enabled }}
-# This gives the Prometheus Operator the two jobs of deploy/monitoring/prometheus.yml, under the names that the alerts expect.
+# This gives the Prometheus Operator the jobs of deploy/monitoring/prometheus.yml, under the names that the alerts expect.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -24,6 +24,25 @@ spec:
         - {targetLabel: job, replacement: ollin-attesters}
         - {{ toJson $cluster }}
     {{- end }}
+{{- if eq .Values.use "signing" }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ .Release.Name }}-companions
+  labels: {{ merge (include "ollin.labels" . | fromYaml) (.Values.monitoring.labels | default dict) | toJson }}
+spec:
+  # deploy/helm/companion.yaml gives the nodes' pods these labels.
+  namespaceSelector: {any: true}
+  selector:
+    matchLabels: {ollin-release: {{ quote .Release.Name }}, ollin-namespace: {{ quote .Release.Namespace }}}
+  podMetricsEndpoints:
+    - port: ollin-companion
+      relabelings:
+        - {targetLabel: job, replacement: ollin-companion}
+        - {targetLabel: node, sourceLabels: [__meta_kubernetes_pod_label_ollin_node]}
+        - {{ toJson $cluster }}
+{{- end }}
 {{- else if .Values.secrets.metrics }}
 {{- fail "secrets.metrics is set, but only the PodMonitor uses it: set monitoring.enabled to true" }}
 {{- end }}

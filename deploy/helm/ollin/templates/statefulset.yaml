@@ -20,7 +20,7 @@ spec:
   ordinals: {start: 1}
   # No replica is ready without a quorum, so the pods must start together.
   podManagementPolicy: Parallel
-  # A rolling update would replace a pod even while another replica is down, and so lose the quorum. The operator replaces the pods.
+  # A rolling update would replace a pod even while another replica is down, and so lose the quorum. update.yaml replaces the pods.
   updateStrategy: {type: OnDelete}
   # A volume holds a copy of the signing log, and must outlive the release.
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
@@ -28,14 +28,19 @@ spec:
     matchLabels: {{- include "ollin.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "ollin.labels" . | nindent 8 }}
-      annotations: {{ toJson .Values.podAnnotations }}
+      labels: {{ merge (include "ollin.labels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
+      {{- $annotations := dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "false" "karpenter.sh/do-not-disrupt" "true" }}
+      {{- /* The revision makes every upgrade replace the pods, which is how a changed Secret of settings reaches them. */}}
+      annotations: {{ mergeOverwrite $annotations (.Values.podAnnotations | default dict) (dict "ollin-revision" (toString .Release.Revision)) | toJson }}
     spec:
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       # For a Service named `ollin` or `aztec`, Kubernetes would set variables that look like Ollin's settings.
       enableServiceLinks: false
-      # A leader takes up to 30 s to hand over.
-      terminationGracePeriodSeconds: 40
+      # After the hook `preStop`, a leader takes up to 30 s to hand over.
+      terminationGracePeriodSeconds: {{ add .Values.eviction.delaySeconds 40 }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
@@ -58,8 +63,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: ollin
-          image: {{ required "image is empty: set it to the name and tag of Ollin's image in your registry" .Values.image | quote }}
-          imagePullPolicy: {{ .Values.imagePullPolicy }}
+          {{- include "ollin.image" . | nindent 10 }}
           args: [start, --node{{ if not $signing }}, --archiver, --sequencer{{ end }}]
           envFrom:
             - secretRef: {name: {{ include "ollin.settingsSecret" . | quote }}}
@@ -97,10 +101,10 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          # The disruption budget learns of a dead host only after most of a minute, and the replicas within seconds.
+          lifecycle:
+            preStop:
+              exec: {command: [ollin, kubernetes, await-stop, --timeout={{ int .Values.eviction.delaySeconds }}]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/data}
             # The container sees only its own replica's files. A mount of their folder would become empty when a Secret changes.
@@ -118,6 +122,9 @@ spec:
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
+        {{- range .Values.extraContainers }}
+        - {{ toJson . }}
+        {{- end }}
       volumes:
         # This volume is in memory and outlives a container, so a restarted replica can prove that its disk was not rolled back.
         - name: anchor

@@ -44,6 +44,8 @@ pub enum OperatorCommand {
     /// Back up the archive, which is a replica's copy of the chain
     #[command(subcommand)]
     Archive(crate::archive::ArchiveCommand),
+    /// Run a hook of the Helm chart, inside a pod
+    Kubernetes(crate::kubernetes::KubernetesArgs),
 }
 
 /// The arguments of `ollin status`.

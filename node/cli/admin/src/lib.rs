@@ -21,6 +21,7 @@ mod discard;
 mod duties;
 mod http;
 mod init;
+mod kubernetes;
 mod leadership;
 mod member_offer;
 mod members;
@@ -50,6 +51,7 @@ impl OperatorCommand {
             Self::Node(NodeCommand::Drain(arguments)) => node_drain::run(arguments).await,
             Self::Node(NodeCommand::Check(arguments)) => node_check::check(arguments).await,
             Self::Node(NodeCommand::Probe) => refusal::exit(false, duties::node_probe::run().await.map_err(Into::into)),
+            Self::Kubernetes(arguments) => kubernetes::run(arguments).await,
             Self::Archive(command) => archive::run(command),
             Self::Cluster(ClusterCommand::Init(arguments)) => init::run(arguments).await,
             Self::Cluster(ClusterCommand::Apply(arguments)) => Box::pin(init::apply(arguments)).await,
