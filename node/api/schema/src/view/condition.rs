@@ -31,7 +31,7 @@ pub enum MemberCondition {
     Silent,
 }
 
-/// One member, with all that the diagnosis needs to know of it.
+/// A member of the cluster, with all that the diagnosis needs to know of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownMember {
     pub id: ReplicaId,

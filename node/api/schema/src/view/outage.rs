@@ -47,7 +47,7 @@ pub enum OutageCause {
     Halted,
     /// A replica waits for the other voters after a reboot.
     Waiting,
-    /// So many voters have halted or lack their log that the others can never be a quorum.
+    /// The voters that have halted or lack their log are so many that the others can never be a quorum.
     LogsLost,
     /// Enough voters take part, but none of them is an active leader.
     NoLeader,
