@@ -13,7 +13,7 @@ use url::Url;
 
 use crate::clock::poll_until;
 use crate::error::{DevL1Error, tail};
-use crate::rpc::AnvilRpc;
+use crate::rpc::ClientRpc;
 
 /// The chain id of every development chain.
 pub(crate) const CHAIN_ID: u64 = 31337;
@@ -27,7 +27,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 /// A running anvil process. It is killed when this value is dropped, or when the parent process exits for any reason.
 #[derive(Debug)]
 pub(crate) struct Anvil {
-    rpc: AnvilRpc,
+    rpc: ClientRpc,
     url: Url,
     pid: u32,
     parent_thread: ParentThread,
@@ -56,7 +56,7 @@ impl Anvil {
         // Parsing cannot fail, because only the port number varies.
         let url = Url::parse(&format!("http://127.0.0.1:{}", address.port()))
             .map_err(|_| DevL1Error::Constant { what: "L1 address" })?;
-        let anvil = Self { rpc: AnvilRpc::new(url.clone()), url, pid, parent_thread: keeper, directory };
+        let anvil = Self { rpc: ClientRpc::new(url.clone()), url, pid, parent_thread: keeper, directory };
         poll_until(STARTUP_TIMEOUT, "anvil to answer", || async {
             match anvil.exit_error() {
                 Some(end) => Err(end),
@@ -67,7 +67,7 @@ impl Anvil {
         Ok(anvil)
     }
 
-    pub(crate) fn rpc(&self) -> &AnvilRpc {
+    pub(crate) fn rpc(&self) -> &ClientRpc {
         &self.rpc
     }
 

@@ -23,7 +23,7 @@ use tokio::sync::Mutex;
 use url::Url;
 
 use crate::error::DevL1Error;
-use crate::rpc::AnvilRpc;
+use crate::rpc::ClientRpc;
 
 /// The size setting of the KZG library's precomputation table. It is 0, because the table costs memory and only speeds up proofs
 /// for data availability sampling (cell proofs), which the blob server never computes.
@@ -59,7 +59,7 @@ impl BlobServer {
     }
 
     /// Serves blobs until the task is aborted. Returns only if the server fails.
-    pub(crate) async fn serve(self, rpc: AnvilRpc) -> DevL1Error {
+    pub(crate) async fn serve(self, rpc: ClientRpc) -> DevL1Error {
         let router = Router::new().route("/{*path}", get(handle_request)).with_state((rpc, BlobFileCache::default()));
         let ended = axum::serve(self.listener, router).await;
         let source = ended.err().unwrap_or_else(|| std::io::Error::other("it ended"));
@@ -95,7 +95,7 @@ impl BlobResource {
     }
 }
 
-async fn handle_request(State((rpc, files)): State<(AnvilRpc, BlobFileCache)>, Path(path): Path<String>) -> Response {
+async fn handle_request(State((rpc, files)): State<(ClientRpc, BlobFileCache)>, Path(path): Path<String>) -> Response {
     let hash = match BlobResource::parse(&path) {
         Some(BlobResource::Healthcheck) => return "ok".into_response(),
         Some(BlobResource::Blob(hash)) => hash,

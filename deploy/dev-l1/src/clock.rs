@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
 use crate::error::DevL1Error;
-use crate::rpc::AnvilRpc;
+use crate::rpc::ClientRpc;
 
 /// The interval at which `poll_until` checks its condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -51,7 +51,7 @@ where
 /// If the latest block's timestamp is in the future, this function first waits for the wall clock to reach it. Otherwise the
 /// chain would stay ahead forever, because anvil gives each block at least its parent's timestamp plus one. Such a state results
 /// from deploying with a fixed timestamp step per block.
-pub(crate) async fn start(rpc: &AnvilRpc, interval_s: u64) -> Result<(), DevL1Error> {
+pub(crate) async fn start(rpc: &ClientRpc, interval_s: u64) -> Result<(), DevL1Error> {
     rpc.request::<_, bool>("anvil_removeBlockTimestampInterval", ()).await?;
     let head = rpc.head().await?;
     poll_until(CLOCK_SYNC_TIMEOUT, "the wall clock to pass the time of the loaded L1 state", || async {
@@ -74,7 +74,7 @@ pub(crate) async fn start(rpc: &AnvilRpc, interval_s: u64) -> Result<(), DevL1Er
 }
 
 /// Waits until the L1 head's timestamp is within `TOLERANCE_S` of the wall clock.
-pub(crate) async fn wait_until_aligned(rpc: &AnvilRpc) -> Result<(), DevL1Error> {
+pub(crate) async fn wait_until_aligned(rpc: &ClientRpc) -> Result<(), DevL1Error> {
     poll_until(Duration::from_secs(10), "the L1 head to agree with the wall clock", || async {
         let head = rpc.head().await?;
         Ok((head.timestamp.abs_diff(unix_now_s()) <= TOLERANCE_S).then_some(()))

@@ -18,7 +18,7 @@ use crate::clock::{poll_until, unix_now_s};
 use crate::error::{DevL1Error, tail};
 use crate::packages::Packages;
 use crate::parameters::DeployParameters;
-use crate::rpc::AnvilRpc;
+use crate::rpc::ClientRpc;
 
 const FORGE_TIMEOUT: Duration = Duration::from_secs(120);
 const MULTICALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -75,7 +75,7 @@ pub(crate) async fn deploy(
 }
 
 /// Deploys Multicall3, through which publishers send their transactions.
-async fn create_multicall(rpc: &AnvilRpc) -> Result<(), DevL1Error> {
+async fn create_multicall(rpc: &ClientRpc) -> Result<(), DevL1Error> {
     let fee = U256::from(10).pow(U256::from(17));
     rpc.request::<_, ()>("anvil_setBalance", (MULTICALL_DEPLOYER, fee)).await?;
     let transaction: Bytes = MULTICALL_TRANSACTION.trim().parse().map_err(|_| DevL1Error::Constant { what: "Multicall3" })?;

@@ -25,7 +25,7 @@ use crate::packages::Packages;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
 use crate::profile::{FundedAccounts, RollupProfile};
 use crate::prover::ProvingTask;
-use crate::rpc::AnvilRpc;
+use crate::rpc::ClientRpc;
 use crate::seed;
 use crate::state_cache;
 use crate::warm_up;
@@ -220,7 +220,7 @@ impl DevL1 {
         self.anvil.stop().await;
     }
 
-    pub(crate) fn rpc(&self) -> &AnvilRpc {
+    pub(crate) fn rpc(&self) -> &ClientRpc {
         self.anvil.rpc()
     }
 
@@ -275,7 +275,7 @@ pub(crate) fn saturate_to_u64(call: &'static str, answer: Result<U256, alloy::co
     answer.map(|number| number.saturating_to()).map_err(|source| DevL1Error::Contract { call, source: Box::new(source) })
 }
 
-async fn wait_for_committee(rpc: &AnvilRpc, description: &DevL1Info) -> Result<(), DevL1Error> {
+async fn wait_for_committee(rpc: &ClientRpc, description: &DevL1Info) -> Result<(), DevL1Error> {
     let rollup = IRollup::new(description.rollup, rpc.provider());
     poll_until(COMMITTEE_TIMEOUT, "a committee of the current epoch", || async {
         let head = rpc.head().await?;

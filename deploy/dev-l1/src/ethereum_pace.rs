@@ -13,7 +13,7 @@ use crate::clock::{since_1970, unix_now_s};
 use crate::control::Mining;
 use crate::error::DevL1Error;
 use crate::profile::RollupProfile;
-use crate::rpc::AnvilRpc;
+use crate::rpc::ClientRpc;
 use crate::seed::set_genesis_time;
 
 /// The epoch in which the chain starts. It is the first one that has a committee, because the validator set lags by two epochs.
@@ -24,7 +24,7 @@ const SLOTS_TO_EPOCH_END: u64 = 4;
 
 /// Moves the rollup's genesis so that a slot shortly before the end of an epoch begins now, and mines that slot's first block.
 /// anvil then mines only on request.
-pub(crate) async fn start(rpc: &AnvilRpc, rollup: Address, profile: RollupProfile) -> Result<(), DevL1Error> {
+pub(crate) async fn start(rpc: &ClientRpc, rollup: Address, profile: RollupProfile) -> Result<(), DevL1Error> {
     rpc.request::<_, ()>("evm_setAutomine", (false,)).await?;
     rpc.request::<_, bool>("anvil_removeBlockTimestampInterval", ()).await?;
     let now_s = unix_now_s();
@@ -35,7 +35,7 @@ pub(crate) async fn start(rpc: &AnvilRpc, rollup: Address, profile: RollupProfil
 }
 
 /// Mines a block at every multiple of `interval_s` after `genesis_s`, unless mining is paused. Returns only on an error.
-pub(crate) async fn run(rpc: AnvilRpc, genesis_s: u64, interval_s: u64, mining: Arc<Mutex<Mining>>) -> DevL1Error {
+pub(crate) async fn run(rpc: ClientRpc, genesis_s: u64, interval_s: u64, mining: Arc<Mutex<Mining>>) -> DevL1Error {
     loop {
         let due_s = genesis_s + (unix_now_s().saturating_sub(genesis_s) / interval_s + 1) * interval_s;
         tokio::time::sleep(Duration::from_secs(due_s).saturating_sub(since_1970())).await;
@@ -49,7 +49,7 @@ pub(crate) async fn run(rpc: AnvilRpc, genesis_s: u64, interval_s: u64, mining: 
 }
 
 /// Mines a block with this timestamp, unless the chain has reached that time already.
-async fn mine(rpc: &AnvilRpc, timestamp_s: u64) -> Result<(), DevL1Error> {
+async fn mine(rpc: &ClientRpc, timestamp_s: u64) -> Result<(), DevL1Error> {
     if rpc.head().await?.timestamp >= timestamp_s {
         return Ok(());
     }

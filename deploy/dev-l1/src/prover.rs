@@ -14,7 +14,7 @@ use crate::contracts::{tips_slot, tips_word};
 use crate::control::Mining;
 use crate::error::DevL1Error;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
-use crate::rpc::AnvilRpc;
+use crate::rpc::ClientRpc;
 
 /// The interval at which the L1 head is polled. It is a fifth of the L1 block time.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The task that marks the checkpoints of finished epochs as proven, shortly after each new L1 block.
 #[derive(Clone, Debug)]
 pub(crate) struct ProvingTask {
-    pub(crate) rpc: AnvilRpc,
+    pub(crate) rpc: ClientRpc,
     pub(crate) rollup: Address,
     pub(crate) mining: Arc<Mutex<Mining>>,
     /// True if `ethereum_pace` mines the blocks. Holding the lock on `mining` is then enough to pause mining.

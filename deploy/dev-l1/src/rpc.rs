@@ -1,4 +1,4 @@
-//! A JSON-RPC client for anvil.
+//! A JSON-RPC connection to the Ethereum client of the development L1.
 
 use std::fmt::Debug;
 use std::future::IntoFuture;
@@ -13,25 +13,25 @@ use url::Url;
 
 use crate::error::DevL1Error;
 
-/// The timeout for a request to anvil. The slowest request is the first blob transaction, which takes seconds, or a minute on a
+/// The timeout for a request. The slowest one is the first blob transaction on anvil, which takes seconds, or a minute on a
 /// busy machine.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The fields of an L1 block that this crate uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct AnvilBlock {
+pub(crate) struct BlockSummary {
     pub(crate) number: u64,
     pub(crate) timestamp: u64,
     pub(crate) base_fee_wei: u128,
 }
 
-/// A JSON-RPC client for one anvil process. It is cheap to clone.
+/// A JSON-RPC connection to one Ethereum client. It is cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct AnvilRpc {
+pub(crate) struct ClientRpc {
     provider: RootProvider,
 }
 
-impl AnvilRpc {
+impl ClientRpc {
     pub(crate) fn new(url: Url) -> Self {
         // Two rustls crypto providers are linked in, so the HTTP client needs an explicit default. An error means that a default
         // is already installed.
@@ -52,15 +52,15 @@ impl AnvilRpc {
         with_timeout(method, self.provider.raw_request(method.into(), params)).await
     }
 
-    pub(crate) async fn head(&self) -> Result<AnvilBlock, DevL1Error> {
+    pub(crate) async fn head(&self) -> Result<BlockSummary, DevL1Error> {
         self.block(BlockNumberOrTag::Latest).await
     }
 
     /// Fetches a block. A missing block is an error.
-    pub(crate) async fn block(&self, wanted: BlockNumberOrTag) -> Result<AnvilBlock, DevL1Error> {
+    pub(crate) async fn block(&self, wanted: BlockNumberOrTag) -> Result<BlockSummary, DevL1Error> {
         let method = "eth_getBlockByNumber";
         match with_timeout(method, self.provider.get_block_by_number(wanted)).await? {
-            Some(block) => Ok(AnvilBlock {
+            Some(block) => Ok(BlockSummary {
                 number: block.header.number,
                 timestamp: block.header.timestamp,
                 base_fee_wei: block.header.base_fee_per_gas.unwrap_or_default().into(),

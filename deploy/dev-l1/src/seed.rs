@@ -10,11 +10,11 @@ use alloy::primitives::{Address, B256, U256, keccak256};
 use crate::clock::unix_now_s;
 use crate::error::DevL1Error;
 use crate::profile::RollupProfile;
-use crate::rpc::AnvilRpc;
+use crate::rpc::ClientRpc;
 
 /// Lets the first rollup begin in the slot of a fresh deployment, with the committees of `seed`.
 pub(crate) async fn fix_first_rollup(
-    rpc: &AnvilRpc,
+    rpc: &ClientRpc,
     rollup: Address,
     profile: RollupProfile,
     seed: u64,
@@ -31,7 +31,7 @@ pub(crate) fn further_genesis_time(first_genesis_s: u64, deployed_s: u64, slot_d
 }
 
 /// Moves the beginning of slot 0, which is the lower half of a storage word.
-pub(crate) async fn set_genesis_time(rpc: &AnvilRpc, rollup: Address, genesis_s: u64) -> Result<(), DevL1Error> {
+pub(crate) async fn set_genesis_time(rpc: &ClientRpc, rollup: Address, genesis_s: u64) -> Result<(), DevL1Error> {
     let position = keccak256("aztec.time.storage").into();
     let word: U256 = rpc.request("eth_getStorageAt", (rollup, position, "latest")).await?;
     store(rpc, rollup, position, ((word >> 128) << 128) | U256::from(genesis_s)).await
@@ -41,7 +41,7 @@ pub(crate) async fn set_genesis_time(rpc: &AnvilRpc, rollup: Address, genesis_s:
 ///
 /// Each entry of the contract's list has a value above a 32-bit time. The first entry holds from the time 0. The second has the
 /// last possible time, and the contract appends only entries that are later than its last one.
-pub(crate) async fn fix_randao(rpc: &AnvilRpc, rollup: Address, seed: u64) -> Result<(), DevL1Error> {
+pub(crate) async fn fix_randao(rpc: &ClientRpc, rollup: Address, seed: u64) -> Result<(), DevL1Error> {
     let length = U256::from_be_bytes(keccak256("aztec.validator_selection.storage").0) + U256::ONE;
     let first_entry = U256::from_be_bytes(keccak256(B256::from(length)).0);
     let value = U256::from(seed) << 32;
@@ -50,7 +50,7 @@ pub(crate) async fn fix_randao(rpc: &AnvilRpc, rollup: Address, seed: u64) -> Re
     store(rpc, rollup, length, U256::from(2)).await
 }
 
-async fn store(rpc: &AnvilRpc, contract: Address, position: U256, word: U256) -> Result<(), DevL1Error> {
+async fn store(rpc: &ClientRpc, contract: Address, position: U256, word: U256) -> Result<(), DevL1Error> {
     rpc.request::<_, bool>("anvil_setStorageAt", (contract, position, B256::from(word))).await.map(drop)
 }
 

@@ -10,7 +10,7 @@ use alloy::signers::local::PrivateKeySigner;
 
 use crate::account::DevAccount;
 use crate::error::DevL1Error;
-use crate::rpc::AnvilRpc;
+use crate::rpc::ClientRpc;
 
 /// The compressed point at infinity, which is both the KZG commitment and the proof for an all-zero blob.
 const INFINITY: Bytes48 = {
@@ -23,7 +23,7 @@ const FEE_WEI: u128 = 100_000_000_000;
 
 /// Sends an all-zero blob from the deployer to itself. anvil loads its KZG setup when it sees its first blob, and serves no
 /// requests for those seconds. A real L1 node has no such pause.
-pub(crate) async fn send_first_blob(rpc: &AnvilRpc, chain_id: u64) -> Result<(), DevL1Error> {
+pub(crate) async fn send_first_blob(rpc: &ClientRpc, chain_id: u64) -> Result<(), DevL1Error> {
     let deployer = DevAccount::at(DevAccount::DEPLOYER)?;
     let constant = |_| DevL1Error::Constant { what: "deployer's key" };
     let signer = PrivateKeySigner::from_bytes(&deployer.private_key).map_err(constant)?;
