@@ -1,4 +1,6 @@
 //! Lets a test manipulate the running L1: set fees, pause mining, withhold transactions, cause reorgs and send inbox messages.
+//!
+//! All of that uses anvil's own methods, so it fails on any other client.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,21 +8,17 @@ use std::time::Duration;
 use alloy::eips::BlockNumberOrTag;
 use alloy::network::TransactionBuilder;
 use alloy::primitives::{Address, B256, Bytes, U256, hex};
-use alloy::rpc::types::{TransactionReceipt, TransactionRequest};
+use alloy::rpc::types::TransactionRequest;
 use alloy::sol_types::SolCall;
 use serde::Deserialize;
 
 use crate::account::DevAccount;
-use crate::clock::{self, poll_until};
+use crate::clock;
 use crate::contracts::{IInbox, SentInboxMessage};
 use crate::dev_l1::DevL1;
 use crate::error::DevL1Error;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
 use crate::profile::RollupProfile;
-
-/// The longest wait for a transaction's receipt. A transaction is mined in the next block unless its fee is too low or mining is
-/// paused.
-pub(crate) const RECEIPT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The state of automatic block production.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -201,7 +199,7 @@ impl DevL1 {
         let request = TransactionRequest::default().with_from(from).with_to(self.info().inbox).with_input(input);
         // anvil signs the transaction itself, because the sender is one of its built-in accounts.
         let hash: B256 = self.rpc().request("eth_sendTransaction", (request,)).await?;
-        let receipt = self.receipt(hash).await?;
+        let receipt = self.rpc().receipt(hash).await?;
         let failed = |outcome: &str| DevL1Error::Transaction { call, outcome: outcome.to_owned() };
         if !receipt.status() {
             return Err(failed("was reverted"));
@@ -237,10 +235,5 @@ impl DevL1 {
     /// Waits until the head's timestamp matches the wall clock. With `ethereum_pace`, the next block does so by itself.
     async fn wait_until_aligned(&self) -> Result<(), DevL1Error> {
         if self.info().profile == RollupProfile::Real { Ok(()) } else { clock::wait_until_aligned(self.rpc()).await }
-    }
-
-    pub(crate) async fn receipt(&self, hash: B256) -> Result<TransactionReceipt, DevL1Error> {
-        poll_until(RECEIPT_TIMEOUT, "a transaction to be mined", || self.rpc().request("eth_getTransactionReceipt", (hash,)))
-            .await
     }
 }

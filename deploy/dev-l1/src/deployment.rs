@@ -1,4 +1,4 @@
-//! Deploys the real Aztec contracts by running the official deploy script against a temporary anvil.
+//! Deploys the real Aztec contracts by running the official deploy script.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -20,12 +20,12 @@ use crate::packages::Packages;
 use crate::parameters::DeployParameters;
 use crate::rpc::ClientRpc;
 
-const FORGE_TIMEOUT: Duration = Duration::from_secs(120);
+const FORGE_TIMEOUT: Duration = Duration::from_secs(300);
 const MULTICALL_TIMEOUT: Duration = Duration::from_secs(20);
 const RESULT_PREFIX: &str = "JSON DEPLOY RESULT:";
 
 /// The sender of the pre-signed transaction that creates Multicall3. It must be funded first to pay for the gas.
-const MULTICALL_DEPLOYER: Address = address!("05f32b3cc3888453ff71b01135b34ff8e41263f2");
+pub(crate) const MULTICALL_DEPLOYER: Address = address!("05f32b3cc3888453ff71b01135b34ff8e41263f2");
 /// The address of Multicall3, which is the same on every chain.
 const MULTICALL: Address = address!("cA11bde05977b3631167028862bE2a173976CA11");
 /// The chain-independent transaction that creates Multicall3 (repository mds1/multicall3, MIT licence, README "New Deployments").
@@ -55,8 +55,8 @@ pub(crate) struct DeployedState {
     pub(crate) state: String,
 }
 
-/// Deploys the contracts `backdate_s` seconds in the past, which takes about ten seconds. The `scratch` directory must be on a
-/// file system that allows executing files.
+/// Deploys the contracts on a temporary anvil, `backdate_s` seconds in the past, which takes about ten seconds. The `scratch`
+/// directory must be on a file system that allows executing files.
 pub(crate) async fn deploy(
     packages: &Packages,
     parameters: &DeployParameters,
@@ -67,6 +67,7 @@ pub(crate) async fn deploy(
     tracing::info!("deploying the L1 contracts (about 10 s)");
     let start = AnvilStartTime::At(unix_now_s().saturating_sub(backdate_s));
     let anvil = Anvil::start(&packages.anvil(), (Ipv4Addr::LOCALHOST, 0).into(), start).await?;
+    anvil.rpc().request::<_, ()>("anvil_setBalance", (MULTICALL_DEPLOYER, U256::from(10).pow(U256::from(17)))).await?;
     create_multicall(anvil.rpc()).await?;
     let deployment = project.run_script("DeployAztecL1Contracts", parameters, anvil.url(), Sending::OneByOne).await?;
     let state = anvil.rpc().request("anvil_dumpState", ()).await?;
@@ -74,18 +75,15 @@ pub(crate) async fn deploy(
     Ok(DeployedState { deployment, state })
 }
 
-/// Deploys Multicall3, through which publishers send their transactions.
-async fn create_multicall(rpc: &ClientRpc) -> Result<(), DevL1Error> {
-    let fee = U256::from(10).pow(U256::from(17));
-    rpc.request::<_, ()>("anvil_setBalance", (MULTICALL_DEPLOYER, fee)).await?;
+/// Deploys Multicall3, through which publishers send their transactions. [`MULTICALL_DEPLOYER`] must have 0.1 ETH.
+pub(crate) async fn create_multicall(rpc: &ClientRpc) -> Result<(), DevL1Error> {
     let transaction: Bytes = MULTICALL_TRANSACTION.trim().parse().map_err(|_| DevL1Error::Constant { what: "Multicall3" })?;
     rpc.request::<_, B256>("eth_sendRawTransaction", (transaction,)).await?;
-    // anvil mines a transaction on arrival, but only shortly after it has responded.
-    poll_until(MULTICALL_TIMEOUT, "the creation of Multicall3", || async {
-        let code: Bytes = rpc.request("eth_getCode", (MULTICALL, "latest")).await?;
-        Ok((!code.is_empty()).then_some(()))
-    })
-    .await
+    poll_until(MULTICALL_TIMEOUT, "the creation of Multicall3", || async { Ok(has_multicall(rpc).await?.then_some(())) }).await
+}
+
+pub(crate) async fn has_multicall(rpc: &ClientRpc) -> Result<bool, DevL1Error> {
+    rpc.request::<_, Bytes>("eth_getCode", (MULTICALL, "latest")).await.map(|code| !code.is_empty())
 }
 
 /// The way in which forge sends a script's transactions.

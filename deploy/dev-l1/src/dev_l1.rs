@@ -1,4 +1,5 @@
-//! Starts and stops the development L1 as a whole: anvil, the blob server and the simulated prover.
+//! Starts and stops the development L1 as a whole: anvil or the relay to a running client, the blob server and the simulated
+//! prover.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -14,27 +15,32 @@ use url::Url;
 
 use crate::account::DevAccount;
 use crate::anvil::{Anvil, AnvilStartTime, CHAIN_ID};
-use crate::blob_server::{self, BlobServer};
+use crate::blob_file;
+use crate::blob_folder::BlobFolder;
+use crate::blob_server::BlobServer;
 use crate::clock::{self, poll_until};
 use crate::contracts::IRollup;
 use crate::control::Mining;
-use crate::deployment::Deployment;
+use crate::deployment::{Deployment, Project};
 use crate::error::DevL1Error;
 use crate::ethereum_pace;
+use crate::listener::Listener;
 use crate::packages::Packages;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
 use crate::profile::{FundedAccounts, RollupProfile};
 use crate::prover::ProvingTask;
+use crate::relay::Relay;
 use crate::rpc::ClientRpc;
+use crate::running_client::RunningClient;
 use crate::seed;
 use crate::state_cache;
 use crate::warm_up;
 
 /// The indices, in anvil's test mnemonic, of the accounts that are offered as publishers. They are funded and are not validators.
-const PUBLISHERS: std::ops::Range<u32> = 10..14;
-/// The longest wait at startup for the current epoch to have a committee. The first epochs have none, but the contracts are
-/// deployed with a date far enough in the past that only a broken deployment reaches this timeout.
-const COMMITTEE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const PUBLISHERS: std::ops::Range<u32> = 10..14;
+/// The number of epochs after which a new rollup has a committee, with one to spare. On anvil they are over at the start, because the
+/// deployment is backdated.
+const EPOCHS_TO_COMMITTEE: u64 = 3;
 /// The time to wait for anvil's exit status after a background task fails. If anvil died, the task may fail just before the exit
 /// is detected.
 const EXIT_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -54,7 +60,10 @@ pub struct Options {
     pub profile: RollupProfile,
     /// The L2 accounts that own fee juice at genesis.
     pub funded: FundedAccounts,
-    /// The chain id that L1 reports. A public chain's id makes replicas apply their rules for public chains.
+    /// The URL of a development client that runs already and mines a block each second, or `None` to start an anvil. On such a
+    /// client there is no prover, no seed and no other chain id, and the controls of [`DevL1`] do not work.
+    pub client: Option<Url>,
+    /// The chain id that anvil reports. A public chain's id makes replicas apply their rules for public chains.
     pub chain_id: u64,
     /// The address on which the L1 RPC and the blob server listen. It is either loopback or the wildcard address.
     pub listen: IpAddr,
@@ -76,6 +85,7 @@ impl Options {
         Self {
             profile,
             funded: FundedAccounts::Nobody,
+            client: None,
             chain_id: CHAIN_ID,
             listen: Ipv4Addr::LOCALHOST.into(),
             port: 0,
@@ -120,7 +130,8 @@ pub struct DevL1Info {
     pub validators: Vec<DevAccount>,
     /// Funded accounts that are not validators, for use as publishers.
     pub publisher_keys: Vec<DevAccount>,
-    pub pid_anvil: u32,
+    /// The process id of anvil, or `None` on a running client.
+    pub pid_anvil: Option<u32>,
 }
 
 /// Serializes a URL without its trailing slash, so that scripts can append a path to it.
@@ -131,14 +142,16 @@ fn without_final_slash<S: Serializer>(url: &Url, serializer: S) -> Result<S::Ok,
 /// A running development L1. Dropping it stops anvil and all background tasks. [`DevL1::stop`] also waits for them to exit.
 #[derive(Debug)]
 pub struct DevL1 {
-    anvil: Anvil,
+    /// The anvil that this value has started, or `None` on a running client.
+    anvil: Option<Anvil>,
+    rpc: ClientRpc,
     description: DevL1Info,
     cache: PathBuf,
     /// The seed for the next further rollup. Each rollup gets the number after that of the one before.
     next_seed: Option<AtomicU64>,
     /// The mining state. It is shared with the simulated prover, which must not resume mining while a test has paused it.
     mining: Arc<Mutex<Mining>>,
-    /// The background tasks: the blob server and, if enabled, the simulated prover. A task returns only if it fails.
+    /// The background tasks, such as the blob server. A task returns only if it fails.
     tasks: JoinSet<DevL1Error>,
 }
 
@@ -153,6 +166,14 @@ pub async fn prepare(profile: RollupProfile) -> Result<(), DevL1Error> {
     state_cache::load_or_deploy(&packages, profile, FundedAccounts::Nobody, &cache).await.map(|_| ())
 }
 
+/// Installs the packages unless they are in the default cache, and returns the path of anvil.
+///
+/// # Errors
+/// A [`DevL1Error`] if the installation fails.
+pub async fn anvil_program() -> Result<PathBuf, DevL1Error> {
+    Ok(Packages::install(&state_cache::directory(None)?).await?.anvil())
+}
+
 /// Starts a development L1, deploying the contracts first if no cached deployment matches. Returns once blocks are being
 /// mined, the head's timestamp matches the wall clock, and the current epoch has a committee.
 ///
@@ -160,7 +181,32 @@ pub async fn prepare(profile: RollupProfile) -> Result<(), DevL1Error> {
 /// Any [`DevL1Error`]. After an error, nothing is left running.
 pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
     let cache = state_cache::directory(options.cache.as_deref())?;
-    let blobs = BlobServer::bind(SocketAddr::new(options.listen, options.blob_port)).await?;
+    let blobs = Listener::bind(SocketAddr::new(options.listen, options.blob_port), "the blob server").await?;
+    match &options.client {
+        Some(client) => start_on_client(client, &options, cache, blobs).await,
+        None => start_on_anvil(&options, cache, blobs).await,
+    }
+}
+
+async fn start_on_client(client: &Url, options: &Options, cache: PathBuf, blobs: Listener) -> Result<DevL1, DevL1Error> {
+    let relay = Listener::bind(SocketAddr::new(options.listen, options.port), "the L1 RPC").await?;
+    let client = RunningClient::check(client, options).await?;
+    let project = Project::copy(&Packages::install(&cache).await?, &cache.join("dev-l1")).await?;
+    let (deployment, ()) = tokio::try_join!(client.deploy(&project, options), blob_file::warm_up())?;
+    let access = L1Access { rpc_url: relay.url(), blob_url: blobs.url(), chain_id: client.chain_id, pid_anvil: None };
+    let description = describe(options, access, &client.rpc, &deployment).await?;
+    tracing::info!("waiting for the first committee (up to {} s)", committee_timeout(&description).as_secs());
+    wait_for_committee(&client.rpc, &description).await?;
+
+    let folder = Arc::new(BlobFolder::create()?);
+    let mut tasks = JoinSet::new();
+    tasks.spawn(Relay::new(client.url, Arc::clone(&folder))?.serve(relay));
+    tasks.spawn(BlobServer { folder, anvil: None }.serve(blobs));
+    let mining = Arc::new(Mutex::new(Mining::Running));
+    Ok(DevL1 { anvil: None, rpc: client.rpc, description, cache, next_seed: None, mining, tasks })
+}
+
+async fn start_on_anvil(options: &Options, cache: PathBuf, blobs: Listener) -> Result<DevL1, DevL1Error> {
     let packages = Packages::install(&cache).await?;
     let deployed = state_cache::load_or_deploy(&packages, options.profile, options.funded, &cache).await?;
 
@@ -178,24 +224,26 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
         clock::start(&rpc, ETHEREUM_SLOT_DURATION_S).await?;
         clock::wait_until_aligned(&rpc).await?;
     }
-    tokio::try_join!(warm_up::send_first_blob(&rpc, options.chain_id), blob_server::warm_up())?;
+    tokio::try_join!(warm_up::send_first_blob(&rpc, options.chain_id), blob_file::warm_up())?;
     if !is_paced {
         clock::wait_until_aligned(&rpc).await?;
     }
-    let description = describe(&options, &anvil, &blobs, &deployed.deployment).await?;
+    let access =
+        L1Access { rpc_url: anvil.url(), blob_url: blobs.url(), chain_id: options.chain_id, pid_anvil: Some(anvil.pid()) };
+    let description = describe(options, access, &rpc, &deployed.deployment).await?;
     wait_for_committee(&rpc, &description).await?;
 
     let mining = Arc::new(Mutex::new(Mining::Running));
     let mut tasks = JoinSet::new();
-    tasks.spawn(blobs.serve(rpc.clone()));
+    tasks.spawn(BlobServer { folder: Arc::new(BlobFolder::create()?), anvil: Some(rpc.clone()) }.serve(blobs));
     if is_paced {
         let DevL1Info { genesis_time, ethereum_slot_duration, .. } = description;
         tasks.spawn(ethereum_pace::run(rpc.clone(), genesis_time, ethereum_slot_duration, Arc::clone(&mining)));
     }
     if options.prover == Prover::On {
-        tasks.spawn(ProvingTask { rpc, rollup: description.rollup, mining: Arc::clone(&mining), is_paced }.run());
+        tasks.spawn(ProvingTask { rpc: rpc.clone(), rollup: description.rollup, mining: Arc::clone(&mining), is_paced }.run());
     }
-    Ok(DevL1 { anvil, description, cache, next_seed: options.seed.map(AtomicU64::new), mining, tasks })
+    Ok(DevL1 { anvil: Some(anvil), rpc, description, cache, next_seed: options.seed.map(AtomicU64::new), mining, tasks })
 }
 
 impl DevL1 {
@@ -203,25 +251,31 @@ impl DevL1 {
         &self.description
     }
 
-    /// Waits until anvil, the blob server or the simulated prover stops unexpectedly, and returns the cause.
+    /// Waits until anvil or a background task stops unexpectedly, and returns the cause. A running client may stop and start again.
     pub async fn wait_for_failure(&mut self) -> DevL1Error {
+        let anvil_exit = async || match &self.anvil {
+            Some(anvil) => anvil.wait_for_exit().await,
+            None => std::future::pending().await,
+        };
         tokio::select! {
-            error = self.anvil.wait_for_exit() => error,
-            Some(ended) = self.tasks.join_next() => match tokio::time::timeout(EXIT_STATUS_TIMEOUT, self.anvil.wait_for_exit()).await {
+            error = anvil_exit() => error,
+            Some(ended) = self.tasks.join_next() => match tokio::time::timeout(EXIT_STATUS_TIMEOUT, anvil_exit()).await {
                 Ok(died) => died,
                 Err(_) => ended.unwrap_or_else(|panic| DevL1Error::Spawn { program: "a task".to_owned(), source: panic.into() }),
             },
         }
     }
 
-    /// Stops anvil and the blob server, and waits until they have exited.
+    /// Stops anvil and the background tasks, and waits until they have exited. A running client goes on.
     pub async fn stop(mut self) {
         self.tasks.shutdown().await;
-        self.anvil.stop().await;
+        if let Some(anvil) = self.anvil {
+            anvil.stop().await;
+        }
     }
 
     pub(crate) fn rpc(&self) -> &ClientRpc {
-        self.anvil.rpc()
+        &self.rpc
     }
 
     pub(crate) fn cache(&self) -> &Path {
@@ -238,22 +292,30 @@ impl DevL1 {
     }
 }
 
+/// The parts of a [`DevL1Info`] that depend on the kind of client.
+struct L1Access<'a> {
+    rpc_url: &'a Url,
+    blob_url: &'a Url,
+    chain_id: u64,
+    pid_anvil: Option<u32>,
+}
+
 async fn describe(
-    &Options { profile, funded, chain_id, .. }: &Options,
-    anvil: &Anvil,
-    blobs: &BlobServer,
+    &Options { profile, funded, .. }: &Options,
+    access: L1Access<'_>,
+    rpc: &ClientRpc,
     deployment: &Deployment,
 ) -> Result<DevL1Info, DevL1Error> {
-    let rollup = IRollup::new(deployment.rollup_address, anvil.rpc().provider());
+    let rollup = IRollup::new(deployment.rollup_address, rpc.provider());
     let genesis = rollup.getGenesisTime().call().await;
     let slot = rollup.getSlotDuration().call().await;
     let epoch = rollup.getEpochDuration().call().await;
     Ok(DevL1Info {
         profile,
         funded,
-        rpc_url: anvil.url().clone(),
-        blob_url: blobs.url().clone(),
-        chain_id,
+        rpc_url: access.rpc_url.clone(),
+        blob_url: access.blob_url.clone(),
+        chain_id: access.chain_id,
         registry: deployment.registry_address,
         rollup: deployment.rollup_address,
         inbox: deployment.inbox_address,
@@ -265,7 +327,7 @@ async fn describe(
         committee_size: profile.committee_size(),
         validators: profile.validators()?,
         publisher_keys: DevAccount::range(PUBLISHERS)?,
-        pid_anvil: anvil.pid(),
+        pid_anvil: access.pid_anvil,
     })
 }
 
@@ -275,9 +337,13 @@ pub(crate) fn saturate_to_u64(call: &'static str, answer: Result<U256, alloy::co
     answer.map(|number| number.saturating_to()).map_err(|source| DevL1Error::Contract { call, source: Box::new(source) })
 }
 
+fn committee_timeout(description: &DevL1Info) -> Duration {
+    Duration::from_secs(EPOCHS_TO_COMMITTEE * description.epoch_duration * description.slot_duration)
+}
+
 async fn wait_for_committee(rpc: &ClientRpc, description: &DevL1Info) -> Result<(), DevL1Error> {
     let rollup = IRollup::new(description.rollup, rpc.provider());
-    poll_until(COMMITTEE_TIMEOUT, "a committee of the current epoch", || async {
+    poll_until(committee_timeout(description), "a committee of the current epoch", || async {
         let head = rpc.head().await?;
         // The call reverts while there is no committee yet, so an error counts as an empty committee.
         let committee = rollup.getCommitteeAt(U256::from(head.timestamp)).call().await.unwrap_or_default();

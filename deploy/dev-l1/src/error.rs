@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use alloy::primitives::Address;
 use alloy::transports::TransportError;
 
 /// An error from the development L1. Retrying does not help, and each message names the problem to fix.
@@ -27,13 +28,20 @@ pub enum DevL1Error {
         /// The last lines of anvil's output.
         detail: String,
     },
+    /// An option was given with a running client, but works only by anvil's own methods.
+    #[error("{option} needs the anvil that this program starts: leave out either that option or --client")]
+    NeedsAnvil { option: &'static str },
+    #[error("the client has the chain id {chain_id}, but all keys used here are public: use a development chain, 1337 or 31337")]
+    OtherChain { chain_id: u64 },
+    #[error("the account that deploys the contracts has too little ether on the client: send {needed_eth} ETH to {deployer}")]
+    PoorDeployer { deployer: Address, needed_eth: u64 },
     /// `forge script` failed or timed out.
     #[error("the deployment by forge failed: {detail}")]
     Forge {
         /// The exit status and the last lines of the standard error, or the timeout.
         detail: String,
     },
-    /// A JSON-RPC request to anvil failed.
+    /// A JSON-RPC request to the client failed.
     #[error("{method} failed on the development L1")]
     Rpc { method: &'static str, source: Box<TransportError> },
     #[error("the contract call {call} failed on the development L1")]

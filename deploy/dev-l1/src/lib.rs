@@ -15,7 +15,10 @@
 //! 6. The caller gets a [`DevL1`], through which a test can pause mining, cause a reorg, slash an attester or deploy a
 //!    further rollup.
 //!
-//! Invariants:
+//! If the options name a client that runs already, `RunningClient` deploys the contracts on it in place of steps 2 to 4. `Relay` then
+//! serves the L1 RPC, and keeps the blobs that pass for `BlobServer`.
+//!
+//! Invariants on anvil:
 //! - The contracts are deployed once for each set of parameters and package versions, and cached outside the repository. A cached
 //!   state loads into a fresh anvil in well under a second.
 //! - A deployment is dated at least an hour in the past, so the first epochs, which have no committee, are over before the chain
@@ -26,6 +29,8 @@
 
 mod account;
 mod anvil;
+mod blob_file;
+mod blob_folder;
 mod blob_server;
 mod clock;
 mod contracts;
@@ -34,12 +39,15 @@ mod deployment;
 mod dev_l1;
 mod error;
 mod ethereum_pace;
+mod listener;
 mod next_rollup;
 mod packages;
 mod parameters;
 mod profile;
 mod prover;
+mod relay;
 mod rpc;
+mod running_client;
 mod seed;
 mod staking;
 mod state_cache;
@@ -49,7 +57,7 @@ mod warm_up;
 
 pub use account::DevAccount;
 pub use contracts::SentInboxMessage;
-pub use dev_l1::{DevL1, DevL1Info, Options, Prover, prepare, start};
+pub use dev_l1::{DevL1, DevL1Info, Options, Prover, anvil_program, prepare, start};
 pub use error::DevL1Error;
 pub use next_rollup::{Circuits, NextRollup};
 pub use profile::{FundedAccounts, RollupProfile};

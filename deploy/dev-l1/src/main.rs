@@ -13,6 +13,7 @@ use anyhow::Context;
 use clap::Parser;
 use ollin_dev_l1::{DevL1, FundedAccounts, Options, Prover, RollupProfile, start, test_transaction};
 use tokio::signal::unix::{SignalKind, signal};
+use url::Url;
 
 /// Runs a local Ethereum with the real Aztec 4.1.2 contracts until SIGINT or SIGTERM, and prints one JSON object when it is ready.
 ///
@@ -23,7 +24,11 @@ struct DevL1Args {
     /// The rollup configuration to deploy
     #[arg(long, value_enum, default_value = "demo")]
     profile: RollupProfile,
-    /// The chain id that L1 reports
+    /// Use the development client at this URL instead of an anvil. It must have the chain id 1337 or 31337, and mine a block each
+    /// second. Send transactions to the printed rpc_url, which keeps their blobs
+    #[arg(long, value_name = "URL", conflicts_with = "chain_id")]
+    client: Option<Url>,
+    /// The chain id that anvil reports
     #[arg(long, default_value_t = 31337)]
     chain_id: u64,
     /// The L2 accounts that own fee juice at genesis
@@ -113,6 +118,7 @@ fn options(arguments: &DevL1Args) -> Options {
     Options {
         profile: arguments.profile,
         funded: arguments.funded,
+        client: arguments.client.clone(),
         chain_id: arguments.chain_id,
         listen: arguments.listen,
         port: arguments.port,

@@ -10,12 +10,12 @@ use serde::Deserialize;
 use crate::account::DevAccount;
 use crate::clock::poll_until;
 use crate::contracts::{IRollup, IRollupList};
-use crate::control::RECEIPT_TIMEOUT;
 use crate::deployment::{Project, Sending};
 use crate::dev_l1::{DevL1, DevL1Info, saturate_to_u64};
 use crate::error::DevL1Error;
 use crate::packages::Packages;
 use crate::parameters::DeployParameters;
+use crate::rpc::RECEIPT_TIMEOUT;
 use crate::seed::{fix_randao, further_genesis_time, set_genesis_time};
 use crate::staking::failed;
 

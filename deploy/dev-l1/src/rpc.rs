@@ -5,17 +5,23 @@ use std::future::IntoFuture;
 use std::time::Duration;
 
 use alloy::eips::BlockNumberOrTag;
+use alloy::primitives::B256;
 use alloy::providers::{Provider, RootProvider};
+use alloy::rpc::types::TransactionReceipt;
 use alloy::transports::{TransportError, TransportErrorKind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use url::Url;
 
+use crate::clock::poll_until;
 use crate::error::DevL1Error;
 
 /// The timeout for a request. The slowest one is the first blob transaction on anvil, which takes seconds, or a minute on a
 /// busy machine.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+/// The longest wait for a transaction's receipt. A transaction is mined in the next block unless its fee is too low or mining is
+/// paused.
+pub(crate) const RECEIPT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The fields of an L1 block that this crate uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +60,11 @@ impl ClientRpc {
 
     pub(crate) async fn head(&self) -> Result<BlockSummary, DevL1Error> {
         self.block(BlockNumberOrTag::Latest).await
+    }
+
+    /// Waits until a transaction is mined, and returns its receipt.
+    pub(crate) async fn receipt(&self, hash: B256) -> Result<TransactionReceipt, DevL1Error> {
+        poll_until(RECEIPT_TIMEOUT, "a transaction to be mined", || self.request("eth_getTransactionReceipt", (hash,))).await
     }
 
     /// Fetches a block. A missing block is an error.

@@ -80,7 +80,7 @@ impl DevL1 {
         // storage.
         let request = TransactionRequest::default().with_from(from).with_to(to).with_gas_limit(3_000_000);
         let hash = self.rpc().request("eth_sendTransaction", (request.with_input(call.abi_encode()),)).await?;
-        match self.receipt(hash).await?.status() {
+        match self.rpc().receipt(hash).await?.status() {
             true => Ok(()),
             false => Err(DevL1Error::Transaction { call: C::SIGNATURE, outcome: "was reverted".to_owned() }),
         }

@@ -96,7 +96,7 @@ async fn the_demo_l1_starts_with_a_working_rollup_obeys_mining_controls_and_stop
     assert!(info.publisher_keys.iter().all(|publisher| !info.validators.contains(publisher)));
     let json = serde_json::to_value(info).unwrap();
     assert_eq!(json["profile"], "demo");
-    assert_eq!(json["pid_anvil"], info.pid_anvil);
+    assert_eq!(json["pid_anvil"], info.pid_anvil.unwrap());
     assert!(!json["rpc_url"].as_str().unwrap().ends_with('/'));
     assert_eq!(json["validators"][0]["private_key"].as_str().unwrap().len(), 66);
 
@@ -148,7 +148,7 @@ async fn the_demo_l1_starts_with_a_working_rollup_obeys_mining_controls_and_stop
     }
     assert_aligned(head(&provider).await.1);
 
-    let pid = info.pid_anvil;
+    let pid = info.pid_anvil.unwrap();
     assert!(process_exists(pid));
     l1.stop().await;
     assert!(!process_exists(pid));
@@ -170,7 +170,7 @@ async fn fee_after(provider: &RootProvider, number: u64) -> u64 {
 #[ignore = "needs anvil and the contracts from npm"]
 async fn the_dev_l1_reports_an_error_when_anvil_is_killed() {
     let mut l1 = start(Options::new(RollupProfile::Demo)).await.unwrap();
-    kill("-KILL", l1.info().pid_anvil);
+    kill("-KILL", l1.info().pid_anvil.unwrap());
     let error = tokio::time::timeout(LIMIT, l1.wait_for_failure()).await.unwrap();
     assert!(matches!(error, DevL1Error::AnvilDied { .. }), "{error}");
     l1.stop().await;
@@ -190,12 +190,12 @@ async fn the_dev_l1_binary_writes_its_info_file_and_anvil_exits_when_the_binary_
             .unwrap();
         wait_for("the announcement", || out.exists()).await;
         let info: DevL1Info = serde_json::from_slice(&std::fs::read(&out).unwrap()).unwrap();
-        assert!(process_exists(info.pid_anvil));
+        assert!(process_exists(info.pid_anvil.unwrap()));
 
         kill(signal, program.id());
         let status = program.wait().unwrap();
         assert_eq!(status.code(), (signal == "-TERM").then_some(0));
-        wait_for("the end of anvil", || !process_exists(info.pid_anvil)).await;
+        wait_for("the end of anvil", || !process_exists(info.pid_anvil.unwrap())).await;
     }
 }
 
