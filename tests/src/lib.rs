@@ -39,6 +39,7 @@ pub mod failure;
 pub mod fake_clock;
 pub mod idle_clients;
 pub mod judge;
+pub mod l1_client;
 pub mod l1_proxy;
 pub mod log_collector;
 pub mod long_chain;

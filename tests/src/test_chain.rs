@@ -17,6 +17,7 @@ use crate::chain::{L1RollupReader, LandedCheckpoint};
 use crate::clock::SlotClock;
 use crate::drop_in::{TestRollup, TypedDataContracts};
 use crate::failpoint::FailpointSetting;
+use crate::l1_client::L1Client;
 use crate::rpc::Rpc;
 use crate::wait::{WaitTimeout, until, until_counted};
 
@@ -31,6 +32,8 @@ pub const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 #[derive(Debug)]
 pub struct TestChain {
     pub l1: DevL1,
+    /// The client under L1, if that is not the anvil which the development L1 starts itself.
+    pub client: Option<L1Client>,
     pub clock: SlotClock,
     pub chain: L1RollupReader,
     pub rollup: TypedDataContracts,
@@ -62,6 +65,7 @@ impl TestChain {
         let chain = L1RollupReader::new(l1.info(), clock)?;
         Ok(Self {
             l1,
+            client: None,
             clock,
             chain,
             rollup,
@@ -69,6 +73,16 @@ impl TestChain {
             failpoints: FailpointSetting::Off,
             clusters: Mutex::default(),
         })
+    }
+
+    /// Starts a development L1 on the client that [`L1Client::provide`] returns. It has no seed.
+    ///
+    /// # Errors
+    /// When the client or L1 fails to start.
+    pub async fn start_on_client(options: Options, directory: &Path) -> Result<Self> {
+        let client = L1Client::provide(directory).await?;
+        let site = Self::start_with(Options { client: Some(client.url.clone()), seed: None, ..options }, directory).await?;
+        Ok(Self { client: Some(client), ..site })
     }
 
     pub(crate) fn register_cluster(&self, directory: &Path) {

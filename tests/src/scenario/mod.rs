@@ -2,6 +2,7 @@
 
 mod address_change;
 mod alert_metrics;
+mod any_client;
 mod before_a_duty;
 mod blocks;
 mod bytecode;
@@ -161,6 +162,8 @@ enum Replicas {
     Unstarted,
     /// Like `Unstarted`, on an L1 with Sepolia's chain id.
     UnstartedOnSepolia,
+    /// Like `Unstarted`, on an L1 client that has only standard methods.
+    UnstartedOnAnyClient,
     /// Like `Unstarted`, but the scenario creates no cluster, so the oracles have nothing to check.
     NeverSigning,
 }
@@ -171,7 +174,12 @@ impl Scenario {
     /// # Errors
     /// When the setup fails, or the scenario cannot continue.
     pub async fn run(&self, options: ScenarioOptions, directory: &Path) -> Result<ScenarioOutcome> {
-        let mut site = TestChain::start_with(self.l1_options(options.seed), directory).await?;
+        let l1_options = self.l1_options(options.seed);
+        let mut site = if matches!(self.body, Body::InWorld(Replicas::UnstartedOnAnyClient, _)) {
+            TestChain::start_on_client(l1_options, directory).await?
+        } else {
+            TestChain::start_with(l1_options, directory).await?
+        };
         site.failpoints = catalogue::failpoints_of(&format!("scenario::{}", self.name))?;
         let mut outcome = match self.body {
             Body::OnChain(play) => {
@@ -208,7 +216,11 @@ impl Scenario {
         match replicas {
             Replicas::SigningWithProver => Options { prover: Prover::On, ..usual },
             Replicas::UnstartedOnSepolia => Options { chain_id: networks::SEPOLIA, ..usual },
-            Replicas::Signing | Replicas::Following | Replicas::Unstarted | Replicas::NeverSigning => usual,
+            Replicas::Signing
+            | Replicas::Following
+            | Replicas::Unstarted
+            | Replicas::UnstartedOnAnyClient
+            | Replicas::NeverSigning => usual,
         }
     }
 }
@@ -219,7 +231,7 @@ impl Replicas {
         match self {
             Self::Signing | Self::SigningWithProver => world.create_cluster().await?,
             Self::Following => return world.start().await.map(|()| world),
-            Self::Unstarted | Self::UnstartedOnSepolia | Self::NeverSigning => return Ok(world),
+            Self::Unstarted | Self::UnstartedOnSepolia | Self::UnstartedOnAnyClient | Self::NeverSigning => return Ok(world),
         }
         world.wait_until_settled(SETTLE_TIMEOUT).await?;
         world.wait_for_first_checkpoint().await?;

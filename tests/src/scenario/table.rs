@@ -3,7 +3,7 @@
 use ollin_dev_l1::RollupProfile::{Committee, Demo, Failover, Prune, Real, Timetable, Votes};
 
 use super::Body::{InWorld, OnChain, WithoutDuties};
-use super::Replicas::{Following, NeverSigning, Signing, SigningWithProver, Unstarted, UnstartedOnSepolia};
+use super::Replicas::{Following, NeverSigning, Signing, SigningWithProver, Unstarted, UnstartedOnAnyClient, UnstartedOnSepolia};
 use super::mainnet::TestVersion;
 use super::providers_year::OllinRelease;
 use super::*;
@@ -36,6 +36,8 @@ pub const SCENARIOS: &[Scenario] = &[
         body: InWorld(Signing, |world, _| Box::pin(fee_spike::run_scenario(world))) },
     Scenario { name: "l1-stall", rollup: Failover,
         body: InWorld(Signing, |world, _| Box::pin(l1_stall::run_scenario(world))) },
+    Scenario { name: "any-client", rollup: Failover,
+        body: InWorld(UnstartedOnAnyClient, |world, _| Box::pin(any_client::run_scenario(world))) },
     Scenario { name: "dead-endpoint", rollup: Failover,
         body: InWorld(Signing, |world, _| Box::pin(dead_endpoint::run_scenario(world))) },
     Scenario { name: "transfer", rollup: Failover,
