@@ -55,8 +55,8 @@ struct StoredCluster {
     /// True if the replicas had stored recent limits beside their anchors.
     has_limits: bool,
     /// The number of mined transactions whose bodies are in each replica's pool, starting with replica 1. That replica had stored
-    /// only a part of the 18. A replica without an entry has no archive or pool in the fixture.
-    mined_bodies: &'static [usize],
+    /// only a part of the 18.
+    mined_bodies: [usize; 3],
     later_claims: Option<LaterClaims>,
 }
 
@@ -83,7 +83,7 @@ const FIXTURES: [StoredCluster; 8] = [
         audit_head: "057b9b124cf82d7dda2a73b5f1e0d3fffe1aa7d80d1f92cfb8bd255d3fd1bad2",
         judged: [None, Some([441, 444]), Some([441, 444])],
         has_limits: false,
-        mined_bodies: &[15, 18],
+        mined_bodies: [15, 18, 18],
         later_claims: None,
     },
     StoredCluster {
@@ -100,7 +100,7 @@ const FIXTURES: [StoredCluster; 8] = [
         audit_head: "72ba2a67a5e46c408d36687225be7cdfcb4ddf0c5119b3803fe61785f606e341",
         judged: [None, Some([1634, 1636]), Some([1634, 1637])],
         has_limits: false,
-        mined_bodies: &[16, 18],
+        mined_bodies: [16, 18, 18],
         later_claims: None,
     },
     StoredCluster {
@@ -117,7 +117,7 @@ const FIXTURES: [StoredCluster; 8] = [
         audit_head: "1cb83950c4e1da2dc27d3cf3ab9320d9fabcb934a93ece26b416ceabeb8b9d60",
         judged: [None, Some([522, 526]), Some([522, 526])],
         has_limits: false,
-        mined_bodies: &[12, 18, 18],
+        mined_bodies: [12, 18, 18],
         later_claims: None,
     },
     StoredCluster {
@@ -134,7 +134,7 @@ const FIXTURES: [StoredCluster; 8] = [
         audit_head: "6b49a8f5c1638d6d98d554d343bbed9c3db3e9463ad1543208d96799d40fe270",
         judged: [Some([388, 400]); 3],
         has_limits: true,
-        mined_bodies: &[12, 18, 18],
+        mined_bodies: [12, 18, 18],
         later_claims: None,
     },
     StoredCluster {
@@ -151,7 +151,7 @@ const FIXTURES: [StoredCluster; 8] = [
         audit_head: "9ca2ccca971cd67490e766185b8afe0530c806d02f9bedd3e71d9d7895effcfa",
         judged: [Some([685, 685]), Some([680, 685]), Some([680, 685])],
         has_limits: true,
-        mined_bodies: &[15, 18, 18],
+        mined_bodies: [15, 18, 18],
         later_claims: None,
     },
     StoredCluster {
@@ -168,7 +168,7 @@ const FIXTURES: [StoredCluster; 8] = [
         audit_head: "1c42c6ad39e2abbe76093fcdf739701a79e9deaf8858ada571ec05c38b74f3e1",
         judged: [None, Some([837, 841]), Some([837, 841])],
         has_limits: true,
-        mined_bodies: &[14, 18, 18],
+        mined_bodies: [14, 18, 18],
         later_claims: Some(LaterClaims {
             count: 3,
             audit_head: "23894e4e3c8dad76a1d0aec430741e942deff76593edfb561607aeaf88731c11",
@@ -188,7 +188,7 @@ const FIXTURES: [StoredCluster; 8] = [
         audit_head: "6ac50a1965360c6b92bee7cda7d8ff4de5268cb3cc62b92e2cf0b7a1495681ba",
         judged: [Some([715, 715]), Some([710, 715]), Some([710, 715])],
         has_limits: true,
-        mined_bodies: &[12, 18, 18],
+        mined_bodies: [12, 18, 18],
         later_claims: None,
     },
     StoredCluster {
@@ -205,7 +205,7 @@ const FIXTURES: [StoredCluster; 8] = [
         audit_head: "7da4a7672babd562793592bd1ecf6d7cb499a21984a287e5b2122b5680f48018",
         judged: [Some([716, 721]); 3],
         has_limits: true,
-        mined_bodies: &[14, 18, 18],
+        mined_bodies: [14, 18, 18],
         later_claims: Some(LaterClaims {
             count: 3,
             audit_head: "99481cc1a57c8f446dd2757eac6f0adb28557c765acbef4eee47dff6e474cfe2",
@@ -227,11 +227,6 @@ impl StoredCluster {
     /// Returns the slot of the last checkpoint that the cluster published to L1.
     fn last_landed(&self) -> Slot {
         self.floor.saturating_add(self.checkpoints)
-    }
-
-    /// Returns the replicas whose archive and pool the fixture holds.
-    fn with_chain(&self) -> impl Iterator<Item = ReplicaId> + use<> {
-        REPLICAS.into_iter().take(self.mined_bodies.len())
     }
 }
 
@@ -341,7 +336,7 @@ async fn archives_of_past_releases_keep_every_checkpoint_block_and_transaction()
     for (stored, kept) in fixtures() {
         let answers: Vec<Value> = read_json(&kept, "blocks.json");
         let later = stored.later_checkpoints;
-        for replica in stored.with_chain() {
+        for replica in REPLICAS {
             let (_, archive) = open_archive(&kept, replica).await;
             let tip = archive.view().borrow().tip.clone();
             assert_eq!(
@@ -383,7 +378,7 @@ async fn world_states_of_past_releases_keep_the_trees_of_every_block() {
     for (fixture, kept) in fixtures() {
         let last_block = BlockNumber::new(read_json::<Vec<Value>>(&kept, "blocks.json").len().try_into().unwrap());
         let last_block = last_block.saturating_add(fixture.later_checkpoints);
-        for replica in fixture.with_chain() {
+        for replica in REPLICAS {
             let (_, archive) = open_archive(&kept, replica).await;
             assert_eq!(archive.state().tip().unwrap().block(), last_block, "the world state was begun anew");
             for (parent, (block, effects)) in (0..).map(BlockNumber::new).zip(blocks(&archive)) {
@@ -411,7 +406,7 @@ async fn world_states_of_past_releases_keep_the_trees_of_every_block() {
 async fn mempools_of_past_releases_keep_their_pending_and_mined_transactions() {
     for (stored, kept) in fixtures() {
         let pending: Vec<Tx> = read_json(&kept, "pending.json");
-        for (replica, &mined_bodies) in stored.with_chain().zip(stored.mined_bodies) {
+        for (replica, mined_bodies) in REPLICAS.into_iter().zip(stored.mined_bodies) {
             let (l1, archive) = open_archive(&kept, replica).await;
             let pool = Pool::open(&kept.data(replica).join("pool"), l1, archive.clone(), PoolConfig::default(), None).unwrap();
             assert_eq!((pool.summary().pending, pool.summary().bytes), (3, 301_545), "the pool was begun anew");
