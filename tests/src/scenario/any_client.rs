@@ -115,7 +115,8 @@ async fn search_for_other_signers(world: &World, outcome: &mut ScenarioOutcome) 
         .ollin(1, &["attester", "add", "--drop-in", &validator, "--accept", "unheard", "--accept", "at_work"])
         .await?
         .ensure_success()?;
-    let warning = cluster.wait_for_warning("other_signer").await?;
-    outcome.check("it reports the other signer of a key that was added anyway", warning.contains(&validator));
+    let status = cluster.wait_for_status(1, "a frozen attester", |status| status["frozen"][0].is_object()).await?;
+    let is_frozen = status["frozen"][0].to_string().to_lowercase().contains(&validator.to_lowercase());
+    outcome.check("it freezes a key that was added anyway, once the other signer has published again", is_frozen);
     cluster.kill_all()
 }

@@ -35,7 +35,8 @@ pub(super) async fn run(world: &World, outcome: &mut ScenarioOutcome) -> Result<
 async fn at_the_nonce(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
     world.wait_for_next_checkpoint(2).await?;
     let (slot, plain) = send_plain(world, 0).await?;
-    outcome.check("a plain transaction is pending at the publisher's nonce", world.chain().transaction(plain).await?.is_some());
+    let is_pending = world.chain().transaction(plain).await?.is_some_and(|transaction| transaction["blockNumber"].is_null());
+    outcome.check("a plain transaction is pending at the publisher's nonce", is_pending);
     outcome.check(format!("slot {slot} lands in spite of it"), world.wait_for_slot_result(slot).await?.is_some());
     let receipt: Value = world.site.rpc()?.call("eth_getTransactionReceipt", json!([plain])).await?;
     outcome.check("the plain transaction was replaced, and not mined", receipt.is_null());
@@ -45,12 +46,11 @@ async fn at_the_nonce(world: &World, outcome: &mut ScenarioOutcome) -> Result<()
 /// Sends a plain transaction that no block can take before the publisher has used one more nonce. Then it spends the next one.
 async fn behind_a_gap(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let (slot, _) = send_plain(world, 1).await?;
-    world.wait_for_slot_end(slot + 1).await?;
-    let landed = world.wait_for_next_checkpoint(4).await?;
-    let count = world.chain().landed().await?.range(slot..=landed.slot()).count();
-    outcome
-        .figure("slots that landed after a plain transaction behind a gap", format!("{count} of {}", landed.slot() + 1 - slot));
-    outcome.check("checkpoints land again after a plain transaction behind a gap", count > 0);
+    let last = slot + 3;
+    let is_landed = world.wait_for_slot_result(last).await?.is_some();
+    let count = world.chain().landed().await?.range(slot..=last).count();
+    outcome.figure("slots that landed after a plain transaction behind a gap", format!("{count} of 4"));
+    outcome.check(format!("slot {last}, the fourth after a plain transaction behind a gap, is on L1"), is_landed);
     Ok(())
 }
 

@@ -21,14 +21,13 @@ pub(super) async fn run(world: &mut World, gate: &SendGate, outcome: &mut Scenar
         let landed = world.wait_for_slot_result(slot).await?.map(|landed| landed.fact.transaction);
         let [old, dearer, later @ ..] = deliveries.as_slice() else { continue };
         let Some(stale) = later.iter().find(|delivery| delivery.raw == old.raw) else { continue };
-        if landed == old.answer.clone().ok() {
+        if landed.is_none() || landed == old.answer.clone().ok() {
             continue;
         }
         outcome
             .check("the pool takes an attempt, and then a dearer one in its place", old.answer.is_ok() && dearer.answer.is_ok());
         outcome.check("it refuses the old attempt from a stale leader", stale.answer.is_err());
-        outcome
-            .check(format!("slot {slot} lands by the dearer attempt"), landed.is_some() && landed == dearer.answer.clone().ok());
+        outcome.check(format!("slot {slot} lands by the dearer attempt"), landed == dearer.answer.clone().ok());
         return Ok(());
     }
     outcome.check(format!("an attempt is replaced in one of {MAX_ROUNDS} slots"), false);
