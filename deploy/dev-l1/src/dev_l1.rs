@@ -38,8 +38,9 @@ use crate::warm_up;
 
 /// The indices, in anvil's test mnemonic, of the accounts that are offered as publishers. They are funded and are not validators.
 pub(crate) const PUBLISHERS: std::ops::Range<u32> = 10..14;
-/// The number of epochs after which a new rollup has a committee, with one to spare. On anvil they are over at the start, because the
-/// deployment is backdated.
+/// The longest wait on anvil for the current epoch to have a committee. The deployment is backdated, so only a broken one reaches it.
+const COMMITTEE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The number of epochs after which a new rollup has a committee, with one to spare.
 const EPOCHS_TO_COMMITTEE: u64 = 3;
 /// The time to wait for anvil's exit status after a background task fails. If anvil died, the task may fail just before the exit
 /// is detected.
@@ -195,8 +196,9 @@ async fn start_on_client(client: &Url, options: &Options, cache: PathBuf, blobs:
     let (deployment, ()) = tokio::try_join!(client.deploy(&project, options), blob_file::warm_up())?;
     let access = L1Access { rpc_url: relay.url(), blob_url: blobs.url(), chain_id: client.chain_id, pid_anvil: None };
     let description = describe(options, access, &client.rpc, &deployment).await?;
-    tracing::info!("waiting for the first committee (up to {} s)", committee_timeout(&description).as_secs());
-    wait_for_committee(&client.rpc, &description).await?;
+    let wait_s = EPOCHS_TO_COMMITTEE * description.epoch_duration * description.slot_duration;
+    tracing::info!("waiting for the first committee (up to {wait_s} s)");
+    wait_for_committee(&client.rpc, &description, Duration::from_secs(wait_s)).await?;
 
     let folder = Arc::new(BlobFolder::create()?);
     let mut tasks = JoinSet::new();
@@ -231,7 +233,7 @@ async fn start_on_anvil(options: &Options, cache: PathBuf, blobs: Listener) -> R
     let access =
         L1Access { rpc_url: anvil.url(), blob_url: blobs.url(), chain_id: options.chain_id, pid_anvil: Some(anvil.pid()) };
     let description = describe(options, access, &rpc, &deployed.deployment).await?;
-    wait_for_committee(&rpc, &description).await?;
+    wait_for_committee(&rpc, &description, COMMITTEE_TIMEOUT).await?;
 
     let mining = Arc::new(Mutex::new(Mining::Running));
     let mut tasks = JoinSet::new();
@@ -337,13 +339,9 @@ pub(crate) fn saturate_to_u64(call: &'static str, answer: Result<U256, alloy::co
     answer.map(|number| number.saturating_to()).map_err(|source| DevL1Error::Contract { call, source: Box::new(source) })
 }
 
-fn committee_timeout(description: &DevL1Info) -> Duration {
-    Duration::from_secs(EPOCHS_TO_COMMITTEE * description.epoch_duration * description.slot_duration)
-}
-
-async fn wait_for_committee(rpc: &ClientRpc, description: &DevL1Info) -> Result<(), DevL1Error> {
+async fn wait_for_committee(rpc: &ClientRpc, description: &DevL1Info, limit: Duration) -> Result<(), DevL1Error> {
     let rollup = IRollup::new(description.rollup, rpc.provider());
-    poll_until(committee_timeout(description), "a committee of the current epoch", || async {
+    poll_until(limit, "a committee of the current epoch", || async {
         let head = rpc.head().await?;
         // The call reverts while there is no committee yet, so an error counts as an empty committee.
         let committee = rollup.getCommitteeAt(U256::from(head.timestamp)).call().await.unwrap_or_default();
