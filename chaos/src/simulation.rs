@@ -129,6 +129,19 @@ mod tests {
     }
 
     #[test]
+    fn checkpoints_land_although_a_plain_transaction_of_the_publisher_stays_in_the_pool() {
+        for seed in 0..8 {
+            let mut plan = SimulationPlan::generate(seed, SimulationOptions::default());
+            plan.faults.push((Duration::from_millis(700 * seed), SimulatedFault::PlainTransaction));
+            plan.faults.sort_by_key(|(at, _)| *at);
+            let run = run_plan(seed, &plan);
+            assert_eq!(run.findings, [], "seed {seed}");
+            let is_cancellation = |told: &TimedEvent| matches!(told.event, SimulationEvent::Included { attempt } if attempt.request.content.is_cancellation());
+            assert!(run.story.events.iter().any(is_cancellation), "seed {seed} has not met the plain transaction");
+        }
+    }
+
+    #[test]
     fn old_duties_are_pruned_after_the_whole_cluster_is_suspended_for_80_slots() {
         let faults = vec![(Duration::from_millis(3200), SimulatedFault::Standstill { slots: 80 })];
         let run =

@@ -126,6 +126,8 @@ pub(crate) fn commands() -> Vec<Command> {
             evidence: ForeignSignature { duty: Duty { slot: Slot::new(95), ..held }, root: ROOT, seen: Sighting::Gossip },
         }),
         Command::ResumeProposals { attester: held.attester, last_seen: Slot::new(95), reason: "gone".to_owned() },
+        Command::Upgrade { version: RulesVersion::PLAIN_CANCELLATION },
+        Command::Attempt(attempt(4, AttemptContent::PlainCancellation)),
     ]);
     commands
 }

@@ -65,6 +65,9 @@ pub enum SimulatedFault {
     L1 { host: HostId, trouble: L1EndpointFault, down: Duration },
     /// Transactions are lost on the way to L1 or in its pool, with a probability of `percent` percent.
     L1Drops { percent: u64, down: Duration },
+    /// A transaction without blobs from the publisher enters L1's pool, and pays too little ever to be mined. If the pool holds
+    /// another one of the publisher, it enters as soon as that one has left.
+    PlainTransaction,
     /// A reorg removes the last `depth` L1 blocks.
     Reorg { depth: u64 },
     /// All machines and L1 are suspended for `slots` slots. Wall clocks jump forward, while monotonic timers do not advance.
@@ -109,6 +112,7 @@ impl SimulatedFault {
             | Self::Transfer { .. }
             | Self::L1 { .. }
             | Self::L1Drops { .. }
+            | Self::PlainTransaction
             | Self::Reorg { .. }
             | Self::Standstill { .. }
             | Self::Endpoints { .. }

@@ -121,6 +121,7 @@ impl SimulatedCluster {
                 self.l1.set_dropped(percent);
                 self.after(down, ScheduledStep::StopL1Drops);
             }
+            SimulatedFault::PlainTransaction => self.l1.add_plain_transaction(),
             SimulatedFault::Reorg { depth } => self.l1.reorg(&self.world, depth),
             SimulatedFault::Standstill { slots } => self.calendar.sleep(slots),
             SimulatedFault::Members(change) => self.change_members(change),

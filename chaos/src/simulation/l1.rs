@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, keccak256};
-use ollin_consensus::RecordedAttempt;
 use ollin_consensus::simulation::SimulatedWorld;
+use ollin_consensus::{AttemptContent, RecordedAttempt};
 use ollin_model::ledger::pays_twice;
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use parking_lot::Mutex;
@@ -36,6 +36,8 @@ struct Inner {
     blocks: Vec<SimulatedL1Block>,
     /// The pending transactions by nonce. The pool keeps at most one transaction per nonce.
     pool: BTreeMap<u64, SimulatedL1Transaction>,
+    /// True while a transaction without blobs that is no attempt waits at the publisher's next nonce, or waits to get there.
+    has_plain_transaction: bool,
     /// The active problem with each machine's L1 connection, if it has one.
     trouble: BTreeMap<HostId, L1EndpointFault>,
     /// The number of blocks ever produced, including reorged blocks. Block hashes are derived from it, so that each is unique.
@@ -97,7 +99,17 @@ impl SimulatedL1 {
         let genesis = SimulatedL1Block { at: Duration::ZERO, hash: B256::ZERO, mined: Vec::new() };
         let (pool, trouble) = (BTreeMap::new(), BTreeMap::new());
         let (blocks, taken_percent, way) = (vec![genesis], INCLUSION_PERCENT, MAX_SUBMISSION_DELAY);
-        let inner = Inner { calendar, blocks, pool, trouble, made: 0, dropped_percent: 0, taken_percent, way };
+        let inner = Inner {
+            calendar,
+            blocks,
+            pool,
+            has_plain_transaction: false,
+            trouble,
+            made: 0,
+            dropped_percent: 0,
+            taken_percent,
+            way,
+        };
         Self { inner: Arc::new(Mutex::new(inner)) }
     }
 
@@ -146,8 +158,17 @@ impl SimulatedL1 {
         self.inner.lock().dropped_percent = percent;
     }
 
-    /// Repairs all L1 faults. Every machine then sees the true chain, and each transaction that arrives is mined in the next
-    /// block.
+    pub(super) fn add_plain_transaction(&self) {
+        self.inner.lock().has_plain_transaction = true;
+    }
+
+    /// Checks whether the pool would refuse `attempt`, because it holds a transaction of the other kind.
+    pub(super) fn holds_other_kind(&self, attempt: &RecordedAttempt) -> bool {
+        self.inner.lock().holds_other_kind(attempt)
+    }
+
+    /// Repairs all L1 faults, except that a plain transaction stays. Every machine then sees the true chain, and each transaction
+    /// that the pool takes is mined in the next block.
     pub(super) fn heal(&self) {
         let mut inner = self.inner.lock();
         inner.trouble.clear();
@@ -159,14 +180,15 @@ impl SimulatedL1 {
         self.inner.lock().way
     }
 
-    /// Adds a transaction to the pool, unless it is dropped. It replaces a transaction with the same nonce only if all three of
-    /// its fees are at least doubled.
+    /// Adds a transaction to the pool, unless it is dropped or the pool holds the other kind. It replaces a transaction with the
+    /// same nonce only if all three of its fees are at least doubled.
     pub(super) fn arrive(&self, world: &SimulatedWorld, attempt: RecordedAttempt) {
         let mut inner = self.inner.lock();
         let is_dropped = world.below(100) < inner.dropped_percent;
         let nonce = attempt.request.nonce;
         let replaces = inner.pool.get(&nonce).is_none_or(|held| pays_twice(&attempt, &held.attempt));
-        if !is_dropped && replaces && nonce >= inner.spent() {
+        if !is_dropped && replaces && nonce >= inner.spent() && !inner.holds_other_kind(&attempt) {
+            inner.has_plain_transaction &= attempt.holds_blobs;
             inner.pool.insert(nonce, SimulatedL1Transaction { attempt, hash: transaction_hash(&attempt) });
         }
     }
@@ -224,7 +246,7 @@ impl SimulatedL1 {
             Some(SimulatedReceipt {
                 block: L1BlockNumber::new(number),
                 block_hash: block.hash,
-                accepted: attempt.request.slot == slot_at(block.at),
+                accepted: is_accepted(attempt, block),
             })
         })
     }
@@ -244,6 +266,11 @@ impl SimulatedL1 {
 }
 
 impl Inner {
+    fn holds_other_kind(&self, attempt: &RecordedAttempt) -> bool {
+        let held_blobs = self.pool.values().next().map(|held| held.attempt.holds_blobs);
+        held_blobs.or(self.has_plain_transaction.then_some(false)).is_some_and(|held_blobs| held_blobs != attempt.holds_blobs)
+    }
+
     fn height(&self) -> u64 {
         (self.blocks.len() as u64).saturating_sub(1)
     }
@@ -274,9 +301,14 @@ impl Inner {
     }
 
     fn landed_at(&self, height: u64) -> impl Iterator<Item = Slot> {
-        let taken = self.mined(height).filter(|(block, attempt)| attempt.request.slot == slot_at(block.at));
+        let taken = self.mined(height).filter(|(block, attempt)| is_accepted(attempt, block));
         taken.map(|(_, attempt)| attempt.request.slot)
     }
+}
+
+/// Checks whether the rollup accepts a checkpoint from `attempt` in `block`.
+fn is_accepted(attempt: &RecordedAttempt, block: &SimulatedL1Block) -> bool {
+    attempt.request.content != AttemptContent::PlainCancellation && attempt.request.slot == slot_at(block.at)
 }
 
 /// Returns the simulated hash of the transaction for `attempt`. It depends only on the attempt, because every replica builds the

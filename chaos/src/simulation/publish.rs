@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use ollin_consensus::simulation::{ProcessId, SimulatedWorld};
 use ollin_consensus::{
     AttemptContent, AttemptError, AttemptGrant, AttemptRefusal, AttemptRequest, CommandError, LogError, NonceOutcome,
-    PublisherState, SigningLog,
+    PublisherState, RecordedAttempt, SigningLog,
 };
 use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::units::{L1BlockNumber, Slot};
@@ -44,6 +44,8 @@ pub(super) struct SimulatedPublisher {
     log: SigningLog,
     /// The L1 time at which this process last sent each attempt, keyed by nonce and attempt number.
     sent_at: BTreeMap<(u64, u32), u64>,
+    /// The attempt that this process has sent last, if the pool refused it for its kind.
+    refused: Option<RecordedAttempt>,
     unresolved: u32,
     polls: u64,
     /// The slot up to which the signing log has dropped its payloads at this process's last request.
@@ -69,7 +71,7 @@ enum SimulatedPublishError {
 
 impl SimulatedPublisher {
     pub(super) fn new(site: Arc<ProcessContext>, log: SigningLog) -> Self {
-        Self { site, log, sent_at: BTreeMap::new(), unresolved: 0, polls: 0, dropped: None, raised: None }
+        Self { site, log, sent_at: BTreeMap::new(), refused: None, unresolved: 0, polls: 0, dropped: None, raised: None }
     }
 
     pub(super) async fn run(mut self) {
@@ -109,6 +111,7 @@ impl SimulatedPublisher {
             behind_gap: state.has_nonce_gap(count),
             sent_at: newest.and_then(|attempt| self.sent_at.get(&(attempt.request.nonce, attempt.number))).copied(),
             outpriced: false,
+            is_other_kind_pending: self.refused.is_some_and(|refused| Some(&refused) == newest),
             head_time: timestamp(head.at),
             slot_start: schedule.slot_start(slot),
             slot_end: schedule.slot_end(slot),
@@ -121,8 +124,13 @@ impl SimulatedPublisher {
             (PublishAction::Wait | PublishAction::SlotOver, _) | (PublishAction::Send, None) => Ok(()),
             (PublishAction::Resolve, _) => self.resolve(&state).await,
             (PublishAction::CloseGap, _) => self.close_gap(&state, count).await,
-            (PublishAction::Record, _) => {
-                let grant = self.record(duty, state.next_nonce.unwrap_or(count), &state).await?;
+            (action @ (PublishAction::Record | PublishAction::CancelPlain), _) => {
+                let content = if action == PublishAction::Record {
+                    AttemptContent::Bundle { duty }
+                } else {
+                    AttemptContent::PlainCancellation
+                };
+                let grant = self.record(slot, content, state.next_nonce.unwrap_or(count), &state).await?;
                 self.send(head, grant);
                 Ok(())
             }
@@ -138,13 +146,19 @@ impl SimulatedPublisher {
         self.log.duties_in_slot(slot).into_iter().find(|duty| duty.kind == DutyKind::AttestationsAndSigners)
     }
 
-    async fn record(&self, duty: Duty, nonce: u64, state: &PublisherState) -> Result<AttemptGrant, SimulatedPublishError> {
+    async fn record(
+        &self,
+        slot: Slot,
+        content: AttemptContent,
+        nonce: u64,
+        state: &PublisherState,
+    ) -> Result<AttemptGrant, SimulatedPublishError> {
         let earlier: Vec<_> = state.at_next_nonce().iter().map(|attempt| attempt.request.fees).collect();
         let request = AttemptRequest {
-            slot: duty.slot,
+            slot,
             publisher: PUBLISHER,
             nonce,
-            content: AttemptContent::Bundle { duty },
+            content,
             gas_limit: 1,
             fees: next_fees(&MARKET, &earlier, &FeeCaps::default())?,
         };
@@ -160,6 +174,7 @@ impl SimulatedPublisher {
             return;
         }
         self.sent_at.insert((attempt.request.nonce, attempt.number), timestamp(head.at));
+        self.refused = self.site.l1.holds_other_kind(&attempt).then_some(attempt);
         self.site.record(SimulationEvent::Sent { host: self.site.host, attempt });
         let l1 = self.site.l1.clone();
         let way = Duration::from_micros(world.below(u64::try_from(l1.max_submission_delay().as_micros()).unwrap_or(u64::MAX)));

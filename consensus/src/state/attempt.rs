@@ -5,6 +5,9 @@
 //! attempts at its nonce carry blobs too. An L1 transaction pool replaces a pending transaction only if all three fees rise (by
 //! 100 % for blobs). The newest attempt therefore wins, in whatever order the attempts reach the pool.
 //!
+//! A [plain cancellation](AttemptContent::PlainCancellation) is the one exception, for a pool that refuses the account's blobs. An
+//! older attempt may be mined in its place, which costs one fee at most.
+//!
 //! The ledger also assigns the nonces. L1's transaction count only confirms a nonce, or reveals a [`NonceOutcome::ForeignSpend`].
 
 mod ledger;
@@ -36,6 +39,16 @@ pub enum AttemptContent {
     /// The transaction is a blob transaction with a proposer's calls for one slot. Without a bundle it carries a blob of zeros,
     /// so that a later bundle can replace it in L1's pools. This content needs rules version 4.
     Calls(ProposerCalls),
+    /// The transaction is a cancellation that never carries a blob. L1 pools take no blob transaction from an account while they
+    /// hold another kind of transaction from it, and only this can replace that one. This content needs rules version 8.
+    PlainCancellation,
+}
+
+impl AttemptContent {
+    /// Checks whether the transaction only uses up its nonce.
+    pub const fn is_cancellation(self) -> bool {
+        matches!(self, Self::Cancellation | Self::PlainCancellation)
+    }
 }
 
 /// The calls in a proposer's L1 transaction. Each call that needs a signature refers to a duty of `attester` in the attempt's
@@ -93,7 +106,7 @@ impl AttemptRequest {
     pub fn bundle_duty(&self) -> Option<Duty> {
         match self.content {
             AttemptContent::Bundle { duty } => Some(duty),
-            AttemptContent::Cancellation | AttemptContent::Calls(_) => {
+            AttemptContent::Cancellation | AttemptContent::PlainCancellation | AttemptContent::Calls(_) => {
                 self.duty_if(DutyKind::AttestationsAndSigners, |calls| calls.has_bundle)
             }
         }
@@ -114,6 +127,20 @@ impl AttemptRequest {
         if let AttemptContent::Calls(calls) = self.content { Some(calls) } else { None }
     }
 
+    /// Checks that the rules `version` knows the transaction's content.
+    pub(crate) fn check_rules(&self, version: RulesVersion) -> Result<(), AttemptRefusal> {
+        match self.content {
+            AttemptContent::Calls(_) if version < RulesVersion::VOTES => Err(AttemptRefusal::Rules { version }),
+            AttemptContent::PlainCancellation if version < RulesVersion::PLAIN_CANCELLATION => {
+                Err(AttemptRefusal::PlainCancellationRules { version })
+            }
+            AttemptContent::Bundle { .. }
+            | AttemptContent::Cancellation
+            | AttemptContent::Calls(_)
+            | AttemptContent::PlainCancellation => Ok(()),
+        }
+    }
+
     fn duty_if(&self, kind: DutyKind, is_carried: fn(&ProposerCalls) -> bool) -> Option<Duty> {
         self.calls().filter(is_carried).map(|calls| Duty { attester: calls.attester, slot: self.slot, kind })
     }
@@ -126,7 +153,7 @@ pub struct RecordedAttempt {
     pub number: u32,
     pub request: AttemptRequest,
     /// True if the transaction must carry a blob. This applies to a proposer's calls and to every later attempt at the same
-    /// nonce.
+    /// nonce, except a plain cancellation.
     pub holds_blobs: bool,
     /// The signing root that the bundle's duty is bound to, or `None` if the transaction carries no bundle.
     pub root: Option<SigningRoot>,
@@ -239,4 +266,11 @@ pub enum AttemptRefusal {
         RulesVersion::VOTES
     )]
     Rules { version: RulesVersion },
+    /// The attempt is a plain cancellation, which the rules version in force does not allow.
+    #[error(
+        "L1's pool holds a transaction without blobs from the publisher. Cancelling it needs version {} of the rules, and version \
+         {version} is in force: run `ollin cluster upgrade --all`",
+        RulesVersion::PLAIN_CANCELLATION
+    )]
+    PlainCancellationRules { version: RulesVersion },
 }

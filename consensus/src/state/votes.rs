@@ -72,9 +72,7 @@ impl ReplicatedState {
 
     /// Checks that the rules version allows the attempt's content, and that every vote in the attempt is bound.
     pub(super) fn check_votes(&self, request: &AttemptRequest) -> Result<(), AttemptRefusal> {
-        if request.calls().is_some() && self.rules < RulesVersion::VOTES {
-            return Err(AttemptRefusal::Rules { version: self.rules });
-        }
+        request.check_rules(self.rules)?;
         let mut votes = request.signal_duty().into_iter().chain(request.slashing_vote_duty());
         let unbound = votes.find(|duty| self.guard().bound(duty).is_none() && !planted(Fault::UnboundVote));
         unbound.map_or(Ok(()), |duty| Err(AttemptRefusal::UnboundVote { duty }))

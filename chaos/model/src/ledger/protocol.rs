@@ -104,6 +104,7 @@ impl LedgerProtocol {
             (decide::PublishAction::Send, Some(_)) if !is_sent => Some(with_prepared(state.clone(), replica, newest)),
             // The separate `Learn` step models the log catching up with L1.
             (decide::PublishAction::Resolve | decide::PublishAction::CloseGap, _) => None,
+            (decide::PublishAction::CancelPlain, _) => unreachable!("the model's pool holds no transaction of another sender"),
             (decide::PublishAction::Send | decide::PublishAction::Wait | decide::PublishAction::SlotOver, _) => None,
         }
     }
@@ -126,6 +127,7 @@ impl LedgerProtocol {
             behind_gap: looks_again && known.has_nonce_gap(state.l1.transaction_count()),
             sent_at: is_sent.then_some(slot_start),
             outpriced: false,
+            is_other_kind_pending: false,
             head_time: slot_start,
             slot_start,
             slot_end: slot_start + SLOT_SECONDS,

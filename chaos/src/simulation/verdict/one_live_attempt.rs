@@ -17,7 +17,7 @@ type SentAttempt = (HostId, RecordedAttempt);
 ///
 /// - Each attempt is always sent as the same transaction.
 /// - A later attempt at a nonce is not for an earlier slot, carries blobs if the earlier attempt did, and at least doubles all
-///   three fees. A pool therefore prefers it regardless of arrival order.
+///   three fees. A pool therefore prefers it regardless of arrival order. Only a plain cancellation may lack the blobs.
 /// - A nonce is used only after L1 has mined the preceding nonce.
 /// - A bundle is sent only with the root that was signed for it.
 pub fn one_live_attempt(story: &SimulationTrace) -> Vec<SimulationViolation> {
@@ -84,7 +84,8 @@ fn wins(later: &RecordedAttempt, earlier: &RecordedAttempt) -> bool {
         [fees.max_priority_fee_per_gas, fees.max_fee_per_gas, fees.max_fee_per_blob_gas]
     };
     let outbids = fees(later).into_iter().zip(fees(earlier)).all(|(later, earlier)| later >= earlier.saturating_mul(2));
-    outbids && later.request.slot >= earlier.request.slot && later.holds_blobs >= earlier.holds_blobs
+    let keeps_blobs = later.holds_blobs >= earlier.holds_blobs || later.request.content == AttemptContent::PlainCancellation;
+    outbids && later.request.slot >= earlier.request.slot && keeps_blobs
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
-use super::{AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, PublisherState, RecordedAttempt};
+use super::{AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, PublisherState, RecordedAttempt};
 
 /// The maximum number of publishers in one cluster.
 pub const MAX_PUBLISHERS: usize = 256;
@@ -94,8 +94,7 @@ impl AttemptLedger {
         check_fees(&request.fees, &earlier[..earlier.len().saturating_sub(unsent)])?;
         let unused = request.nonce.checked_add(1).ok_or(full("nonces", MAX_NONCES, MAX_NONCES))?;
         let number = u32::try_from(earlier.len()).map_err(|_| full("attempts", earlier.len(), MAX_ATTEMPTS))?;
-        let held_blobs = earlier.iter().any(|attempt| attempt.holds_blobs) && !planted(Fault::BlobsDropped);
-        let holds_blobs = root.is_some() || request.calls().is_some() || held_blobs;
+        let holds_blobs = holds_blobs(request, root, if planted(Fault::BlobsDropped) { &[] } else { earlier });
 
         let publisher = self.publishers.entry(request.publisher).or_insert(PublisherRecord {
             unused,
@@ -267,7 +266,7 @@ impl NonceRecord {
         for (position, attempt) in self.attempts.iter().enumerate() {
             let request = &attempt.request;
             let belongs = request.publisher == publisher && request.nonce == number;
-            let blobs = attempt.root.is_some() || request.calls().is_some() || earlier.iter().any(|attempt| attempt.holds_blobs);
+            let blobs = holds_blobs(request, attempt.root, earlier);
             let counted = usize::try_from(attempt.number).is_ok_and(|counted| counted == position);
             if !belongs || !counted || attempt.holds_blobs != blobs || check_fees(&request.fees, earlier).is_err() {
                 return false;
@@ -288,6 +287,13 @@ fn check_content(request: &AttemptRequest, bundle_root: Option<SigningRoot>) -> 
         None if planted(Fault::UnboundBundle) => Ok(None),
         Some(_) | None => Err(AttemptRefusal::NoBundle { duty, slot: request.slot }),
     }
+}
+
+/// Checks whether the transaction of `request` must carry a blob. `root` is that of its bundle.
+fn holds_blobs(request: &AttemptRequest, root: Option<SigningRoot>, earlier: &[RecordedAttempt]) -> bool {
+    let replaces_blobs =
+        request.content != AttemptContent::PlainCancellation && earlier.iter().any(|attempt| attempt.holds_blobs);
+    root.is_some() || request.calls().is_some() || replaces_blobs
 }
 
 fn check_transaction(request: &AttemptRequest) -> Result<(), AttemptRefusal> {

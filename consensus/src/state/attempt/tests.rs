@@ -108,6 +108,19 @@ fn every_replacement_of_a_blob_transaction_also_carries_blobs() {
 }
 
 #[test]
+fn a_plain_cancellation_carries_no_blob_but_must_double_the_fees() {
+    let plain = |wei| AttemptRequest { content: AttemptContent::PlainCancellation, ..bundle(5, 0, wei) };
+    let mut ledger = AttemptLedger::default();
+    record(&mut ledger, &bundle(5, 0, 2)).unwrap();
+    assert!(matches!(record(&mut ledger, &plain(3)), Err(AttemptRefusal::FeeTooLow { .. })));
+    record(&mut ledger, &plain(4)).unwrap();
+    record(&mut ledger, &cancellation(6, 0, 8)).unwrap();
+    let blobs: Vec<bool> = ledger.publisher(PUBLISHER).open.iter().map(|attempt| attempt.holds_blobs).collect();
+    assert_eq!(blobs, [true, false, true]);
+    assert!(ledger.is_consistent(), "a snapshot with it must load");
+}
+
+#[test]
 fn an_l1_attempt_for_a_later_slot_replaces_the_open_one_and_an_earlier_slot_is_refused() {
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &bundle(5, 0, 1)).unwrap();

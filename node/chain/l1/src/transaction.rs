@@ -56,7 +56,7 @@ pub struct L1Receipt {
     pub effective_gas_price_wei: u128,
 }
 
-/// An error from sending a transaction to L1. The caller must not change its recorded state because of any of these errors (rule
+/// An error from sending a transaction to L1. The caller must not record a nonce's outcome because of any of these errors (rule
 /// R21), as the same transaction may still be mined.
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
@@ -69,6 +69,10 @@ pub enum SendError {
     /// The endpoint reports that the account has already used this nonce.
     #[error("nonce too low: {0}")]
     NonceTooLow(String),
+    /// The pool holds a transaction of the other kind from this account, at any nonce. It keeps those with blobs and those without
+    /// apart, whatever the fees.
+    #[error("the pool holds another kind of transaction from the publisher: {0}")]
+    OtherKindPending(String),
     /// The account cannot pay for gas, blobs and value at the transaction's fee caps.
     #[error("the publisher has too little ether: {0}")]
     InsufficientFunds(String),
@@ -102,6 +106,10 @@ const REJECTION_PATTERNS: &[(&str, SendErrorConstructor)] = &[
     ("blob fee less than", SendError::Underpriced),
     ("max fee per blob gas", SendError::Underpriced),
     ("gas price below", SendError::Underpriced),
+    ("below minimum required priority fee", SendError::Underpriced),
+    ("address already reserved", SendError::OtherKindPending),
+    ("transaction type conflict", SendError::OtherKindPending),
+    ("pendingtxsofconflictingtype", SendError::OtherKindPending),
     ("nonce too low", SendError::NonceTooLow),
     ("oldnonce", SendError::NonceTooLow),
     ("insufficient funds", SendError::InsufficientFunds),
@@ -126,15 +134,15 @@ impl SendError {
         }
     }
 
-    /// Merges this error with another endpoint's error. The first rejection is kept because it is the most informative. If both
-    /// endpoints were unreachable, their failures are combined.
+    /// Merges this error with another endpoint's error. The first rejection is kept, unless the other is
+    /// `OtherKindPending`, which the caller can cure. If both endpoints were unreachable, their failures are combined.
     fn merge(self, other: Self) -> Self {
         match (self, other) {
             (Self::Unreachable(mut known), Self::Unreachable(more)) => {
                 known.failures.extend(more.failures);
                 Self::Unreachable(known)
             }
-            (Self::Unreachable(_), refusal) | (refusal, _) => refusal,
+            (_, refusal @ Self::OtherKindPending(_)) | (Self::Unreachable(_), refusal) | (refusal, _) => refusal,
         }
     }
 
@@ -189,7 +197,7 @@ impl L1 {
     ///
     /// # Errors
     /// [`SendError`] if no endpoint accepts the transaction as new. It is `AlreadyKnown` if an endpoint had it before, and
-    /// otherwise the first rejection, or the failures of all endpoints if none responded.
+    /// otherwise one of the rejections, or the failures of all endpoints if none responded.
     pub async fn send_raw(&self, transaction: &[u8]) -> Result<B256, SendError> {
         let transaction = Bytes::copy_from_slice(transaction);
         let endpoints = self
@@ -316,6 +324,7 @@ mod tests {
         let first = SendError::Underpriced("first".to_owned());
         let told = down("a").merge(first).merge(down("b")).merge(SendError::Rejected("second".to_owned()));
         assert!(matches!(&told, SendError::Underpriced(said) if said == "first"), "{told}");
+        assert!(matches!(told.merge(SendError::OtherKindPending(String::new())), SendError::OtherKindPending(_)));
     }
 
     #[test]
@@ -331,6 +340,7 @@ mod tests {
             SendError::AlreadyKnown => "known",
             SendError::Underpriced(_) => "underpriced",
             SendError::NonceTooLow(_) => "nonce",
+            SendError::OtherKindPending(_) => "other kind",
             SendError::InsufficientFunds(_) => "funds",
             SendError::Rejected(_) => "rejected",
             SendError::Unreachable(_) => "unreachable",
@@ -353,6 +363,10 @@ mod tests {
             ("insufficient funds for gas * price + value: balance 0", "funds"),
             ("Upfront cost exceeds account balance", "funds"),
             ("Insufficient funds for gas * price + value", "funds"),
+            ("address already reserved", "other kind"),
+            ("pending transaction type conflict", "other kind"),
+            ("PendingTxsOfConflictingType", "other kind"),
+            ("transaction priority fee below minimum required priority fee 1000", "underpriced"),
             ("intrinsic gas too low", "rejected"),
             ("", "rejected"),
         ];

@@ -245,7 +245,7 @@ fn check_bundle(
 const fn describe(content: AttemptContent) -> &'static str {
     match content {
         AttemptContent::Bundle { .. } => "a bundle",
-        AttemptContent::Cancellation => "a cancellation",
+        AttemptContent::Cancellation | AttemptContent::PlainCancellation => "a cancellation",
         AttemptContent::Calls(_) => "a proposer's calls",
     }
 }
@@ -256,7 +256,7 @@ pub(crate) fn build_cancellation(
     bound: TargetRollup,
     attempt: &RecordedAttempt,
 ) -> Result<UnsignedTransaction, TransactionError> {
-    if !matches!(attempt.request.content, AttemptContent::Cancellation) {
+    if !attempt.request.content.is_cancellation() {
         return Err(TransactionError::Content { found: describe(attempt.request.content), expected: "a cancellation" });
     }
     let (request, fees) = (&attempt.request, &attempt.request.fees);

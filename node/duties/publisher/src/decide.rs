@@ -20,6 +20,9 @@ pub struct PublishFacts<'a> {
     pub sent_at: Option<u64>,
     /// True if L1's current fees exceed what the newest attempt offers.
     pub outpriced: bool,
+    /// True if the pools refused the newest attempt when this process last sent it, because they hold a transaction of the other
+    /// kind from the same account: one without blobs if the attempt has some, or the other way round.
+    pub is_other_kind_pending: bool,
     /// The timestamp of the L1 head, in Unix seconds.
     pub head_time: u64,
     /// The start of the slot, in Unix seconds.
@@ -46,6 +49,9 @@ pub enum PublishAction {
     /// The publisher records a new attempt with this slot's bundle. It replaces the pending attempts at their nonce, or uses a
     /// new nonce if none is pending.
     Record,
+    /// The publisher records a cancellation without a blob, which replaces a transaction without blobs that someone else has sent
+    /// from its account. The bundle follows at the next nonce.
+    CancelPlain,
     /// The publisher sends the newest recorded attempt. A resend uses the same bytes.
     Send,
     /// The publisher waits for the next L1 block.
@@ -68,12 +74,16 @@ pub fn decide(facts: &PublishFacts<'_>) -> PublishAction {
         return PublishAction::Wait;
     }
     let Some(newest) = facts.open.last() else { return facts.unless_behind_gap(PublishAction::Record) };
-    let is_stalled = facts.sent_at.is_some_and(|sent_at| facts.head_time >= sent_at.saturating_add(facts.stall));
-    if matches!(newest.request.content, AttemptContent::Cancellation) {
+    let is_stalled = facts.is_stalled();
+    if let Some(action) = facts.action_against_other_kind(newest) {
+        return facts.unless_behind_gap(action);
+    }
+    if newest.request.content.is_cancellation() {
         // A cancellation is valid in any slot, so resend it until it is mined. Replace it only if L1's fees have risen above its
         // own.
         let is_due = facts.sent_at.is_none() || is_stalled;
-        let action = if is_stalled && facts.outpriced { PublishAction::Record } else { PublishAction::Send };
+        let is_replaced = is_stalled && facts.outpriced && newest.request.content == AttemptContent::Cancellation;
+        let action = if is_replaced { PublishAction::Record } else { PublishAction::Send };
         return if is_due { facts.unless_behind_gap(action) } else { PublishAction::Wait };
     }
     if newest.request.slot < facts.slot && !planted(Fault::OldAttemptResent) {
@@ -88,13 +98,9 @@ pub fn decide(facts: &PublishFacts<'_>) -> PublishAction {
     if facts.sent_at.is_none() {
         return PublishAction::Send;
     }
-    let is_counted = |attempt: &&RecordedAttempt| {
-        attempt.request.slot == facts.slot && attempt.request.calls().is_none_or(|calls| calls.has_bundle)
-    };
-    let of_slot = facts.open.iter().filter(is_counted).count();
     match is_stalled {
         // Votes alone are not raised within their slot, because each attempt doubles what the next checkpoint may have to pay.
-        true if facts.has_bundle && of_slot < facts.max_attempts => facts.unless_behind_gap(PublishAction::Record),
+        true if facts.may_record_bundle() => facts.unless_behind_gap(PublishAction::Record),
         // Resend the stalled attempt, because L1's transaction pools may have dropped it.
         true => PublishAction::Send,
         false => PublishAction::Wait,
@@ -102,6 +108,33 @@ pub fn decide(facts: &PublishFacts<'_>) -> PublishAction {
 }
 
 impl PublishFacts<'_> {
+    /// Checks whether this process has sent the newest attempt, and that attempt has had its time to be mined.
+    pub fn is_stalled(&self) -> bool {
+        self.sent_at.is_some_and(|sent_at| self.head_time >= sent_at.saturating_add(self.stall))
+    }
+
+    /// Returns the attempt that gets past a transaction of the other kind in L1's pools, or `None` if none is needed or allowed.
+    fn action_against_other_kind(&self, newest: &RecordedAttempt) -> Option<PublishAction> {
+        let needs_cancellation = match (is_plain(newest), self.is_other_kind_pending) {
+            (true, true) => return self.may_record_bundle().then_some(PublishAction::Record),
+            // No bundle can replace a plain cancellation, so one that stays unmined must pay more.
+            (true, false) => self.is_stalled(),
+            (false, is_pending) => is_pending,
+        };
+        (needs_cancellation && self.may_record(is_plain)).then_some(PublishAction::CancelPlain)
+    }
+
+    fn may_record_bundle(&self) -> bool {
+        self.may_record(|attempt| !is_plain(attempt) && attempt.request.calls().is_none_or(|calls| calls.has_bundle))
+    }
+
+    /// Checks whether there is a bundle to send, and the slot has room for another attempt of the kind that `is_counted` selects.
+    /// The limit keeps an endpoint from driving up the fees by false refusals.
+    fn may_record(&self, is_counted: fn(&RecordedAttempt) -> bool) -> bool {
+        let of_slot = self.open.iter().filter(|attempt| attempt.request.slot == self.slot && is_counted(attempt));
+        self.has_bundle && of_slot.count() < self.max_attempts
+    }
+
     /// Returns the timestamp of the next L1 block that could include a transaction sent now. Blocks arrive shortly after their
     /// timestamp, so a block that is due counts as built even if we have not seen it.
     fn next_block_time(&self) -> u64 {
@@ -115,6 +148,10 @@ impl PublishFacts<'_> {
     fn unless_behind_gap(&self, action: PublishAction) -> PublishAction {
         if self.behind_gap { PublishAction::CloseGap } else { action }
     }
+}
+
+fn is_plain(attempt: &RecordedAttempt) -> bool {
+    attempt.request.content == AttemptContent::PlainCancellation
 }
 
 /// Returns the L1 time from which an attempt sent at `now` counts as waiting to be mined, which determines when its fees are
@@ -156,6 +193,7 @@ mod tests {
             behind_gap: false,
             sent_at: None,
             outpriced: false,
+            is_other_kind_pending: false,
             head_time: 1000,
             slot_start: 1000,
             slot_end: 1012,
@@ -237,6 +275,54 @@ mod tests {
             PublishAction::Record,
             "else it would stand there as long as L1 is dear"
         );
+    }
+
+    fn plain(slot: u64, number: u32) -> RecordedAttempt {
+        let mut attempt = attempt(slot, number);
+        attempt.request.content = AttemptContent::PlainCancellation;
+        RecordedAttempt { holds_blobs: false, ..attempt }
+    }
+
+    /// Returns the facts right after the pools have refused the newest attempt for its kind.
+    fn refused(open: &[RecordedAttempt]) -> PublishFacts<'_> {
+        PublishFacts { is_other_kind_pending: true, sent_at: Some(1000), ..facts(open) }
+    }
+
+    #[test]
+    fn an_attempt_that_the_pool_refuses_for_its_kind_is_followed_at_once_by_the_other_kind() {
+        let mut with_blob = attempt(8, 1);
+        with_blob.request.content = AttemptContent::Cancellation;
+        assert_eq!(decide(&refused(&[attempt(9, 0)])), PublishAction::CancelPlain);
+        assert_eq!(decide(&refused(&[attempt(8, 0), with_blob])), PublishAction::CancelPlain);
+        assert_eq!(decide(&refused(&[attempt(9, 0), plain(9, 1)])), PublishAction::Record);
+        let votes = [votes_alone(9)];
+        assert_eq!(
+            decide(&PublishFacts { has_bundle: false, ..refused(&votes) }),
+            PublishAction::Wait,
+            "only a checkpoint is worth it"
+        );
+    }
+
+    #[test]
+    fn a_plain_cancellation_of_any_slot_is_raised_a_limited_number_of_times_while_it_is_not_mined() {
+        let sent = |open: &[RecordedAttempt], sent_at| decide(&PublishFacts { sent_at, ..facts(open) });
+        let open = [attempt(8, 0), plain(8, 1)];
+        assert_eq!(sent(&open, None), PublishAction::Send);
+        assert_eq!(sent(&open, Some(998)), PublishAction::Wait);
+        assert_eq!(sent(&open, Some(997)), PublishAction::CancelPlain);
+        assert_eq!(sent(&[attempt(9, 0), plain(9, 1), plain(9, 2), plain(9, 3), plain(9, 4)], Some(997)), PublishAction::Send);
+    }
+
+    #[test]
+    fn an_endpoint_that_refuses_both_kinds_gets_a_limited_number_of_attempts() {
+        let mut open = vec![attempt(9, 0)];
+        for number in 1..100 {
+            let action = decide(&PublishFacts { sent_at: Some(900), ..refused(&open) });
+            if action != PublishAction::Send {
+                open.push(if action == PublishAction::CancelPlain { plain(9, number) } else { attempt(9, number) });
+            }
+        }
+        assert_eq!(open.len(), 2 * facts(&[]).max_attempts);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use alloy::eips::eip7594::BlobTransactionSidecarVariant;
 use alloy::primitives::{Address, B256};
-use ollin_consensus::{AttemptContent, ProposerCalls, PublisherState, RecordedAttempt};
+use ollin_consensus::{ProposerCalls, PublisherState, RecordedAttempt};
 use ollin_guard::Duty;
 use ollin_protocol::units::Slot;
 
@@ -24,6 +24,10 @@ pub(crate) struct PublishJob {
     pub(crate) blobs: BlobTransactionSidecarVariant,
     /// The L1 time at which this process last sent each attempt, keyed by nonce and attempt number.
     pub(crate) sent_at: BTreeMap<(u64, u32), u64>,
+    /// The attempt that this process has sent last, if the pools refused it because they hold the other kind of transaction.
+    pub(crate) refused_for_its_kind: Option<RecordedAttempt>,
+    /// The nonce of the latest plain cancellation that this job has recorded.
+    pub(crate) cancelled_nonce: Option<u64>,
     rest: Option<IdleState>,
     /// The hash of the L1 block on which the bundle was last simulated, and the gas limit that resulted.
     pub(crate) gas_limit: Option<(B256, u64)>,
@@ -65,6 +69,8 @@ impl PublishJob {
             bundle: None,
             blobs,
             sent_at: BTreeMap::new(),
+            refused_for_its_kind: None,
+            cancelled_nonce: None,
             rest: None,
             gas_limit: None,
             with_votes: None,
@@ -79,7 +85,7 @@ impl PublishJob {
     pub(crate) fn owns(&self, attempt: &RecordedAttempt) -> bool {
         let request = &attempt.request;
         let is_same_kind = request.bundle_duty().is_some() == self.bundle.is_some();
-        request.slot == self.slot && (is_same_kind || request.content == AttemptContent::Cancellation)
+        request.slot == self.slot && (is_same_kind || request.content.is_cancellation())
     }
 
     /// Marks the job as idle until L1 or the log changes. Polling without a change is wasteful, because each poll calls an L1

@@ -16,7 +16,7 @@ pub fn match_attempt<'a>(open: &'a [RecordedAttempt], multicall: Address, spent:
         let blob_cap = attempt.holds_blobs.then_some(request.fees.max_fee_per_blob_gas);
         let target = match request.content {
             AttemptContent::Bundle { .. } | AttemptContent::Calls(_) => multicall,
-            AttemptContent::Cancellation => request.publisher,
+            AttemptContent::Cancellation | AttemptContent::PlainCancellation => request.publisher,
         };
         spent.to == Some(target)
             && spent.gas_limit == request.gas_limit

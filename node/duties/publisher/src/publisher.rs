@@ -4,6 +4,7 @@ mod attempt;
 mod error;
 mod landing;
 mod outcome;
+mod pricing;
 mod simulation;
 #[cfg(test)]
 mod tests;
@@ -16,7 +17,7 @@ use std::time::{Duration, Instant};
 use alloy::primitives::{Address, B256};
 use ollin_archiver::{ArchiverHandle, ArchiverView};
 use ollin_clock::slot_to_publish;
-use ollin_consensus::{AttemptContent, ClaimRequest, Fees, RecordedAttempt, Role, SigningLog, Term, failpoint};
+use ollin_consensus::{ClaimRequest, Fees, RecordedAttempt, Role, SigningLog, Term, failpoint};
 use ollin_guard::{Duty, DutyKind};
 use ollin_keystore::{Keystore, SignedDuty};
 use ollin_l1::{L1, L1Head, L1Receipt};
@@ -403,6 +404,7 @@ impl Publisher {
                 let Fees { max_fee_per_gas, max_fee_per_blob_gas, .. } = attempt.request.fees;
                 max_fee_per_gas < head.base_fee_wei || attempt.holds_blobs && max_fee_per_blob_gas < head.blob_base_fee_wei
             }),
+            is_other_kind_pending: job.refused_for_its_kind.is_some_and(|refused| Some(&refused) == newest),
             head_time: head.timestamp,
             slot_start: self.schedule.slot_start(job.slot),
             slot_end: self.schedule.slot_end(job.slot),
@@ -412,7 +414,9 @@ impl Publisher {
             max_attempts: self.config.max_attempts,
         };
         match (decide(&facts), newest) {
-            (PublishAction::Wait, _) | (PublishAction::Send, None) => Ok(PublishPollOutcome::WaitForL1),
+            (PublishAction::Wait, _) | (PublishAction::Send | PublishAction::CancelPlain, None) => {
+                Ok(PublishPollOutcome::WaitForL1)
+            }
             (PublishAction::SlotOver, _) => Err(PublishStepError::SlotOver),
             (PublishAction::Resolve, _) => {
                 let mined = self.resolve(publisher, &state).await?;
@@ -440,6 +444,20 @@ impl Publisher {
                 }
                 Ok(PublishPollOutcome::WaitForL1)
             }
+            (PublishAction::CancelPlain, Some(newest)) => {
+                match self.cancel_plain(job, head, newest.request.nonce, open).await {
+                    Err(error) if error.is_too_expensive() || error.needs_newer_rules() => {
+                        // The other transaction may leave the pools by itself, and another replica's pools may not have it.
+                        if facts.is_stalled() {
+                            self.resume(job, head, newest).await?;
+                        }
+                        self.note_failure(job.slot, LandingFailureKind::Refused);
+                        job.note_not_replaced(&error.to_string());
+                    }
+                    cancelled => cancelled?,
+                }
+                Ok(PublishPollOutcome::WaitForL1)
+            }
             (PublishAction::Send, Some(newest)) => {
                 self.resume(job, head, newest).await?;
                 Ok(PublishPollOutcome::WaitForL1)
@@ -451,7 +469,7 @@ impl Publisher {
     /// attempts spent the nonce.
     fn handle_mined(&self, job: &mut PublishJob, mined: Option<(RecordedAttempt, L1Receipt)>) -> PublishPollOutcome {
         let Some((attempt, receipt)) = mined else { return PublishPollOutcome::PollAgain };
-        if matches!(attempt.request.content, AttemptContent::Cancellation) {
+        if attempt.request.content.is_cancellation() {
             tracing::info!(nonce = attempt.request.nonce, l1_block = %receipt.block, "a cancellation was mined: the next attempt pays market fees");
             return PublishPollOutcome::PollAgain;
         }

@@ -27,7 +27,7 @@ fn pending(attempt: &RecordedAttempt, reports: &LandingReports) -> PendingTransa
         content: match request.content {
             AttemptContent::Calls(calls) if !calls.has_bundle => PendingContent::Votes,
             AttemptContent::Bundle { .. } | AttemptContent::Calls(_) => PendingContent::Checkpoint,
-            AttemptContent::Cancellation => PendingContent::Cancellation,
+            AttemptContent::Cancellation | AttemptContent::PlainCancellation => PendingContent::Cancellation,
         },
         hash: reports.transaction_hash(attempt),
         max_fee_per_gas_wei: request.fees.max_fee_per_gas,

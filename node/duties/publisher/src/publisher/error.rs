@@ -93,6 +93,11 @@ impl PublishStepError {
         matches!(self, Self::Fees(_) | Self::Send(SendError::InsufficientFunds(_)))
     }
 
+    /// Checks whether a plain cancellation was not recorded, because the cluster's rules are too old for it.
+    pub(super) const fn needs_newer_rules(&self) -> bool {
+        matches!(self, Self::Attempt(AttemptError::Refused(SendRefusal::Ledger(AttemptRefusal::PlainCancellationRules { .. }))))
+    }
+
     /// Checks whether the rollup contract rejects the checkpoint itself, as it would whichever replica sent it.
     pub(super) const fn is_rejection_by_rollup(&self) -> bool {
         matches!(self, Self::Simulation(SimulationError::Refused { .. }))

@@ -1,5 +1,6 @@
 //! Decides which answers of L1 and which missed slots count against this leader, and writes them to the [`SendRecord`].
 
+use ollin_consensus::AttemptContent;
 use ollin_l1::SendError;
 use ollin_protocol::units::Slot;
 use tokio::sync::watch;
@@ -19,23 +20,30 @@ pub(super) enum AttemptAge {
 
 /// The meaning of the endpoints' answer to an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SendVerdict {
+pub(super) enum SendVerdict {
     /// An endpoint has the transaction, or one that has spent its nonce.
     Taken,
-    /// The attempt's fees are out of date, which a new attempt cures.
+    /// The attempt's fees are out of date, or another transaction of the account is in its way. A new attempt cures that.
     Outbid,
     Refused,
 }
 
 impl SendVerdict {
-    fn of(error: Option<&SendError>, age: AttemptAge) -> Self {
+    /// Judges the answer to an attempt with `content`. `error` is `None` if an endpoint has accepted it.
+    pub(super) fn of(error: Option<&SendError>, age: AttemptAge, content: AttemptContent) -> Self {
+        let is_plain = content == AttemptContent::PlainCancellation;
         match error {
             None | Some(SendError::AlreadyKnown | SendError::NonceTooLow(_)) => Self::Taken,
-            Some(SendError::Underpriced(_)) if age == AttemptAge::Resumed => Self::Outbid,
+            Some(SendError::Underpriced(_)) if age == AttemptAge::Resumed || is_plain => Self::Outbid,
+            Some(SendError::OtherKindPending(_)) if age == AttemptAge::Resumed || !is_plain => Self::Outbid,
             // The balance was checked before the attempt was recorded. An endpoint that has not answered may have the
             // transaction, but a successor only sends the same one.
             Some(
-                SendError::Underpriced(_) | SendError::InsufficientFunds(_) | SendError::Rejected(_) | SendError::Unreachable(_),
+                SendError::Underpriced(_)
+                | SendError::OtherKindPending(_)
+                | SendError::InsufficientFunds(_)
+                | SendError::Rejected(_)
+                | SendError::Unreachable(_),
             ) => Self::Refused,
         }
     }
@@ -49,8 +57,7 @@ impl Publisher {
     }
 
     /// Records the endpoints' answer to an attempt. `error` is `None` if one of them has accepted it.
-    pub(super) fn note_answer(&self, job: &PublishJob, sent: SentAttempt, age: AttemptAge, error: Option<&SendError>) {
-        let verdict = SendVerdict::of(error, age);
+    pub(super) fn note_answer(&self, job: &PublishJob, sent: SentAttempt, verdict: SendVerdict, error: Option<&SendError>) {
         let refusal = error.filter(|_| verdict != SendVerdict::Taken).map(|error| EndpointRefusal {
             slot: job.slot,
             nonce: sent.nonce,
@@ -96,12 +103,24 @@ mod tests {
 
     #[test]
     fn only_an_answer_that_keeps_the_transaction_from_l1_is_a_refusal() {
-        let verdicts = |error: SendError| [New, Resumed].map(|age| SendVerdict::of(Some(&error), age));
+        let verdicts =
+            |error: SendError| [New, Resumed].map(|age| SendVerdict::of(Some(&error), age, AttemptContent::Cancellation));
         assert_eq!(verdicts(SendError::AlreadyKnown), [Taken, Taken]);
         assert_eq!(verdicts(SendError::NonceTooLow(String::new())), [Taken, Taken]);
         assert_eq!(verdicts(SendError::Underpriced(String::new())), [Refused, Outbid]);
+        assert_eq!(verdicts(SendError::OtherKindPending(String::new())), [Outbid, Outbid]);
         assert_eq!(verdicts(SendError::InsufficientFunds(String::new())), [Refused, Refused]);
         assert_eq!(verdicts(SendError::Rejected(String::new())), [Refused, Refused]);
         assert_eq!(verdicts(SendError::Unreachable(PoolExhausted { failures: Vec::new() })), [Refused, Refused]);
+    }
+
+    #[test]
+    fn an_endpoint_that_refuses_both_kinds_of_transaction_counts_against_the_leader() {
+        let verdict = |error: SendError| SendVerdict::of(Some(&error), New, AttemptContent::PlainCancellation);
+        assert_eq!(verdict(SendError::OtherKindPending(String::new())), Refused);
+        assert_eq!(verdict(SendError::Underpriced(String::new())), Outbid, "the other transaction pays more");
+        let resumed =
+            SendVerdict::of(Some(&SendError::OtherKindPending(String::new())), Resumed, AttemptContent::PlainCancellation);
+        assert_eq!(resumed, Outbid, "this replica's pool may hold an older attempt");
     }
 }

@@ -8,7 +8,7 @@ use alloy::consensus::BlobTransactionSidecar;
 use alloy::eips::eip4844::{Blob, Bytes48, DATA_GAS_PER_BLOB};
 use alloy::primitives::{B256, address};
 use ollin_archiver::Archiver;
-use ollin_consensus::{AttemptRequest, Binding, ConsensusConfig, Fees, ProposerCalls, certificates};
+use ollin_consensus::{AttemptContent, AttemptRequest, Binding, ConsensusConfig, Fees, ProposerCalls, certificates};
 use ollin_keystore::UnboundKeystore;
 use ollin_l1::{SendError, SimulationError};
 use ollin_protocol::attestations::CommitteeAttestations;
@@ -342,6 +342,27 @@ async fn an_attempt_that_all_endpoints_refuse_counts_against_the_leader_at_once(
     let bound = BoundBundleFixture::sent_to(&[&url]).await;
     assert_eq!(bound.failures(), [Some(LandingFailureKind::Refused); 2]);
     assert_eq!(bound.last_refusal().unwrap(), "refused: no blobs for /v3/...");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plain_transaction_in_the_pool_is_cancelled_once_all_members_know_how() {
+    let rich = MockAccount { balance: u64::MAX, ..FUNDED };
+    let mut bound = BoundBundleFixture::sent_to(&[&refusing_endpoint(rich, "address already reserved").await]).await;
+    assert_eq!(bound.failures()[0], None, "a cancellation may cure it");
+    let log = bound.publisher.log.clone();
+    let kinds = || log.publisher_state(NEXT).open.iter().map(|one| (one.request.content, one.holds_blobs)).collect::<Vec<_>>();
+    let bundle = (AttemptContent::Bundle { duty: duty(bound.job.slot) }, true);
+
+    let applied = *log.applied().borrow();
+    bound.step(rich).await.unwrap();
+    assert_eq!(bound.failures()[0], Some(LandingFailureKind::Refused), "another replica's pool may be free");
+    assert_eq!((kinds(), *log.applied().borrow()), (vec![bundle], applied), "the previous release could not decode the entry");
+
+    while !log.upgrade().await.unwrap().already {}
+    assert_eq!(bound.step(rich).await.unwrap(), PublishPollOutcome::WaitForL1);
+    assert_eq!(kinds(), [bundle, (AttemptContent::PlainCancellation, false)]);
+    assert_eq!(bound.publisher.record.borrow().accounts[&NEXT].last_sent.unwrap().number, 1);
+    assert_eq!(bound.failures()[0], None, "the pool has taken the cancellation");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
