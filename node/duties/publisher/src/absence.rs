@@ -106,6 +106,12 @@ impl SpenderQuery<'_> {
         Ok(EndpointNonceView { count, ours: self.by_nonce(&l1).await? })
     }
 
+    /// Checks whether an endpoint shows the transaction that spent the nonce, and that transaction is none of our attempts.
+    pub(crate) async fn shows_stranger(self, l1: &L1) -> bool {
+        let Ok(Some(spent)) = l1.spent_nonce(self.publisher, self.nonce).await else { return false };
+        origin::match_attempt(self.open, l1.contracts().multicall, &spent).is_none()
+    }
+
     /// Finds the attempt that spent the nonce by searching L1 for the transaction with that nonce, rather than for known hashes.
     /// This is needed only if an attempt's hash is unknown, because the attempt may no longer be signed again, or if
     /// signatures vary.

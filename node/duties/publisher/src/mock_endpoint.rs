@@ -36,6 +36,14 @@ pub(crate) async fn refusing_endpoint(view: MockAccount, message: &'static str) 
     json_rpc::serve(move |request| std::future::ready((200, answer(&request)))).await.origin().ascii_serialization()
 }
 
+/// Starts an endpoint that reports `view`, and whose blocks have the transaction `mined`.
+pub(crate) async fn endpoint_with_block(view: MockAccount, mined: Value) -> String {
+    let answer = move |request: &Value| {
+        if request["params"][1] == true { json!({"transactions": [mined]}) } else { result(view, request) }
+    };
+    json_rpc::serve_results(answer).await.origin().ascii_serialization()
+}
+
 /// Connects an L1 client to the mock endpoints at `urls`.
 pub(crate) async fn l1(urls: &[&String]) -> L1 {
     let config = L1ClientConfig {
@@ -69,7 +77,7 @@ fn result(view: MockAccount, request: &Value) -> Value {
         "eth_maxPriorityFeePerGas" | "eth_blobBaseFee" | "eth_chainId" => json!("0x1"),
         "eth_getBlockByNumber" => {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-            json!({"number": "0x5", "timestamp": format!("{:#x}", now.as_secs())})
+            json!({"number": "0x5", "hash": B256::ZERO, "timestamp": format!("{:#x}", now.as_secs())})
         }
         _ => json!(B256::from(U256::from(CONSTANT))),
     }

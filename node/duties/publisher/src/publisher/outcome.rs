@@ -13,6 +13,8 @@ use crate::finality::{NonceObservation, NonceStatus, follow, needs_receipt};
 /// The number of polls that may find a nonce spent, but no receipt for any of our attempts, before all L1 endpoints are asked who
 /// spent it. Several polls are allowed because an endpoint's receipts may lag behind its transaction count.
 const MAX_INCONCLUSIVE_POLLS: u32 = 30;
+/// The number of those polls that also search the blocks for the transaction. If it is not ours, no receipt is worth waiting for.
+const SEARCHING_POLLS: u32 = 6;
 /// The delay before a publishing step that made no progress is tried again. It limits the log entries and L1 requests that
 /// retries cause.
 pub(super) const POLL_BACKOFF: Duration = Duration::from_millis(500);
@@ -62,10 +64,12 @@ impl Publisher {
         if let Some((attempt, receipt)) = sought.by_nonce(&self.l1).await? {
             return self.mined(&attempt, receipt).await.map(Some);
         }
-        if self.note_poll(publisher, 1) < MAX_INCONCLUSIVE_POLLS {
+        let polls = self.note_poll(publisher, 1);
+        if polls >= MAX_INCONCLUSIVE_POLLS {
+            self.unresolved.insert(publisher, InconclusivePolls { count: 0, last: Instant::now() });
+        } else if polls > SEARCHING_POLLS || !sought.shows_stranger(&self.l1).await {
             return Err(PublishStepError::Unresolved { nonce });
         }
-        self.unresolved.insert(publisher, InconclusivePolls { count: 0, last: Instant::now() });
         let up_to = match sought.query_all(&self.l1).await {
             Ok(Spender::Ours(attempt, receipt)) => return self.mined(&attempt, receipt).await.map(Some),
             Err(disagreement) if self.is_disputed(publisher, nonce, &disagreement) => {

@@ -23,7 +23,7 @@ use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, ReplicaId};
 use tempfile::TempDir;
 
 use super::*;
-use crate::mock_endpoint::{EMPTY, MockAccount, PUBLISHER, endpoint, l1, refusing_endpoint};
+use crate::mock_endpoint::{EMPTY, MockAccount, PUBLISHER, endpoint, endpoint_with_block, l1, refusing_endpoint};
 
 const ATTESTER: Address = address!("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266");
 /// The well-known development keys of the attester, of an account without ether, and of a funded account.
@@ -363,6 +363,30 @@ async fn a_plain_transaction_in_the_pool_is_cancelled_once_all_members_know_how(
     assert_eq!(kinds(), [bundle, (AttemptContent::PlainCancellation, false)]);
     assert_eq!(bound.publisher.record.borrow().accounts[&NEXT].last_sent.unwrap().number, 1);
     assert_eq!(bound.failures()[0], None, "the pool has taken the cancellation");
+}
+
+/// Lets `mined` spend the nonce of a sent attempt, for which no endpoint has a receipt. Returns the next nonce after one step.
+async fn next_nonce_after(mined: serde_json::Value, second_endpoint: MockAccount) -> Option<u64> {
+    let mut bound = BoundBundleFixture::sent_to(&[&endpoint(FUNDED).await]).await;
+    let spent = endpoint_with_block(MockAccount { count: 1, ..FUNDED }, mined).await;
+    bound.publisher.l1 = l1(&[&spent, &endpoint(second_endpoint).await]).await;
+    let state = bound.publisher.log.publisher_state(NEXT);
+    drop(bound.publisher.resolve(NEXT, &state).await);
+    bound.publisher.log.publisher_state(NEXT).next_nonce
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_nonce_that_a_strange_transaction_has_spent_is_passed_at_once_if_all_endpoints_agree() {
+    let mined = |to: Address| {
+        serde_json::json!({
+            "hash": B256::ZERO, "from": NEXT, "nonce": "0x0", "to": to, "gas": format!("{GAS:#x}"),
+            "maxPriorityFeePerGas": "0x1", "maxFeePerGas": "0x3", "maxFeePerBlobGas": "0x2",
+        })
+    };
+    let spent = MockAccount { count: 1, ..FUNDED };
+    assert_eq!(next_nonce_after(mined(ATTESTER), spent).await, Some(1));
+    assert_eq!(next_nonce_after(mined(ATTESTER), FUNDED).await, Some(0), "one endpoint was believed");
+    assert_eq!(next_nonce_after(mined(ollin_protocol::multicall::MULTICALL3), spent).await, Some(0), "its receipt may be late");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
