@@ -29,6 +29,8 @@ pub const TRANSACTION_GAS_LIMIT: u64 = 16_777_216;
 const CHECK_BLOB_SLOT: u8 = 4;
 /// The error codes for an unsupported method, from the JSON-RPC specification and from EIP-1474.
 const METHOD_MISSING_CODES: [i64; 2] = [-32601, -32004];
+/// The error code of `eth_simulateV1` for a block that is not later than its parent.
+const TIMESTAMP_OUT_OF_ORDER: i64 = -38021;
 
 /// The RPC method with which a bundle was simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,6 +143,21 @@ impl L1 {
 
     /// Simulates a call of Multicall3, and returns its return data and its gas.
     async fn simulate_multicall(
+        &self,
+        from: Address,
+        multicall_data: &[u8],
+        timestamp: u64,
+    ) -> Result<(Bytes, SimulatedPropose), SimulationError> {
+        match self.simulate_after_head(from, multicall_data, timestamp).await {
+            // A block has arrived between the request for the head and the simulation.
+            Err(SimulationError::L1(L1Error::Rpc { code: TIMESTAMP_OUT_OF_ORDER, .. })) => {
+                self.simulate_after_head(from, multicall_data, timestamp).await
+            }
+            simulated => simulated,
+        }
+    }
+
+    async fn simulate_after_head(
         &self,
         from: Address,
         multicall_data: &[u8],
