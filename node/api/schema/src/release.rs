@@ -7,6 +7,8 @@ use semver::Version;
 use crate::{CommandRefused, RefusalCode};
 
 pub const PREVIOUS_RELEASE: Version = Version::new(0, 8, 0);
+/// The newest version of the rules that the previous release knows.
+pub const PREVIOUS_RULES: u16 = 6;
 
 /// Checks whether `version` is earlier than `other`. A text that is no version is not earlier than anything.
 pub fn is_earlier(version: &str, other: &str) -> bool {
@@ -29,9 +31,36 @@ pub fn require_supported(subject: impl Display, version: &str) -> Result<(), Com
     Err(CommandRefused::new(RefusalCode::OldRelease, message))
 }
 
+/// Refuses to install the release `version` if it is the previous one, and would halt under the `rules` that are in force.
+///
+/// # Errors
+/// The refusal `rules`.
+pub fn require_rules(version: &str, rules: u16) -> Result<(), CommandRefused> {
+    let series = |version: Version| (version.major, version.minor);
+    if rules <= PREVIOUS_RULES || Version::parse(version).ok().map(series) != Some(series(PREVIOUS_RELEASE)) {
+        return Ok(());
+    }
+    let message = format!(
+        "cluster.toml names release {version}, which knows the rules only up to version {PREVIOUS_RULES}. Version {rules} is in \
+         force, so the cluster cannot go back: set `release` to {} or later",
+        env!("CARGO_PKG_VERSION")
+    );
+    Err(CommandRefused::new(RefusalCode::Rules, message))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn going_back_is_refused_once_the_rules_are_raised() {
+        for (version, rules) in [("0.8.0", 7), ("0.8.0", 8), ("0.8.3", 8)] {
+            assert_eq!(require_rules(version, rules).unwrap_err().code, RefusalCode::Rules);
+        }
+        for (version, rules) in [("0.8.0", 6), ("0.8.0", 1), (env!("CARGO_PKG_VERSION"), 8), ("1.8.0", 8), ("unknown", 8)] {
+            assert!(require_rules(version, rules).is_ok(), "{version} under version {rules}");
+        }
+    }
 
     #[test]
     fn only_a_version_before_the_previous_release_is_refused() {

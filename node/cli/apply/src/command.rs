@@ -14,7 +14,7 @@ use ollin_hosts::record::new_run_id;
 use ollin_hosts::release::LocalRelease;
 use ollin_hosts::session::{FolderSession, confirm, invalid_folder};
 use ollin_hosts::stage::{ApplyScope, moved_back};
-use ollin_schema::release::{PREVIOUS_RELEASE, require_supported};
+use ollin_schema::release::{PREVIOUS_RELEASE, require_rules, require_supported};
 use ollin_schema::view::{Outage, OutageCause};
 use ollin_schema::{CommandRefused, RefusalCode};
 
@@ -200,6 +200,7 @@ impl ApplyRun<'_> {
                 );
                 CommandRefused { message, ..refusal }
             })?;
+            self.session.observed.cluster.iter().try_for_each(|cluster| require_rules(version, cluster.rules))?;
         }
         if release.is_none() && self.session.folder.description().release.is_some() {
             let image = self.session.folder.description().image();

@@ -358,6 +358,7 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
             .collect(),
         drained_nodes: nodes.drained.iter().cloned().collect(),
         nodes_exit_without_companion: nodes.family.is_some_and(Family::exits_on_closed_connection),
+        rules: status.rules.version,
         can_raise_rules: status
             .members
             .iter()

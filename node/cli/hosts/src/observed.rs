@@ -153,6 +153,8 @@ pub struct ObservedCluster {
     pub drained_nodes: BTreeSet<String>,
     /// True for nodes of 4.x, which crash when their companion restarts.
     pub nodes_exit_without_companion: bool,
+    /// The version of the rules that is in force.
+    pub rules: u16,
     pub can_raise_rules: bool,
 }
 

@@ -62,6 +62,11 @@ mod tests {
     }
 
     #[test]
+    fn the_commands_and_the_log_agree_on_the_rules_of_the_previous_release() {
+        assert_eq!(ollin_schema::release::PREVIOUS_RULES, RulesVersion::ASSUMED.get());
+    }
+
+    #[test]
     fn a_member_from_before_the_previous_release_is_named() {
         assert!(old_member(&member(Some("0.7.0"))).unwrap().message.starts_with("replica 2 has release 0.7.0"));
         assert_eq!([Some("0.8.0"), None].map(|version| old_member(&member(version))), [None, None]);

@@ -70,6 +70,7 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
     }
     let before = site.restart_nodes().await?;
     let version = site.folder.run("ollin status --json").await?.json["version"].take();
+    let earlier_package = site.package.clone();
     upgrade_desk(site).await?;
     site.folder.set("release", &site.package)?;
     let refusal = require_supported("", version.as_str().context("the status has no version")?).err();
@@ -96,6 +97,10 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
     release::ensure_everywhere(site).await?;
     site.wait_for_signatures(&delegated).await?;
     site.folder.doctor().await?;
+    site.folder.set("release", &earlier_package)?;
+    let code = site.folder.try_run("ollin cluster apply --yes --json").await?.json["error"]["code"].take();
+    ensure!(code == "rules" || code == "old_release", "under the newest rules, going back ends with the code {code}");
+    site.folder.set("release", &site.package)?;
     site.ensure_working().await
 }
 

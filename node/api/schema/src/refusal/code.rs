@@ -97,7 +97,7 @@ refusal_codes! {
         /// A witness replica cannot perform this command, lead, or be the survivor of a recovery. A replica that has not reached L1
         /// since its start gives this code too.
         Witness = "witness": Refused, Never;
-        /// The command needs newer rules. Run `ollin cluster upgrade --all` first.
+        /// The command needs newer rules, so run `ollin cluster upgrade --all` first. For `apply`, the release is too old for the rules.
         Rules = "rules": Refused, Never;
         /// A replica or a companion [is too old](upgrading.md#from-an-earlier-release) to work with this release.
         OldRelease = "old_release": Refused, Never;
