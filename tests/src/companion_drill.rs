@@ -124,6 +124,7 @@ async fn inject_faults(hosts: &mut FaultInjector<'_>, faults: &[CompanionDrillFa
         println!("  {}/{} {:.1} s  {fault} of replica {victim}", number + 1, faults.len(), began.elapsed().as_secs_f64());
         rounds.push(CompanionDrillRound { fault, began, ended: Instant::now() });
     }
+    hosts.cluster.wait_until_all_fit().await.context("after the last round")?;
     Ok(rounds)
 }
 

@@ -12,7 +12,7 @@ use super::TestCluster;
 use crate::clock::now_ms;
 use crate::replica::ReplicaProcess;
 use crate::test_chain::STEP_TIMEOUT;
-use crate::wait::{WaitTimeout, until};
+use crate::wait::{WaitTimeout, until, until_ok};
 
 /// The age up to which a report on a replica's fitness is current. The replicas exchange one every second.
 const MAX_REPORT_AGE_MS: u64 = 1_500;
@@ -114,6 +114,18 @@ impl TestCluster {
         };
         let what = format!("a rating of replica {id} as {least:?} or better");
         until(what, STEP_TIMEOUT, look).await.map_err(|fault| self.with_log_tails(fault))
+    }
+
+    /// Waits until the leader's status rates every replica as fit, itself included. The error has the ratings with their reasons.
+    pub async fn wait_until_all_fit(&self) -> Result<()> {
+        until_ok("a rating of all replicas as fit", async || {
+            let leader = self.active_except(None).await.context("no replica leads")?;
+            let reports = self.replica(leader).status().await.context("the leader has no status")?.leadership.replicas;
+            let is_fit = |id| reports.iter().any(|report| report.id.get() == id && report.class == Some(FitnessName::Fit));
+            ensure!(self.ids().into_iter().all(is_fit), "replica {leader} reports {}", serde_json::to_string(&reports)?);
+            Ok(())
+        })
+        .await
     }
 
     /// Waits until each replica's status shows the rules that every member supports, which `ollin cluster upgrade` needs. All

@@ -277,10 +277,11 @@ impl DrillCluster {
     }
 }
 
-/// Checks the cluster after the last round. All replicas must catch up, and a further slot must be completed.
+/// Checks the cluster after the last round. All replicas must catch up and be fit to lead, and a further slot must be completed.
 async fn check_final_recovery(stage: &mut DrillContext<'_>) -> Result<()> {
     stage.wait_until_healthy().await.context("a replica does not come back")?;
-    stage.wait_for_completed_slot().await
+    stage.wait_for_completed_slot().await?;
+    stage.world.wait_until_all_fit().await
 }
 
 fn failed_report(request: DrillRequest, reason: &str) -> DrillReport {
