@@ -29,6 +29,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     world.set_env("ETHEREUM_HOSTS", gate.url());
     // Outside the chain 31337, the default is a whole slot of this rollup.
     world.set_env("SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "1");
+    // A slot must have room for a failover and a replacement.
+    world.set_env("L1_TX_MONITOR_STALL_TIME_MS", "2000");
     world.create_cluster().await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
 

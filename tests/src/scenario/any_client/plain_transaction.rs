@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::report::ScenarioOutcome;
 use crate::scenario::leader_kill::wait_between_slots;
 use crate::test_chain::STEP_TIMEOUT;
-use crate::wait::until;
+use crate::wait::{until, until_ok};
 use crate::world::World;
 
 /// The gas limit of the plain transaction, and of those that keep it out of the blocks. It is close to the limit of EIP-7825.
@@ -46,11 +46,10 @@ async fn at_the_nonce(world: &World, outcome: &mut ScenarioOutcome) -> Result<()
 /// Sends a plain transaction that no block can take before the publisher has used one more nonce. Then it spends the next one.
 async fn behind_a_gap(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let (slot, _) = send_plain(world, 1).await?;
-    let last = slot + 3;
-    let is_landed = world.wait_for_slot_result(last).await?.is_some();
-    let count = world.chain().landed().await?.range(slot..=last).count();
-    outcome.figure("slots that landed after a plain transaction behind a gap", format!("{count} of 4"));
-    outcome.check(format!("slot {last}, the fourth after a plain transaction behind a gap, is on L1"), is_landed);
+    for slot in slot..=slot + 1 {
+        let is_landed = world.wait_for_slot_result(slot).await?.is_some();
+        outcome.check(format!("slot {slot} lands after a plain transaction behind a gap"), is_landed);
+    }
     Ok(())
 }
 
@@ -58,17 +57,21 @@ async fn behind_a_gap(world: &World, outcome: &mut ScenarioOutcome) -> Result<()
 /// transaction's hash.
 async fn send_plain(world: &World, gap: u64) -> Result<(u64, B256)> {
     let publisher = &world.l1_info().publisher_keys[0];
-    wait_between_slots(world).await?;
-    let slot = world.clock().slot_now() + 1;
     let tip_wei = GWEI / 100;
-    let transaction = TxEip1559 {
-        nonce: transaction_count(world, publisher.address).await? + gap,
-        max_fee_per_gas: 2 * u128::from(world.chain().base_fee_wei().await?) + tip_wei,
-        max_priority_fee_per_gas: tip_wei,
-        to: publisher.address.into(),
-        ..TxEip1559::default()
-    };
-    Ok((slot, send(world, publisher, transaction).await?))
+    // A pool refuses the transaction until it has noticed that the last checkpoint is mined.
+    until_ok("a plain transaction in the pool", async || {
+        wait_between_slots(world).await?;
+        let slot = world.clock().slot_now() + 1;
+        let transaction = TxEip1559 {
+            nonce: transaction_count(world, publisher.address).await? + gap,
+            max_fee_per_gas: 2 * u128::from(world.chain().base_fee_wei().await?) + tip_wei,
+            max_priority_fee_per_gas: tip_wei,
+            to: publisher.address.into(),
+            ..TxEip1559::default()
+        };
+        Ok((slot, send(world, publisher, transaction).await?))
+    })
+    .await
 }
 
 /// Keeps transactions of another account in the pool, which outbid the plain one and leave too little gas for it in each block. A

@@ -37,6 +37,8 @@ pub(super) async fn run(world: &mut World, gate: &SendGate, outcome: &mut Scenar
 /// Pauses the leader before it sends an attempt, and resumes it when its successor has replaced that attempt. Returns the slot, and
 /// the transactions that have reached the client in it.
 async fn pause_leader_until_replaced(world: &mut World, gate: &SendGate) -> Result<(u64, Vec<Delivery>)> {
+    // After a lost slot, the leader gives way first.
+    world.wait_for_next_checkpoint(4).await?;
     world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let (stale, slot) = world.hold_first_at(Failpoint::AttemptRecorded, STEP_TIMEOUT).await?;
     let earlier = gate.deliveries().len();
