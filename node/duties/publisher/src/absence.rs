@@ -106,10 +106,13 @@ impl SpenderQuery<'_> {
         Ok(EndpointNonceView { count, ours: self.by_nonce(&l1).await? })
     }
 
-    /// Checks whether an endpoint shows the transaction that spent the nonce, and that transaction is none of our attempts.
+    /// Checks whether the endpoints agree that the transaction which spent the nonce is none of our attempts. Each must show it.
     pub(crate) async fn shows_stranger(self, l1: &L1) -> bool {
-        let Ok(Some(spent)) = l1.spent_nonce(self.publisher, self.nonce).await else { return false };
-        origin::match_attempt(self.open, l1.contracts().multicall, &spent).is_none()
+        let is_stranger = |one: L1| async move {
+            let spent = one.spent_nonce(self.publisher, self.nonce).await?;
+            Ok(spent.is_some_and(|spent| origin::match_attempt(self.open, one.contracts().multicall, &spent).is_none()))
+        };
+        agree(&l1.query_each_endpoint(is_stranger).await, |is_stranger| *is_stranger).is_ok()
     }
 
     /// Finds the attempt that spent the nonce by searching L1 for the transaction with that nonce, rather than for known hashes.

@@ -365,11 +365,12 @@ async fn a_plain_transaction_in_the_pool_is_cancelled_once_all_members_know_how(
     assert_eq!(bound.failures()[0], None, "the pool has taken the cancellation");
 }
 
-/// Lets `mined` spend the nonce of a sent attempt, for which no endpoint has a receipt. Returns the next nonce after one step.
-async fn next_nonce_after(mined: serde_json::Value, second_endpoint: MockAccount) -> Option<u64> {
+/// Lets two endpoints each show a transaction that has spent the nonce of a sent attempt, and no receipt. Returns the next nonce
+/// after one step.
+async fn next_nonce_after([first, second]: [serde_json::Value; 2]) -> Option<u64> {
     let mut bound = BoundBundleFixture::sent_to(&[&endpoint(FUNDED).await]).await;
-    let spent = endpoint_with_block(MockAccount { count: 1, ..FUNDED }, mined).await;
-    bound.publisher.l1 = l1(&[&spent, &endpoint(second_endpoint).await]).await;
+    let spent = MockAccount { count: 1, ..FUNDED };
+    bound.publisher.l1 = l1(&[&endpoint_with_block(spent, first).await, &endpoint_with_block(spent, second).await]).await;
     let state = bound.publisher.log.publisher_state(NEXT);
     drop(bound.publisher.resolve(NEXT, &state).await);
     bound.publisher.log.publisher_state(NEXT).next_nonce
@@ -383,10 +384,10 @@ async fn a_nonce_that_a_strange_transaction_has_spent_is_passed_at_once_if_all_e
             "maxPriorityFeePerGas": "0x1", "maxFeePerGas": "0x3", "maxFeePerBlobGas": "0x2",
         })
     };
-    let spent = MockAccount { count: 1, ..FUNDED };
-    assert_eq!(next_nonce_after(mined(ATTESTER), spent).await, Some(1));
-    assert_eq!(next_nonce_after(mined(ATTESTER), FUNDED).await, Some(0), "one endpoint was believed");
-    assert_eq!(next_nonce_after(mined(ollin_protocol::multicall::MULTICALL3), spent).await, Some(0), "its receipt may be late");
+    let (strange, ours) = (ATTESTER, ollin_protocol::multicall::MULTICALL3);
+    assert_eq!(next_nonce_after([strange, strange].map(mined)).await, Some(1));
+    assert_eq!(next_nonce_after([strange, ours].map(mined)).await, Some(0), "one endpoint was believed");
+    assert_eq!(next_nonce_after([ours, ours].map(mined)).await, Some(0), "its receipt may be late");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
