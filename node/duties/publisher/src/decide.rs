@@ -116,7 +116,8 @@ impl PublishFacts<'_> {
     /// Returns the attempt that gets past a transaction of the other kind in L1's pools, or `None` if none is needed or allowed.
     fn action_against_other_kind(&self, newest: &RecordedAttempt) -> Option<PublishAction> {
         let needs_cancellation = match (is_plain(newest), self.is_other_kind_pending) {
-            (true, true) => return self.may_record_bundle().then_some(PublishAction::Record),
+            // The blob transaction in the pool may be an older attempt, which gets its time to be mined.
+            (true, true) => return (self.is_stalled() && self.may_record_bundle()).then_some(PublishAction::Record),
             // No bundle can replace a plain cancellation, so one that stays unmined must pay more.
             (true, false) => self.is_stalled(),
             (false, is_pending) => is_pending,
@@ -289,12 +290,14 @@ mod tests {
     }
 
     #[test]
-    fn an_attempt_that_the_pool_refuses_for_its_kind_is_followed_at_once_by_the_other_kind() {
+    fn an_attempt_that_the_pool_refuses_for_its_kind_is_followed_by_the_other_kind() {
         let mut with_blob = attempt(8, 1);
         with_blob.request.content = AttemptContent::Cancellation;
         assert_eq!(decide(&refused(&[attempt(9, 0)])), PublishAction::CancelPlain);
         assert_eq!(decide(&refused(&[attempt(8, 0), with_blob])), PublishAction::CancelPlain);
-        assert_eq!(decide(&refused(&[attempt(9, 0), plain(9, 1)])), PublishAction::Record);
+        let both = [attempt(9, 0), plain(9, 1)];
+        assert_eq!(decide(&refused(&both)), PublishAction::Wait);
+        assert_eq!(decide(&PublishFacts { sent_at: Some(997), ..refused(&both) }), PublishAction::Record);
         let votes = [votes_alone(9)];
         assert_eq!(
             decide(&PublishFacts { has_bundle: false, ..refused(&votes) }),

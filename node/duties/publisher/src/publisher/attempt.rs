@@ -9,7 +9,7 @@ use super::landing::{AttemptAge, SendVerdict};
 use super::pricing::{Pricing, add_votes};
 use super::{PublishStepError, Publisher};
 use crate::decide::waits_since;
-use crate::fees::L1GasPrices;
+use crate::fees::{FeeCaps, L1GasPrices};
 use crate::job::PublishJob;
 use crate::report::PublishMissCause;
 use crate::send_record::{LandingFailureKind, SentAttempt};
@@ -73,8 +73,8 @@ impl Publisher {
         open: &[RecordedAttempt],
     ) -> Result<(), PublishStepError> {
         self.keystore.check_publisher(job.publisher)?;
-        // The attempt before may be a cancellation with a blob, which has used up its own doubled caps.
-        let caps = self.config.caps.for_cancellation().for_cancellation();
+        // The attempt before may be a cancellation with a blob, which has used up its own doubled caps. No blob fee is paid.
+        let caps = FeeCaps { max_blob_fee_wei: u128::MAX, ..self.config.caps.for_cancellation().for_cancellation() };
         let request =
             self.pricing(job, nonce, open).await?.request(job, AttemptContent::PlainCancellation, CANCELLATION_GAS, &caps)?;
         self.record_and_send(job, head, request).await?;
