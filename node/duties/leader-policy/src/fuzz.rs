@@ -20,7 +20,7 @@ fn leader_policy_messages_keep_their_encoding_and_fuzzed_reports_cause_no_panic(
         ..HealthReport::default()
     });
     // The last two bytes are the oldest and the newest supported version of the rules.
-    assert_eq!(report, [1, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 7][..]);
+    assert_eq!(report, [1, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 8][..]);
     let ask = REQUEST_SERVICE.encode(&LeaderChangeRequest::Transfer { to: Some(ReplicaId::new(2)) });
     assert_eq!(ask, [1, 0, 1, 2][..]);
     let refusal = REQUEST_SERVICE.encode(&refuse(RefusalCode::Unfit, "no".to_owned()));
