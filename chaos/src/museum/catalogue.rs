@@ -134,6 +134,9 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "primitives::rules::upgrade::tests::a_refused_rules_upgrade_lists_the_outdated_or_unresponsive_members", "Raise"),
         Test(Consensus, "log::tests::upgrade::the_rules_version_is_raised_only_when_every_member_supports_it", "Ok(Upgraded"),
     ] },
+    Exhibit { fault: Switch(Fault::PlainCancellationTooEarly), rule: "R13", place: "consensus/src/state/attempt.rs", catchers: &[
+        Test(Publisher, "publisher::tests::a_plain_transaction_in_the_pool_is_cancelled_once_all_members_know_how", "could not decode the entry"),
+    ] },
     Exhibit { fault: Switch(Fault::SnapshotOfOtherHistory), rule: "R2", place: "consensus/src/store/machine.rs", catchers: &[
         Test(Consensus, "store::tests::a_snapshot_survives_reopening_and_installing_a_diverged_one_halts_the_replica", "install_snapshot(&meta, other"),
     ] },
@@ -505,6 +508,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::OneEndpointBelieved), rule: "R21", place: "node/duties/publisher/src/absence.rs", catchers: &[
         Test(Publisher, "absence::tests::a_nonce_counts_as_spent_by_an_unknown_transaction_only_if_no_endpoint_disagrees", "one endpoint was believed"),
         Test(Publisher, "absence::tests::a_mined_attempt_counts_as_reorged_out_only_if_no_endpoint_disagrees", "one endpoint was believed"),
+        Test(Publisher, "publisher::tests::a_nonce_that_a_strange_transaction_has_spent_is_passed_at_once_if_all_endpoints_agree", "one endpoint was believed"),
     ] },
     Exhibit { fault: Switch(Fault::OutcomeTakenAsFinal), rule: "R22", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
         Test(Consensus, "state::attempt::tests::a_reorg_reopens_a_mined_nonce", "ledger.open_attempt(PUBLISHER, 0, 0).is_some()"),

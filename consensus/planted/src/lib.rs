@@ -68,6 +68,8 @@ faults! {
     UnknownVersionApplied = "unknown-version-applied",
     /// the rules version is raised as soon as the leader supports it, without checking the other members
     UpgradeOfSome = "upgrade-of-some",
+    /// a plain cancellation is recorded under rules that do not have it, although a member may be unable to decode it
+    PlainCancellationTooEarly = "plain-cancellation-too-early",
     /// a replica installs a snapshot whose hash chain contradicts the replica's log
     SnapshotOfOtherHistory = "snapshot-of-other-history",
     /// stored values are read without verifying their checksums

@@ -17,6 +17,7 @@ mod tests;
 
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Duty, DutyKind};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
@@ -131,7 +132,9 @@ impl AttemptRequest {
     pub(crate) fn check_rules(&self, version: RulesVersion) -> Result<(), AttemptRefusal> {
         match self.content {
             AttemptContent::Calls(_) if version < RulesVersion::VOTES => Err(AttemptRefusal::Rules { version }),
-            AttemptContent::PlainCancellation if version < RulesVersion::PLAIN_CANCELLATION => {
+            AttemptContent::PlainCancellation
+                if version < RulesVersion::PLAIN_CANCELLATION && !planted(Fault::PlainCancellationTooEarly) =>
+            {
                 Err(AttemptRefusal::PlainCancellationRules { version })
             }
             AttemptContent::Bundle { .. }
