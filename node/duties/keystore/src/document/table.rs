@@ -9,7 +9,7 @@ use ollin_console::secret;
 
 use super::{Account, Accounts, KeystoreFolder, Prover, REFERENCED_FOLDER, SignerField};
 use crate::fault::{FieldLocation, KeystoreError};
-use crate::file::inspect;
+use crate::file::{LoadDiagnostics, inspect};
 
 #[derive(Clone, Default)]
 pub struct KeystoreTable {
@@ -58,6 +58,7 @@ pub(super) struct AccountReader<'a> {
     folder: &'a KeystoreFolder,
     /// The results so far, by the account's JSON. Every entry may name the same mnemonic, which is slow to derive.
     known: BTreeMap<String, Vec<TableAccount>>,
+    reading: LoadDiagnostics,
 }
 
 impl KeystoreFolder {
@@ -174,8 +175,8 @@ impl TableAccount {
 }
 
 impl<'a> AccountReader<'a> {
-    pub(super) const fn new(folder: &'a KeystoreFolder) -> Self {
-        Self { folder, known: BTreeMap::new() }
+    pub(super) fn new(folder: &'a KeystoreFolder) -> Self {
+        Self { folder, known: BTreeMap::new(), reading: LoadDiagnostics::default() }
     }
 
     /// Returns every key of `accounts`, in their order. `signer` is the default remote signer.
@@ -189,7 +190,8 @@ impl<'a> AccountReader<'a> {
         for account in accounts.iter().flat_map(|account| self.folder.referenced.split_directory(&account.with_signer(signer))) {
             let json = serde_json::json!(account).to_string();
             if !self.known.contains_key(&json) {
-                self.known.insert(json.clone(), self.open(place, &account)?);
+                let opened = self.open(place, &account)?;
+                self.known.insert(json.clone(), opened);
             }
             keys.extend_from_slice(&self.known[&json]);
         }
@@ -207,12 +209,12 @@ impl<'a> AccountReader<'a> {
         self.all(place, &Vec::from_iter(present.cloned()), signer)
     }
 
-    fn open(&self, place: &FieldLocation, account: &Account) -> Result<Vec<TableAccount>, KeystoreError> {
+    fn open(&mut self, place: &FieldLocation, account: &Account) -> Result<Vec<TableAccount>, KeystoreError> {
         let address = match account {
             Account::Address(address) | Account::Remote { address, .. } => *address,
             Account::Encrypted { path, password } => self.address_in_file(&place.key("path"), path, password.as_deref())?,
             Account::PrivateKey(_) | Account::Mnemonic(_) => {
-                let keys = inspect::derive_keys(place, &serde_json::json!(account).to_string())?;
+                let keys = inspect::derive_keys(place, &serde_json::json!(account).to_string(), &mut self.reading)?;
                 return Ok(keys
                     .iter()
                     .map(|key| TableAccount { first_of_range: keys[0].address(), ..TableAccount::of_key(key) })

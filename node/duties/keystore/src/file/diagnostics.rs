@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use nix::unistd::{Group, Uid, User};
 
 use super::client_certificate::OpenedCertificates;
+use super::mnemonic::PhraseRoots;
 use super::{BareAddresses, FileStamps, KeyCache, KeystorePurpose, KeystoreWarning, KeystoreWarningCode};
 use crate::fault::{FieldLocation, KeystoreError, KeystoreFault};
 
@@ -34,6 +35,7 @@ pub(crate) struct LoadDiagnostics {
     pub(super) notes: Vec<KeystoreWarning>,
     pub(crate) stamps: FileStamps,
     pub(crate) cache: KeyCache,
+    pub(super) phrase_roots: PhraseRoots,
 }
 
 /// The occasion on which keystore files are read.

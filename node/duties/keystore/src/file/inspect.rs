@@ -39,11 +39,15 @@ pub(crate) fn check_keystores(files: &BTreeMap<PathBuf, &[u8]>) -> Result<Vec<Pa
     Ok(keystores.iter().map(|(place, _)| place.path().to_owned()).collect())
 }
 
-/// Returns the keys in the JSON text of a private key or a mnemonic, in their order.
-pub(crate) fn derive_keys(place: &FieldLocation, account: &str) -> Result<Vec<Key>, KeystoreError> {
-    let mut reading = LoadDiagnostics::default();
-    let accounts = account::read_all(place, &Json::parse(account).unwrap_or(Json::Null), AccountRole::Other, &mut reading);
-    let opened = accounts.into_iter().flat_map(|account| account.resolve(&mut reading));
+/// Returns the keys in the JSON text of a private key or a mnemonic, in their order. Calls that share a `reading` stretch each
+/// phrase once.
+pub(crate) fn derive_keys(
+    place: &FieldLocation,
+    account: &str,
+    reading: &mut LoadDiagnostics,
+) -> Result<Vec<Key>, KeystoreError> {
+    let accounts = account::read_all(place, &Json::parse(account).unwrap_or(Json::Null), AccountRole::Other, reading);
+    let opened = accounts.into_iter().flat_map(|account| account.resolve(reading));
     let keys = opened.filter_map(|account| match account.signer {
         Signer::Deterministic(key) => Some(key),
         Signer::Remote(_) | Signer::InModule(_) => None,

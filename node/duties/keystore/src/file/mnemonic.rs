@@ -2,8 +2,11 @@
 //! accountCount}`.
 
 use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::fmt;
 
 use alloy::signers::local::{MnemonicBuilder, MnemonicKey};
+use alloy_primitives::{B256, keccak256};
 use zeroize::Zeroizing;
 
 use super::diagnostics::LoadDiagnostics;
@@ -17,6 +20,29 @@ use crate::key::Key;
 const INDEX_MAX: u32 = 0x7fff_ffff;
 /// The maximum number of keys derived from one mnemonic entry.
 const KEYS_MAX: u32 = 10_000;
+/// The bit that marks a BIP-32 index as hardened.
+const HARDENED: u32 = 1 << 31;
+
+/// The keys at `m/44'/60'` that one reading has derived, by the hash of their phrase. A phrase is slow to stretch, and every entry
+/// of a keystore may name the same one.
+#[derive(Default)]
+pub(super) struct PhraseRoots(BTreeMap<B256, Option<MnemonicKey>>);
+
+impl PhraseRoots {
+    /// Returns the key at `m/44'/60'/account'/0`, or `None` if `phrase` is invalid.
+    fn parent_key(&mut self, phrase: &str, account: u32) -> Option<MnemonicKey> {
+        // Discard the library's errors, because they may quote a word of the secret phrase.
+        let derive = || MnemonicBuilder::english().phrase(phrase).derivation_path("m/44'/60'").ok()?.build_key().ok();
+        let root = self.0.entry(keccak256(phrase)).or_insert_with(derive).as_ref()?;
+        root.child(HARDENED | account).ok()?.child(0).ok()
+    }
+}
+
+impl fmt::Debug for PhraseRoots {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PhraseRoots({} phrases)", self.0.len())
+    }
+}
 
 /// A BIP-39 phrase, with the ranges of account and address indices to derive keys for.
 pub(super) struct MnemonicAccount {
@@ -69,8 +95,8 @@ impl MnemonicAccount {
     pub(super) fn keys(&self, place: &FieldLocation, reading: &mut LoadDiagnostics) -> Vec<Key> {
         let mut keys = Vec::new();
         for account in self.account_index..self.account_index.saturating_add(self.account_count) {
-            // The phrase is slow to hash, so that is done at most once for all of an account's keys.
-            let parent = LazyCell::new(|| self.parent_key(account));
+            // A reload finds most keys in the cache, and then needs no parent.
+            let parent = LazyCell::new(|| reading.phrase_roots.parent_key(&self.phrase, account));
             for address in self.address_index..self.address_index.saturating_add(self.address_count) {
                 let path = format!("m/44'/60'/{account}'/0/{address}");
                 let derive = || Key::from_bytes(&Zeroizing::new(parent.as_ref()?.child(address).ok()?.signer().to_bytes().0));
@@ -89,12 +115,6 @@ impl MnemonicAccount {
         keys
     }
 
-    fn parent_key(&self, account: u32) -> Option<MnemonicKey> {
-        // Discard the library's errors, because they may quote a word of the secret phrase.
-        let builder = MnemonicBuilder::english().phrase(self.phrase.as_str());
-        builder.derivation_path(format!("m/44'/60'/{account}'/0")).ok()?.build_key().ok()
-    }
-
     /// Returns the advice for a phrase from which no key can be derived.
     fn remedy(&self) -> String {
         let has_other_spacing = self.phrase.split(' ').any(|word| word.is_empty() || word.contains(char::is_whitespace));
@@ -104,5 +124,35 @@ impl MnemonicAccount {
             None if self.phrase.contains(char::is_uppercase) => "write its words in lower case".to_owned(),
             None => "check the number and the spelling of its words".to_owned(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::file::inspect::derive_keys;
+
+    const PHRASES: [&str; 2] = [
+        "test test test test test test test test test test test junk",
+        "legal winner thank year wave sausage worth useful legal winner thank yellow",
+    ];
+
+    #[test]
+    fn entries_that_share_a_phrase_share_its_root_and_get_the_keys_of_their_whole_paths() {
+        let mut reading = LoadDiagnostics::default();
+        for (account, address) in [(0, 0), (0, 7), (3, 0), (INDEX_MAX - 1, INDEX_MAX - 1)] {
+            for phrase in PHRASES {
+                let entry = json!({ "mnemonic": phrase, "accountIndex": account, "addressIndex": address }).to_string();
+                let keys = derive_keys(&FieldLocation::file(Path::new("a.json")), &entry, &mut reading).unwrap();
+                let path = format!("m/44'/60'/{account}'/0/{address}");
+                let expected = MnemonicBuilder::english().phrase(phrase).derivation_path(&path).unwrap().build().unwrap();
+                assert_eq!(Vec::from_iter(keys.iter().map(Key::address)), [expected.address()], "{path}");
+            }
+        }
+        assert_eq!(format!("{:?}", reading.phrase_roots), "PhraseRoots(2 phrases)");
     }
 }
