@@ -95,15 +95,18 @@ impl Balances {
         native.map(|address| publishers::describe(log, landing, address, self.unused_counts.get(&address).copied())).collect()
     }
 
-    /// Adds the balances, a warning for each native publisher that needs ether, and advice for those of official nodes.
+    /// Adds the balances, one warning for the native publishers that need ether, and advice for those of official nodes.
     pub(crate) fn add_to(&self, status: &mut ClusterStatus) {
-        let is_official = |address: &Address| self.official.iter().any(|publisher| publisher.address == *address);
-        for (&address, &balance_wei) in &self.native {
-            status.publishers.push(PublisherBalance { address, balance_wei });
-            if balance_wei < LOW_BALANCE_WEI && !is_official(&address) {
-                let message = format!("publisher {address} holds {balance_wei} wei, less than 0.1 ether: send it ether");
-                status.warnings.push(StatusWarning { code: WarningCode::PublisherBalance, message });
+        let native = self.native.iter().map(|(&address, &balance_wei)| PublisherBalance { address, balance_wei });
+        status.publishers.extend(native.clone());
+        let official = BTreeSet::from_iter(self.official.iter().map(|publisher| publisher.address));
+        let poor = Vec::from_iter(native.filter(|one| one.balance_wei < LOW_BALANCE_WEI && !official.contains(&one.address)));
+        if let Some(PublisherBalance { address, balance_wei }) = poor.iter().min_by_key(|publisher| publisher.balance_wei) {
+            let mut message = format!("publisher {address} holds {balance_wei} wei, less than 0.1 ether: send it ether");
+            if poor.len() > 1 {
+                message += &format!(". `ollin doctor` lists all {} such publishers", poor.len());
             }
+            status.warnings.push(StatusWarning { code: WarningCode::PublisherBalance, message });
         }
         // The richest is listed too, because an alert fires if no publisher can pay.
         let (poorest, rest) = self.official.split_at(self.official.len().min(MAX_LISTED - 1));
@@ -131,5 +134,15 @@ mod tests {
         Balances { official: (0..1_500).map(publisher).collect(), ..Balances::default() }.add_to(&mut status);
         assert_eq!(status.publishers, Vec::from_iter((0..15).chain([1_499]).map(publisher)));
         assert!(status.warnings.is_empty() && status.advice[0].message.contains("100 publishers"));
+    }
+
+    #[test]
+    fn many_poor_native_publishers_cause_one_warning_that_names_the_poorest() {
+        let balance = |number: u8| (Address::repeat_byte(number), u128::from(200 - number) * LOW_BALANCE_WEI / 100);
+        let mut status = ClusterStatus::default();
+        Balances { native: (1..=200).map(balance).collect(), ..Balances::default() }.add_to(&mut status);
+        let [warning] = &status.warnings[..] else { panic!("{} warnings", status.warnings.len()) };
+        assert!(warning.message.starts_with(&format!("publisher {} holds 0 wei", Address::repeat_byte(200))), "{warning:?}");
+        assert!(warning.message.contains("all 100 such") && status.publishers.len() == 200, "{warning:?}");
     }
 }
