@@ -1,4 +1,4 @@
-//! Checks the script's input and output, and runs its delivery on a node's folder.
+//! Checks the script's input and output, and runs its deliveries on a host's folder.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -34,8 +34,9 @@ fn a_file_is_written_before_those_that_refer_to_it_and_removed_after_them() {
     assert!(input.lines().filter_map(|line| line.split(':').nth(2)).eq(written.into_iter().chain(removed)), "{input}");
 }
 
-/// Runs the script for a node in `folder`, and returns its report if it succeeds. It is killed when it has used up `renames`.
+/// Runs the script in `folder`, and returns its report if it succeeds. It is killed when it has used up `renames`.
 fn run_script(folder: &Path, action: HostAction<'_>, input: &str, renames: usize) -> Option<HostReport> {
+    let role = if matches!(action, HostAction::DeliverToReplica) { "replica" } else { "node" };
     let prelude = format!(
         r#"sync() {{ :; }}; docker() {{ :; }}; docker-compose() {{ :; }}; counter=$PWD/renames; : > "$counter"
         mv() {{ echo >> "$counter"; [ "$(wc -l < "$counter")" -le {renames} ] || kill -KILL $$ $BASHPID; command mv "$@"; }}
@@ -43,16 +44,10 @@ fn run_script(folder: &Path, action: HostAction<'_>, input: &str, renames: usize
     );
     fs::write(folder.join("input"), input).unwrap();
     let mut bash = Command::new("bash");
-    // Only root may write to /run.
-    bash.args([
-        "-c",
-        &(prelude + &SCRIPT.replace("/run/ollin-", "$folder/ollin-")),
-        "apply-host",
-        "node",
-        "compose",
-        ".",
-        "image",
-    ]);
+    // Only root may write to /run and to its home, or give files away.
+    let script = SCRIPT.replace("/run/ollin-", "$folder/ollin-").replace("~root/", "");
+    let script = script.replace("sequencer owner=10001:10001", "sequencer owner=$UID");
+    bash.args(["-c", &(prelude + &script), "apply-host", role, "compose", ".", "image"]);
     bash.args(action.words()).current_dir(folder).stdin(fs::File::open(folder.join("input")).unwrap());
     let output = bash.output().unwrap();
     assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -101,6 +96,34 @@ fn a_node_finds_either_all_old_keystores_or_only_the_new_one_wherever_a_delivery
         };
         assert!((2..20).find(is_finished_with).unwrap() > 5);
     }
+}
+
+#[test]
+fn a_replica_gets_many_key_files_without_a_command_for_each_and_keeps_the_replaced_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    let (keys, elsewhere) = (folder.path().join("keys"), folder.path().join("elsewhere"));
+    for directory in [&keys, &elsewhere] {
+        fs::create_dir(directory).unwrap();
+    }
+    for old in ["0.json", "gone.json"] {
+        fs::write(keys.join(old), "old").unwrap();
+    }
+    std::os::unix::fs::symlink(&elsewhere, keys.join(".incoming")).unwrap();
+    let odd_names = ["-a $(b).json", ".hidden.json", "encrypted/a.json"].map(str::to_owned);
+    let names = Vec::from_iter((0..100).map(|number| format!("{number}.json")).chain(odd_names));
+    let mut changes = FileChanges::from_iter(names.iter().map(|name| (format!("keys/{name}"), Some(name.clone().into_bytes()))));
+    changes.insert("keys/gone.json".to_owned(), None);
+    let records = Files::from(["record-during", "record-after"].map(|name| (name.to_owned(), Vec::new())));
+
+    // The two renames are those of the records.
+    run_script(folder.path(), HostAction::DeliverToReplica, &encode(&changes, &records), 2).unwrap();
+    for name in &names {
+        let (contents, mode, _) = state_of(&keys, &[name]).remove(0).unwrap();
+        assert_eq!((&contents[..], mode & 0o777), (name.as_bytes(), 0o600));
+    }
+    let count = |directory: &Path| fs::read_dir(directory).unwrap().count();
+    assert_eq!([count(&keys), count(&keys.join("encrypted")), count(&elsewhere)], [names.len(), 1, 0], "nothing else is left");
+    assert_eq!(count(&folder.path().join(".ollin-replica/replaced/keys")), 2);
 }
 
 #[test]
