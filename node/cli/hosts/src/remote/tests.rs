@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Component, Path};
-use std::process::Command;
+use std::process::{Command, Output};
 
 use ollin_folder::source::sha256;
 use ollin_fuzz::Fuzz;
@@ -36,9 +36,15 @@ fn a_file_is_written_before_those_that_refer_to_it_and_removed_after_them() {
 
 /// Runs the script in `folder`, and returns its report if it succeeds. It is killed when it has used up `renames`.
 fn run_script(folder: &Path, action: HostAction<'_>, input: &str, renames: usize) -> Option<HostReport> {
+    let output = script_output(folder, action, input, renames);
+    assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
+    output.status.success().then(|| HostReport::parse(&output.stdout).unwrap())
+}
+
+fn script_output(folder: &Path, action: HostAction<'_>, input: &str, renames: usize) -> Output {
     let role = if matches!(action, HostAction::DeliverToReplica) { "replica" } else { "node" };
     let prelude = format!(
-        r#"sync() {{ :; }}; docker() {{ :; }}; docker-compose() {{ :; }}; counter=$PWD/renames; : > "$counter"
+        r#"sync() {{ :; }}; docker() {{ :; }}; docker-compose() {{ :; }}; counter=$PWD/renames; : > "$counter"; PATH=$PWD/bin:$PATH
         mv() {{ echo >> "$counter"; [ "$(wc -l < "$counter")" -le {renames} ] || kill -KILL $$ $BASHPID; command mv "$@"; }}
         "#
     );
@@ -49,9 +55,7 @@ fn run_script(folder: &Path, action: HostAction<'_>, input: &str, renames: usize
     let script = script.replace("sequencer owner=10001:10001", "sequencer owner=$UID");
     bash.args(["-c", &(prelude + &script), "apply-host", role, "compose", ".", "image"]);
     bash.args(action.words()).current_dir(folder).stdin(fs::File::open(folder.join("input")).unwrap());
-    let output = bash.output().unwrap();
-    assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
-    output.status.success().then(|| HostReport::parse(&output.stdout).unwrap())
+    bash.output().unwrap()
 }
 
 /// Returns the entries of all files that a node would load from `keys`.
@@ -98,32 +102,56 @@ fn a_node_finds_either_all_old_keystores_or_only_the_new_one_wherever_a_delivery
     }
 }
 
+/// Returns the input that delivers these files of a replica's folder `keys`, each with its name as its contents.
+fn key_delivery(names: &[String], removed: &[&str]) -> String {
+    let mut changes = FileChanges::from_iter(names.iter().map(|name| (format!("keys/{name}"), Some(name.clone().into_bytes()))));
+    changes.extend(removed.iter().map(|name| (format!("keys/{name}"), None)));
+    encode(&changes, &["record-during", "record-after"].map(|name| (name.to_owned(), Vec::new())).into())
+}
+
+fn entry_count(directory: &Path) -> usize {
+    fs::read_dir(directory).unwrap().count()
+}
+
 #[test]
-fn a_replica_gets_many_key_files_without_a_command_for_each_and_keeps_the_replaced_ones() {
-    let folder = tempfile::tempdir().unwrap();
-    let (keys, elsewhere) = (folder.path().join("keys"), folder.path().join("elsewhere"));
-    for directory in [&keys, &elsewhere] {
-        fs::create_dir(directory).unwrap();
+fn a_replica_gets_its_key_files_together_and_the_encrypted_ones_first_and_keeps_the_replaced_ones() {
+    let temporary = tempfile::tempdir().unwrap();
+    let (folder, keys) = (temporary.path(), temporary.path().join("keys"));
+    for directory in ["keys/.incoming", "bin"] {
+        fs::create_dir_all(folder.join(directory)).unwrap();
     }
-    for old in ["0.json", "gone.json"] {
+    for old in ["0.json", "gone.json", ".incoming/left.json"] {
         fs::write(keys.join(old), "old").unwrap();
     }
-    std::os::unix::fs::symlink(&elsewhere, keys.join(".incoming")).unwrap();
+    let logging_mv = "#!/bin/bash\n[ \"$1\" != -t ] || basename \"${PWD%/*}\" >> \"$0.log\"\nPATH=${PATH#*:} exec mv \"$@\"\n";
+    fs::write(folder.join("bin/script"), logging_mv).unwrap();
+    // A program that this process has written could still be open in another test's child, and then would not start.
+    assert!(Command::new("install").args(["bin/script", "bin/mv"]).current_dir(folder).status().unwrap().success());
     let odd_names = ["-a $(b).json", ".hidden.json", "encrypted/a.json"].map(str::to_owned);
     let names = Vec::from_iter((0..100).map(|number| format!("{number}.json")).chain(odd_names));
-    let mut changes = FileChanges::from_iter(names.iter().map(|name| (format!("keys/{name}"), Some(name.clone().into_bytes()))));
-    changes.insert("keys/gone.json".to_owned(), None);
-    let records = Files::from(["record-during", "record-after"].map(|name| (name.to_owned(), Vec::new())));
 
-    // The two renames are those of the records.
-    run_script(folder.path(), HostAction::DeliverToReplica, &encode(&changes, &records), 2).unwrap();
+    run_script(folder, HostAction::DeliverToReplica, &key_delivery(&names, &["gone.json"]), 2).unwrap();
+    assert_eq!(fs::read_to_string(folder.join("bin/mv.log")).unwrap(), "encrypted\nkeys\n");
     for name in &names {
         let (contents, mode, _) = state_of(&keys, &[name]).remove(0).unwrap();
         assert_eq!((&contents[..], mode & 0o777), (name.as_bytes(), 0o600));
     }
-    let count = |directory: &Path| fs::read_dir(directory).unwrap().count();
-    assert_eq!([count(&keys), count(&keys.join("encrypted")), count(&elsewhere)], [names.len(), 1, 0], "nothing else is left");
-    assert_eq!(count(&folder.path().join(".ollin-replica/replaced/keys")), 2);
+    assert_eq!([entry_count(&keys), entry_count(&keys.join("encrypted"))], [names.len(), 1], "nothing else is left");
+    assert_eq!(entry_count(&folder.join(".ollin-replica/replaced/keys")), 2);
+}
+
+#[test]
+fn a_link_in_a_replicas_keys_leads_no_key_file_elsewhere() {
+    for (link, is_refused) in [("encrypted", true), (".incoming", false)] {
+        let folder = tempfile::tempdir().unwrap();
+        let [keys, elsewhere] = ["keys", "elsewhere"].map(|name| folder.path().join(name));
+        [&keys, &elsewhere].into_iter().for_each(|directory| fs::create_dir(directory).unwrap());
+        std::os::unix::fs::symlink(&elsewhere, keys.join(link)).unwrap();
+        let input = key_delivery(&["a.json", "encrypted/a.json"].map(str::to_owned), &[]);
+        let output = script_output(folder.path(), HostAction::DeliverToReplica, &input, 2);
+        assert_eq!(String::from_utf8_lossy(&output.stderr).contains("encrypted is a link"), is_refused);
+        assert_eq!((output.status.success(), entry_count(&elsewhere)), (!is_refused, 0));
+    }
 }
 
 #[test]
