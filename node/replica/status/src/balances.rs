@@ -36,7 +36,9 @@ pub(crate) async fn watch_native(chain: Option<ChainHandles>, log: SigningLog, b
     let Some(ChainHandles { l1, archiver: Some(_), keystore, .. }) = chain else { return std::future::pending().await };
     let l1 = l1.wait().await;
     loop {
-        for publisher in keystore.publishers() {
+        let publishers = BTreeSet::from_iter(keystore.publishers());
+        balances.send_modify(|balances| balances.native.retain(|address, _| publishers.contains(address)));
+        for publisher in publishers {
             let Ok(balance) = l1.balance(publisher).await else { continue };
             let balance_wei = balance.saturating_to();
             balances.send_modify(|balances| {
