@@ -109,6 +109,13 @@ fn key_delivery(names: &[String], removed: &[&str]) -> String {
     encode(&changes, &["record-during", "record-after"].map(|name| (name.to_owned(), Vec::new())).into())
 }
 
+/// Lets each `mv` that the script starts in `folder` run `command` first.
+fn wrap_mv(folder: &Path, command: &str) {
+    fs::write(folder.join("script"), format!("#!/bin/bash\n{command}\nPATH=${{PATH#*:}} exec mv \"$@\"\n")).unwrap();
+    // A program that this process has written could still be open in another test's child, and then would not start.
+    assert!(Command::new("install").args(["-D", "script", "bin/mv"]).current_dir(folder).status().unwrap().success());
+}
+
 fn entry_count(directory: &Path) -> usize {
     fs::read_dir(directory).unwrap().count()
 }
@@ -117,16 +124,11 @@ fn entry_count(directory: &Path) -> usize {
 fn a_replica_gets_its_key_files_together_and_the_encrypted_ones_first_and_keeps_the_replaced_ones() {
     let temporary = tempfile::tempdir().unwrap();
     let (folder, keys) = (temporary.path(), temporary.path().join("keys"));
-    for directory in ["keys/.incoming", "bin"] {
-        fs::create_dir_all(folder.join(directory)).unwrap();
-    }
+    fs::create_dir_all(keys.join(".incoming")).unwrap();
     for old in ["0.json", "gone.json", ".incoming/left.json"] {
         fs::write(keys.join(old), "old").unwrap();
     }
-    let logging_mv = "#!/bin/bash\n[ \"$1\" != -t ] || basename \"${PWD%/*}\" >> \"$0.log\"\nPATH=${PATH#*:} exec mv \"$@\"\n";
-    fs::write(folder.join("bin/script"), logging_mv).unwrap();
-    // A program that this process has written could still be open in another test's child, and then would not start.
-    assert!(Command::new("install").args(["bin/script", "bin/mv"]).current_dir(folder).status().unwrap().success());
+    wrap_mv(folder, r#"[ "$1" != -t ] || basename "${PWD%/*}" >> "$0.log""#);
     let odd_names = ["-a $(b).json", ".hidden.json", "encrypted/a.json"].map(str::to_owned);
     let names = Vec::from_iter((0..100).map(|number| format!("{number}.json")).chain(odd_names));
 
@@ -151,6 +153,47 @@ fn a_link_in_a_replicas_keys_leads_no_key_file_elsewhere() {
         let output = script_output(folder.path(), HostAction::DeliverToReplica, &input, 2);
         assert_eq!(String::from_utf8_lossy(&output.stderr).contains("encrypted is a link"), is_refused);
         assert_eq!((output.status.success(), entry_count(&elsewhere)), (!is_refused, 0));
+    }
+}
+
+#[test]
+fn a_link_in_a_replicas_keys_leads_to_no_removal_elsewhere() {
+    for (written, removed) in [(&[][..], &["encrypted/a.json"][..]), (&["b.json".to_owned()], &[]), (&[], &["b.json"])] {
+        let folder = tempfile::tempdir().unwrap();
+        let [keys, elsewhere] = ["keys", "elsewhere"].map(|name| folder.path().join(name));
+        [&keys, &elsewhere].into_iter().for_each(|directory| fs::create_dir(directory).unwrap());
+        let name = if removed == ["encrypted/a.json"] { "a.json" } else { ".incoming" };
+        fs::write(elsewhere.join(name), "another program's").unwrap();
+        std::os::unix::fs::symlink(&elsewhere, keys.join("encrypted")).unwrap();
+        let output = script_output(folder.path(), HostAction::DeliverToReplica, &key_delivery(written, removed), 2);
+        assert!(String::from_utf8_lossy(&output.stderr).contains("encrypted is a link"), "{output:?}");
+        assert_eq!((output.status.success(), entry_count(&elsewhere)), (false, 1));
+        assert!(!folder.path().join(".ollin-replica/replaced").exists(), "a copy of the other file was kept");
+    }
+}
+
+#[test]
+fn a_delivery_to_a_replica_that_ends_half_way_leaves_whole_files_and_the_next_one_finishes_it() {
+    let names = ["a.json", "encrypted/a.json"].map(str::to_owned);
+    let input = key_delivery(&names, &["encrypted/gone.json"]);
+    for (last_folder, new_files) in [("encrypted", 0), ("keys", 1)] {
+        let temporary = tempfile::tempdir().unwrap();
+        let (folder, keys) = (temporary.path(), temporary.path().join("keys"));
+        fs::create_dir_all(keys.join("encrypted")).unwrap();
+        for old in ["a.json", "encrypted/a.json", "encrypted/gone.json"] {
+            fs::write(keys.join(old), "old").unwrap();
+        }
+        wrap_mv(folder, &format!("[[ $PWD != */{last_folder}/.incoming ]] || exit 1"));
+
+        assert!(run_script(folder, HostAction::DeliverToReplica, &input, 2).is_none());
+        let contents = names.each_ref().map(|name| fs::read_to_string(keys.join(name)).unwrap());
+        assert_eq!(contents, ["old", ["old", "encrypted/a.json"][new_files]]);
+        assert!(keys.join("encrypted/gone.json").exists(), "the old keystore may refer to it");
+
+        fs::remove_file(folder.join("bin/mv")).unwrap();
+        run_script(folder, HostAction::DeliverToReplica, &input, 2).unwrap();
+        assert_eq!(names.each_ref().map(|name| fs::read_to_string(keys.join(name)).unwrap()), names);
+        assert_eq!([entry_count(&keys), entry_count(&keys.join("encrypted"))], [2, 1], "nothing else is left");
     }
 }
 
