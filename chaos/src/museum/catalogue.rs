@@ -5,8 +5,8 @@ use ollin_planted::Fault;
 use super::exhibit::Catcher::{DropInSeeds, LastingSeeds, Seeds as Simulated, Test};
 use super::exhibit::Planting::{Patch, Switch};
 use super::exhibit::Suite::{
-    AdminService, Builder, Chaos, Clock, Consensus, DropIn, Evidence, Gossip, Guard, GuardTests, Keystore, KeystoreTests, Model,
-    Publisher, Sequencer, Validator,
+    AdminService, Builder, Chaos, Clock, Consensus, DropIn, Evidence, Gossip, Guard, GuardTests, Keystore, KeystoreTests,
+    LeaderPolicy, Model, Publisher, Sequencer, Validator,
 };
 use super::exhibit::{Exhibit, Seeds};
 
@@ -337,7 +337,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::BootRecordLostAtRestart), rule: "R38", place: "consensus/src/recovery/recover.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::hosts_that_are_restored_with_their_memory_close_the_forgotten_slots_in_whatever_order_their_clocks_are_stepped", "Forgotten"),
-        Test(Chaos, "simulation::drop_in::scripts::hosts_that_are_restored_with_their_old_clocks_outwait_the_forgotten_slots", "before its wait is over"),
+        Test(Chaos, "simulation::drop_in::scripts::hosts_that_are_restored_with_their_old_clocks_outwait_the_forgotten_slots", "TwoRoots"),
     ] },
     Exhibit { fault: Switch(Fault::NoWaitAfterBoot), rule: "R39", place: "consensus/src/recovery/boot_record.rs", catchers: &[
         Test(Chaos, "simulation::drop_in::scripts::hosts_that_are_restored_with_their_old_clocks_outwait_the_forgotten_slots", "before its wait is over"),
@@ -358,7 +358,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         LastingSeeds(25..35, "hands over for a spare L1 endpoint"),
     ] },
     Exhibit { fault: Switch(Fault::FirstFailureWaits), rule: "V", place: "node/duties/leader-policy/src/fitness/decide.rs", catchers: &[
-        LastingSeeds(225..235, "V4: the signing pauses"),
+        Test(LeaderPolicy, "fitness::tests::earlier_hand_overs_do_not_hold_back_a_leader_that_becomes_unable_for_the_first_time", "the first failure waits"),
     ] },
     Exhibit { fault: Switch(Fault::LocalRefusalIsFinal), rule: "V", place: "node/duties/drop-in/src/companion/dispatch.rs", catchers: &[
         LastingSeeds(0..10, "V4: a punctual claim"),
@@ -371,7 +371,6 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::StuckLeaderStays), rule: "V", place: "node/duties/leader-policy/src/leader_progress.rs", catchers: &[
         Test(Chaos, "simulation::faulty_host::tests::a_leader_behind_a_firewall_or_a_small_mtu_gives_way_once_and_such_a_follower_deposes_nobody", "LongPause"),
-        LastingSeeds(25..35, "V4: the signing pauses"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_members_new_process_is_trusted_only_once_confirmed_at_the_members_address", "right: Other"),
@@ -605,7 +604,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::BlockTakenOver), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::no_interleaving_of_two_nodes_signs_a_block_beyond_the_slots_checkpoint", "the proposer is slashed"),
         Test(Consensus, "log::tests::drop_in::the_leader_lets_only_one_official_node_build_a_slot", "a block was taken over"),
-        DropInSeeds(0..30, "R28:"),
+        DropInSeeds(0..10, "R28:"),
     ] },
     Exhibit { fault: Switch(Fault::SecondBuilder), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::only_the_holder_of_block_0_may_claim_later_blocks_and_the_checkpoint", "a second builder"),

@@ -59,6 +59,7 @@ pub(crate) enum Suite {
     Gossip,
     Validator,
     AdminService,
+    LeaderPolicy,
 }
 
 /// The range `0..end` of simulation seeds.
@@ -160,6 +161,7 @@ impl Suite {
             Self::Gossip => ("lib", "ollin_gossip"),
             Self::Validator => ("lib", "ollin_validator"),
             Self::AdminService => ("lib", "ollin_admin_service"),
+            Self::LeaderPolicy => ("lib", "ollin_leader_policy"),
         }
     }
 }
