@@ -5,6 +5,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Component, Path};
 use std::process::{Command, Output};
 
+use ollin_client::ReplicaHealth;
+use ollin_folder::ClusterUse;
 use ollin_folder::source::sha256;
 use ollin_fuzz::Fuzz;
 
@@ -42,7 +44,7 @@ fn run_script(folder: &Path, action: HostAction<'_>, input: &str, renames: usize
 }
 
 fn script_output(folder: &Path, action: HostAction<'_>, input: &str, renames: usize) -> Output {
-    let role = if matches!(action, HostAction::DeliverToReplica) { "replica" } else { "node" };
+    let role = if matches!(action, HostAction::DeliverToReplica | HostAction::Restart { .. }) { "replica" } else { "node" };
     let prelude = format!(
         r#"sync() {{ :; }}; docker() {{ :; }}; docker-compose() {{ :; }}; counter=$PWD/renames; : > "$counter"; PATH=$PWD/bin:$PATH
         mv() {{ echo >> "$counter"; [ "$(wc -l < "$counter")" -le {renames} ] || kill -KILL $$ $BASHPID; command mv "$@"; }}
@@ -157,18 +159,25 @@ fn a_link_in_a_replicas_keys_leads_no_key_file_elsewhere() {
 }
 
 #[test]
-fn a_link_in_a_replicas_keys_leads_to_no_removal_elsewhere() {
-    for (written, removed) in [(&[][..], &["encrypted/a.json"][..]), (&["b.json".to_owned()], &[]), (&[], &["b.json"])] {
+fn a_link_in_a_replicas_keys_leads_to_no_removal_or_copy_of_another_file() {
+    let restart = HostAction::Restart { health_before: ReplicaHealth::Serving, usage: ClusterUse::Signing };
+    for (action, input, name) in [
+        (HostAction::DeliverToReplica, key_delivery(&[], &["encrypted/a.json"]), "a.json"),
+        (HostAction::DeliverToReplica, key_delivery(&["b.json".to_owned()], &[]), ".incoming"),
+        (restart, key_delivery(&["encrypted/a.json".to_owned()], &[]), "a.json"),
+        (restart, key_delivery(&[], &["b.json", "encrypted/a.json"]), "a.json"),
+    ] {
         let folder = tempfile::tempdir().unwrap();
         let [keys, elsewhere] = ["keys", "elsewhere"].map(|name| folder.path().join(name));
         [&keys, &elsewhere].into_iter().for_each(|directory| fs::create_dir(directory).unwrap());
-        let name = if removed == ["encrypted/a.json"] { "a.json" } else { ".incoming" };
         fs::write(elsewhere.join(name), "another program's").unwrap();
         std::os::unix::fs::symlink(&elsewhere, keys.join("encrypted")).unwrap();
-        let output = script_output(folder.path(), HostAction::DeliverToReplica, &key_delivery(written, removed), 2);
+        let output = script_output(folder.path(), action, &input, 2);
         assert!(String::from_utf8_lossy(&output.stderr).contains("encrypted is a link"), "{output:?}");
         assert_eq!((output.status.success(), entry_count(&elsewhere)), (false, 1));
-        assert!(!folder.path().join(".ollin-replica/replaced").exists(), "a copy of the other file was kept");
+        for copies in ["replaced", "previous"] {
+            assert!(!folder.path().join(".ollin-replica").join(copies).exists(), "the other file was copied to {copies}");
+        }
     }
 }
 
@@ -176,7 +185,7 @@ fn a_link_in_a_replicas_keys_leads_to_no_removal_elsewhere() {
 fn a_delivery_to_a_replica_that_ends_half_way_leaves_whole_files_and_the_next_one_finishes_it() {
     let names = ["a.json", "encrypted/a.json"].map(str::to_owned);
     let input = key_delivery(&names, &["encrypted/gone.json"]);
-    for (last_folder, new_files) in [("encrypted", 0), ("keys", 1)] {
+    for (last_folder, expected) in [("encrypted", ["old", "old"]), ("keys", ["old", "encrypted/a.json"])] {
         let temporary = tempfile::tempdir().unwrap();
         let (folder, keys) = (temporary.path(), temporary.path().join("keys"));
         fs::create_dir_all(keys.join("encrypted")).unwrap();
@@ -187,7 +196,7 @@ fn a_delivery_to_a_replica_that_ends_half_way_leaves_whole_files_and_the_next_on
 
         assert!(run_script(folder, HostAction::DeliverToReplica, &input, 2).is_none());
         let contents = names.each_ref().map(|name| fs::read_to_string(keys.join(name)).unwrap());
-        assert_eq!(contents, ["old", ["old", "encrypted/a.json"][new_files]]);
+        assert_eq!(contents, expected);
         assert!(keys.join("encrypted/gone.json").exists(), "the old keystore may refer to it");
 
         fs::remove_file(folder.join("bin/mv")).unwrap();
