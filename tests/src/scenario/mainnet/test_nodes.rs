@@ -1,14 +1,14 @@
 //! The pair of test nodes of version 5 or 6. The winner of a slot publishes a checkpoint, in a transaction that the cluster signs.
 //!
 //! The contract on the development L1 is that of 4.1.2, which cannot check the signatures of these versions. So the checkpoint
-//! carries a signature that the test makes itself, and only once the node has got its own from the cluster. The replicas
-//! take that signature for another signer's, which on a rollup of these versions is only a warning.
+//! carries a signature that the test makes itself, and only once the node has got its own from the cluster. The node claims
+//! that signature's root first, because the replicas would otherwise see another signer and stop the key's proposals.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
 use alloy::primitives::{B256, Bytes, U256, keccak256};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use futures::StreamExt;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
@@ -16,6 +16,7 @@ use ollin_dev_l1::DevAccount;
 use ollin_protocol::blob::BlobCommitment;
 use ollin_protocol::multicall::{BundledCall, MULTICALL3, encode_aggregate3};
 use ollin_protocol::official::Family;
+use ollin_protocol::propose::RawProposeCall;
 use serde_json::{Value, json};
 
 use super::{FIRST_KEYS, NODES, NodePair};
@@ -23,6 +24,7 @@ use crate::clock::sleep_until_ms;
 use crate::drop_in::statement::Schema;
 use crate::drop_in::{
     CompanionProcess, NodeSettings, Pace, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TransactionPool,
+    new_lock_token,
 };
 use crate::rpc::{Rpc, quantity};
 use crate::scenario::hostile_checkpoints::proposal::{CorruptedField, HostileProposal, ProposalRoute};
@@ -128,6 +130,7 @@ impl<'a> TestPair<'a> {
         let proposal =
             HostileProposal { word: CorruptedField::FeeRecipient(B256::ZERO), route: ProposalRoute::Direct, further_key: None };
         let calldata = proposal.calldata(&self.site.l1, slot, proposer.private_key, BlobCommitment::ZERO_BLOB).await?;
+        self.claim_root(index, slot, proposer, *RawProposeCall::decode(&calldata)?.attestation_root().get()).await?;
         let call = BundledCall { target: self.site.rollup.address, allow_failure: true, calldata };
         let publisher = self.site.l1_info().publisher_keys[index].address;
         let nonce: U256 = self.l1.call("eth_getTransactionCount", json!([publisher, "pending"])).await?;
@@ -137,6 +140,17 @@ impl<'a> TestPair<'a> {
         }]);
         let signed = self.nodes[index].settings.client()?.call("eth_signTransaction", request).await?;
         self.l1.call::<Value>("eth_sendRawTransaction", json!([signed])).await.map(drop)
+    }
+
+    /// Claims `root` as the slot's slashing vote, which is the one duty that the routine leaves free. The replicas take a
+    /// root for their own under whichever duty it is claimed. They list the vote as not signed.
+    async fn claim_root(&self, index: usize, slot: u64, proposer: &DevAccount, root: B256) -> Result<()> {
+        let mut client = self.nodes[index].settings.client()?;
+        let columns = client.columns(&TestDuty::new(proposer, slot, TestDutyKind::SlashingVote), &new_lock_token());
+        let with_root = |(name, value)| if name == "message_hash" { root.to_string() } else { value };
+        let rows = client.query(&client.schema.insert(), &Vec::from_iter(columns.into_iter().map(with_root))).await?.rows;
+        ensure!(rows.iter().any(|row| row["is_new"] == "t"), "the claim of the checkpoint's root is refused: {rows:?}");
+        Ok(())
     }
 }
 
