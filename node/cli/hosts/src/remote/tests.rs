@@ -111,11 +111,17 @@ fn key_delivery(names: &[String], removed: &[&str]) -> String {
     encode(&changes, &["record-during", "record-after"].map(|name| (name.to_owned(), Vec::new())).into())
 }
 
+/// Lets the script in `folder` find a program `name` that runs these commands.
+fn install_program(folder: &Path, name: &str, commands: &str) {
+    fs::write(folder.join("script"), format!("#!/bin/bash\n{commands}\n")).unwrap();
+    // A program that this process has written could still be open in another test's child, and then would not start.
+    let mut install = Command::new("install");
+    assert!(install.args(["-D", "script", &format!("bin/{name}")]).current_dir(folder).status().unwrap().success());
+}
+
 /// Lets each `mv` that the script starts in `folder` run `command` first.
 fn wrap_mv(folder: &Path, command: &str) {
-    fs::write(folder.join("script"), format!("#!/bin/bash\n{command}\nPATH=${{PATH#*:}} exec mv \"$@\"\n")).unwrap();
-    // A program that this process has written could still be open in another test's child, and then would not start.
-    assert!(Command::new("install").args(["-D", "script", "bin/mv"]).current_dir(folder).status().unwrap().success());
+    install_program(folder, "mv", &format!(r#"{command}; PATH=${{PATH#*:}} exec mv "$@""#));
 }
 
 fn entry_count(directory: &Path) -> usize {
@@ -170,15 +176,40 @@ fn a_link_in_a_replicas_keys_leads_to_no_removal_or_copy_of_another_file() {
         let folder = tempfile::tempdir().unwrap();
         let [keys, elsewhere] = ["keys", "elsewhere"].map(|name| folder.path().join(name));
         [&keys, &elsewhere].into_iter().for_each(|directory| fs::create_dir(directory).unwrap());
+        fs::create_dir(folder.path().join("cluster")).unwrap();
         fs::write(elsewhere.join(name), "another program's").unwrap();
         std::os::unix::fs::symlink(&elsewhere, keys.join("encrypted")).unwrap();
         let output = script_output(folder.path(), action, &input, 2);
         assert!(String::from_utf8_lossy(&output.stderr).contains("encrypted is a link"), "{output:?}");
         assert_eq!((output.status.success(), entry_count(&elsewhere)), (false, 1));
-        for copies in ["replaced", "previous"] {
+        for copies in ["replaced", "previous/files"] {
             assert!(!folder.path().join(".ollin-replica").join(copies).exists(), "the other file was copied to {copies}");
         }
     }
+}
+
+#[test]
+fn a_restart_follows_a_linked_keystore_only_with_the_rights_of_the_replicas_user() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    for directory in ["keys", "cluster"] {
+        fs::create_dir(folder.join(directory)).unwrap();
+    }
+    for (name, text, mode) in [("keys/a.json", "own", 0o600), ("secret", "another program's", 0o000)] {
+        fs::write(folder.join(name), text).unwrap();
+        fs::set_permissions(folder.join(name), PermissionsExt::from_mode(mode)).unwrap();
+    }
+    std::os::unix::fs::symlink("../secret", folder.join("keys/b.json")).unwrap();
+    // The replica's user is the test's own here. If that is root, who may read every file, another user takes its place.
+    let as_other_user = r#"[ $UID = 0 ] || exec "${@:6}"; PATH=${PATH#*:} exec setpriv --reuid 10001 "${@:3}""#;
+    install_program(folder, "setpriv", as_other_user);
+
+    let restart = HostAction::Restart { health_before: ReplicaHealth::Serving, usage: ClusterUse::Signing };
+    let output = script_output(folder, restart, &key_delivery(&[], &["a.json", "b.json"]), 2);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("b.json: Permission denied"), "{output:?}");
+    let copy = |name| fs::read_to_string(folder.join(".ollin-replica/previous/files/keys").join(name)).unwrap();
+    assert_eq!(["a.json", "b.json"].map(copy), ["own", ""]);
+    assert!(folder.join("keys/a.json").exists() && !folder.join(".ollin-replica/pending").exists());
 }
 
 #[test]
