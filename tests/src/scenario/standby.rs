@@ -51,15 +51,21 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     Ok(outcome)
 }
 
+/// Plays only slots whose building has not begun yet. On a busy machine, delays would otherwise add up until a slot is over.
 async fn play_rounds(races: &mut [Race], rollup: TestRollup) -> Result<()> {
-    let start = rollup.clock.slot_now() + 3;
-    // A last slot of another proposer gives the status something recent to report.
-    for step in 0..=ROUNDS * (OWN_SLOTS_PER_ROUND + 1) {
-        let slot = start + step;
-        wait_for_build_start(rollup, slot).await?;
-        if step % (OWN_SLOTS_PER_ROUND + 1) == 0 {
-            try_join_all(races.iter_mut().map(|race| race.attest(slot))).await?;
-        } else {
+    let is_ahead = |slot: &u64| now_ms() < rollup.clock.build_start_ms(slot - 1);
+    let mut earliest = rollup.clock.slot_now() + 3;
+    for round in 0..=ROUNDS {
+        let attested = (earliest..).find(is_ahead).expect("slots do not end");
+        wait_for_build_start(rollup, attested).await?;
+        try_join_all(races.iter_mut().map(|race| race.attest(attested))).await?;
+        // A last slot of another proposer gives the status something recent to report.
+        if round == ROUNDS {
+            break;
+        }
+        earliest = attested + OWN_SLOTS_PER_ROUND + 1;
+        for slot in (attested + 1..earliest).filter(is_ahead) {
+            wait_for_build_start(rollup, slot).await?;
             try_join_all(races.iter_mut().map(|race| race.build(slot))).await?;
         }
     }
