@@ -228,6 +228,8 @@ async fn start_on_anvil(options: &Options, cache: PathBuf, blobs: Listener) -> R
     }
     tokio::try_join!(warm_up::send_first_blob(&rpc, options.chain_id), blob_file::warm_up())?;
     if !is_paced {
+        // The first blob holds anvil up, which moves all later blocks to another moment of their second.
+        clock::start(&rpc, ETHEREUM_SLOT_DURATION_S).await?;
         clock::wait_until_aligned(&rpc).await?;
     }
     let access =
