@@ -206,9 +206,12 @@ fn a_restart_follows_a_linked_keystore_only_with_the_rights_of_the_replicas_user
 
     let restart = HostAction::Restart { health_before: ReplicaHealth::Serving, usage: ClusterUse::Signing };
     let output = script_output(folder, restart, &key_delivery(&[], &["a.json", "b.json"]), 2);
-    assert!(String::from_utf8_lossy(&output.stderr).contains("b.json: Permission denied"), "{output:?}");
-    let copy = |name| fs::read_to_string(folder.join(".ollin-replica/previous/files/keys").join(name)).unwrap();
-    assert_eq!(["a.json", "b.json"].map(copy), ["own", ""]);
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("b.json is a link that the replica's user cannot follow"),
+        "{output:?}"
+    );
+    let copy = |name| fs::read_to_string(folder.join(".ollin-replica/previous/files/keys").join(name)).ok();
+    assert_eq!(["a.json", "b.json"].map(copy), [Some("own".to_owned()), None]);
     assert!(folder.join("keys/a.json").exists() && !folder.join(".ollin-replica/pending").exists());
 }
 
