@@ -23,6 +23,8 @@ use crate::wait::until;
 /// The number of rounds. Each has one slot of another proposer, followed by [`OWN_SLOTS_PER_ROUND`] of our own.
 const ROUNDS: u64 = 5;
 const OWN_SLOTS_PER_ROUND: u64 = 4;
+/// The time into a slot's building at which its races may still begin.
+const LATE_START_MS: u64 = 500;
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("standby", &["the faster node", "slots on time", "built by it"]);
@@ -51,9 +53,9 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     Ok(outcome)
 }
 
-/// Plays only slots whose building has not begun yet. On a busy machine, delays would otherwise add up until a slot is over.
+/// Plays only slots whose building has hardly begun. On a busy machine, delays would otherwise add up until a slot is over.
 async fn play_rounds(races: &mut [Race], rollup: TestRollup) -> Result<()> {
-    let is_ahead = |slot: &u64| now_ms() < rollup.clock.build_start_ms(slot - 1);
+    let is_ahead = |slot: &u64| now_ms() < rollup.clock.build_start_ms(slot - 1) + LATE_START_MS;
     let mut earliest = rollup.clock.slot_now() + 3;
     for round in 0..=ROUNDS {
         let attested = (earliest..).find(is_ahead).expect("slots do not end");
