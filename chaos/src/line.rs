@@ -148,6 +148,8 @@ impl WireKind {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const SIGNATURE: &str = r#"{"time_ms":5,"replica":2,"outlet":"keystore","chain_id":31337,
@@ -174,7 +176,7 @@ mod tests {
         assert_eq!((line.time_ms, line.replica, released.key.duty.slot), (5, ReplicaId::new(2), Slot::new(7)));
         assert_eq!(released.key.duty.kind, DutyKind::BlockProposal { index: BlockIndex::new(0) });
         let gossip = parse(&signature().replace("keystore", "gossip")).unwrap();
-        assert!(matches!(gossip.event, OutletEvent::Gossiped(gossiped) if gossiped == released));
+        assert_matches!(gossip.event, OutletEvent::Gossiped(gossiped) if gossiped == released);
         let OutletEvent::Emitted(Emitted::Transaction(transaction)) = parse(TRANSACTION).unwrap().event else {
             panic!("no transaction")
         };
@@ -184,22 +186,22 @@ mod tests {
     #[test]
     fn an_outlet_line_with_an_unknown_field_outlet_or_duty_kind_is_rejected() {
         for (from, to) in [(r#""slot":7"#, r#""slot":7,"extra":1"#), ("keystore", "email"), ("block_proposal", "proposal")] {
-            assert!(matches!(parse(&signature().replace(from, to)), Err(OutletLineError::Json(_))), "{to}");
+            assert_matches!(parse(&signature().replace(from, to)), Err(OutletLineError::Json(_)), "{to}");
         }
         assert!(parse(&TRANSACTION.replace(r#""slot":7"#, r#""slot":7,"extra":1"#)).is_err());
     }
 
     #[test]
     fn an_outlet_line_that_omits_a_nullable_field_is_rejected() {
-        assert!(matches!(parse(&signature().replace(r#""index":0,"#, "")), Err(OutletLineError::Json(_))));
-        assert!(matches!(parse(&TRANSACTION.replace(r#","root":null"#, "")), Err(OutletLineError::Json(_))));
+        assert_matches!(parse(&signature().replace(r#""index":0,"#, "")), Err(OutletLineError::Json(_)));
+        assert_matches!(parse(&TRANSACTION.replace(r#","root":null"#, "")), Err(OutletLineError::Json(_)));
     }
 
     #[test]
     fn an_outlet_line_needs_a_block_index_for_a_block_proposal_and_rejects_one_otherwise() {
-        assert!(matches!(parse(&signature().replace(r#""index":0"#, r#""index":null"#)), Err(OutletLineError::IndexMissing)));
+        assert_matches!(parse(&signature().replace(r#""index":0"#, r#""index":null"#)), Err(OutletLineError::IndexMissing));
         let attestation = signature().replace("block_proposal", "attestation");
-        assert!(matches!(parse(&attestation), Err(OutletLineError::IndexUnexpected { index: 0 })));
+        assert_matches!(parse(&attestation), Err(OutletLineError::IndexUnexpected { index: 0 }));
     }
 
     #[test]

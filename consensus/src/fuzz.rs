@@ -5,6 +5,7 @@
 //! twice, once unchanged and once as a body with a correct checksum or hash. The second form exercises the decoding and
 //! validation that follow.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
@@ -278,7 +279,7 @@ fn a_fuzzed_log_entry_is_accepted_only_in_its_canonical_encoding() {
         let forged = [&[1][..], before.as_bytes(), chain.as_bytes(), bytes].concat();
         match LogEntry::from_record(entry.index, &forged) {
             Ok(stored) => assert_eq!(stored.entry.to_record(before, chain), forged),
-            Err(error) => assert!(matches!(error, EntryError::NotCanonical), "an entry is refused that decodes: {error}"),
+            Err(error) => assert_matches!(error, EntryError::NotCanonical, "an entry is refused that decodes: {error}"),
         }
         let Ok(raft) = entry.clone().into_raft() else { return };
         assert_eq!(LogEntry::from(&raft).chain_after(before), chain, "what openraft hands on is what was hashed");

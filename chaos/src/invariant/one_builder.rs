@@ -45,6 +45,8 @@ pub fn one_builder(signatures: &[NodeSignature]) -> Vec<Violation> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy_primitives::Address;
     use ollin_protocol::units::{BlockIndex, Slot};
 
@@ -74,9 +76,9 @@ mod tests {
     #[test]
     fn a_second_builder_in_a_slot_or_a_block_after_the_checkpoint_is_a_violation() {
         for second in [block(0), block(1), CHECKPOINT] {
-            assert!(matches!(judged(&[("a", 1, block(0)), ("b", 1, second)])[..], [Violation::TwoBuilders { .. }]));
+            assert_matches!(judged(&[("a", 1, block(0)), ("b", 1, second)])[..], [Violation::TwoBuilders { .. }]);
         }
         let late = judged(&[("a", 1, block(0)), ("a", 1, CHECKPOINT), ("a", 1, block(1))]);
-        assert!(matches!(late[..], [Violation::BlockAfterCheckpoint { .. }]));
+        assert_matches!(late[..], [Violation::BlockAfterCheckpoint { .. }]);
     }
 }

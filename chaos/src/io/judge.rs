@@ -194,6 +194,8 @@ pub fn check_delay(told: &[RunEvent]) -> DiskFaultVerdict {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy_primitives::B256;
     use ollin_protocol::units::SigningRoot;
 
@@ -312,10 +314,7 @@ mod tests {
     #[test]
     fn accepting_a_damaged_snapshot_or_refusing_it_without_the_cause_is_a_violation() {
         let refused = |message: &str| check_damaged_snapshot(&InspectionResult::Refused { message: message.to_owned() });
-        assert!(matches!(
-            refused("the stored snapshot is damaged: the checksum does not match"),
-            DiskFaultVerdict::Refuses { .. }
-        ));
+        assert_matches!(refused("the stored snapshot is damaged: the checksum does not match"), DiskFaultVerdict::Refuses { .. });
         assert!(is_violation(&refused("cannot open")));
         assert!(is_violation(&check_damaged_snapshot(&InspectionResult::Held(held(0..2)))), "believed");
     }
@@ -325,7 +324,7 @@ mod tests {
         let stopped =
             |message: &str| [RunEvent::Ended(RunOutcome::Stopped { how: "fatal".to_owned(), message: message.to_owned() })];
         let named = check_run_end(&stopped("cannot sync: Input/output error"), Some("signal 6"), Some("Input/output error"));
-        assert!(matches!(named, DiskFaultVerdict::Refuses { .. }));
+        assert_matches!(named, DiskFaultVerdict::Refuses { .. });
         assert!(is_violation(&check_run_end(&stopped("cannot sync"), Some("signal 6"), Some("Input/output error"))));
         assert!(is_violation(&check_run_end(&[], Some("signal 11"), None)));
         assert!(is_violation(&check_run_end(&[], None, None)));

@@ -1,6 +1,8 @@
 //! Tests the oracles on outlet records with gossiped signatures. In these tests, replica 3 is a follower that gossips the
 //! leader's signatures and signs nothing itself.
 
+use std::assert_matches;
+
 use alloy_primitives::B256;
 use ollin_chaos::invariant::{gossip_in_window, one_root};
 use ollin_chaos::{SignerKind, Violation, Wake};
@@ -31,26 +33,26 @@ fn gossiping_a_signature_is_a_violation_before_the_leader_signed_but_not_after()
     let judgement = with_follower(120, attestation_root()).judge();
     assert_eq!(judgement.violations, []);
     assert_eq!((judgement.counts.signatures, judgement.counts.gossiped), (6, 1));
-    assert!(matches!(with_follower(119, attestation_root()).judge().violations[..], [Violation::UnreleasedGossip { .. }]));
+    assert_matches!(with_follower(119, attestation_root()).judge().violations[..], [Violation::UnreleasedGossip { .. }]);
 }
 
 #[test]
 fn a_gossiped_second_root_is_an_equivocation() {
     let violations = with_follower(300, OTHER_ROOT).judge().violations;
-    assert!(matches!(violations[..], [Violation::TwoRoots { .. }, Violation::UnreleasedGossip { .. }]));
+    assert_matches!(violations[..], [Violation::TwoRoots { .. }, Violation::UnreleasedGossip { .. }]);
 }
 
 #[test]
 fn gossip_for_a_duty_that_no_keystore_signed_is_a_violation() {
     let run = with_follower(300, attestation_root()).edited(1, 1, "slot", json!(SLOT + 1));
-    assert!(matches!(run.judge().violations[..], [Violation::UnreleasedGossip { .. }]));
+    assert_matches!(run.judge().violations[..], [Violation::UnreleasedGossip { .. }]);
 }
 
 #[test]
 fn gossiping_unrecorded_signature_bytes_is_a_violation_even_with_a_nondeterministic_signer() {
     let mut run = with_follower(300, attestation_root()).edited(1, 1, "signature", json!(format!("0x{}", "11".repeat(65))));
     run.signer = SignerKind::Varying;
-    assert!(matches!(run.judge().violations[..], [Violation::UnreleasedGossip { .. }]));
+    assert_matches!(run.judge().violations[..], [Violation::UnreleasedGossip { .. }]);
 }
 
 #[test]
@@ -60,7 +62,7 @@ fn equivocation_is_detected_from_the_gossip_records_of_followers_alone() {
         one_root(&DoctoredRun { files, ..DoctoredRun::clean() }.read().unwrap(), SignerKind::Deterministic)
     };
     assert_eq!(roots_violated(attestation_root()), []);
-    assert!(matches!(roots_violated(OTHER_ROOT)[..], [Violation::TwoRoots { .. }]));
+    assert_matches!(roots_violated(OTHER_ROOT)[..], [Violation::TwoRoots { .. }]);
 }
 
 #[test]
@@ -86,6 +88,6 @@ fn gossip_is_allowed_from_half_a_second_after_the_build_start_until_the_end_of_t
     let at = |time_ms| gossip_in_window(&with_follower(time_ms, attestation_root()).read().unwrap(), &schedule);
     assert_eq!([1_492_500, 1_575_999].map(at), [[], []], "keystore and L1 lines have no window");
     for time_ms in [1_492_499, 1_576_000] {
-        assert!(matches!(at(time_ms)[..], [Violation::GossipOutsideWindow { .. }]), "{time_ms} ms");
+        assert_matches!(at(time_ms)[..], [Violation::GossipOutsideWindow { .. }], "{time_ms} ms");
     }
 }

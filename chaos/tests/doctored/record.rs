@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use alloy_primitives::B256;
 use ollin_chaos::{EvidenceReadError, OutletHistory, SignerKind, Violation};
 use serde_json::json;
@@ -27,7 +29,7 @@ fn two_roots_for_one_duty_on_different_replicas_are_caught() {
 #[test]
 fn two_roots_for_one_duty_in_one_file_are_caught() {
     let run = DoctoredRun::clean().with(1, signature(1, 99_000, "attestation", B256::repeat_byte(9)));
-    assert!(matches!(run.judge().violations[..], [Violation::TwoRoots { .. }]));
+    assert_matches!(run.judge().violations[..], [Violation::TwoRoots { .. }]);
 }
 
 #[test]
@@ -47,7 +49,7 @@ fn two_signatures_of_one_root_are_a_violation_only_for_a_deterministic_signer() 
     let mut line = signature(2, 250, "attestation", attestation_root());
     line["signature"] = json!(format!("0x{}", "55".repeat(65)));
     let mut run = DoctoredRun::clean().with(2, line);
-    assert!(matches!(run.judge().violations[..], [Violation::TwoSignatures { .. }]));
+    assert_matches!(run.judge().violations[..], [Violation::TwoSignatures { .. }]);
     run.signer = SignerKind::Varying;
     assert_eq!(run.judge().violations, []);
 }
@@ -110,17 +112,18 @@ fn a_truncated_line_in_the_middle_of_an_outlet_record_is_an_error() {
     let end_of_first = text.find('\n').unwrap();
     let torn = [&text[..end_of_first - 20], &text[end_of_first..]].concat();
     let outcome = OutletHistory::default().add_record("replica-1.jsonl", torn.as_bytes());
-    assert!(matches!(outcome, Err(EvidenceReadError::Line { line: 1, .. })), "{outcome:?}");
+    assert_matches!(outcome, Err(EvidenceReadError::Line { line: 1, .. }));
     let joined = [&text[..end_of_first - 20], &text[end_of_first + 1..]].concat();
     let outcome = OutletHistory::default().add_record("replica-1.jsonl", joined.as_bytes());
-    assert!(matches!(outcome, Err(EvidenceReadError::Line { line: 1, .. })), "{outcome:?}");
+    assert_matches!(outcome, Err(EvidenceReadError::Line { line: 1, .. }));
 }
 
 #[test]
 fn a_complete_but_invalid_last_line_of_an_outlet_record_is_an_error() {
     for text in ["{}\n", "{\"outlet\":\"keystore\"}\n", "\u{fffd}\n"] {
-        assert!(
-            matches!(OutletHistory::default().add_record("a", text.as_bytes()), Err(EvidenceReadError::Line { line: 1, .. })),
+        assert_matches!(
+            OutletHistory::default().add_record("a", text.as_bytes()),
+            Err(EvidenceReadError::Line { line: 1, .. }),
             "{text:?}"
         );
     }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use alloy_primitives::{Address, B256};
 use ollin_chaos::Violation;
 use serde_json::json;
@@ -18,14 +20,14 @@ fn two_replicas_sending_different_transactions_for_one_l1_attempt_is_a_violation
 #[test]
 fn one_l1_transaction_recorded_under_two_attempt_numbers_is_a_violation() {
     let run = DoctoredRun::clean().with(2, transaction(2, 250, 2, BUMP));
-    assert!(matches!(run.judge().violations[..], [Violation::TwoAttempts { .. }]));
+    assert_matches!(run.judge().violations[..], [Violation::TwoAttempts { .. }]);
 }
 
 #[test]
 fn one_l1_attempt_recorded_with_and_without_a_bundle_root_is_a_violation() {
     let mut line = transaction(2, 250, 1, BUMP);
     line["root"] = json!(null);
-    assert!(matches!(DoctoredRun::clean().with(2, line).judge().violations[..], [Violation::TwoDescriptions { .. }]));
+    assert_matches!(DoctoredRun::clean().with(2, line).judge().violations[..], [Violation::TwoDescriptions { .. }]);
 }
 
 #[test]
@@ -38,7 +40,7 @@ fn a_replacement_l1_transaction_for_an_earlier_slot_is_a_violation() {
         "a cancellation of the same slot is fine"
     );
     cancellation["slot"] = json!(SLOT - 1);
-    assert!(matches!(DoctoredRun::clean().with(2, cancellation).judge().violations[..], [Violation::SlotFell { .. }]));
+    assert_matches!(DoctoredRun::clean().with(2, cancellation).judge().violations[..], [Violation::SlotFell { .. }]);
 }
 
 #[test]

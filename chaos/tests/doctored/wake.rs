@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use alloy_primitives::B256;
 use ollin_chaos::{Violation, Wake};
 use ollin_protocol::units::ReplicaId;
@@ -35,7 +37,7 @@ fn a_new_signature_from_a_replica_resumed_from_a_pause_is_a_violation() {
 #[test]
 fn a_new_transaction_from_a_replica_resumed_from_a_pause_is_a_violation() {
     let violations = woken(transaction(1, 310, 2, B256::repeat_byte(0xe2)));
-    assert!(matches!(violations[..], [Violation::NewAfterWake { .. }]), "{violations:?}");
+    assert_matches!(violations[..], [Violation::NewAfterWake { .. }], "{violations:?}");
 }
 
 #[test]
@@ -43,7 +45,7 @@ fn a_new_transaction_after_a_pause_is_a_violation_even_if_another_replica_sends_
     let late = transaction(2, 320, 2, B256::repeat_byte(0xe2));
     let mut run = DoctoredRun::clean().with(1, transaction(1, 310, 2, B256::repeat_byte(0xe2))).with(2, late);
     run.wakes.push(Wake { replica: ReplicaId::new(1), woke_at_ms: 300, until_ms: None });
-    assert!(matches!(run.judge().violations[..], [Violation::NewAfterWake { .. }]));
+    assert_matches!(run.judge().violations[..], [Violation::NewAfterWake { .. }]);
 }
 
 #[test]

@@ -220,6 +220,8 @@ pub fn attestations_and_signers_message(attestations: &CommitteeAttestations, si
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -270,7 +272,7 @@ mod tests {
         packed.signatures_or_addresses[20] = 0;
         let root = SigningRoot::new(B256::ZERO);
         assert_eq!(packed.validate(&committee, &root), Err(AttestationFault::Invalid { index: 1, expected: committee[1] }));
-        assert!(matches!(packed.unpack(2), Err(AttestationsError::Signature { index: 1, .. })));
+        assert_matches!(packed.unpack(2), Err(AttestationsError::Signature { index: 1, .. }));
     }
 
     #[test]

@@ -197,6 +197,8 @@ pub fn decode_blob_input(bytes: &[u8]) -> Result<Vec<BlobCommitment>, BlobCodecE
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -240,7 +242,7 @@ mod tests {
         let mut bytes = vec![0; BLOB_BYTES];
         bytes[BLOB_BYTES - FIELD_BYTES] = 0xff;
         let blob = Blob::from_bytes(&bytes).unwrap();
-        assert!(matches!(fields_from_blobs(&[blob]), Err(BlobCodecError::Element { index: 4095, .. })));
+        assert_matches!(fields_from_blobs(&[blob]), Err(BlobCodecError::Element { index: 4095, .. }));
     }
 
     #[test]

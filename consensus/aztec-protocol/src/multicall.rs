@@ -79,6 +79,8 @@ pub fn decode_aggregate3(calldata: &[u8]) -> Result<Vec<BundledCall>, MulticallE
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -94,13 +96,13 @@ mod tests {
             encoded[4 + 64 + 32 * entry..4 + 96 + 32 * entry].copy_from_slice(&first);
         }
         encoded.truncate(4 + 64 + 96 + 128 + 320);
-        assert!(matches!(decode_aggregate3(&encoded), Err(MulticallError::Overlapping { calls: 960, .. })));
+        assert_matches!(decode_aggregate3(&encoded), Err(MulticallError::Overlapping { calls: 960, .. }));
     }
 
     #[test]
     fn aggregate3_decoding_rejects_a_wrong_or_missing_selector() {
-        assert!(matches!(decode_aggregate3(&[0; 68]), Err(MulticallError::Selector)));
-        assert!(matches!(decode_aggregate3(&[]), Err(MulticallError::Selector)));
+        assert_matches!(decode_aggregate3(&[0; 68]), Err(MulticallError::Selector));
+        assert_matches!(decode_aggregate3(&[]), Err(MulticallError::Selector));
     }
 
     proptest! {

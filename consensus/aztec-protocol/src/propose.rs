@@ -277,6 +277,8 @@ pub(crate) fn modifier_word(modifier: i64) -> [u8; 32] {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -296,11 +298,11 @@ mod tests {
         for (word, name) in [(1, "feeAssetPriceModifier"), (7, "slotNumber"), (8, "timestamp")] {
             let mut wild = calldata.clone();
             wild[4 + 32 * word + 8] = 1;
-            assert!(matches!(ProposeCall::decode(&wild), Err(ProposeError::Range { what }) if what == name));
+            assert_matches!(ProposeCall::decode(&wild), Err(ProposeError::Range { what }) if what == name);
         }
         let mut wild = calldata;
         wild[4 + 32 * 10] = 0xff;
-        assert!(matches!(ProposeCall::decode(&wild), Err(ProposeError::Field { what: "feeRecipient", .. })));
+        assert_matches!(ProposeCall::decode(&wild), Err(ProposeError::Field { what: "feeRecipient", .. }));
         assert_eq!(RawProposeCall::decode(&wild).unwrap().slot, Slot::new(0), "L1 takes it, so its attestations must be read");
     }
 

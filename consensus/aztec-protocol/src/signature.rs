@@ -219,6 +219,8 @@ pub fn recover(root: &SigningRoot, signature: &Signature) -> Result<Address, Sig
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -255,7 +257,7 @@ mod tests {
     #[test]
     fn signer_recovery_fails_for_an_all_zero_signature() {
         let zero = Signature::new(B256::ZERO, B256::ZERO, 27).unwrap();
-        assert!(matches!(recover(&SigningRoot::new(B256::ZERO), &zero), Err(SignatureError::Unrecoverable(_))));
+        assert_matches!(recover(&SigningRoot::new(B256::ZERO), &zero), Err(SignatureError::Unrecoverable(_)));
     }
 
     #[test]

@@ -261,6 +261,7 @@ fn write(path: &Path, mode: u32, text: &str) -> Result<(), CertificatesError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
@@ -294,13 +295,13 @@ mod tests {
     fn creating_certificates_refuses_existing_files_bad_addresses_and_duplicate_ids() {
         let directory = tempfile::tempdir().unwrap();
         create(directory.path(), &replicas()).unwrap();
-        assert!(matches!(create(directory.path(), &replicas()), Err(CertificatesError::Exists { .. })));
+        assert_matches!(create(directory.path(), &replicas()), Err(CertificatesError::Exists { .. }));
         for address in ["host", "host:", ":1", "host:0", "host:70000"] {
             let bad = [new(1, address)];
-            assert!(matches!(create(&directory.path().join("x"), &bad), Err(CertificatesError::Address { .. })), "{address}");
+            assert_matches!(create(&directory.path().join("x"), &bad), Err(CertificatesError::Address { .. }), "{address}");
         }
         let twice = [new(1, "a:1"), new(1, "a:2")];
-        assert!(matches!(create(&directory.path().join("x"), &twice), Err(CertificatesError::Cluster(_))));
+        assert_matches!(create(&directory.path().join("x"), &twice), Err(CertificatesError::Cluster(_)));
     }
 
     #[test]
@@ -314,7 +315,7 @@ mod tests {
         assert_eq!(extended.replica(ReplicaId::new(4)).unwrap().kind, MemberKind::Witness);
         assert_eq!(ClusterFile::load(&out.join("replica-4/cluster.json")).unwrap(), extended);
         assert_eq!(ClusterFile::load(&out.join("replica-1/cluster.json")).unwrap(), first);
-        assert!(matches!(extend(out, &[new(4, "127.0.0.1:4005")]), Err(CertificatesError::Cluster(_))));
-        assert!(matches!(extend(out, &[new(5, "127.0.0.1:4004")]), Err(CertificatesError::Cluster(_))));
+        assert_matches!(extend(out, &[new(4, "127.0.0.1:4005")]), Err(CertificatesError::Cluster(_)));
+        assert_matches!(extend(out, &[new(5, "127.0.0.1:4004")]), Err(CertificatesError::Cluster(_)));
     }
 }

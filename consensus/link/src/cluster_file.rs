@@ -142,6 +142,8 @@ fn is_full(kind: &MemberKind) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn file() -> ClusterFile {
@@ -168,18 +170,18 @@ mod tests {
     fn a_cluster_file_with_malformed_ids_or_duplicate_or_no_replicas_is_refused() {
         let mut bad = file();
         bad.cluster_id.pop();
-        assert!(matches!(bad.cluster_id_bytes(), Err(ClusterFileError::ClusterId { .. })));
+        assert_matches!(bad.cluster_id_bytes(), Err(ClusterFileError::ClusterId { .. }));
         let mut bad = file();
         bad.replicas[0].fingerprint.push('0');
-        assert!(matches!(bad.members(), Err(ClusterFileError::Fingerprint { replica, .. }) if replica == ReplicaId::new(1)));
+        assert_matches!(bad.members(), Err(ClusterFileError::Fingerprint { replica, .. }) if replica == ReplicaId::new(1));
         let mut bad = file();
         bad.replicas[1].fingerprint = bad.replicas[0].fingerprint.clone();
-        assert!(matches!(bad.members(), Err(ClusterFileError::Shared { what: "fingerprint", .. })));
+        assert_matches!(bad.members(), Err(ClusterFileError::Shared { what: "fingerprint", .. }));
         let mut bad = file();
         bad.replicas[1].address = bad.replicas[0].address.clone();
-        assert!(matches!(bad.members(), Err(ClusterFileError::Shared { what: "address", .. })));
+        assert_matches!(bad.members(), Err(ClusterFileError::Shared { what: "address", .. }));
         let mut bad = file();
         bad.replicas.clear();
-        assert!(matches!(bad.members(), Err(ClusterFileError::Empty)));
+        assert_matches!(bad.members(), Err(ClusterFileError::Empty));
     }
 }

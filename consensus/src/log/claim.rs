@@ -174,6 +174,8 @@ fn validate_request(request: ClaimRequest) -> Result<ValidatedClaim, InvalidClai
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy_primitives::{Address, B256};
     use bytes::Bytes;
     use ollin_guard::DutyKind;
@@ -242,12 +244,12 @@ mod tests {
     fn a_grant_is_refused_if_the_slot_is_closed_or_the_attester_frozen_after_the_claim() {
         let refused = |later| grants(&bound_and([later]), false, &[asked(1)], vec![GRANTED]).unwrap().remove(0).err();
         let closed = refused(GuardCommand::Close { slot: Slot::new(9) });
-        assert!(matches!(closed, Some(Refusal::Closed { .. })), "granted in a closed slot");
+        assert_matches!(closed, Some(Refusal::Closed { .. }), "granted in a closed slot");
         assert_eq!(refused(GuardCommand::Close { slot: Slot::new(8) }), None);
         let duty = asked(2).duties.remove(0);
         let seen = Sighting::L1 { block: L1BlockNumber::new(1), transaction: B256::ZERO };
         let frozen = refused(GuardCommand::Foreign { duty, root: asked(2).root, seen });
-        assert!(matches!(frozen, Some(Refusal::Frozen { .. })), "its key signs elsewhere");
+        assert_matches!(frozen, Some(Refusal::Frozen { .. }), "its key signs elsewhere");
     }
 
     #[test]

@@ -126,6 +126,7 @@ impl UnrecordedSignature {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use std::assert_matches;
     use std::sync::Arc;
 
     use alloy_primitives::{B256, address};
@@ -164,6 +165,6 @@ pub(crate) mod tests {
         let refused = Err(SignerError::Other { expected, recovered: ATTESTER });
         assert_eq!(taken(expected, signed(&root, 1)), refused, "what is recorded is never replaced");
         let of_another_root = taken(ATTESTER, signed(&SigningRoot::new(B256::repeat_byte(1)), 1));
-        assert!(matches!(of_another_root, Err(SignerError::Other { expected: ATTESTER, .. })), "{of_another_root:?}");
+        assert_matches!(of_another_root, Err(SignerError::Other { expected: ATTESTER, .. }));
     }
 }

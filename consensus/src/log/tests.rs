@@ -19,6 +19,7 @@ mod survivor;
 mod upgrade;
 mod votes;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
@@ -48,7 +49,7 @@ async fn a_bound_duty_is_granted_again_for_the_same_root_and_refused_for_another
     };
     assert_eq!(cluster::claim_one(&leader, &other).await, Err(conflict));
     let below = attestation(FLOOR, 1);
-    assert!(matches!(cluster::claim_one(&leader, &below).await, Err(Refusal::BelowFloor { .. })));
+    assert_matches!(cluster::claim_one(&leader, &below).await, Err(Refusal::BelowFloor { .. }));
 
     for replica in cluster.logs() {
         cluster::until(|| replica.bound(&duty_of(&ours)).is_some_and(|bound| bound.root == ours.signing_root())).await;
@@ -57,7 +58,7 @@ async fn a_bound_duty_is_granted_again_for_the_same_root_and_refused_for_another
         assert_eq!((view.phase, view.floor, view.members.len()), (SetupPhase::Open, Some(Slot::new(FLOOR)), 3));
         if replica.replica() != leader.replica() {
             let refused = replica.claim(vec![request(&ours)], Instant::now() + SECOND).await;
-            assert!(matches!(refused, Err(ClaimError::NotLeader { .. })), "{refused:?}");
+            assert_matches!(refused, Err(ClaimError::NotLeader { .. }));
         }
     }
     cluster.kill_all().await;
@@ -92,7 +93,7 @@ async fn a_new_cluster_refuses_new_claims_up_to_the_last_slot_of_an_imported_his
     }
     let last = attestation(20, 1);
     cluster::claim_one(&leader, &last).await.unwrap();
-    assert!(matches!(cluster::claim_one(&leader, &attestation(21, 1)).await, Err(Refusal::Released { .. })));
+    assert_matches!(cluster::claim_one(&leader, &attestation(21, 1)).await, Err(Refusal::Released { .. }));
     let file = Interchange::parse(leader.export(None).unwrap().to_json().as_bytes()).unwrap();
     assert_eq!(file.stop_line(), Slot::new(20));
 
@@ -103,17 +104,17 @@ async fn a_new_cluster_refuses_new_claims_up_to_the_last_slot_of_an_imported_his
     let sealed = cluster::claim_one(&new.leader().await, &attestation(30, 1)).await;
     assert_eq!(sealed, Err(Refusal::Sealed), "an import opens nothing");
     let again = first.import_duties(cluster::binding(), &file, &BTreeSet::new()).await;
-    assert!(matches!(again, Err(CreateError::Command(CommandError::Refused(_)))), "an import is taken once: {again:?}");
+    assert_matches!(again, Err(CreateError::Command(CommandError::Refused(_))), "an import is taken once");
     first.create_cluster(cluster::binding(), Slot::new(FLOOR)).await.unwrap();
     let leader = new.leader().await;
     assert_eq!(leader.view().floor, Some(Slot::new(20)), "the opening cannot lower the stop line");
     for slot in 1..=20 {
         let refused = cluster::claim_one(&leader, &attestation(slot, 7)).await;
-        assert!(matches!(refused, Err(Refusal::BelowFloor { .. } | Refusal::Conflict { .. })), "slot {slot}: {refused:?}");
+        assert_matches!(refused, Err(Refusal::BelowFloor { .. } | Refusal::Conflict { .. }), "slot {slot}");
     }
     cluster::claim_one(&leader, &attestation(21, 7)).await.unwrap();
     let late = leader.import_duties(cluster::binding(), &file, &BTreeSet::new()).await;
-    assert!(matches!(late, Err(CreateError::Exists { .. })), "and never into an open log: {late:?}");
+    assert_matches!(late, Err(CreateError::Exists { .. }), "and never into an open log");
     // An attester that is added later has its own floor, and one that is bound already keeps its own.
     while upgrade::upgrade(&new).await.unwrap().version < crate::RulesVersion::ASSUMED {}
     let newcomer = alloy_primitives::Address::repeat_byte(0xa9);
@@ -268,12 +269,12 @@ async fn after_the_leaders_death_its_successor_grants_the_same_root_and_no_other
     cluster.kill(leader.replica()).await;
     let successor = cluster.leader().await;
     assert_ne!(successor.replica(), leader.replica());
-    assert!(matches!(cluster::claim_one(&successor, &other).await, Err(Refusal::Conflict { .. })));
+    assert_matches!(cluster::claim_one(&successor, &other).await, Err(Refusal::Conflict { .. }));
     let grant = cluster::claim_one(&successor, &ours).await.unwrap();
     println!("grant {} ms after the leader's death", died.elapsed().as_millis());
     assert_eq!(grant.root(), &ours.signing_root());
     let dead = leader.claim(vec![request(&ours)], Instant::now() + SECOND).await;
-    assert!(matches!(dead, Err(ClaimError::Halted { .. })));
+    assert_matches!(dead, Err(ClaimError::Halted { .. }));
     cluster.kill_all().await;
 }
 
@@ -315,10 +316,10 @@ async fn bound_duties_survive_a_restart_of_all_replicas() {
         cluster.start(replica).await.unwrap();
     }
     let leader = cluster.leader().await;
-    assert!(matches!(cluster::claim_one(&leader, &other).await, Err(Refusal::Conflict { .. })));
+    assert_matches!(cluster::claim_one(&leader, &other).await, Err(Refusal::Conflict { .. }));
     assert!(cluster::claim_one(&leader, &ours).await.is_ok());
     let again = leader.create_cluster(cluster::binding(), Slot::new(FLOOR)).await;
-    assert!(matches!(again, Err(CreateError::Exists { .. })));
+    assert_matches!(again, Err(CreateError::Exists { .. }));
     cluster.kill_all().await;
 }
 
@@ -369,12 +370,12 @@ async fn without_a_quorum_a_claim_ends_at_its_deadline_and_nothing_is_granted() 
     }
     let started = Instant::now();
     let answer = leader.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND / 2).await;
-    assert!(matches!(answer, Err(ClaimError::Unknown { .. } | ClaimError::NotLeader { .. })), "{answer:?}");
+    assert_matches!(answer, Err(ClaimError::Unknown { .. } | ClaimError::NotLeader { .. }));
     assert!(started.elapsed() < SECOND * 10);
     let mut role = leader.role();
     role.wait_for(|role| *role == Role::Standby).await.unwrap();
     let answer = leader.claim(vec![request(&attestation(11, 1))], Instant::now() + SECOND).await;
-    assert!(matches!(answer, Err(ClaimError::NotLeader { .. })), "nothing is logged after the lease: {answer:?}");
+    assert_matches!(answer, Err(ClaimError::NotLeader { .. }), "nothing is logged after the lease");
     assert_eq!(leader.bound(&duty_of(&attestation(11, 1))), None);
     cluster.kill_all().await;
 }
@@ -390,26 +391,18 @@ async fn invalid_or_too_early_claims_are_refused_without_a_log_entry() {
     let other_kind = Duty { kind: ollin_guard::DutyKind::CheckpointProposal, ..duty_of(&payload) };
     for duty in [other_slot, other_kind] {
         let refused = claim(vec![duty], payload.clone()).await;
-        assert!(
-            matches!(refused, Err(ClaimError::Refused(ClaimRejection::Invalid(InvalidClaim::Mismatch { .. })))),
-            "{refused:?}"
-        );
+        assert_matches!(refused, Err(ClaimError::Refused(ClaimRejection::Invalid(InvalidClaim::Mismatch { .. }))));
     }
     let nothing = claim(Vec::new(), payload.clone()).await;
-    assert!(matches!(nothing, Err(ClaimError::Refused(ClaimRejection::Invalid(InvalidClaim::Empty)))));
+    assert_matches!(nothing, Err(ClaimError::Refused(ClaimRejection::Invalid(InvalidClaim::Empty))));
     let two = cluster::duties_of_all(&bundle(10));
     let many = claim(two, bundle(10)).await;
-    assert!(
-        matches!(many, Err(ClaimError::Refused(ClaimRejection::Invalid(InvalidClaim::ManyAttesters { count: 2, .. })))),
-        "{many:?}"
-    );
+    assert_matches!(many, Err(ClaimError::Refused(ClaimRejection::Invalid(InvalidClaim::ManyAttesters { count: 2, .. }))));
 
     leader.set_slot_horizon(Slot::new(20));
     let early = leader.claim(vec![request(&attestation(21, 1))], Instant::now() + SECOND).await;
     let horizon = Some(Slot::new(20));
-    assert!(
-        matches!(early, Err(ClaimError::Refused(ClaimRejection::TooEarly { slot, horizon: found })) if slot == Slot::new(21) && found == horizon)
-    );
+    assert_matches!(early, Err(ClaimError::Refused(ClaimRejection::TooEarly { slot, horizon: found })) if slot == Slot::new(21) && found == horizon);
     assert_eq!(last_index(&leader), before);
     cluster::claim_one_unlimited(&leader, &attestation(20, 1)).await.unwrap();
     cluster.kill_all().await;
@@ -420,13 +413,13 @@ async fn claims_fail_before_cluster_creation_and_creation_needs_every_replica() 
     let mut cluster = Cluster::started().await;
     let first = cluster.log(1);
     let refused = first.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
-    assert!(matches!(refused, Err(ClaimError::Refused(ClaimRejection::TooEarly { horizon: None, .. }))));
+    assert_matches!(refused, Err(ClaimError::Refused(ClaimRejection::TooEarly { horizon: None, .. })));
     first.set_slot_horizon(Slot::new(1000));
     let refused = first.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
-    assert!(matches!(refused, Err(ClaimError::NotLeader { leader: None })), "{refused:?}");
+    assert_matches!(refused, Err(ClaimError::NotLeader { leader: None }));
     cluster.stop(ReplicaId::new(3)).await;
     let refused = first.create_cluster(cluster::binding(), Slot::new(FLOOR)).await;
-    assert!(matches!(refused, Err(CreateError::Unreachable { replica, .. }) if replica == ReplicaId::new(3)), "{refused:?}");
+    assert_matches!(refused, Err(CreateError::Unreachable { replica, .. }) if replica == ReplicaId::new(3));
     assert_eq!(first.view().phase, SetupPhase::Unbound);
     drop(first);
     cluster.kill_all().await;
@@ -452,7 +445,7 @@ async fn a_wiped_replica_halts_and_cannot_create_the_cluster_again() {
 async fn a_second_process_with_the_same_data_directory_or_replica_id_cannot_start() {
     let cluster = Cluster::created().await;
     let same_directory = SigningLog::open(cluster.config(1)).await.err().unwrap();
-    assert!(matches!(same_directory, OpenError::Directory(DirectoryError::InUse { pid: Some(_), .. })), "{same_directory}");
+    assert_matches!(same_directory, OpenError::Directory(DirectoryError::InUse { pid: Some(_), .. }));
 
     let elsewhere = tempfile::tempdir().unwrap();
     let mut config = cluster.config(1);
@@ -512,7 +505,7 @@ async fn a_diverged_follower_halts_and_the_others_close_begun_slots_and_keep_gra
     let reason = outvoted().unwrap();
     assert!(reason.ends_with(&format!("`ollin cluster heal {}`", follower.replica())), "{reason}");
     let refused = follower.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
-    assert!(matches!(refused, Err(ClaimError::Halted { .. })));
+    assert_matches!(refused, Err(ClaimError::Halted { .. }));
     // The other replicas cannot know what the diverged follower signed, so they close the slots that have begun.
     let others: Vec<SigningLog> = cluster.logs().into_iter().filter(|log| log.replica() != follower.replica()).collect();
     cluster::eventually("a claim above what was closed", async || {

@@ -329,6 +329,7 @@ impl Drop for Inner {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::Arc;
 
     use parking_lot::Mutex;
@@ -351,7 +352,7 @@ mod tests {
         let world = SimulatedWorld::new(1);
         drop(world.spawn(breed()));
         let error = world.run_until(Duration::from_secs(60)).unwrap_err();
-        assert!(matches!(error, Livelock::Tasks { at_ms: 14..=16 }), "{error}");
+        assert_matches!(error, Livelock::Tasks { at_ms: 14..=16 });
     }
 
     /// Runs three tasks for a minute of simulated time, and returns a trace of when each task ran.

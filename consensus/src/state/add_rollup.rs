@@ -119,6 +119,8 @@ fn unreleased(guard: &Guard) -> impl Iterator<Item = (&Address, Usage, bool)> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use ollin_guard::{Binding, GuardCommand};
 
     use super::*;
@@ -172,6 +174,6 @@ mod tests {
         ];
         use RollupRefusal::{NoAttesters, NoSchedule, Rules, Sealed, Served, TooMany};
         let refusals = refusals.map(Option::unwrap);
-        assert!(matches!(refusals, [Sealed, Rules { .. }, NoSchedule, NoAttesters, TooMany, Served { .. }]), "{refusals:?}");
+        assert_matches!(refusals, [Sealed, Rules { .. }, NoSchedule, NoAttesters, TooMany, Served { .. }]);
     }
 }

@@ -194,6 +194,8 @@ impl CommandEnvelope {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::primitives::incarnation::tests::incarnation;
 
@@ -223,6 +225,6 @@ mod tests {
         let mut unknown = vec![VERSION];
         unknown.extend_from_slice(&origin);
         unknown.push(99);
-        assert!(matches!(CommandEnvelope::decode(&unknown), Err(CommandBytesError::Unknown(_))));
+        assert_matches!(CommandEnvelope::decode(&unknown), Err(CommandBytesError::Unknown(_)));
     }
 }

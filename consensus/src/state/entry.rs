@@ -116,6 +116,7 @@ impl LogEntry {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::collections::BTreeMap;
 
     use super::*;
@@ -151,7 +152,7 @@ mod tests {
                 changed[position] ^= 0x10;
                 assert!(LogEntry::from_record(9, &changed).is_err(), "changed at {position}");
             }
-            assert!(matches!(LogEntry::from_record(8, &record), Err(EntryError::Misplaced { term: 4, index: 9 })));
+            assert_matches!(LogEntry::from_record(8, &record), Err(EntryError::Misplaced { term: 4, index: 9 }));
         }
     }
 }

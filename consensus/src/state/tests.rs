@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use alloy_primitives::{Address, B256};
 use bytes::Bytes;
 use ollin_guard::{Binding, Claim, Duty, DutyKind, Verdict};
@@ -155,8 +157,8 @@ fn applying_an_unknown_command_or_a_repeated_entry_fails_and_leaves_the_state_un
     state.apply(&history()[0], None).unwrap();
     let before = state.clone();
     let unknown = LogEntry { term: 1, index: 1, body: EntryBody::Command(Bytes::from_static(&[3, 0])) };
-    assert!(matches!(state.apply(&unknown, None), Err(EntryApplyError::Command { index: 1, .. })));
-    assert!(matches!(state.apply(&history()[0], None), Err(EntryApplyError::Repeated { index: 0, applied: 0 })));
+    assert_matches!(state.apply(&unknown, None), Err(EntryApplyError::Command { index: 1, .. }));
+    assert_matches!(state.apply(&history()[0], None), Err(EntryApplyError::Repeated { index: 0, applied: 0 }));
     assert_eq!(state, before);
 }
 
@@ -191,9 +193,9 @@ fn a_rules_upgrade_entry_fails_on_an_old_release_and_applies_identically_on_new_
     }
     let before = old.clone();
     let stopped = old.apply_as(SupportedRules::RELEASED, &raise(10, RulesVersion::NEXT), None);
-    assert!(matches!(stopped, Err(EntryApplyError::Rules { index: 10, version: RulesVersion::NEXT, .. })), "{stopped:?}");
+    assert_matches!(stopped, Err(EntryApplyError::Rules { index: 10, version: RulesVersion::NEXT, .. }));
     assert_eq!(old, before, "it stops before the entry");
-    assert!(matches!(first, Err(EntryApplyError::Rules { index: 3, .. })), "the first release stops at version 2");
+    assert_matches!(first, Err(EntryApplyError::Rules { index: 3, .. }), "the first release stops at version 2");
 
     let raised = new.apply_as(SupportedRules::BUILD, &raise(10, RulesVersion::NEXT), None).unwrap().unwrap();
     assert_eq!((raised.reply, new.rules()), (StateMachineReply::Upgraded(RulesVersion::NEXT), RulesVersion::NEXT));
@@ -214,7 +216,7 @@ fn a_rules_upgrade_entry_fails_on_an_old_release_and_applies_identically_on_new_
 fn a_snapshot_with_an_unknown_rules_version_is_refused_with_a_version_error() {
     let unknown = checksummed::encode(&(10_u16, "a form that is not known here"));
     assert_eq!(ReplicatedState::rules_of(&unknown).map(RulesVersion::get), Ok(10));
-    assert!(matches!(ReplicatedState::decode(&unknown), Err(StateBytesError::Rules { .. })));
+    assert_matches!(ReplicatedState::decode(&unknown), Err(StateBytesError::Rules { .. }));
 }
 
 #[test]

@@ -81,6 +81,8 @@ impl ReplicatedState {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy_primitives::{B256, U256};
     use ollin_guard::{Binding, Claim, Duty, DutyKind, GuardCommand};
     use ollin_protocol::units::{SigningRoot, Slot};
@@ -133,7 +135,7 @@ mod tests {
         let both = ProposerCalls { has_slashing_vote: true, ..SIGNAL_ONLY };
         assert_eq!(record(&mut state, both, 1), unbound(DutyKind::SlashingVote));
         let with_bundle = ProposerCalls { has_bundle: true, ..SIGNAL_ONLY };
-        assert!(matches!(record(&mut state, with_bundle, 1), Err(AttemptRefusal::NoBundle { .. })));
+        assert_matches!(record(&mut state, with_bundle, 1), Err(AttemptRefusal::NoBundle { .. }));
 
         assert_eq!(record(&mut state, SIGNAL_ONLY, 1), Ok(0));
         bind(&mut state, DutyKind::AttestationsAndSigners);

@@ -127,6 +127,8 @@ pub(crate) fn sync_directory(directory: &Path) -> std::io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -147,18 +149,18 @@ mod tests {
         let path = directory.path().join("new");
         let held = DirectoryLock::take(&path).unwrap();
         assert!(require_unused(directory.path()).is_ok(), "nobody has used it yet");
-        assert!(matches!(require_unused(&path), Err(DirectoryError::InUse { .. })));
+        assert_matches!(require_unused(&path), Err(DirectoryError::InUse { .. }));
         let refused = DirectoryLock::take(&path).unwrap_err();
-        assert!(matches!(refused, DirectoryError::InUse { pid: Some(pid), .. } if pid == std::process::id()));
+        assert_matches!(refused, DirectoryError::InUse { pid: Some(pid), .. } if pid == std::process::id());
         let says = refused.to_string();
         assert!(says.contains(&format!("process {}", std::process::id())) && says.contains("stop that one first"), "{says}");
-        assert!(matches!(ReadLock::take(&path), Err(DirectoryError::InUse { pid: Some(_), .. })));
+        assert_matches!(ReadLock::take(&path), Err(DirectoryError::InUse { pid: Some(_), .. }));
         drop(held);
         let read = ReadLock::take(&path).unwrap();
-        assert!(matches!(DirectoryLock::take(&path), Err(DirectoryError::InUse { .. })), "no replica starts while it is read");
+        assert_matches!(DirectoryLock::take(&path), Err(DirectoryError::InUse { .. }), "no replica starts while it is read");
         drop(read);
         DirectoryLock::take(&path).unwrap();
-        assert!(matches!(ReadLock::take(&directory.path().join("other")), Err(DirectoryError::Io { .. })));
+        assert_matches!(ReadLock::take(&directory.path().join("other")), Err(DirectoryError::Io { .. }));
         assert!(!directory.path().join("other").exists(), "reading makes nothing");
     }
 }

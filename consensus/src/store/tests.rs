@@ -3,6 +3,7 @@
 
 mod year;
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -217,7 +218,7 @@ async fn opening_a_store_with_a_corrupt_entry_fails_and_reports_its_index() {
         })
         .await;
         let refused = open(directory.path()).err().unwrap();
-        assert!(matches!(refused, StoreError::Entry { index: 4, .. }), "byte {position}: {refused}");
+        assert_matches!(refused, StoreError::Entry { index: 4, .. }, "byte {position}: {refused}");
         let database = rocksdb_raw(directory.path());
         let family = database.cf_handle("log").unwrap();
         let mut record = database.get_cf(family, 4u64.to_be_bytes()).unwrap().unwrap();
@@ -242,12 +243,12 @@ async fn opening_a_store_detects_a_forged_or_missing_log_entry() {
         Some(forged.to_record(stored.before, forged.chain_after(stored.before)))
     })
     .await;
-    assert!(matches!(open(directory.path()).err(), Some(StoreError::Broken { index: 5 })));
+    assert_matches!(open(directory.path()).err(), Some(StoreError::Broken { index: 5 }));
 
     let directory = tempfile::tempdir().unwrap();
     with_ten_commands(directory.path()).await;
     tamper(directory.path(), 6, |_| None).await;
-    assert!(matches!(open(directory.path()).err(), Some(StoreError::Hole { expected: 6, found: 7 })));
+    assert_matches!(open(directory.path()).err(), Some(StoreError::Hole { expected: 6, found: 7 }));
 }
 
 #[tokio::test]
@@ -310,7 +311,7 @@ async fn a_store_of_another_replica_or_cluster_is_refused() {
         ),
     ] {
         let refused = open_as(directory.path(), other).err();
-        assert!(matches!(refused, Some(StoreError::OtherReplica { .. })), "opened the store of {IDENTITY:?} as {other:?}");
+        assert_matches!(refused, Some(StoreError::OtherReplica { .. }), "opened the store of {IDENTITY:?} as {other:?}");
         let says = refused.unwrap().to_string();
         assert!(says.starts_with("the store belongs to replica 7 of cluster 0101"), "{says}");
         assert!(remedies.iter().all(|remedy| says.contains(remedy)), "{says}");
@@ -550,7 +551,7 @@ async fn a_store_with_corruption_in_the_middle_of_its_write_ahead_log_fails_to_o
     bytes[middle] ^= 1;
     std::fs::write(&log, bytes).unwrap();
     let refused = open(directory.path()).map(|opened| opened.chain.read().last_position());
-    assert!(matches!(refused, Err(StoreError::Disk { action: "open", .. })), "opened with a log that ends at {refused:?}");
+    assert_matches!(refused, Err(StoreError::Disk { action: "open", .. }), "opened with a log that ends at {refused:?}");
     assert!(refused.unwrap_err().is_damage());
 }
 
@@ -583,7 +584,7 @@ async fn a_rocksdb_record_corrupted_into_a_recycled_type_fails_the_open_without_
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
         let refused = opened.join().unwrap();
-        assert!(matches!(refused, Err(StoreError::Disk { action: "open", .. })), "{}: {refused:?}", file.display());
+        assert_matches!(refused, Err(StoreError::Disk { action: "open", .. }), "{}: {refused:?}", file.display());
         assert!(refused.unwrap_err().is_damage(), "it is healed as any damaged store: {}", file.display());
         std::fs::write(&file, whole).unwrap();
     }

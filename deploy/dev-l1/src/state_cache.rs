@@ -85,6 +85,8 @@ fn write(deployed: &DeployedState, states: &Path, entry: &Path) -> Result<(), De
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy::primitives::Address;
 
     use super::*;
@@ -117,9 +119,9 @@ mod tests {
         let cache = TempDir::new().unwrap();
         let entry = cache.path().join("demo-0");
         write(&deployed("not a state"), cache.path(), &entry).unwrap();
-        assert!(matches!(read(&entry), Err(DevL1Error::Cache { path, .. }) if path == entry));
+        assert_matches!(read(&entry), Err(DevL1Error::Cache { path, .. }) if path == entry);
 
         std::fs::write(entry.join(DEPLOYMENT_FILE), "{").unwrap();
-        assert!(matches!(read(&entry), Err(DevL1Error::Cache { .. })));
+        assert_matches!(read(&entry), Err(DevL1Error::Cache { .. }));
     }
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
+use std::assert_matches;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -80,7 +81,7 @@ async fn a_further_rollup_is_deployed_only_after_the_pending_transactions_of_the
     let transfer = serde_json::json!({ "from": DEPLOYER, "to": DEPLOYER });
     provider.raw_request::<_, B256>("eth_sendTransaction".into(), (transfer,)).await.unwrap();
     let error = l1.deploy_rollup(NextRollup::default()).await.unwrap_err();
-    assert!(matches!(error, DevL1Error::Timeout { .. }), "{error}");
+    assert_matches!(error, DevL1Error::Timeout { .. });
 
     l1.resume_mining().await.unwrap();
     l1.deploy_rollup(NextRollup::default()).await.unwrap();
@@ -172,7 +173,7 @@ async fn the_dev_l1_reports_an_error_when_anvil_is_killed() {
     let mut l1 = start(Options::new(RollupProfile::Demo)).await.unwrap();
     kill("-KILL", l1.info().pid_anvil.unwrap());
     let error = tokio::time::timeout(LIMIT, l1.wait_for_failure()).await.unwrap();
-    assert!(matches!(error, DevL1Error::AnvilDied { .. }), "{error}");
+    assert_matches!(error, DevL1Error::AnvilDied { .. });
     l1.stop().await;
 }
 
@@ -219,7 +220,7 @@ async fn starting_the_dev_l1_on_a_busy_port_fails_with_the_port_number() {
     let port = taken.local_addr().unwrap().port();
 
     let rpc = start(Options { port, ..Options::new(RollupProfile::Demo) }).await.unwrap_err();
-    assert!(matches!(&rpc, DevL1Error::PortInUse { port: named, .. } if *named == port), "{rpc}");
+    assert_matches!(&rpc, DevL1Error::PortInUse { port: named, .. } if *named == port);
     let blobs = start(Options { blob_port: port, ..Options::new(RollupProfile::Demo) }).await.unwrap_err();
     assert!(blobs.to_string().contains(&format!("port {port} for the blob server")), "{blobs}");
 }

@@ -1,5 +1,6 @@
 //! Tests that the stores of clusters that signed for official nodes keep each duty, with its holder and its signature.
 
+use std::assert_matches;
 use std::fs;
 
 use alloy_primitives::{Address, B256};
@@ -74,7 +75,7 @@ async fn assert_duties_are_kept(cluster: &LoopbackCluster, asked: &[AskedDuty]) 
         let holder = Holder { node: text(&one.node), token: text("another token"), since_ms: 0, login: None };
         let other = HoldRequest { duty: one.duty, hash: B256::repeat_byte(1), holder: Some(holder), replaces: None };
         let refused = on_rollup(leader_or_follower, one).hold(other, deadline()).await;
-        assert!(matches!(refused, Err(LogError::Refused(HoldRefusal::OtherRoot))), "{one:?}: {refused:?}");
+        assert_matches!(refused, Err(LogError::Refused(HoldRefusal::OtherRoot)), "{one:?}");
     }
 }
 

@@ -5,6 +5,7 @@
 //! the leader gave before it stopped. Neither could be refilled during a test, because the archiver never runs and the pool has
 //! no other replica to fetch from.
 
+use std::assert_matches;
 use std::ffi::OsStr;
 use std::fs;
 use std::time::Duration;
@@ -326,7 +327,7 @@ async fn replicas_of_past_releases_restart_and_refuse_equivocation_after_a_rules
         let DutyPayload::Attestation(attested) = payload else { panic!("the payload is of another kind: {payload:?}") };
         let other = DutyPayload::Attestation(AttestationPayload { archive: Fr::from_u64(1), ..attested });
         let (_, refused) = cluster.claim(duty, &other).await;
-        assert!(matches!(refused, Err(Refusal::Conflict { bound, .. }) if bound == root), "{refused:?}");
+        assert_matches!(refused, Err(Refusal::Conflict { bound, .. }) if bound == root);
         cluster.shutdown().await;
     }
 }

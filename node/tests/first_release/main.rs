@@ -13,6 +13,7 @@ mod fixture;
 mod l1;
 mod later_releases;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::ops::RangeInclusive;
@@ -120,7 +121,7 @@ fn a_replica_refuses_to_start_from_a_copied_data_directory() {
     let kept = UnpackedFixture::unpack();
     for replica in REPLICAS {
         let refused = cluster::try_open(&kept, replica);
-        assert!(matches!(refused, Err(OpenError::Start(StartRefusal::Copied { .. }))), "{refused:?}");
+        assert_matches!(refused, Err(OpenError::Start(StartRefusal::Copied { .. })));
     }
 }
 
@@ -162,7 +163,7 @@ async fn replicas_of_the_first_release_restart_repeat_signatures_and_refuse_equi
     for slot in LANDED.map(Slot::new) {
         let duty = Duty { slot, ..last(DutyKind::Attestation) };
         let (_, refused) = cluster.claim(duty, &new(slot)).await;
-        assert!(matches!(refused, Err(Refusal::Conflict { bound, .. }) if bound == exported.duties()[&duty]), "{refused:?}");
+        assert_matches!(refused, Err(Refusal::Conflict { bound, .. }) if bound == exported.duties()[&duty]);
     }
     let next = Slot::new(LANDED.end() + 1);
     let (_, granted) = cluster.claim(Duty { slot: next, ..last(DutyKind::Attestation) }, &new(next)).await;

@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
+use std::assert_matches;
+
 use alloy_primitives::B256;
 use ollin_units::{BlockIndex, L1BlockNumber};
 
@@ -133,7 +135,7 @@ fn an_export_omits_bound_duties_in_slots_where_the_key_also_signed_elsewhere() {
         done(&mut next, &file.command(&binding(), &[ImportRisk::Frozen].into()).unwrap());
         done(&mut next, &GuardCommand::Open { floor: Slot::new(12) });
         let asked = claim(&mut next, stolen, root(3));
-        assert!(matches!(asked, Verdict::Refused(Refusal::BelowFloor { .. })), "{asked:?}");
+        assert_matches!(asked, Verdict::Refused(Refusal::BelowFloor { .. }));
     }
     let mut late = worked();
     done(&mut late, &foreign_in(stolen));
@@ -192,7 +194,7 @@ fn an_import_blocks_new_duties_up_to_the_last_slot_of_the_previous_signer() {
         for attester in [ALICE, BOB] {
             let asked = duty(attester, slot, DutyKind::CheckpointProposal);
             let verdict = claim(&mut next, asked, root(99));
-            assert!(matches!(verdict, Verdict::Refused(Refusal::BelowFloor { .. } | Refusal::Conflict { .. })), "{asked}");
+            assert_matches!(verdict, Verdict::Refused(Refusal::BelowFloor { .. } | Refusal::Conflict { .. }), "{asked}");
         }
     }
     assert_eq!(claim(&mut next, duty(BOB, 31, DutyKind::Attestation), root(99)), Verdict::Granted { newly_bound: true });
@@ -221,7 +223,7 @@ fn an_import_for_another_chain_another_rollup_or_an_unknown_attester_is_refused(
     let interchange = exported(&released());
     let none = BTreeSet::new();
     for other in [Binding { chain_id: 1, ..binding() }, Binding { rollup: CAROL, ..binding() }] {
-        assert!(matches!(interchange.command(&other, &none), Err(ImportRefusal::OtherRollup { .. })));
+        assert_matches!(interchange.command(&other, &none), Err(ImportRefusal::OtherRollup { .. }));
     }
     let without_bob = Binding::native(31_337, binding().rollup, [ALICE, CAROL]);
     assert_eq!(interchange.command(&without_bob, &none), Err(ImportRefusal::Unbound { attester: BOB }));
@@ -260,9 +262,9 @@ fn a_corrupted_or_truncated_interchange_file_is_rejected() {
 #[test]
 fn an_interchange_file_of_unknown_version_or_format_fails_with_the_matching_error() {
     let newer = br#"{"format":"ollin-interchange","version":3,"novelty":true}"#;
-    assert!(matches!(Interchange::parse(newer), Err(InterchangeError::Version { found: 3 })));
+    assert_matches!(Interchange::parse(newer), Err(InterchangeError::Version { found: 3 }));
     let other = br#"{"format":"eip-3076","version":2}"#;
-    assert!(matches!(Interchange::parse(other), Err(InterchangeError::Format { .. })));
+    assert_matches!(Interchange::parse(other), Err(InterchangeError::Format { .. }));
 }
 
 #[test]

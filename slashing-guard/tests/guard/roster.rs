@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use ollin_guard::limit::MAX_REASON_BYTES;
 use ollin_guard::{Binding, Claim, CommandRejection, ForeignSignature, Guard, GuardCommand, GuardReply, Refusal, Usage, Verdict};
 
@@ -190,10 +192,7 @@ fn an_unfrozen_attester_is_frozen_again_only_by_a_foreign_signature_above_its_ne
     assert_eq!(claim(&mut guard, block(ALICE, 22, 0), R1), Verdict::Refused(Refusal::Frozen { attester: ALICE }));
     done(&mut guard, &unfreeze(ALICE, 5, 21));
     assert_eq!(claim(&mut guard, block(ALICE, 23, 0), R1), GRANTED);
-    assert!(
-        matches!(claim(&mut guard, block(ALICE, 22, 0), R1), Verdict::Refused(Refusal::Thawed { .. })),
-        "the line never falls"
-    );
+    assert_matches!(claim(&mut guard, block(ALICE, 22, 0), R1), Verdict::Refused(Refusal::Thawed { .. }), "the line never falls");
 }
 
 #[test]

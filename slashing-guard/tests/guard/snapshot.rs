@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Claim, Duty, DutyKind, Guard, GuardCommand, SnapshotError};
 use ollin_units::SigningRoot;
@@ -52,7 +54,7 @@ fn every_truncated_guard_snapshot_is_rejected() {
 #[test]
 fn a_snapshot_with_trailing_bytes_is_rejected_even_with_a_correct_checksum() {
     let bytes = lived_in_guard().encode();
-    assert!(matches!(Guard::decode(&[&bytes[..], &[0]].concat()), Err(SnapshotError::Checksum { .. })));
+    assert_matches!(Guard::decode(&[&bytes[..], &[0]].concat()), Err(SnapshotError::Checksum { .. }));
     let longer = [body_of(&bytes), &[0]].concat();
     assert_eq!(Guard::decode(&sealed(bytes[0], &longer)), Err(SnapshotError::NotCanonical));
 }
@@ -95,7 +97,7 @@ fn a_snapshot_whose_setup_phase_contradicts_its_contents_is_rejected() {
         let mut body = body_of(&bytes).to_vec();
         body[0] = phase;
         let outcome = Guard::decode(&sealed(bytes[0], &body));
-        assert!(matches!(outcome, Err(SnapshotError::Inconsistent { .. })), "phase {phase}: {outcome:?}");
+        assert_matches!(outcome, Err(SnapshotError::Inconsistent { .. }), "phase {phase}");
     }
 }
 
@@ -106,7 +108,7 @@ fn a_snapshot_with_a_huge_length_prefix_is_rejected() {
     assert_eq!(tail, [0, 0], "the lengths of records and payloads");
     let huge = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01];
     for hostile in [[head, &huge, &[0]].concat(), [head, &[0], &huge].concat()] {
-        assert!(matches!(Guard::decode(&sealed(bytes[0], &hostile)), Err(SnapshotError::Body(_))));
+        assert_matches!(Guard::decode(&sealed(bytes[0], &hostile)), Err(SnapshotError::Body(_)));
     }
 }
 

@@ -1,5 +1,7 @@
 //! Fixed faults of one host, each of which asserts more than the oracles can demand of a random run.
 
+use std::assert_matches;
+
 use super::plan::{DRIFT_BESIDE_ANOTHER_FAULT, FOREVER};
 use super::*;
 use crate::simulation::drop_in::{ENDPOINT_COUNT, EndpointFault, EndpointSelection, RollupSchedules};
@@ -50,7 +52,7 @@ fn a_leader_behind_a_firewall_or_a_small_mtu_gives_way_once_and_such_a_follower_
     for filter in FILTERS {
         let run = play(&[1], filter);
         assert_eq!(run.findings, []);
-        assert!(matches!(hand_overs(&run)[..], [0..6]), "{filter:?}: {:?}", hand_overs(&run));
+        assert_matches!(hand_overs(&run)[..], [0..6], "{filter:?}: {:?}", hand_overs(&run));
         assert!(hand_overs(&play(&[3], filter)).is_empty(), "{filter:?}");
     }
 }
@@ -89,7 +91,7 @@ fn a_leader_is_replaced_although_its_delayed_appends_arrive_while_it_is_silent()
         let link = SlowLink { host: HostId(1), direction: Some(TrafficDirection::Outgoing), fault };
         let run = play_faults(IDLE, vec![(IDLE.since, SimulatedFault::Slow { link, down: FOREVER })]);
         assert_eq!(run.findings, [], "{ms} ms");
-        assert!(matches!(new_leaders(&run).last(), Some(2 | 3)), "{ms} ms");
+        assert_matches!(new_leaders(&run).last(), Some(2 | 3), "{ms} ms");
     }
     // This seed has such a link in native mode.
     assert_eq!(

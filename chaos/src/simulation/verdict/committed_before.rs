@@ -25,6 +25,8 @@ pub fn committed_before(story: &SimulationTrace) -> Vec<SimulationViolation> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::fixture::{signed, signed_with, story};
     use super::*;
     use crate::simulation::trace::DurabilityEvidence;
@@ -38,7 +40,7 @@ mod tests {
             DurabilityEvidence { durable: 3, quorum: 2, applied: false },
         ] {
             let findings = committed_before(&story([(1, signed(1, 6, 0xaa)), (2, signed_with(2, 7, 0xaa, evidence))]));
-            assert!(matches!(findings[..], [SimulationViolation::NotCommitted { host, .. }] if host.0 == 2), "{evidence:?}");
+            assert_matches!(findings[..], [SimulationViolation::NotCommitted { host, .. }] if host.0 == 2, "{evidence:?}");
         }
     }
 }

@@ -31,6 +31,8 @@ pub fn determinism(story: &SimulationTrace) -> Vec<SimulationViolation> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::fixture::{sampled, sampled_of, story, taken};
     use super::*;
 
@@ -39,13 +41,13 @@ mod tests {
         let same = story([(1, sampled(1, 5, 1, 3)), (2, sampled(2, 5, 1, 3)), (3, sampled(2, 6, 2, 3))]);
         assert_eq!(determinism(&same), []);
         let other = story([(1, sampled_of(1, 5, 7, 1)), (2, sampled_of(2, 5, 7, 9))]);
-        assert!(matches!(determinism(&other)[..], [SimulationViolation::StatesDiffer { index: 5, .. }]));
+        assert_matches!(determinism(&other)[..], [SimulationViolation::StatesDiffer { index: 5, .. }]);
     }
 
     #[test]
     fn diverging_logs_are_a_violation_unless_a_quorum_lost_its_disks() {
         let two = || [(1, sampled_of(1, 5, 7, 1)), (9, sampled_of(2, 5, 8, 2))];
-        assert!(matches!(determinism(&story(two()))[..], [SimulationViolation::HistoriesDiffer { index: 5, .. }]));
+        assert_matches!(determinism(&story(two()))[..], [SimulationViolation::HistoriesDiffer { index: 5, .. }]);
         let [first, second] = two();
         let forgotten = story([first, (2, taken(1, 1)), (3, taken(2, 2)), second]);
         assert_eq!(determinism(&forgotten), []);

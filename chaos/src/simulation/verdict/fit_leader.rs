@@ -89,6 +89,8 @@ fn is_calm(story: &SimulationTrace, host: HostId, since: Duration) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::fixture::{acts, class, hands_over, story};
     use super::*;
 
@@ -114,7 +116,7 @@ mod tests {
             until(unable(5_000), vec![(6_000, hands_over(1, FitnessClass::Unable, 2, FitnessClass::Fit)), (6_100, acts(2))]),
             []
         );
-        assert!(matches!(until(unable(5_000), Vec::new())[..], [SimulationViolation::UnfitLeader { host: HostId(1), .. }]));
+        assert_matches!(until(unable(5_000), Vec::new())[..], [SimulationViolation::UnfitLeader { host: HostId(1), .. }]);
         let more = vec![(5_500, SimulationEvent::FaultInjected(SimulatedFault::Reorg { depth: 1 }))];
         assert_eq!(until(unable(5_000), more), []);
         let nobody = vec![(5_100, class(2, FitnessClass::Unable))];
@@ -124,7 +126,7 @@ mod tests {
     #[test]
     fn leadership_flapping_or_a_transfer_to_an_equally_unfit_replica_is_a_violation() {
         let down = [(1, acts(1)), (2, hands_over(1, FitnessClass::Degraded, 2, FitnessClass::Degraded))];
-        assert!(matches!(fit_leader(&story(down))[..], [SimulationViolation::HandedDown { .. }]));
+        assert_matches!(fit_leader(&story(down))[..], [SimulationViolation::HandedDown { .. }]);
         let to_and_fro = (1..=23).map(|at| (at, hands_over(1, FitnessClass::Unable, 2, FitnessClass::Fit)));
         assert_eq!(fit_leader(&story(to_and_fro)), [SimulationViolation::LeadershipFlapped { count: 23 }]);
     }

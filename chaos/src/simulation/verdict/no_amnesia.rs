@@ -122,6 +122,8 @@ fn two_leaders(story: &SimulationTrace) -> Vec<SimulationViolation> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::fixture::{acts, acts_in, memory, opened, signed, signed_after, started, story, taken};
     use super::*;
 
@@ -146,7 +148,7 @@ mod tests {
                 (3, started(2)),
                 (4, opened(2, 2, memory)),
             ]);
-            assert!(matches!(no_amnesia(&bad)[..], [SimulationViolation::Amnesia { host: HostId(2), .. }]));
+            assert_matches!(no_amnesia(&bad)[..], [SimulationViolation::Amnesia { host: HostId(2), .. }]);
         }
         let before = [
             (1, opened(2, 2, RecoveryStatus::Recovering)),
@@ -195,7 +197,7 @@ mod tests {
             "save with what it had claimed before"
         );
         let copy = [(1, taken(12, 2)), (2, opened(12, 2, RecoveryStatus::Recovering)), (3, acts(12))];
-        assert!(matches!(no_amnesia(&story(copy))[..], [SimulationViolation::Amnesia { host: HostId(12), .. }]));
+        assert_matches!(no_amnesia(&story(copy))[..], [SimulationViolation::Amnesia { host: HostId(12), .. }]);
     }
 
     #[test]
@@ -203,10 +205,10 @@ mod tests {
         let one = [(1, acts_in(1, 4)), (2, acts_in(2, 5)), (3, acts_in(2, 5))];
         assert_eq!(no_amnesia(&story(one)), []);
         let two = [(1, acts_in(1, 4)), (2, acts_in(2, 4))];
-        assert!(matches!(
+        assert_matches!(
             no_amnesia(&story(two))[..],
             [SimulationViolation::TwoLeaders { first: HostId(1), second: HostId(2), .. }]
-        ));
+        );
         let forgotten = [
             (1, acts_in(1, 4)),
             (2, taken(2, 2)),

@@ -82,6 +82,8 @@ fn fallen(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::fixture::{duty, root, sampled, signed, story, taken};
     use super::*;
     use crate::simulation::payload::ROLLUP;
@@ -99,10 +101,10 @@ mod tests {
         assert_eq!(no_forgetting(&left(end(vec![(7, 0xaa)], None, None))), []);
         assert_eq!(no_forgetting(&left(end(Vec::new(), Some(7), None))), []);
         for bad in [end(Vec::new(), None, None), end(Vec::new(), Some(6), None), end(vec![(7, 0xbb)], None, None)] {
-            assert!(matches!(no_forgetting(&left(bad))[..], [SimulationViolation::Forgotten { .. }]));
+            assert_matches!(no_forgetting(&left(bad))[..], [SimulationViolation::Forgotten { .. }]);
         }
         let closed = no_forgetting(&left(end(Vec::new(), None, Some(7))));
-        assert!(matches!(closed[..], [SimulationViolation::Forgotten { .. }]), "closing excuses nobody whose disks were honest");
+        assert_matches!(closed[..], [SimulationViolation::Forgotten { .. }], "closing excuses nobody whose disks were honest");
     }
 
     #[test]
@@ -121,9 +123,9 @@ mod tests {
         };
         assert_eq!((anew(7).len(), anew(6).len()), (0, 1), "the cluster was created anew above what it had signed, or not");
         let open = no_forgetting(&left([1, 2], end(Vec::new(), None, Some(6))));
-        assert!(matches!(open[..], [SimulationViolation::Forgotten { .. }]), "it could be bound anew");
+        assert_matches!(open[..], [SimulationViolation::Forgotten { .. }], "it could be bound anew");
         let one = no_forgetting(&left([1, 1], end(Vec::new(), None, Some(7))));
-        assert!(matches!(one[..], [SimulationViolation::Forgotten { .. }]), "a quorum remembered it");
+        assert_matches!(one[..], [SimulationViolation::Forgotten { .. }], "a quorum remembered it");
     }
 
     #[test]
@@ -141,12 +143,13 @@ mod tests {
         };
         for sealed in [SetupPhase::Unbound, SetupPhase::Bound, SetupPhase::Imported] {
             assert_eq!(left(sealed, [1, 2]), []);
-            assert!(
-                matches!(left(sealed, [1, 1])[..], [SimulationViolation::Forgotten { .. }]),
+            assert_matches!(
+                left(sealed, [1, 1])[..],
+                [SimulationViolation::Forgotten { .. }],
                 "a quorum remembered that it was created"
             );
         }
-        assert!(matches!(left(SetupPhase::Open, [1, 2])[..], [SimulationViolation::Forgotten { .. }]), "it could be bound anew");
+        assert_matches!(left(SetupPhase::Open, [1, 2])[..], [SimulationViolation::Forgotten { .. }], "it could be bound anew");
     }
 
     #[test]
@@ -154,10 +157,10 @@ mod tests {
         let rises = story([(1, sampled(1, 5, 1, 3)), (2, sampled(2, 9, 2, 4)), (3, sampled(1, 5, 1, 3))]);
         assert_eq!(no_forgetting(&rises), []);
         let falls = || [(1, sampled(1, 9, 1, 3)), (6, sampled(2, 5, 2, 4))];
-        assert!(matches!(
+        assert_matches!(
             no_forgetting(&story(falls()))[..],
             [SimulationViolation::SlotLimitDecreased { line: "floor", earlier: 5, later: 9, .. }]
-        ));
+        );
         let [first, second] = falls();
         let forgotten = story([first, (2, taken(1, 1)), (3, taken(2, 2)), second]);
         assert_eq!(no_forgetting(&forgotten), [], "another history");

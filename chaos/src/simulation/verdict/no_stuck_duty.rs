@@ -174,6 +174,8 @@ fn healed(story: &SimulationTrace) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::fixture::{duty, signed, started, story, taken};
     use ollin_guard::SetupPhase;
     use ollin_protocol::units::ReplicaId;
@@ -250,11 +252,12 @@ mod tests {
         let mut events = healed_then(&[106, 107]);
         events.insert(0, (0, started(1)));
         events.push((7_900, SimulationEvent::Halted { host: HostId(1), reason: "diverged".to_owned() }));
-        assert!(matches!(no_stuck_duty(&story(events.clone()))[..], [SimulationViolation::StoppedForGood { .. }]));
+        assert_matches!(no_stuck_duty(&story(events.clone()))[..], [SimulationViolation::StoppedForGood { .. }]);
         let mut healed = events.clone();
         healed.push((7_950, taken(1, 1)));
-        assert!(
-            matches!(no_stuck_duty(&story(healed))[..], [SimulationViolation::StoppedForGood { .. }]),
+        assert_matches!(
+            no_stuck_duty(&story(healed))[..],
+            [SimulationViolation::StoppedForGood { .. }],
             "it is wiped because it stopped"
         );
         let mut left = events.clone();
@@ -265,8 +268,9 @@ mod tests {
         events.push((7_900, SimulationEvent::Halted { host: HostId(1), reason: "diverged".to_owned() }));
         events.insert(0, (0, started(2)));
         events.push((7_900, SimulationEvent::Halted { host: HostId(2), reason: "diverged".to_owned() }));
-        assert!(
-            matches!(no_stuck_duty(&story(events))[..], [SimulationViolation::StoppedForGood { host: HostId(2), .. }]),
+        assert_matches!(
+            no_stuck_duty(&story(events))[..],
+            [SimulationViolation::StoppedForGood { host: HostId(2), .. }],
             "its own disk is whole"
         );
     }

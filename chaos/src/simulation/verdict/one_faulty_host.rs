@@ -138,6 +138,8 @@ fn unnamed_fault(story: &SimulationTrace, faulty: FaultyHost) -> Option<Simulati
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use ollin_leader_policy::fitness::FitnessClass;
 
     use super::super::fixture::{hands_over, story};
@@ -153,7 +155,7 @@ mod tests {
     fn a_pause_counts_from_the_first_claim_that_is_held_up_to_the_last() {
         let held_up = |ms| (ms + 2_000, SimulationEvent::PunctualClaimHeldUp { asked_at: Duration::from_millis(ms) });
         assert_eq!(judge([15_000, 23_000].map(held_up)), []);
-        assert!(matches!(judge([15_000, 23_001].map(held_up))[..], [SimulationViolation::LongPause { .. }]));
+        assert_matches!(judge([15_000, 23_001].map(held_up))[..], [SimulationViolation::LongPause { .. }]);
     }
 
     #[test]

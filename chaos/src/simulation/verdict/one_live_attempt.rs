@@ -90,6 +90,8 @@ fn wins(later: &RecordedAttempt, earlier: &RecordedAttempt) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::fixture::{attempt, included, root, sent, signed, story, taken};
     use super::*;
 
@@ -108,7 +110,7 @@ mod tests {
     #[test]
     fn two_transactions_for_one_l1_attempt_are_a_violation_unless_a_quorum_lost_its_disks() {
         let (one, other) = (attempt(0, 0, 7, 1), attempt(0, 0, 7, 3));
-        assert!(matches!(found([sent(1, one), sent(2, other)])[..], [SimulationViolation::TwoTransactions { .. }]));
+        assert_matches!(found([sent(1, one), sent(2, other)])[..], [SimulationViolation::TwoTransactions { .. }]);
         assert_eq!(found([sent(1, one), taken(1, 1), taken(2, 2), sent(2, other)]), [], "forgotten, and in closed slots");
     }
 
@@ -118,7 +120,7 @@ mod tests {
         let no_blobs = RecordedAttempt { holds_blobs: false, ..attempt(0, 1, 7, 8) };
         for second in [attempt(0, 1, 7, 7), attempt(0, 1, 6, 8), no_blobs] {
             for events in [[sent(1, first), sent(2, second)], [sent(2, second), sent(1, first)]] {
-                assert!(matches!(found(events)[..], [SimulationViolation::NotOutbid { earlier: 0, later: 1, .. }]));
+                assert_matches!(found(events)[..], [SimulationViolation::NotOutbid { earlier: 0, later: 1, .. }]);
             }
         }
     }
@@ -126,15 +128,15 @@ mod tests {
     #[test]
     fn sending_a_nonce_before_the_previous_nonce_is_mined_is_a_violation() {
         let (first, next) = (attempt(3, 0, 7, 1), attempt(4, 0, 8, 1));
-        assert!(matches!(found([sent(1, first), sent(1, next)])[..], [SimulationViolation::NonceSkipped { nonce: 4, .. }]));
+        assert_matches!(found([sent(1, first), sent(1, next)])[..], [SimulationViolation::NonceSkipped { nonce: 4, .. }]);
         assert_eq!(found([sent(1, first), included(first), sent(1, next)]), []);
     }
 
     #[test]
     fn sending_a_bundle_that_differs_from_the_signed_bundle_is_a_violation() {
         let other = RecordedAttempt { root: Some(root(0xbb)), ..attempt(0, 0, 7, 1) };
-        assert!(matches!(found([signed(1, 7, 0xaa), sent(1, other)])[..], [SimulationViolation::OtherBundle { .. }]));
-        assert!(matches!(found([sent(1, other), signed(1, 7, 0xaa)])[..], [SimulationViolation::OtherBundle { .. }]));
+        assert_matches!(found([signed(1, 7, 0xaa), sent(1, other)])[..], [SimulationViolation::OtherBundle { .. }]);
+        assert_matches!(found([sent(1, other), signed(1, 7, 0xaa)])[..], [SimulationViolation::OtherBundle { .. }]);
         assert_eq!(found([signed(1, 7, 0xaa), sent(1, attempt(0, 0, 7, 1))]), []);
     }
 }

@@ -30,6 +30,8 @@ pub fn one_root(story: &SimulationTrace) -> Vec<SimulationViolation> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::fixture::{signed, story};
     use super::*;
 
@@ -39,7 +41,7 @@ mod tests {
         assert_eq!(one_root(&same_again), []);
         for host in [1, 2, 13] {
             let other = story([(1, signed(1, 7, 0xaa)), (2, signed(3, 7, 0xaa)), (9000, signed(host, 7, 0xbb))]);
-            assert!(matches!(one_root(&other)[..], [SimulationViolation::TwoRoots { second_host, .. }] if second_host.0 == host));
+            assert_matches!(one_root(&other)[..], [SimulationViolation::TwoRoots { second_host, .. }] if second_host.0 == host);
         }
     }
 }

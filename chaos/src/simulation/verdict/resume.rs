@@ -75,6 +75,8 @@ fn is_succeeded(story: &SimulationTrace, at: Duration) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::fixture::{acts, killed, signed, started, story};
     use super::*;
     use crate::simulation::fault::SimulatedFault;
@@ -93,7 +95,7 @@ mod tests {
     #[test]
     fn a_slow_failover_is_a_violation_unless_another_fault_interferes() {
         assert_eq!(resume(&story(death(700))), []);
-        assert!(matches!(resume(&story(death(1500)))[..], [SimulationViolation::NoSuccessor { .. }]));
+        assert_matches!(resume(&story(death(1500)))[..], [SimulationViolation::NoSuccessor { .. }]);
         let mut another_died = death(1500);
         another_died.insert(1, (5000, killed(3)));
         another_died.insert(2, (6900, started(3)));

@@ -110,6 +110,8 @@ fn maximum_blocks(slot: Duration, reserved: Duration, block: Option<Duration>) -
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const fn seconds(number: u64) -> Duration {
@@ -175,10 +177,10 @@ mod tests {
         let error = Timetable::new(&schedule(22, 12), seconds(12), seconds(2), None).unwrap_err();
         assert_eq!(error, TimetableError::SlotTooShort { slot_ms: 22_000, needed_ms: 22_000 });
         assert!(Timetable::new(&schedule(6, 1), seconds(9), seconds(2), None).is_err());
-        assert!(matches!(
+        assert_matches!(
             Timetable::new(&schedule(72, 12), seconds(12), seconds(2), Some(seconds(40))),
             Err(TimetableError::NoBlockFits { .. })
-        ));
+        );
         assert!(Timetable::new(&schedule(72, 12), seconds(12), seconds(2), Some(Duration::ZERO)).is_err());
     }
 }

@@ -197,6 +197,8 @@ impl TryFrom<StoredFrontier> for Frontier {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -253,9 +255,9 @@ mod tests {
         let mut tree = Frontier::new(4);
         tree.append(Fr::ZERO).unwrap();
         assert_eq!(tree.append_padded_subtree(1, &[]), Err(TreeError::Unaligned { level: 1, size: 1 }));
-        assert!(matches!(tree.append_padded_subtree(1, &[Fr::ZERO; 3]), Err(TreeError::Full { count: 3, .. })));
-        assert!(matches!(tree.append_padded_subtree(5, &[]), Err(TreeError::Full { .. })));
-        assert!(matches!(tree.append_padded_subtree(200, &[]), Err(TreeError::Full { .. })));
+        assert_matches!(tree.append_padded_subtree(1, &[Fr::ZERO; 3]), Err(TreeError::Full { count: 3, .. }));
+        assert_matches!(tree.append_padded_subtree(5, &[]), Err(TreeError::Full { .. }));
+        assert_matches!(tree.append_padded_subtree(200, &[]), Err(TreeError::Full { .. }));
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! Tests the L1 encodings and hashes against golden vectors made with the official packages and contracts. See
 //! `fixtures/README.md`.
 
+use std::assert_matches;
+
 use alloy_primitives::{Address, FixedBytes, keccak256};
 use ollin_protocol::attestations::{
     AttestationFault, CommitteeAttestations, CommitteeEntry, attestations_and_signers_message, required_signatures,
@@ -129,7 +131,7 @@ fn packed_attestations(entry: &Value) {
     assert_eq!(verdict, if have < needed { Err(AttestationFault::Insufficient { have, needed }) } else { Ok(have) });
     if let Some(first) = list(&entry["signedIndices"]).first() {
         let wrong = packed.validate(&committee, &SigningRoot::new(digest));
-        assert!(matches!(wrong, Err(AttestationFault::Invalid { index, .. }) if index == count(first)));
+        assert_matches!(wrong, Err(AttestationFault::Invalid { index, .. }) if index == count(first));
     }
 }
 

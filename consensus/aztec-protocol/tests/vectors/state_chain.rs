@@ -1,6 +1,8 @@
 //! Rebuilds whole chains that the official checkpoint builder and an official node produced, and compares the results with the
 //! recorded values. See `fixtures/README.md`.
 
+use std::assert_matches;
+
 use ollin_protocol::blob::{Blob, blob_commitments_hash, decode_checkpoint, encode_blob_input, fields_from_blobs};
 use ollin_protocol::chain::{
     BlockContent, BuiltBlock, BuiltCheckpoint, ChainState, CheckpointBuildError, CheckpointBuilder, CheckpointInputs,
@@ -107,17 +109,17 @@ impl Replay {
     /// Checks that the builder rejects the checkpoint when one of its inputs is made invalid.
     fn refusals(&self, inputs: &CheckpointInputs, contents: &[BlockContent], built: &BuiltCheckpoint) {
         let twice = CheckpointBuilder::begin(&built.state, inputs.clone());
-        assert!(matches!(twice, Err(CheckpointBuildError::Order { .. })), "a checkpoint was built twice");
+        assert_matches!(twice, Err(CheckpointBuildError::Order { .. }), "a checkpoint was built twice");
         let next_block = CheckpointInputs { first_block: built.state.next_block(), ..inputs.clone() };
         let skipped = CheckpointBuilder::begin(&self.state, next_block);
-        assert!(matches!(skipped, Err(CheckpointBuildError::Order { .. })), "a block was built on the wrong height");
+        assert_matches!(skipped, Err(CheckpointBuildError::Order { .. }), "a block was built on the wrong height");
         let with_empty = [contents, &[BlockContent::empty(*built.state.partial())]].concat();
         let with_empty = build_checkpoint(&self.state, inputs.clone(), &with_empty);
-        assert!(matches!(with_empty, Err(CheckpointBuildError::EmptyBlock { .. })), "a later block was empty");
+        assert_matches!(with_empty, Err(CheckpointBuildError::EmptyBlock { .. }), "a later block was empty");
         if let Some(less) = inputs.mana_limit.and_then(|mana| mana.checked_sub(1)) {
             let scarce = CheckpointInputs { mana_limit: Some(less), ..inputs.clone() };
             let scarce = build_checkpoint(&self.state, scarce, contents);
-            assert!(matches!(scarce, Err(CheckpointBuildError::Mana { .. })), "more mana than allowed was used");
+            assert_matches!(scarce, Err(CheckpointBuildError::Mana { .. }), "more mana than allowed was used");
         }
         let stored = postcard::to_vec(&built.state).unwrap();
         assert_eq!(postcard::from_bytes::<ChainState>(&stored).unwrap(), built.state);

@@ -1,5 +1,7 @@
 //! Tests transactions and the contracts that they publish against vectors from the official packages. See `fixtures/README.md`.
 
+use std::assert_matches;
+
 use alloy_primitives::B256;
 use ollin_protocol::field::{FIELD_BYTES, Fr};
 use ollin_protocol::header::ByteReadError;
@@ -95,7 +97,7 @@ fn refuses_wrong_flags_and_counts(tx: &Tx, written: &[u8]) {
     assert_eq!(answer, "Invalid ChonkProof length: 1934");
     if let Some(last) = tx.calldata.last() {
         let count = written.len() - (last.values.len() + 1) * FIELD_BYTES - 4;
-        assert!(matches!(with(count, &u32::MAX.to_be_bytes()), Err(TxError::Read(ByteReadError::Truncated { .. }))));
+        assert_matches!(with(count, &u32::MAX.to_be_bytes()), Err(TxError::Read(ByteReadError::Truncated { .. })));
     }
 }
 
@@ -145,7 +147,7 @@ fn contract_class(entry: &Value, tx: &Tx) {
     assert_eq!(ContractClass::from_log(Fr::from_u64(2), log.items()), Ok(None), "another contract publishes no classes");
     let mut fields = log.items().to_vec();
     fields[3] = Fr::ZERO;
-    assert!(matches!(ContractClass::from_log(registry, &fields), Err(ContractClassError::Id { .. })));
+    assert_matches!(ContractClass::from_log(registry, &fields), Err(ContractClassError::Id { .. }));
     fields.clone_from_slice(log.items());
     fields[2] = Fr::from_u64(2);
     assert_eq!(ContractClass::from_log(registry, &fields), Err(ContractClassError::Version(Fr::from_u64(2))));

@@ -135,6 +135,7 @@ fn place_for_replaced(out: &Path, name: &str) -> Result<PathBuf, CertificatesErr
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use tempfile::TempDir;
@@ -162,7 +163,7 @@ mod tests {
         assert_eq!(ClusterFile::load(&out.path().join(CLUSTER)).unwrap(), after);
         renew(out.path(), IDS[0]).unwrap();
         assert_eq!(read(out.path(), "replaced/1-replica-1/key.pem").unwrap(), old_key);
-        assert!(matches!(renew(out.path(), ReplicaId::new(3)), Err(CertificatesError::UnknownReplica { .. })));
+        assert_matches!(renew(out.path(), ReplicaId::new(3)), Err(CertificatesError::UnknownReplica { .. }));
     }
 
     #[test]
@@ -170,13 +171,13 @@ mod tests {
         let (directory, _) = cluster();
         let out = directory.path();
         let (old, old_key) = (authorities(out).unwrap().remove(0), read(out, CA_KEY).unwrap());
-        assert!(matches!(retire_authority(out), Err(CertificatesError::NoRotation { .. })));
+        assert_matches!(retire_authority(out), Err(CertificatesError::NoRotation { .. }));
         add_authority(out).unwrap();
         assert_eq!(authorities(out).unwrap()[0], old);
         assert_eq!(read(out, "replaced/1-ca-key.pem").unwrap(), old_key);
-        assert!(matches!(add_authority(out), Err(CertificatesError::RotationUnderWay { .. })));
+        assert_matches!(add_authority(out), Err(CertificatesError::RotationUnderWay { .. }));
         for id in IDS {
-            assert!(matches!(retire_authority(out), Err(CertificatesError::NotRenewed { replica }) if replica == id));
+            assert_matches!(retire_authority(out), Err(CertificatesError::NotRenewed { replica }) if replica == id);
             renew(out, id).unwrap();
         }
         retire_authority(out).unwrap();
@@ -190,9 +191,9 @@ mod tests {
         let (directory, _) = cluster();
         let out = directory.path();
         fs::write(out.join(CA_KEY), KeyPair::generate().unwrap().serialize_pem()).unwrap();
-        assert!(matches!(renew(out, IDS[0]), Err(CertificatesError::ForeignKey { .. })));
+        assert_matches!(renew(out, IDS[0]), Err(CertificatesError::ForeignKey { .. }));
         fs::remove_file(out.join(CA_KEY)).unwrap();
-        assert!(matches!(renew(out, IDS[0]), Err(CertificatesError::Read { .. })));
+        assert_matches!(renew(out, IDS[0]), Err(CertificatesError::Read { .. }));
         add_authority(out).unwrap();
         renew(out, IDS[0]).unwrap();
     }
@@ -203,9 +204,9 @@ mod tests {
         let out = directory.path();
         add_authority(out).unwrap();
         fs::copy(out.join("replaced/1-ca-key.pem"), out.join(CA_KEY)).unwrap();
-        assert!(matches!(renew(out, IDS[0]), Err(CertificatesError::ForeignKey { .. })));
+        assert_matches!(renew(out, IDS[0]), Err(CertificatesError::ForeignKey { .. }));
         let third = NewReplica::full(ReplicaId::new(3), "host-3:7000".to_owned());
-        assert!(matches!(super::super::extend(out, &[third]), Err(CertificatesError::ForeignKey { .. })));
-        assert!(matches!(retire_authority(out), Err(CertificatesError::NotRenewed { .. })));
+        assert_matches!(super::super::extend(out, &[third]), Err(CertificatesError::ForeignKey { .. }));
+        assert_matches!(retire_authority(out), Err(CertificatesError::NotRenewed { .. }));
     }
 }

@@ -1,5 +1,7 @@
 //! Tests that a replica gossips a signature only if its own applied state binds the duty to the signed root (safety rule R4).
 
+use std::assert_matches;
+
 use ollin_guard::{ForeignSignature, Sighting};
 use ollin_protocol::field::Fr;
 use ollin_protocol::gossip::challenge_hash;
@@ -41,7 +43,7 @@ async fn a_follower_may_gossip_a_signature_only_if_it_matches_the_locally_bound_
         SeenSignature::verified(ForeignSignature { duty, root: rival.signing_root(), seen }, signed(&rival.signing_root(), 1));
     leader.report_signature(foreign.unwrap()).await.unwrap();
     until(|| !follower.view().frozen.is_empty()).await;
-    assert!(matches!(refusal(signed(&root, 1)), Unaccounted::Withdrawn(_)), "ours would be the second signature on the network");
+    assert_matches!(refusal(signed(&root, 1)), Unaccounted::Withdrawn(_), "ours would be the second signature on the network");
     assert!(follower.grant_challenge(duty.attester, Fr::ZERO).is_none());
     cluster.kill_all().await;
 }

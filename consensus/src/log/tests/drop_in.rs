@@ -1,5 +1,7 @@
 //! Tests of claims that official nodes send to any replica (safety rules R3, R7, R26).
 
+use std::assert_matches;
+
 use ollin_guard::DutyKind;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::BlockIndex;
@@ -18,7 +20,7 @@ use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder};
 pub(super) async fn created() -> Cluster {
     let cluster = Cluster::started().await;
     let early = cluster.log(1).create_cluster(binding(), Slot::new(FLOOR)).await;
-    assert!(matches!(early, Err(CreateError::DropIn(DropInRefusal::Rules { .. }))), "{early:?}");
+    assert_matches!(early, Err(CreateError::DropIn(DropInRefusal::Rules { .. })));
     eventually("an upgrade", async || cluster.log(1).upgrade().await.ok()).await;
     eventually("a family", async || cluster.log(2).drop_in().declare_family(Family::V5).await.ok()).await;
     until(|| cluster.log(3).view().family.is_some()).await;
@@ -80,7 +82,7 @@ async fn one_of_several_racing_drop_in_claims_wins_and_a_claim_waits_out_a_failo
     assert_eq!(futures::future::join_all(race).await.iter().flatten().count(), 1);
     let [leader, follower, _] = roles(&cluster).await;
     let early = ask(cluster.log(follower.get()), hold(1002, 7, "a")).await;
-    assert!(matches!(early, Err(LogError::Refused(HoldRefusal::TooEarly { .. }))), "{early:?}");
+    assert_matches!(early, Err(LogError::Refused(HoldRefusal::TooEarly { .. })));
     cluster.kill(leader).await;
     assert_eq!(*ask(cluster.log(follower.get()), hold(1001, 7, "a")).await.unwrap().root(), root(7));
     cluster.kill_all().await;
@@ -99,10 +101,10 @@ async fn the_leader_lets_only_one_official_node_build_a_slot() {
     let block = DutyKind::BlockProposal { index: BlockIndex::new(0) };
     ask(first, claim(block, 1, "a")).await.unwrap();
     let take_over = ask(second.clone(), HoldRequest { replaces: Some(word("a")), ..claim(block, 1, "b") }).await;
-    assert!(matches!(take_over, Err(LogError::Refused(HoldRefusal::Held))), "a block was taken over");
+    assert_matches!(take_over, Err(LogError::Refused(HoldRefusal::Held)), "a block was taken over");
     let checkpoint = claim(DutyKind::CheckpointProposal, 2, "b");
     let answer = ask(second.clone(), checkpoint.clone()).await;
-    assert!(matches!(answer, Err(LogError::Refused(HoldRefusal::Held))), "a second builder");
+    assert_matches!(answer, Err(LogError::Refused(HoldRefusal::Held)), "a second builder");
     assert!(second.drop_in().builder_refusal(&checkpoint).is_some() && second.bound(&checkpoint.duty).is_none());
     ask(second, claim(DutyKind::CheckpointProposal, 2, "a")).await.unwrap();
     cluster.kill_all().await;
@@ -174,7 +176,7 @@ async fn a_deposed_leaders_claim_that_resurfaces_after_a_rollback_is_not_granted
     until(|| log.record(&duty(1000)).is_some_and(|record| record.root == root(2))).await;
     // No horizon is set yet, so the leader cannot close slots and the demand to close them stays pending.
     let demanded = log.hold(block_b.clone(), Instant::now() + SECOND / 2).await;
-    assert!(matches!(demanded, Err(LogError::Unknown { .. })), "{demanded:?}");
+    assert_matches!(demanded, Err(LogError::Unknown { .. }));
     assert!(log.accept(duty(1000), signed(&root(2), 0)).is_none() && log.is_withdrawn(&duty(1000)));
     cluster.leader().await;
     assert!(is_closed(&log.hold(block_b, deadline()).await));

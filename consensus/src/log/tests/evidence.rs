@@ -1,6 +1,8 @@
 //! Tests of foreign signatures (safety rule R10). Any replica can report one, all replicas then freeze the attester, and an
 //! operator unfreezes it.
 
+use std::assert_matches;
+
 use ollin_guard::{CommandRejection, ForeignSignature, Sighting};
 use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::L1BlockNumber;
@@ -67,7 +69,7 @@ async fn a_foreign_signature_freezes_its_attester_on_all_replicas_until_it_is_un
     let answered = |event: &AuditEvent| matches!(event, AuditEvent::Unfrozen { floor, reason, .. } if *floor == thawed && reason == "the copy is gone");
     assert!(leader.audit_page(0).records.iter().any(|record| answered(&record.event)));
     let again = follower.report_signature(seen).await;
-    assert!(matches!(again, Err(CommandError::Refused(CommandRejection::NoEvidence { .. }))), "{again:?}");
+    assert_matches!(again, Err(CommandError::Refused(CommandRejection::NoEvidence { .. })));
     drop((leader, follower));
     cluster.kill_all().await;
 }
@@ -90,7 +92,7 @@ async fn the_leader_rejects_a_foreign_signature_report_for_a_root_the_cluster_bo
     );
     let answer = told.await.unwrap();
     let expected = CommandRejection::NotForeign { duty };
-    assert!(matches!(&answer, crate::transport::FrameResponse::Evidence(Err(found)) if *found == expected), "{answer:?}");
+    assert_matches!(&answer, crate::transport::FrameResponse::Evidence(Err(found)) if *found == expected);
     assert_eq!(last_index(&leader), before, "nothing came into the log");
     assert_eq!(leader.view().frozen, []);
     drop((leader, follower));

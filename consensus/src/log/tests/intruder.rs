@@ -1,5 +1,6 @@
 //! Tests that the transport refuses wrong certificates, other clusters, false sender ids and duplicate processes.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -61,11 +62,11 @@ async fn a_replica_refuses_a_wrong_certificate_a_wrong_cluster_id_and_a_duplicat
 
     let (client, _) = intruder(id, 3, files(2), members.clone());
     let error = refused(&client, 1, FrameRequest::Hello).await;
-    assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Sender, .. }), "2's certificate for 3: {error}");
+    assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::Sender, .. }, "2's certificate for 3: {error}");
 
     let (client, _) = intruder([0xee; 16], 2, files(2), members.clone());
     let error = refused(&client, 1, FrameRequest::Hello).await;
-    assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Cluster, .. }), "another cluster: {error}");
+    assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::Cluster, .. }, "another cluster: {error}");
 
     // A client that trusts the cluster's CA but has no member's certificate is refused. A certificate from a second set stands in
     // for that of a removed member.
@@ -76,23 +77,20 @@ async fn a_replica_refuses_a_wrong_certificate_a_wrong_cluster_id_and_a_duplicat
     std::fs::copy(files(2).join("ca.pem"), foreign.join("ca.pem")).unwrap();
     let (client, _) = intruder(id, 2, foreign, members.clone());
     let error = refused(&client, 1, FrameRequest::Hello).await;
-    assert!(matches!(error, TransportCallError::Broken { .. } | TransportCallError::Unreachable { .. }), "another CA: {error}");
+    assert_matches!(error, TransportCallError::Broken { .. } | TransportCallError::Unreachable { .. }, "another CA: {error}");
 
     // A client also refuses a server whose certificate differs from the certificate in the membership.
     let mut wrong = members.clone();
     wrong.get_mut(&RaftId::new(1)).unwrap().fingerprint = [0; 32];
     let (client, _) = intruder(id, 2, files(2), wrong);
     let error = refused(&client, 1, FrameRequest::Hello).await;
-    assert!(matches!(error, TransportCallError::Unreachable { .. }), "a server with another certificate: {error}");
+    assert_matches!(error, TransportCallError::Unreachable { .. }, "a server with another certificate: {error}");
 
     // A second process with a member's real certificate is refused while the first process is alive, and accepted once the first
     // is gone.
     let (client, _) = intruder(id, 2, files(2), members);
     let error = refused(&client, 1, FrameRequest::Hello).await;
-    assert!(
-        matches!(error, TransportCallError::Refused { refused: FrameRefusal::Duplicate { raft_id, .. }, .. } if raft_id.get() == 2),
-        "{error}"
-    );
+    assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::Duplicate { raft_id, .. }, .. } if raft_id.get() == 2);
     cluster.kill(ReplicaId::new(2)).await;
     let answer = client.hello(RaftId::new(1), SECOND * 5).await.unwrap();
     assert!(answer.has_log);
@@ -142,7 +140,7 @@ async fn a_late_request_of_an_ended_process_does_not_replace_a_successor_that_ha
         error = refused(&ended, 1, FrameRequest::Hello) => error,
         () = successors => unreachable!("the condition is never true"),
     };
-    assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::NotServing { .. }, .. }), "{error}");
+    assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::NotServing { .. }, .. });
     assert!(!shared.recovery.has_heard(raft_id, 77));
     cluster.kill_all().await;
 }
@@ -220,10 +218,7 @@ async fn a_paused_process_halts_on_resuming_if_a_copy_has_taken_over_its_raft_id
     let copied = TransportClient::new(copied, Arc::new(wire), RetiredMark::default());
     copied.hello(RaftId::new(1), SECOND * 5).await.unwrap();
     let error = paused.hello(RaftId::new(1), SECOND * 5).await.unwrap_err();
-    assert!(
-        matches!(error, TransportCallError::Refused { refused: FrameRefusal::Superseded { id, boot: 77 }, .. } if id.get() == 2),
-        "{error}"
-    );
+    assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::Superseded { id, boot: 77 }, .. } if id.get() == 2);
     let reason = shared.halt.reason().unwrap();
     assert!(reason.contains("this store lacks what it promised") && reason.contains("`ollin cluster heal 2`"), "{reason}");
     cluster.kill_all().await;
@@ -245,12 +240,12 @@ async fn a_replica_refuses_diverged_peers_and_halts_once_two_of_three_voters_div
         index.push(Position { chain: EntryHash::from_bytes([1; 32]), ..known });
         *shared.chain.write() = index;
         let error = refused(&client, 1, FrameRequest::Hello).await;
-        assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Diverged { index: 1, .. }, .. }), "{error}");
+        assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::Diverged { index: 1, .. }, .. });
         // The client now reports an entry beyond the end of the server's log. No hash can be compared, but the client is still
         // refused as diverged.
         shared.chain.write().push(Position { index: 1 << 40, ..known });
         let error = refused(&client, 1, FrameRequest::Hello).await;
-        assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Diverged { index: 1, .. }, .. }), "{error}");
+        assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::Diverged { index: 1, .. }, .. });
     }
     let reason = first.view().halted.unwrap();
     assert!(reason.contains("contradict it: 2, 3)"), "{reason}");
@@ -277,7 +272,7 @@ async fn a_replica_halts_if_a_later_leader_would_overwrite_an_applied_entry() {
         (!matches!(error, TransportCallError::Refused { refused: FrameRefusal::Unconfirmed { .. }, .. })).then_some(error)
     })
     .await;
-    assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Halted { .. }, .. }), "{error}");
+    assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::Halted { .. }, .. });
     let reason = first.view().halted.unwrap();
     assert!(reason.contains("have forgotten entry 0") && reason.ends_with("`ollin cluster heal 1`"), "{reason}");
     drop(first);
@@ -320,7 +315,7 @@ async fn a_frame_that_would_break_rafts_assertions_is_refused_before_raft_sees_i
     ];
     for request in requests {
         let error = refused(&client, 1, request).await;
-        assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Request { .. }, .. }), "{error}");
+        assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::Request { .. }, .. });
     }
     assert_eq!(first.view().halted, None);
     drop(first);

@@ -1,5 +1,6 @@
 //! Tests of leadership changes by hand-over, after a detected crash of the leader, and when the leader's disk stalls.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use openraft::RaftMetrics;
@@ -25,9 +26,9 @@ async fn a_leadership_transfer_elects_the_chosen_replica_in_the_next_term() {
     assert_eq!(leader.leadership().condition().hand_overs.len(), 1, "the others hear of it: no ping-pong");
     let again = leader.leadership().hand_over(to).await;
     assert_eq!(leader.leadership().condition().hand_overs.len(), 1, "an order does not count");
-    assert!(matches!(again, Err(HandOverError::NotLeader { leader: Some(known) }) if known == to), "{again:?}");
+    assert_matches!(again, Err(HandOverError::NotLeader { leader: Some(known) }) if known == to);
     let itself = successor.leadership().hand_over(to).await;
-    assert!(matches!(itself, Err(HandOverError::Refused(HandOverRefusal::NotAVoter { .. }))), "{itself:?}");
+    assert_matches!(itself, Err(HandOverError::Refused(HandOverRefusal::NotAVoter { .. })));
     cluster.kill_all().await;
 }
 
@@ -73,7 +74,7 @@ async fn a_leader_resumes_granting_after_a_failed_transfer_to_a_dead_replica() {
             answer => break answer,
         }
     };
-    assert!(matches!(refused, Err(HandOverError::Refused(HandOverRefusal::NotTaken { to, .. })) if to == dead), "{refused:?}");
+    assert_matches!(refused, Err(HandOverError::Refused(HandOverRefusal::NotTaken { to, .. })) if to == dead);
     let said = refused.unwrap_err().to_string();
     assert!(said.ends_with(&format!("replica {} leads", leader.replica())) || said.ends_with("no leader is known"), "{said}");
     let next = cluster.leader().await;
@@ -242,7 +243,7 @@ async fn a_leader_with_a_stalled_disk_sync_refuses_claims_and_gives_up_leadershi
     assert!(leader.leadership().time_since_leader_contact().is_none(), "it leads");
     hang();
     let refused = leader.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
-    assert!(matches!(refused, Err(ClaimError::NotLeader { .. })), "{refused:?}");
+    assert_matches!(refused, Err(ClaimError::NotLeader { .. }));
     drop(turn);
     cluster::until(|| {
         hang();
@@ -250,7 +251,7 @@ async fn a_leader_with_a_stalled_disk_sync_refuses_claims_and_gives_up_leadershi
     })
     .await;
     let refused = leader.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
-    assert!(matches!(refused, Err(ClaimError::NotLeader { .. })), "{refused:?}");
+    assert_matches!(refused, Err(ClaimError::NotLeader { .. }));
     cluster.kill_all().await;
 }
 

@@ -1,5 +1,6 @@
 //! Tests of membership changes on real replicas while claims continue.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ollin_link::{Lane, MAX_ENVELOPE_BYTES, Service};
@@ -165,7 +166,7 @@ async fn removing_or_demoting_a_voter_is_refused_right_after_another_voter_dies(
     cluster.kill(dead).await;
     for order in [MemberRequest::Demote { replica: other }, MemberRequest::Remove { replica: other }] {
         let refused = leader.change_members(order).await;
-        assert!(matches!(refused, Err(MemberError::Refused(MemberRefusal::QuorumLost { needed: 2, .. }))), "{refused:?}");
+        assert_matches!(refused, Err(MemberError::Refused(MemberRefusal::QuorumLost { needed: 2, .. })));
         let said = refused.unwrap_err().to_string();
         assert!(said.contains(&format!("must be up to date, but only replica {} is:", leader.replica())), "{said}");
     }
@@ -204,7 +205,7 @@ async fn a_wiped_replica_rejoins_under_a_new_raft_id_and_its_old_id_is_retired()
     let victim = cluster.ids().into_iter().find(|id| *id != leader.replica()).unwrap();
     let renew = MemberRequest::Renew { replica: victim };
     let refused = leader.change_members(renew.clone()).await;
-    assert!(matches!(refused, Err(MemberError::Refused(MemberRefusal::Alive { .. }))), "{refused:?}");
+    assert_matches!(refused, Err(MemberError::Refused(MemberRefusal::Alive { .. })));
     cluster.stop(victim).await;
     cluster.wipe(victim);
     let emptied = cluster.start(victim).await.unwrap();
@@ -221,7 +222,7 @@ async fn a_wiped_replica_rejoins_under_a_new_raft_id_and_its_old_id_is_retired()
     cluster.change(MemberRequest::Promote { replica: victim }).await;
     cluster::until(|| voters(&leader).contains(&changed.raft_id.get()) && !voters(&leader).contains(&victim.get())).await;
     cluster::until(|| healed.bound(&duty_of(&ours)).is_some()).await;
-    assert!(matches!(cluster::claim_one(&leader, &other).await, Err(Refusal::Conflict { .. })));
+    assert_matches!(cluster::claim_one(&leader, &other).await, Err(Refusal::Conflict { .. }));
 
     // The certificate now maps to the replica's new Raft id, and its old id is retired.
     let certificate_report = CertificateReport::of(
@@ -294,7 +295,7 @@ async fn a_witness_brings_the_last_full_voter_up_to_date_and_hands_over_to_it() 
     let successor = cluster.leader().await;
     assert_eq!(successor.replica(), lagging.replica());
     let refused = cluster::claim_one(&successor, &attestation(159, 2)).await;
-    assert!(matches!(refused, Err(Refusal::Conflict { .. })), "{refused:?}");
+    assert_matches!(refused, Err(Refusal::Conflict { .. }));
     drop((lagging, successor));
     cluster.kill_all().await;
 }
@@ -339,10 +340,10 @@ async fn a_witness_counts_towards_the_quorum_but_never_grants_a_claim() {
     cluster.kill(dead).await;
     let successor = cluster.leader().await;
     assert!(![dead, old, name(4)].contains(&successor.replica()));
-    assert!(matches!(cluster::claim_one(&successor, &other).await, Err(Refusal::Conflict { .. })));
+    assert_matches!(cluster::claim_one(&successor, &other).await, Err(Refusal::Conflict { .. }));
     cluster::claim_one(&successor, &ours).await.unwrap();
     let refused = successor.leadership().hand_over(name(4)).await;
-    assert!(matches!(refused, Err(crate::HandOverError::Refused(crate::HandOverRefusal::Witness { .. }))), "{refused:?}");
+    assert_matches!(refused, Err(crate::HandOverError::Refused(crate::HandOverRefusal::Witness { .. })));
     // If the witness is forced to become leader, it hands over and grants nothing.
     for round in 0..3 {
         let term = successor.view().term.get();
@@ -359,17 +360,11 @@ async fn a_witness_counts_towards_the_quorum_but_never_grants_a_claim() {
     // The leader refuses requests that a witness forwards (safety rule R24).
     let to = successor.inner.shared.me.raft_id;
     let refused = witness.inner.client.call(to, Lane::Heartbeat, FrameRequest::Upgrade, SECOND * 5).await;
-    assert!(
-        matches!(refused, Err(TransportCallError::Refused { refused: FrameRefusal::NotPermitted { .. }, .. })),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(TransportCallError::Refused { refused: FrameRefusal::NotPermitted { .. }, .. }));
     // A second witness is refused, because two witnesses would be a majority of the three voters.
     let third = cluster.add(6, MemberKind::Witness).await;
     let refused = cluster.leader().await.change_members(MemberRequest::Replace { old: dead, new: name(6) }).await;
-    assert!(
-        matches!(refused, Err(MemberError::Refused(MemberRefusal::Witnesses { .. } | MemberRefusal::Lags { .. }))),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(MemberError::Refused(MemberRefusal::Witnesses { .. } | MemberRefusal::Lags { .. })));
     drop((witness, successor, third));
     cluster.kill_all().await;
 }

@@ -1,5 +1,7 @@
 //! Tests of reading the log of a stopped replica.
 
+use std::assert_matches;
+
 use super::*;
 use crate::offline::{OfflineError, OfflineLog};
 
@@ -11,7 +13,7 @@ async fn an_offline_export_lists_committed_duties_and_its_stop_line_covers_uncom
     cluster::claim_one(&leader, &bound).await.unwrap();
     let directory = cluster.config(leader.replica().get()).data_directory;
     let running = OfflineLog::read(&directory);
-    assert!(matches!(running, Err(OfflineError::Directory(DirectoryError::InUse { .. }))), "{running:?}");
+    assert_matches!(running, Err(OfflineError::Directory(DirectoryError::InUse { .. })));
 
     // Halt the followers, so that the leader's next proposal stays in its log with an unknown outcome.
     let others: Vec<ReplicaId> = cluster.ids().into_iter().filter(|id| *id != leader.replica()).collect();

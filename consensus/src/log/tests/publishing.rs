@@ -1,6 +1,7 @@
 //! Tests that L1 transaction attempts recorded by one leader are resumed by the next leader.
 
 use alloy_primitives::Address;
+use std::assert_matches;
 use std::time::Instant;
 
 use super::cluster::{self, Cluster, SECOND, bundle, duty_of};
@@ -26,7 +27,7 @@ async fn an_l1_attempt_needs_a_bound_bundle_and_is_resumed_by_the_next_leader() 
     let leader = cluster.leader().await;
     let deadline = || Instant::now() + SECOND * 10;
     let unbound = leader.record_attempt(attempt(10, 4, 1), deadline()).await;
-    assert!(matches!(unbound, Err(AttemptError::Refused(SendRefusal::Ledger(AttemptRefusal::NoBundle { .. })))), "{unbound:?}");
+    assert_matches!(unbound, Err(AttemptError::Refused(SendRefusal::Ledger(AttemptRefusal::NoBundle { .. }))));
 
     cluster::claim_one(&leader, &bundle(10)).await.unwrap();
     let grant = leader.record_attempt(attempt(10, 4, 1), deadline()).await.unwrap();
@@ -35,13 +36,10 @@ async fn an_l1_attempt_needs_a_bound_bundle_and_is_resumed_by_the_next_leader() 
     for follower in cluster.logs().into_iter().filter(|log| log.replica() != leader.replica()) {
         cluster::until(|| !follower.publisher_state(PUBLISHER).open.is_empty()).await;
         let refused = follower.reissue_attempt(PUBLISHER, 4, 0).await;
-        assert!(matches!(refused, Err(AttemptError::NotLeader { .. })), "only who acts sends: {refused:?}");
+        assert_matches!(refused, Err(AttemptError::NotLeader { .. }), "only who acts sends");
     }
     let cheap = leader.record_attempt(AttemptRequest { gas_limit: 2, ..attempt(10, 4, 1) }, deadline()).await;
-    assert!(
-        matches!(cheap, Err(AttemptError::Refused(SendRefusal::Ledger(AttemptRefusal::FeeTooLow { least: 2, .. })))),
-        "{cheap:?}"
-    );
+    assert_matches!(cheap, Err(AttemptError::Refused(SendRefusal::Ledger(AttemptRefusal::FeeTooLow { least: 2, .. }))));
 
     cluster.kill(leader.replica()).await;
     let successor = cluster.leader().await;
@@ -52,7 +50,7 @@ async fn an_l1_attempt_needs_a_bound_bundle_and_is_resumed_by_the_next_leader() 
     let bumped = successor.record_attempt(attempt(10, 4, 2), deadline()).await.unwrap();
     assert_eq!(bumped.attempt().number, 1);
     let old = leader.reissue_attempt(PUBLISHER, 4, 0).await;
-    assert!(matches!(old, Err(AttemptError::Halted { .. })));
+    assert_matches!(old, Err(AttemptError::Halted { .. }));
 
     let mined = NonceOutcome::Mined {
         publisher: PUBLISHER,
@@ -63,7 +61,7 @@ async fn an_l1_attempt_needs_a_bound_bundle_and_is_resumed_by_the_next_leader() 
     };
     successor.record_outcome(mined, deadline()).await.unwrap();
     let spent = successor.reissue_attempt(PUBLISHER, 4, 1).await;
-    assert!(matches!(spent, Err(AttemptError::Refused(SendRefusal::NotOpen { nonce: 4, number: 1 }))));
+    assert_matches!(spent, Err(AttemptError::Refused(SendRefusal::NotOpen { nonce: 4, number: 1 })));
     assert_eq!(successor.publisher_state(PUBLISHER).next_nonce, Some(5));
     cluster.kill_all().await;
 }

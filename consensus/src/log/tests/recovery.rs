@@ -1,5 +1,6 @@
 //! Tests of restarts of one replica or all replicas, with intact or rolled-back disks (safety rules R6, R7, R8).
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use ollin_link::Lane;
@@ -64,14 +65,14 @@ async fn a_replica_without_its_anchor_file_waits_for_both_peers_and_closes_no_sl
     // A recovering replica refuses all Raft requests from other replicas.
     for request in frames_of_raft(1 << 40, 3) {
         let error = super::intruder::refused(&cluster.log(3).inner.client, 1, request).await;
-        assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::NotServing { .. }, .. }), "{error}");
+        assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::NotServing { .. }, .. });
     }
     // The other replicas also refuse Raft requests from a recovering replica.
     for request in frames_of_raft(1 << 40, 1) {
         let error = super::intruder::refused(&restarted.inner.client, 3, request).await;
-        assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Request { .. }, .. }), "{error}");
+        assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::Request { .. }, .. });
     }
-    assert!(matches!(restarted.proceed_without(ReplicaId::new(3)), Err(ProceedError::NotMissing { .. })));
+    assert_matches!(restarted.proceed_without(ReplicaId::new(3)), Err(ProceedError::NotMissing { .. }));
     // There is no leader, because only one other replica is running. Call the probe that a leader would use for a `Renew` request
     // directly.
     let asked = cluster.log(3).probe_members(&MemberRequest::Renew { replica: victim }).await;
@@ -194,7 +195,7 @@ async fn an_operator_can_let_a_recovering_replica_proceed_without_a_lost_voter()
         RecoveryStatus::Doubtful,
         "what they held is lost: the slots that had begun are to be closed"
     );
-    assert!(matches!(restarted.proceed_without(lost), Err(ProceedError::NotRecovering { .. })));
+    assert_matches!(restarted.proceed_without(lost), Err(ProceedError::NotRecovering { .. }));
     drop(restarted);
     cluster.kill_all().await;
 }
@@ -286,7 +287,7 @@ async fn a_rolled_back_store_is_detected_by_the_anchor_file_or_by_the_other_repl
     cluster.kill(victim).await;
     cluster.restore(victim);
     let refused = cluster.start(victim).await.err().unwrap();
-    assert!(matches!(refused, OpenError::Start(StartRefusal::RolledBack { .. })), "{refused}");
+    assert_matches!(refused, OpenError::Start(StartRefusal::RolledBack { .. }));
     // Simulate a restore of the whole machine, which loses the anchor. Only the other replicas can detect the rollback now.
     cluster.forget_anchor(victim);
     let restored = cluster.start(victim).await.unwrap();
@@ -318,7 +319,7 @@ async fn a_restored_store_that_lacks_the_last_boot_nonce_is_refused() {
     cluster.kill(victim).await;
     cluster.restore(victim);
     let refused = cluster.start(victim).await.err().unwrap();
-    assert!(matches!(refused, OpenError::Start(StartRefusal::Exchanged { .. })), "{refused}");
+    assert_matches!(refused, OpenError::Start(StartRefusal::Exchanged { .. }));
     cluster.forget_anchor(victim);
     let restored = cluster.start(victim).await.unwrap();
     until(|| restored.view().halted.is_some()).await;
@@ -359,7 +360,7 @@ async fn a_duty_lost_in_a_disk_rollback_is_not_granted_again() {
     first.proceed_without(third).unwrap();
     let leader = cluster.leader().await;
     for payload in [&other, &ours] {
-        assert!(matches!(claim_one(&leader, payload).await, Err(Refusal::Closed { .. })), "it was granted to the other payload");
+        assert_matches!(claim_one(&leader, payload).await, Err(Refusal::Closed { .. }), "it was granted to the other payload");
     }
     assert_eq!(first.proceed_without(third), Err(ProceedError::NotRecovering { replica: first.replica() }));
     drop((first, leader));
@@ -390,10 +391,7 @@ async fn raft_requests_are_refused_from_a_process_that_is_not_at_the_members_add
     let (client, _) = super::intruder::intruder(id, 2, cluster.config(2).cluster_directory, members);
     for request in frames_of_raft(last + 100, 2) {
         let error = super::intruder::refused(&client, 1, request).await;
-        assert!(
-            matches!(error, TransportCallError::Refused { refused: FrameRefusal::Unconfirmed { raft_id }, .. } if raft_id.get() == 2),
-            "{error}"
-        );
+        assert_matches!(error, TransportCallError::Refused { refused: FrameRefusal::Unconfirmed { raft_id }, .. } if raft_id.get() == 2);
     }
     let DurableState { vote, .. } = voter.inner.shared.recovery.durable_state();
     assert!(vote.is_some_and(|vote| vote.term < last + 100));

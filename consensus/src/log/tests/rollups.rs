@@ -1,5 +1,7 @@
 //! Tests of a cluster with two rollups, and of batches of attesters (safety rules R13 and R31).
 
+use std::assert_matches;
+
 use ollin_guard::{CommandRejection, DutyKind};
 
 use super::cluster::{durable, until};
@@ -54,7 +56,7 @@ async fn two_rollups_sign_the_same_slot_numbers_through_kills_and_a_release() {
         for (rollup, hash) in hashes {
             let (log, duty, signature) = (on_rollup(&restarted, rollup).await, duty(slot.into()), signed(&root(hash), 0));
             let second = log.hold(hold(slot.into(), 0, "b"), deadline()).await;
-            assert!(matches!(second, Err(LogError::Refused(HoldRefusal::OtherRoot))), "{second:?}");
+            assert_matches!(second, Err(LogError::Refused(HoldRefusal::OtherRoot)));
             assert_eq!(log.accept(duty, signature).unwrap().record(deadline()).await.unwrap(), signature);
             assert_eq!(log.records_of(duty.slot, DutyKind::Attestation, 9), [(duty, log.record(&duty).unwrap())]);
         }
@@ -83,7 +85,7 @@ async fn a_restore_and_a_recovery_close_the_forgotten_duties_of_a_later_rollup()
         back_up(&mut cluster, &replicas).await;
         cluster.logs().iter().for_each(|log| log.set_slot_horizon(Slot::new(1000)));
         let early = ask(cluster.log(3), SECOND_ROLLUP, hold(3004, 1, "a")).await;
-        assert!(matches!(early, Err(LogError::Refused(HoldRefusal::TooEarly { .. }))), "{early:?}");
+        assert_matches!(early, Err(LogError::Refused(HoldRefusal::TooEarly { .. })));
         ask(cluster.log(3), SECOND_ROLLUP, hold(3003, 1, "a")).await.unwrap();
         if is_quorum_lost {
             recover_third_replica_from_backup(&mut cluster).await;
@@ -121,7 +123,7 @@ async fn a_batch_of_attesters_takes_one_entry() {
     assert_eq!(leader.add_attesters(&with(ATTESTER), Usage::DropIn, slot, deadline()).await.unwrap(), batch);
     assert_eq!(*leader.applied().borrow() - before, 1);
     let unbound = leader.release_attesters(&with(stranger), slot, deadline()).await;
-    assert!(matches!(unbound, Err(LogError::Refused(CommandRejection::Unbound { .. }))), "{unbound:?}");
+    assert_matches!(unbound, Err(LogError::Refused(CommandRejection::Unbound { .. })));
     assert_eq!(leader.release_attesters(&batch, slot, deadline()).await.unwrap(), batch);
     assert!(leader.release_attesters(&batch, Slot::new(10), deadline()).await.unwrap().is_empty());
     let revived = leader.add_attesters(&with(Address::ZERO), Usage::DropIn, slot, deadline()).await.unwrap_err();
@@ -135,9 +137,9 @@ async fn a_rollup_or_a_drain_is_refused_before_the_upgrade() {
     let cluster = created().await;
     let leader = cluster.leader().await;
     let added = leader.add_rollup(SECOND_ROLLUP, FASTER, Slot::new(FLOOR), deadline()).await;
-    assert!(matches!(added, Err(LogError::Refused(RollupRefusal::Rules { .. }))), "{added:?}");
+    assert_matches!(added, Err(LogError::Refused(RollupRefusal::Rules { .. })));
     let drained = leader.drop_in().drain_node(word("node"), true, deadline()).await;
-    assert!(matches!(drained, Err(LogError::Refused(DrainRefusal::Rules { .. }))), "{drained:?}");
+    assert_matches!(drained, Err(LogError::Refused(DrainRefusal::Rules { .. })));
     drop(leader);
     add_second_rollup(&cluster).await;
     cluster.leader().await.drop_in().drain_node(word("node"), true, deadline()).await.unwrap();

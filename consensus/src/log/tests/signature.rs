@@ -1,6 +1,7 @@
 //! Tests for signers that sign the same root differently each time. Every later leader must release the signature that was
 //! recorded first (safety rule R18).
 
+use std::assert_matches;
 use std::time::Instant;
 
 use super::cluster::{self, Cluster, SECOND, attestation, duty_of};
@@ -25,7 +26,7 @@ async fn a_new_leader_returns_the_first_signature_recorded_for_a_duty() {
 
     cluster.kill(leader.replica()).await;
     let refused = unrecorded(&grant, 9).record(deadline()).await;
-    assert!(matches!(refused, Err(CommandError::Halted { .. })), "it is not recorded, and may not leave: {refused:?}");
+    assert_matches!(refused, Err(CommandError::Halted { .. }), "it is not recorded, and may not leave");
     let successor = cluster.leader().await;
     let grant = cluster::claim_one(&successor, &payload).await.unwrap();
     assert_eq!(grant.recorded().as_ref(), Some(&first), "there is no need to sign again");

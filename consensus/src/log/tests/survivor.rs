@@ -1,5 +1,6 @@
 //! Tests continuing from one surviving replica after the others are lost (safety rule R12).
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -68,7 +69,7 @@ async fn a_cluster_recovered_from_one_survivor_keeps_bound_duties_and_closes_beg
     assert_eq!(survivor.view().closed, Some(Slot::new(1001)));
     for payload in [attestation(10, 2), attestation(1000, 1), ours.clone()] {
         let refused = claim_one(&survivor, &payload).await;
-        assert!(matches!(refused, Err(Refusal::Closed { .. })), "it may be signed with another root already: {refused:?}");
+        assert_matches!(refused, Err(Refusal::Closed { .. }), "it may be signed with another root already");
     }
     assert_eq!(survivor.bound(&duty_of(&ours)).map(|bound| bound.root), Some(ours.signing_root()), "nothing is forgotten");
     survivor.set_slot_horizon(Slot::new(1002));
@@ -104,7 +105,7 @@ async fn a_member_of_a_retired_cluster_halts_and_stays_halted_after_a_restart() 
     drop(old);
     cluster.kill(name(1)).await;
     let refused = recover(&cluster, 1, &[2, 3]).await.unwrap_err();
-    assert!(matches!(refused, RecoverError::Retired { .. }), "{refused}");
+    assert_matches!(refused, RecoverError::Retired { .. });
     cluster.kill_all().await;
 }
 
@@ -121,7 +122,7 @@ async fn a_replica_halts_as_retired_only_if_the_real_survivor_reports_its_cluste
     elsewhere.entry(RaftId::new(3)).and_modify(|member: &mut Member| member.fingerprint = [0; 32]);
     let (client, shared) = intruder::intruder(id, 2, files(), elsewhere);
     let error = intruder::refused(&client, 3, FrameRequest::Hello).await;
-    assert!(matches!(error, TransportCallError::Unreachable { .. }), "another certificate at its address: {error}");
+    assert_matches!(error, TransportCallError::Unreachable { .. }, "another certificate at its address: {error}");
     assert!(!shared.halt.is_halted());
     // A replica of an unrelated cluster is refused but not halted, because that cluster was never retired.
     let (client, shared) = intruder::intruder([0xee; 16], 3, cluster.config(3).cluster_directory, members.clone());
@@ -131,7 +132,7 @@ async fn a_replica_halts_as_retired_only_if_the_real_survivor_reports_its_cluste
     let (client, shared) = intruder::intruder(id, 2, files(), members);
     let error = intruder::refused(&client, 3, FrameRequest::Hello).await;
     let by = |refused: &FrameRefusal| matches!(refused, FrameRefusal::RetiredCluster { by } if hex::encode(by) == recovered.cluster_id);
-    assert!(matches!(&error, TransportCallError::Refused { refused, .. } if by(refused)), "{error}");
+    assert_matches!(&error, TransportCallError::Refused { refused, .. } if by(refused));
     assert!(shared.halt.is_halted());
     drop(survivor);
     cluster.kill_all().await;
@@ -181,29 +182,29 @@ async fn survivor_recovery_refuses_a_live_quorum_unconfirmed_losses_and_unusable
     let (mut cluster, _) = stopped().await;
     cluster.start(name(3)).await.unwrap();
     let refused = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
-    assert!(matches!(refused, RecoverError::Open(OpenError::Directory(DirectoryError::InUse { .. }))), "{refused}");
+    assert_matches!(refused, RecoverError::Open(OpenError::Directory(DirectoryError::InUse { .. })));
     cluster.kill(name(3)).await;
 
     cluster.start(name(2)).await.unwrap();
     let refused = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
-    assert!(matches!(refused, RecoverError::QuorumReachable { .. }), "{refused}");
+    assert_matches!(refused, RecoverError::QuorumReachable { .. });
     cluster.kill(name(2)).await;
 
     for lost in [&[][..], &[1], &[1, 2, 3]] {
         let refused = recover(&cluster, 3, lost).await.unwrap_err();
-        assert!(matches!(refused, RecoverError::Unconfirmed { .. }), "{refused}");
+        assert_matches!(refused, RecoverError::Unconfirmed { .. });
         assert!(refused.to_string().contains("with keys") && refused.to_string().contains("--confirm-lost 1,2"), "{refused}");
     }
     cluster.wipe(name(2));
     let refused = recover(&cluster, 2, &[1, 3]).await.unwrap_err();
-    assert!(matches!(refused, RecoverError::Empty { .. }), "{refused}");
+    assert_matches!(refused, RecoverError::Empty { .. });
     assert!(!cluster.config(2).data_directory.exists(), "nothing is made");
 
     cluster.save(name(3));
     let mut copy = cluster.config(3);
     copy.data_directory = cluster.saved(name(3));
     let refused = recover_from_survivor(&copy, &confirmed(&[1, 2]), None).await.unwrap_err();
-    assert!(matches!(refused, RecoverError::Start(StartRefusal::Copied { .. })), "{refused}");
+    assert_matches!(refused, RecoverError::Start(StartRefusal::Copied { .. }));
     // An older copy of the store is refused too, even when it is restored into the original directory.
     cluster.start(name(1)).await.unwrap();
     cluster.start(name(3)).await.unwrap();
@@ -215,10 +216,7 @@ async fn survivor_recovery_refuses_a_live_quorum_unconfirmed_losses_and_unusable
     cluster.kill(name(3)).await;
     cluster.restore(name(3));
     let refused = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
-    assert!(
-        matches!(refused, RecoverError::Start(StartRefusal::RolledBack { .. } | StartRefusal::Exchanged { .. })),
-        "{refused}"
-    );
+    assert_matches!(refused, RecoverError::Start(StartRefusal::RolledBack { .. } | StartRefusal::Exchanged { .. }));
     cluster.kill_all().await;
 }
 
@@ -231,7 +229,7 @@ async fn survivor_recovery_is_refused_if_another_survivor_already_runs_a_new_clu
     let running = cluster.start(name(1)).await.unwrap();
     until(|| running.view().leader.is_some()).await;
     let refused = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
-    assert!(matches!(&refused, RecoverError::WentOn { cluster, .. } if *cluster == first.cluster_id), "{refused}");
+    assert_matches!(&refused, RecoverError::WentOn { cluster, .. } if *cluster == first.cluster_id);
     drop(running);
     cluster.kill_all().await;
 }
@@ -254,7 +252,7 @@ async fn survivor_recovery_is_refused_if_a_voter_declared_lost_still_responds() 
     }
     let running = cluster.start(name(1)).await.unwrap();
     let refused = recover(&cluster, 3, &[1, 2, 4, 5]).await.unwrap_err();
-    assert!(matches!(&refused, RecoverError::LostAnswer { answering } if *answering == [name(1)]), "{refused}");
+    assert_matches!(&refused, RecoverError::LostAnswer { answering } if *answering == [name(1)]);
     drop(running);
     cluster.kill_all().await;
 }
@@ -292,7 +290,7 @@ async fn survivor_recovery_is_refused_if_a_peer_sends_an_unreadable_response() {
     for answer in answers {
         let parts = SigningLogParts { wire: Arc::new(GarbledWire(answer)), ..SigningLogParts::of(&config).unwrap() };
         let refused = recover_with(&config, parts, &confirmed(&[1, 2]), None).await.unwrap_err();
-        assert!(matches!(refused, RecoverError::Unreadable { replica, .. } if replica == name(1)), "{refused}");
+        assert_matches!(refused, RecoverError::Unreadable { replica, .. } if replica == name(1));
     }
     cluster.kill_all().await;
 }
@@ -328,7 +326,7 @@ async fn survivor_recovery_finds_a_running_voter_behind_a_slow_name_server() {
     let config = cluster.config(3);
     let parts = SigningLogParts { wire: Arc::new(SlowNamesWire::default()), ..SigningLogParts::of(&config).unwrap() };
     let refused = recover_with(&config, parts, &confirmed(&[1, 2]), None).await.unwrap_err();
-    assert!(matches!(refused, RecoverError::Unreadable { replica, .. } if replica == name(1)), "{refused}");
+    assert_matches!(refused, RecoverError::Unreadable { replica, .. } if replica == name(1));
     cluster.kill_all().await;
 }
 
@@ -345,7 +343,7 @@ async fn survivor_recovery_is_refused_on_a_replica_that_missed_a_membership_chan
     let order = cluster.add_request(4, MemberKind::Full);
     cluster.change(order).await;
     let refused = recover(&cluster, away.get(), &others).await.unwrap_err();
-    assert!(matches!(refused, RecoverError::Outdated { .. }), "{refused}");
+    assert_matches!(refused, RecoverError::Outdated { .. });
     cluster.kill_all().await;
 }
 
@@ -357,12 +355,12 @@ async fn an_interrupted_survivor_recovery_completes_when_it_is_run_again() {
     let first = recover(&cluster, 3, &[1, 2]).await.unwrap();
     std::fs::write(&file, old).unwrap();
     let refused = cluster.start(name(3)).await.err().unwrap();
-    assert!(matches!(refused, OpenError::Store(_)), "{refused}");
+    assert_matches!(refused, OpenError::Store(_));
     let second = recover(&cluster, 3, &[1, 2]).await.unwrap();
     assert!(second.already);
     assert_eq!((second.cluster_id, second.raft_id), (first.cluster_id, first.raft_id));
     let third = recover(&cluster, 3, &[1, 2]).await.unwrap_err();
-    assert!(matches!(third, RecoverError::Alone { .. }), "{third}");
+    assert_matches!(third, RecoverError::Alone { .. });
     cluster.start(name(3)).await.unwrap();
     cluster.kill_all().await;
 }

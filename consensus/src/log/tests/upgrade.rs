@@ -1,5 +1,7 @@
 //! Tests of raising the rules version in a cluster whose replicas run different releases (safety rule R13).
 
+use std::assert_matches;
+
 use super::cluster::{Cluster, attestation, claim_one, until};
 use super::*;
 use crate::log_error::UpgradeError;
@@ -69,14 +71,14 @@ async fn the_rules_version_is_raised_only_when_every_member_supports_it() {
     let refused = upgrade(&cluster).await;
     let lacking = vec![(name(3), SupportedRules::RELEASED)];
     let expected = UpgradeRefusal::Unsupported { version: RulesVersion::NEXT, lacking };
-    assert!(matches!(&refused, Err(UpgradeError::Refused(refusal)) if *refusal == expected), "{refused:?}");
+    assert_matches!(&refused, Err(UpgradeError::Refused(refusal)) if *refusal == expected);
     // A stopped member blocks the upgrade, because the leader cannot know which release it runs.
     cluster.stop(name(3)).await;
     cluster.set_rules(3, SupportedRules::BUILD);
     until(|| cluster.logs().iter().all(|log| log.view().members[2].program.as_ref().map(|program| program.rules).is_none()))
         .await;
     let silent = cluster.leader().await.upgrade().await;
-    assert!(matches!(silent, Err(UpgradeError::Refused(UpgradeRefusal::Unheard { .. }))), "{silent:?}");
+    assert_matches!(silent, Err(UpgradeError::Refused(UpgradeRefusal::Unheard { .. })));
     cluster.start(name(3)).await.unwrap();
     until(|| {
         cluster
@@ -115,7 +117,7 @@ async fn an_old_release_cannot_start_or_join_after_the_rules_version_is_raised()
     cluster.set_rules(follower.get(), SupportedRules::RELEASED);
     // The old release fails to start when it reaches the `Upgrade` entry in its own log.
     let refused = cluster.start(follower).await.err().expect("the old program goes on");
-    assert!(matches!(refused, OpenError::Apply { .. }), "{refused}");
+    assert_matches!(refused, OpenError::Apply { .. });
     let reason = refused.to_string();
     assert!(reason.contains("raises the rules to version 9") && reason.contains("supports versions 1 to 8"), "{reason}");
     // Wipe the replica and write enough entries that it can catch up only from a snapshot.
@@ -139,7 +141,7 @@ async fn an_old_release_cannot_start_or_join_after_the_rules_version_is_raised()
     cluster.stop(follower).await;
     cluster.set_rules(follower.get(), SupportedRules::RELEASED);
     let refused = cluster.start(follower).await.err().unwrap();
-    assert!(matches!(refused, OpenError::Rules { version: RulesVersion::NEXT, .. }), "{refused}");
+    assert_matches!(refused, OpenError::Rules { version: RulesVersion::NEXT, .. });
     cluster.kill_all().await;
 }
 
@@ -164,7 +166,7 @@ async fn a_rules_upgrade_also_needs_the_support_of_every_learner() {
     until(|| others(&leader)).await;
     let refused = leader.upgrade().await;
     let unheard = |refusal: &UpgradeRefusal| *refusal == UpgradeRefusal::Unheard { replicas: vec![name(4)] };
-    assert!(matches!(&refused, Err(UpgradeError::Refused(refusal)) if unheard(refusal)), "{refused:?}");
+    assert_matches!(&refused, Err(UpgradeError::Refused(refusal)) if unheard(refusal));
     drop(leader);
     cluster.start(name(4)).await.unwrap();
     until(|| {
@@ -177,7 +179,7 @@ async fn a_rules_upgrade_also_needs_the_support_of_every_learner() {
     })
     .await;
     let refused = upgrade(&cluster).await;
-    assert!(matches!(refused, Err(UpgradeError::Refused(UpgradeRefusal::Unsupported { .. }))), "{refused:?}");
+    assert_matches!(refused, Err(UpgradeError::Refused(UpgradeRefusal::Unsupported { .. })));
     restart_with_next_rules(&mut cluster, 4).await;
     let attempt = async || match upgrade(&cluster).await {
         // The leader may still have the learner's report from before its restart, so retry.

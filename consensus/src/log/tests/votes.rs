@@ -1,5 +1,7 @@
 //! Tests of the vote policy, and of L1 attempts that carry votes.
 
+use std::assert_matches;
+
 use alloy_primitives::Address;
 use ollin_protocol::vote::GovernanceSignal;
 
@@ -38,7 +40,7 @@ async fn l1_votes_and_vote_policies_are_refused_before_the_rules_upgrade() {
     let is_refused = matches!(refused, Err(AttemptError::Refused(SendRefusal::Ledger(AttemptRefusal::Rules { .. }))));
     assert!(is_refused, "{refused:?}");
     let refused = leader.submit_vote_policy(policy()).await;
-    assert!(matches!(refused, Err(LogError::Refused(VotePolicyRefusal::Rules { .. }))), "{refused:?}");
+    assert_matches!(refused, Err(LogError::Refused(VotePolicyRefusal::Rules { .. })));
     drop(leader);
     cluster.kill_all().await;
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -118,11 +120,11 @@ fn a_new_member_needs_a_unique_name_and_certificate_and_a_unique_valid_address()
     assert_eq!(shared(order(|member| member.address = "host:7002".to_owned())), (2, "address".to_owned()));
     assert_eq!(shared(order(|member| member.fingerprint = [4; 32])), (4, "certificate".to_owned()));
     let moved = order(|member| member.name = name(4));
-    assert!(matches!(plan(&moved, &now), Err(MemberRefusal::Exists { .. })), "the name, at another address");
+    assert_matches!(plan(&moved, &now), Err(MemberRefusal::Exists { .. }), "the name, at another address");
     for address in ["host", ":1", "host:0", "host:70000"] {
         let Member { name, fingerprint, kind, .. } = member(5);
         let order = MemberRequest::Add { replica: name, address: address.to_owned(), fingerprint, kind };
-        assert!(matches!(plan(&order, &now), Err(MemberRefusal::Address { .. })), "{address}");
+        assert_matches!(plan(&order, &now), Err(MemberRefusal::Address { .. }), "{address}");
     }
 }
 
@@ -149,13 +151,13 @@ fn repeating_a_membership_request_is_a_no_op_or_completes_the_unfinished_change(
     assert_eq!(plan(&replace(9, 3), &now), Ok(MembershipPlan::Already(RaftId::new(3))));
     // These requests do not count as already done. Replica 9 is gone but its replacement has no vote yet, and replica 3 rejoined
     // after an earlier removal.
-    assert!(matches!(plan(&replace(9, 4), &now), Err(MemberRefusal::Unknown { .. })));
+    assert_matches!(plan(&replace(9, 4), &now), Err(MemberRefusal::Unknown { .. }));
     assert_eq!(plan(&remove(3), &now), Ok(voters(&[], &[3])));
     // A replica with a new learner id and an old voting id counts as neither promoted nor demoted yet.
     now.members.insert(RaftId::new(50), member(3));
     now.health.insert(RaftId::new(50), WELL);
     assert_eq!(plan(&promote(3), &now), Ok(voters(&[50], &[3])));
-    assert!(matches!(plan(&demote(3), &now), Ok(MembershipPlan::Voters { .. })));
+    assert_matches!(plan(&demote(3), &now), Ok(MembershipPlan::Voters { .. }));
     // A leader died during a joint change and left the outgoing member as a learner. Repeating the request removes that learner.
     now.configurations = vec![raft_ids([1, 2, 50])];
     assert_eq!(plan(&promote(3), &now), Ok(MembershipPlan::Dropped(raft_ids([3]))));
@@ -195,7 +197,7 @@ fn a_dead_voter_can_be_removed_but_a_live_voter_needed_for_quorum_cannot() {
     assert!(plan(&replace(2, 4), &now).is_ok());
     assert!(plan(&replace(3, 4), &now).is_ok(), "1, the dead 2 and 4: two of three are there");
     now.health.insert(RaftId::new(3), GONE);
-    assert!(matches!(plan(&replace(2, 4), &now), Err(MemberRefusal::QuorumLost { .. })), "the old voters cannot commit it");
+    assert_matches!(plan(&replace(2, 4), &now), Err(MemberRefusal::QuorumLost { .. }), "the old voters cannot commit it");
 }
 
 #[test]
@@ -207,7 +209,7 @@ fn a_membership_change_counts_halted_recovering_and_silent_voters_as_unavailable
         now.answers.extend(third.map(|answer| (RaftId::new(3), answer)));
         now.mark_unresponsive_absent();
         for order in [demote(2), remove(2)] {
-            assert!(matches!(plan(&order, &now), Err(MemberRefusal::QuorumLost { needed: 2, .. })), "1 and 3 would be left");
+            assert_matches!(plan(&order, &now), Err(MemberRefusal::QuorumLost { needed: 2, .. }), "1 and 3 would be left");
         }
         assert!(plan(&remove(3), &now).is_ok());
         assert!(plan(&replace(3, 4), &now).is_ok());
@@ -373,13 +375,13 @@ fn an_address_change_requires_the_members_only_process_to_answer_at_the_new_addr
     let there = Ok(MembershipPlan::Moved([(RaftId::new(40), Member { address: "new:1".to_owned(), ..member(4) })].into()));
     assert_eq!(moved("new:1", &[("new:1", 7)]), there);
     assert_eq!(moved("new:1", &[("new:1", 7), ("host:7004", 7)]), there, "one host under two names");
-    assert!(matches!(moved("new:1", &[("new:1", 7), ("host:7004", 8)]), Err(MemberRefusal::RunsTwice { .. })));
-    assert!(matches!(moved("new:1", &[("host:7004", 8)]), Err(MemberRefusal::NotThere { .. })));
-    assert!(matches!(moved("host:7002", &[]), Err(MemberRefusal::Shared { .. })));
+    assert_matches!(moved("new:1", &[("new:1", 7), ("host:7004", 8)]), Err(MemberRefusal::RunsTwice { .. }));
+    assert_matches!(moved("new:1", &[("host:7004", 8)]), Err(MemberRefusal::NotThere { .. }));
+    assert_matches!(moved("host:7002", &[]), Err(MemberRefusal::Shared { .. }));
     let mut one_down = MembershipContext { occupants: [("new:1".to_owned(), 7)].into(), ..four() };
     one_down.health.insert(RaftId::new(3), GONE);
     let order = MemberRequest::Move { replica: name(4), address: "new:1".to_owned() };
-    assert!(matches!(plan(&order, &one_down), Err(MemberRefusal::Lags { .. })), "it would miss the move");
-    assert!(matches!(moved("new", &[]), Err(MemberRefusal::Address { .. })));
+    assert_matches!(plan(&order, &one_down), Err(MemberRefusal::Lags { .. }), "it would miss the move");
+    assert_matches!(moved("new", &[]), Err(MemberRefusal::Address { .. }));
     assert_eq!(moved("host:7004", &[]), Ok(MembershipPlan::Already(RaftId::new(40))));
 }

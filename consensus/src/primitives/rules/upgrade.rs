@@ -103,6 +103,8 @@ pub(crate) fn plan(now: &UpgradeContext) -> Result<UpgradePlan, UpgradeRefusal> 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -132,8 +134,8 @@ mod tests {
         assert!(refused.to_string().contains("replica 2 (version 1), replica 4 (version 1)"), "{refused}");
         let silent = plan(&upgrade_context(&[Some(NEW), Some(NEW), Some(NEW), None]));
         assert_eq!(silent, Err(UpgradeRefusal::Unheard { replicas: vec![four] }), "a learner counts as a voter does");
-        assert!(matches!(plan(&upgrade_context(&[Some(OLD), Some(NEW), None])), Err(UpgradeRefusal::Unsupported { .. })));
-        assert!(matches!(plan(&upgrade_context(&[Some(OLD), None, None])), Err(UpgradeRefusal::Unheard { .. })));
+        assert_matches!(plan(&upgrade_context(&[Some(OLD), Some(NEW), None])), Err(UpgradeRefusal::Unsupported { .. }));
+        assert_matches!(plan(&upgrade_context(&[Some(OLD), None, None])), Err(UpgradeRefusal::Unheard { .. }));
     }
 
     #[test]

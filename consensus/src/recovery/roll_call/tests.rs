@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::membership::{Member, MembershipRecord};
 use crate::primitives::incarnation::RaftId;
@@ -167,7 +169,7 @@ fn recovery_refuses_a_store_that_lacks_a_boot_nonce_known_to_a_peer_with_a_log()
     };
     let mut case = knows(durable_state(3, 1, OLD));
     let refused = case.conclude();
-    assert!(matches!(refused, RollCallOutcome::Refused(StartRefusal::Exchanged { .. })), "whatever it holds: {refused:?}");
+    assert_matches!(refused, RollCallOutcome::Refused(StartRefusal::Exchanged { .. }), "whatever it holds");
     case.store_boots.push(8);
     case.store_boots.push(9);
     assert_eq!(case.conclude(), missing(&[3]), "2 may not have heard the next one");
@@ -233,7 +235,7 @@ fn a_store_is_refused_as_rolled_back_if_a_peer_saw_it_cast_a_later_vote() {
     let voted = VoteRecord { term: 4, voted_for: RaftId::new(2), committed: false };
     case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you =
         Some(DurableState { vote: Some(voted), ..durable_state(4, 2, OLD) });
-    assert!(matches!(case.conclude(), RollCallOutcome::Refused(StartRefusal::RolledBack { .. })));
+    assert_matches!(case.conclude(), RollCallOutcome::Refused(StartRefusal::RolledBack { .. }));
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Tests of each rule of the attempt ledger, and of the property that the rules ensure, namely that the newest attempt wins in
 //! every L1 pool.
 
+use std::assert_matches;
+
 use alloy_primitives::B256;
 use ollin_guard::DutyKind;
 use ollin_protocol::units::{BlockIndex, ReplicaId};
@@ -73,7 +75,7 @@ fn a_replacement_l1_attempt_must_double_every_fee() {
         .nth(short)
         .unwrap();
         *fee -= 1;
-        assert!(matches!(record(&mut ledger, &request), Err(AttemptRefusal::FeeTooLow { .. })), "fee {short}");
+        assert_matches!(record(&mut ledger, &request), Err(AttemptRefusal::FeeTooLow { .. }), "fee {short}");
     }
     assert_eq!(record(&mut ledger, &bundle(5, 0, 200)), Ok(1));
     assert_eq!(record(&mut ledger, &cancellation(6, 0, 400)), Ok(2));
@@ -82,9 +84,9 @@ fn a_replacement_l1_attempt_must_double_every_fee() {
     beyond.fees.max_priority_fee_per_gas = u128::MAX;
     beyond.fees.max_fee_per_blob_gas = u128::MAX;
     assert_eq!(record(&mut ledger, &beyond), Ok(3));
-    assert!(matches!(record(&mut ledger, &beyond), Ok(3)), "the newest attempt asked for again is the same attempt");
+    assert_matches!(record(&mut ledger, &beyond), Ok(3), "the newest attempt asked for again is the same attempt");
     beyond.gas_limit += 1;
-    assert!(matches!(record(&mut ledger, &beyond), Err(AttemptRefusal::FeeTooLow { .. })), "twice the maximum does not exist");
+    assert_matches!(record(&mut ledger, &beyond), Err(AttemptRefusal::FeeTooLow { .. }), "twice the maximum does not exist");
 }
 
 #[test]
@@ -92,9 +94,9 @@ fn an_l1_attempt_is_refused_if_its_priority_fee_is_zero_or_above_its_max_fee() {
     let mut ledger = AttemptLedger::default();
     let mut request = bundle(5, 0, 1);
     request.fees.max_priority_fee_per_gas = 0;
-    assert!(matches!(record(&mut ledger, &request), Err(AttemptRefusal::FeeTooLow { least: 1, .. })));
+    assert_matches!(record(&mut ledger, &request), Err(AttemptRefusal::FeeTooLow { least: 1, .. }));
     request.fees = Fees { max_priority_fee_per_gas: 2, max_fee_per_gas: 1, max_fee_per_blob_gas: 1 };
-    assert!(matches!(record(&mut ledger, &request), Err(AttemptRefusal::NotATransaction { .. })));
+    assert_matches!(record(&mut ledger, &request), Err(AttemptRefusal::NotATransaction { .. }));
 }
 
 #[test]
@@ -112,7 +114,7 @@ fn a_plain_cancellation_carries_no_blob_but_must_double_the_fees() {
     let plain = |wei| AttemptRequest { content: AttemptContent::PlainCancellation, ..bundle(5, 0, wei) };
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &bundle(5, 0, 2)).unwrap();
-    assert!(matches!(record(&mut ledger, &plain(3)), Err(AttemptRefusal::FeeTooLow { .. })));
+    assert_matches!(record(&mut ledger, &plain(3)), Err(AttemptRefusal::FeeTooLow { .. }));
     record(&mut ledger, &plain(4)).unwrap();
     record(&mut ledger, &cancellation(6, 0, 8)).unwrap();
     let blobs: Vec<bool> = ledger.publisher(PUBLISHER).open.iter().map(|attempt| attempt.holds_blobs).collect();
@@ -138,10 +140,10 @@ fn an_l1_attempt_is_refused_unless_its_bundle_is_bound_in_the_same_slot() {
     let refused = Err(AttemptRefusal::NoBundle { duty: duty(5), slot: Slot::new(5) });
     assert_eq!(ledger.record(&request, None), refused);
     let other_slot = AttemptRequest { content: AttemptContent::Bundle { duty: duty(4) }, ..request };
-    assert!(matches!(ledger.record(&other_slot, Some(ROOT)), Err(AttemptRefusal::NoBundle { .. })));
+    assert_matches!(ledger.record(&other_slot, Some(ROOT)), Err(AttemptRefusal::NoBundle { .. }));
     let block = Duty { kind: DutyKind::BlockProposal { index: BlockIndex::new(0) }, ..duty(5) };
     let other_kind = AttemptRequest { content: AttemptContent::Bundle { duty: block }, ..request };
-    assert!(matches!(ledger.record(&other_kind, Some(ROOT)), Err(AttemptRefusal::NoBundle { .. })));
+    assert_matches!(ledger.record(&other_kind, Some(ROOT)), Err(AttemptRefusal::NoBundle { .. }));
     assert_eq!(ledger, AttemptLedger::default(), "a refusal changes nothing");
 }
 
@@ -185,7 +187,7 @@ fn a_reorg_reopens_a_finalized_nonce_and_replacements_must_still_double_the_fees
         ledger.record_outcome(&NonceOutcome::Reorged { publisher: PUBLISHER, nonce }).unwrap();
         assert_eq!(ledger.publisher(PUBLISHER).next_nonce, Some(nonce), "L1 mines nothing behind it");
         let cheap = record(&mut ledger, &bundle(7, nonce, least - 1));
-        assert!(matches!(cheap, Err(AttemptRefusal::FeeTooLow { .. })), "{cheap:?}");
+        assert_matches!(cheap, Err(AttemptRefusal::FeeTooLow { .. }));
         assert_eq!(record(&mut ledger, &bundle(7, nonce, least)), Ok(number), "no number is given twice");
         assert!(ledger.is_consistent());
     }
@@ -226,7 +228,7 @@ fn the_attempt_ledger_limits_attempts_per_nonce_and_the_number_of_publishers() {
     for count in 0..MAX_ATTEMPTS {
         record(&mut ledger, &bundle(5, 0, 1 << count)).unwrap();
     }
-    assert!(matches!(record(&mut ledger, &bundle(5, 0, 1 << 64)), Err(AttemptRefusal::Full { limit: MAX_ATTEMPTS, .. })));
+    assert_matches!(record(&mut ledger, &bundle(5, 0, 1 << 64)), Err(AttemptRefusal::Full { limit: MAX_ATTEMPTS, .. }));
     let mut ledger = AttemptLedger::default();
     for number in 0..=MAX_PUBLISHERS {
         let publisher = Address::left_padding_from(&ReplicaId::new(u64::try_from(number).unwrap()).get().to_be_bytes());

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use ollin_guard::{GuardCommand, Sighting};
 
 use super::*;
@@ -94,8 +96,8 @@ fn a_release_settles_a_stop_but_the_key_proposes_in_none_of_its_last_slots() {
 fn an_operator_who_names_the_latest_slot_lifts_a_stop_until_a_later_attestation() {
     let mut state = stopped_in_slot_20();
     let mut resume = |slot, reason| state.resume_proposals(ATTESTER, Slot::new(slot), reason, 0);
-    assert!(matches!(resume(19, "gone"), Err(CommandRejection::OtherEvidence { .. })));
-    assert!(matches!(resume(20, " "), Err(CommandRejection::Reason { .. })));
+    assert_matches!(resume(19, "gone"), Err(CommandRejection::OtherEvidence { .. }));
+    assert_matches!(resume(20, " "), Err(CommandRejection::Reason { .. }));
     assert_eq!([resume(20, "gone"), resume(20, "gone")], [Ok(()), Err(CommandRejection::NotFrozen { attester: ATTESTER })]);
     assert_eq!(claim(&mut state, RollupKey::First, (20, DutyKind::FIRST_BLOCK), 1), Ok(()), "no floor is set");
     // Slot 20 of the first rollup begins with slot 60 of the second.

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use ollin_fuzz::Fuzz;
 use ollin_guard::GuardCommand;
 use ollin_protocol::units::Slot;
@@ -45,7 +47,7 @@ fn a_snapshot_whose_rollups_contradict_each_other_is_refused() {
     for change in changes {
         let mut state = two_rollups();
         change(&mut state);
-        assert!(matches!(ReplicatedState::decode(&state.encode()), Err(StateBytesError::Rollups)));
+        assert_matches!(ReplicatedState::decode(&state.encode()), Err(StateBytesError::Rollups));
     }
 }
 

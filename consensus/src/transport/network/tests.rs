@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -182,7 +183,7 @@ fn append(index: u64) -> AppendEntriesRequest<Raft> {
 async fn an_append_response_from_a_superseded_process_is_treated_as_a_network_error() {
     let peer = replication_client(SupersededPeer { shared: shared(2) });
     let answer = peer.append(append(1), false).await;
-    assert!(matches!(answer, Err(RPCError::Network(_))), "the answer counts: {answer:?}");
+    assert_matches!(answer, Err(RPCError::Network(_)), "the answer counts");
 }
 
 #[tokio::test]
@@ -205,7 +206,7 @@ async fn a_halted_follower_gets_only_hello_requests_until_it_serves_again() {
     assert_eq!(sent(&heard.lock()), [true, false, false], "the entries went once");
     started.store(true, Ordering::Relaxed);
     for _ in 0..2 {
-        assert!(matches!(peer.append(append(1), false).await, Ok(Ok(_))));
+        assert_matches!(peer.append(append(1), false).await, Ok(Ok(_)));
     }
     assert_eq!(sent(&heard.lock()[3..]), [false, true, true]);
 }
@@ -229,10 +230,10 @@ async fn a_snapshot_send_to_a_halted_follower_polls_until_it_responds_and_is_the
     let both = async { tokio::join!(send(), starts) };
     let (first, ()) =
         tokio::time::timeout(Duration::from_secs(30), both).await.expect("it is greeted again, and the snapshot's turn ends");
-    assert!(matches!(first, Err(StreamingError::Network(_))), "{first:?}");
+    assert_matches!(first, Err(StreamingError::Network(_)));
     assert!(heard.lock().iter().all(|asked| matches!(asked, FrameRequest::Hello)), "{heard:?}");
     assert!(send().await.is_ok());
-    assert!(matches!(heard.lock().last(), Some(FrameRequest::Snapshot { .. })));
+    assert_matches!(heard.lock().last(), Some(FrameRequest::Snapshot { .. }));
 }
 
 /// Checks that a response cannot declare this replica elected in a term in which it never campaigned. openraft would otherwise
@@ -241,12 +242,12 @@ async fn a_snapshot_send_to_a_halted_follower_polls_until_it_responds_and_is_the
 async fn a_response_cannot_declare_a_replica_elected_in_a_term_it_never_campaigned_in() {
     let peer = replication_client(FalseElectionPeer { shared: shared(2), term: 9 });
     let answer = peer.append(append(1), false).await;
-    assert!(matches!(answer, Err(RPCError::Network(_))), "it never stood in that term: {answer:?}");
+    assert_matches!(answer, Err(RPCError::Network(_)), "it never stood in that term");
     // The same response is valid if the replica has campaigned in that term since it sent the request.
     let stood = DurableState { vote: Some(VoteRecord { term: 9, ..LEADS }), last: None };
     peer.shared.recovery.synced(stood).unwrap();
     let answer = peer.append(append(1), false).await;
-    assert!(matches!(answer, Ok(Err(AppendError::HigherVote(_)))), "{answer:?}");
+    assert_matches!(answer, Ok(Err(AppendError::HigherVote(_))));
 }
 
 #[tokio::test]
@@ -256,10 +257,7 @@ async fn a_pipelined_append_that_arrives_out_of_order_is_a_network_error_not_a_c
     let answers = peer.stream_append(stream::iter([1, 2, 3].map(append)), option).await.unwrap();
     let answers: Vec<_> = answers.collect().await;
     // A conflict would mean that the follower lost acknowledged entries, which openraft treats as fatal for the leader.
-    assert!(
-        matches!(answers.as_slice(), [Ok(Ok(Some(first))), Err(RPCError::Network(_))] if *first == log_id(1, 1)),
-        "{answers:?}"
-    );
+    assert_matches!(answers.as_slice(), [Ok(Ok(Some(first))), Err(RPCError::Network(_))] if *first == log_id(1, 1), "{answers:?}");
 }
 
 #[tokio::test]
@@ -279,7 +277,7 @@ async fn the_next_append_waits_only_after_one_with_several_entries() {
             Some(answer) => answer,
             None => answers.next().await,
         };
-        assert!(matches!(second, Some(Ok(Ok(Some(last)))) if last == log_id(1, entries + 1)), "{second:?}");
+        assert_matches!(second, Some(Ok(Ok(Some(last)))) if last == log_id(1, entries + 1));
     }
 }
 

@@ -171,6 +171,8 @@ pub(crate) fn object<const N: usize>(members: [(&str, MethodResult); N]) -> Meth
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -183,7 +185,7 @@ mod tests {
     #[test]
     fn oversized_results_and_invalid_rpc_parameters_give_short_errors() {
         let long = "x".repeat(1 << 20);
-        assert!(matches!(list(std::iter::repeat_with(|| result(&long))), Err(MethodError::TooLarge)));
+        assert_matches!(list(std::iter::repeat_with(|| result(&long))), Err(MethodError::TooLarge));
         let params = Params(vec![long.into(), 51.into()]);
         assert!(params.get::<u64>(0).unwrap_err().to_string().len() < 2 * MAX_MESSAGE_CHARS);
         assert_eq!(params.limit(1, 50).unwrap_err().to_string(), "Number must be between 1 and 50 (1)");

@@ -74,6 +74,8 @@ pub(crate) fn validate_next_message(previous: Option<&StoredMessage>, sent: &Mes
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy_primitives::B256;
     use ollin_protocol::field::Fr;
     use ollin_protocol::units::L1BlockNumber;
@@ -125,16 +127,16 @@ mod tests {
     fn missing_reordered_or_altered_inbox_messages_are_refused() {
         let mut missing = events();
         missing.remove(1);
-        assert!(matches!(all(&missing), Err(InboxFault::Order { index: 1026, previous: Some(1024) })));
+        assert_matches!(all(&missing), Err(InboxFault::Order { index: 1026, previous: Some(1024) }));
         let mut first_missing = events();
         first_missing.remove(0);
-        assert!(matches!(all(&first_missing), Err(InboxFault::Order { index: 1025, previous: None })));
+        assert_matches!(all(&first_missing), Err(InboxFault::Order { index: 1025, previous: None }));
         let mut swapped = events();
         swapped.swap(1, 2);
-        assert!(matches!(all(&swapped), Err(InboxFault::Order { .. })));
+        assert_matches!(all(&swapped), Err(InboxFault::Order { .. }));
         let mut changed = events();
         changed[2].leaf = Fr::from_u64(7);
-        assert!(matches!(all(&changed), Err(InboxFault::RollingHash { index: 1026, .. })));
+        assert_matches!(all(&changed), Err(InboxFault::RollingHash { index: 1026, .. }));
     }
 
     #[test]
@@ -142,7 +144,7 @@ mod tests {
         for (checkpoint, index) in [(0, 0), (1, 1024), (3, 1024), (2, 2048), (u64::MAX, 5)] {
             let mut sent = events().remove(0);
             (sent.checkpoint, sent.index) = (CheckpointNumber::new(checkpoint), index);
-            assert!(matches!(validate_next_message(None, &sent), Err(InboxFault::OtherTree { .. })), "{checkpoint} {index}");
+            assert_matches!(validate_next_message(None, &sent), Err(InboxFault::OtherTree { .. }), "{checkpoint} {index}");
         }
     }
 
@@ -154,6 +156,6 @@ mod tests {
         (sent.checkpoint, sent.index) = (CheckpointNumber::new(5), 4 * 1024);
         assert_eq!(validate_next_message(Some(&last), &sent).map(|message| message.count), Ok(4));
         (sent.checkpoint, sent.index) = (CheckpointNumber::new(5), 4 * 1024 + 1);
-        assert!(matches!(validate_next_message(Some(&last), &sent), Err(InboxFault::Order { .. })));
+        assert_matches!(validate_next_message(Some(&last), &sent), Err(InboxFault::Order { .. }));
     }
 }

@@ -154,6 +154,8 @@ const fn half_of(from: u64, to: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy::primitives::U64;
     use ollin_test_servers::json_rpc::serve;
     use serde::Deserialize;
@@ -181,8 +183,8 @@ mod tests {
         for refusal in [None, Some((504, json!({})))] {
             let reader = reader_with(refusal).await;
             let mut scan = LogScan::new(&reader, &reader.pool.endpoints()[0]);
-            assert!(matches!(scan.step(&Filter::new(), 1, 100).await, Ok(ScanStep::Narrowed)));
-            assert!(matches!(scan.step(&Filter::new(), 1, 100).await, Ok(ScanStep::Read { last_block: 50, .. })));
+            assert_matches!(scan.step(&Filter::new(), 1, 100).await, Ok(ScanStep::Narrowed));
+            assert_matches!(scan.step(&Filter::new(), 1, 100).await, Ok(ScanStep::Read { last_block: 50, .. }));
         }
     }
 
@@ -190,7 +192,7 @@ mod tests {
     async fn a_long_scan_keeps_its_range_under_a_rate_limit_with_any_error_code() {
         let reader = reader_with(Some((200, json!({ "error": { "code": -32000, "message": "Too Many Requests" } })))).await;
         let mut scan = LogScan::new(&reader, &reader.pool.endpoints()[0]);
-        assert!(matches!(scan.step(&Filter::new(), 1, 100).await, Ok(ScanStep::Paused)));
+        assert_matches!(scan.step(&Filter::new(), 1, 100).await, Ok(ScanStep::Paused));
         assert_eq!(scan.chunk_end(1, 100), 100);
     }
 }

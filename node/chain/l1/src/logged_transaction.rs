@@ -111,6 +111,8 @@ fn parse_field<T: DeserializeOwned>(field: Option<&RawValue>) -> Option<T> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use serde_json::json;
 
     use super::*;
@@ -131,7 +133,7 @@ mod tests {
     #[test]
     fn a_known_type_of_transaction_without_calldata_is_a_fault_of_the_endpoint() {
         for json in ["{}", "7", r#"{"type": "0x3"}"#, r#"{"type": "0x2", "input": "busy"}"#] {
-            assert!(matches!(L1Transaction::parse(json), Err(L1Error::Malformed { .. })), "{json}");
+            assert_matches!(L1Transaction::parse(json), Err(L1Error::Malformed { .. }), "{json}");
         }
     }
 }

@@ -246,6 +246,8 @@ pub(crate) fn require_inner_success(returned: &[u8], position: usize) -> Result<
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::contract::CallResult;
 
@@ -258,11 +260,8 @@ mod tests {
         assert!(require_inner_success(&results(true, &[]), 0).is_ok());
         let refusal = require_inner_success(&results(false, &[0x33, 0x87, 0x36, 0xad]), 0).unwrap_err();
         assert_eq!(refusal.to_string(), "propose would be refused: Rollup__InvalidCoinbase()");
-        assert!(
-            matches!(require_inner_success(&results(true, &[]), 1), Err(SimulationError::L1(_))),
-            "no result for the propose"
-        );
-        assert!(matches!(require_inner_success(&[], 0), Err(SimulationError::L1(_))));
+        assert_matches!(require_inner_success(&results(true, &[]), 1), Err(SimulationError::L1(_)), "no result for the propose");
+        assert_matches!(require_inner_success(&[], 0), Err(SimulationError::L1(_)));
     }
 
     #[test]

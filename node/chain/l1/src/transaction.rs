@@ -310,6 +310,8 @@ impl L1 {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::pool::EndpointFailure;
 
@@ -323,8 +325,8 @@ mod tests {
         assert_eq!(said, "no L1 endpoint answered: a (refused), b (refused)");
         let first = SendError::Underpriced("first".to_owned());
         let told = down("a").merge(first).merge(down("b")).merge(SendError::Rejected("second".to_owned()));
-        assert!(matches!(&told, SendError::Underpriced(said) if said == "first"), "{told}");
-        assert!(matches!(told.merge(SendError::OtherKindPending(String::new())), SendError::OtherKindPending(_)));
+        assert_matches!(&told, SendError::Underpriced(said) if said == "first");
+        assert_matches!(told.merge(SendError::OtherKindPending(String::new())), SendError::OtherKindPending(_));
     }
 
     #[test]

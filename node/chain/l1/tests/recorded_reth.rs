@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -96,7 +97,7 @@ async fn a_simulation_that_a_new_block_has_overtaken_is_repeated_once() {
     for times in [0, 1] {
         assert_eq!(simulate(&overtaken(times).await).await.unwrap(), (0x68ed2, SimulationMethod::Simulate));
     }
-    assert!(matches!(simulate(&overtaken(2).await).await, Err(SimulationError::L1(L1Error::Rpc { code: -38021, .. }))));
+    assert_matches!(simulate(&overtaken(2).await).await, Err(SimulationError::L1(L1Error::Rpc { code: -38021, .. })));
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -133,5 +134,5 @@ async fn a_head_that_is_older_than_two_slots_and_a_block_counts_as_stalled() {
     let l1 = connect(0).await;
     let head = l1.head().await.unwrap();
     assert_eq!(l1.recent_head(head.timestamp + 36).await.unwrap(), head);
-    assert!(matches!(l1.recent_head(head.timestamp + 37).await, Err(L1Error::Stalled { slots: 3 })));
+    assert_matches!(l1.recent_head(head.timestamp + 37).await, Err(L1Error::Stalled { slots: 3 }));
 }

@@ -88,6 +88,8 @@ fn transfer_time(bytes: usize, bytes_per_second: u32) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// Sends block proposals at a constant rate for 100 s. Returns the numbers of messages within the quota, and of penalties.
@@ -103,7 +105,7 @@ mod tests {
         assert_eq!(send(8, 600), [801, 0]);
         assert_eq!(send(32, 600), [8 * 116, 0]);
         assert_eq!(send(4, 1 << 20), [2 * 116, 0]);
-        assert!(matches!(send(1_000, 600), [928, 99..=100]));
+        assert_matches!(send(1_000, 600), [928, 99..=100]);
     }
 
     #[test]

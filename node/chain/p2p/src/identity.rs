@@ -213,6 +213,7 @@ impl fmt::Display for NodeRecord {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::os::unix::fs::PermissionsExt;
 
     use ollin_fuzz::Fuzz;
@@ -253,7 +254,7 @@ mod tests {
         assert_eq!(PeerKey::load_or_create(&path).unwrap(), PeerKey::load_or_create(&path).unwrap());
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         fs::write(&path, &KEY[..40]).unwrap();
-        assert!(matches!(PeerKey::load_or_create(&path), Err(PeerKeyError::Content { .. })));
+        assert_matches!(PeerKey::load_or_create(&path), Err(PeerKeyError::Content { .. }));
         assert_eq!(fs::read_to_string(&path).unwrap(), KEY[..40]);
     }
 
@@ -277,7 +278,7 @@ mod tests {
             assert!(message.contains(cause) && !message.contains(&KEY[8..20]), "{message}");
         }
         let utf_16 = Vec::from_iter(KEY.encode_utf16().flat_map(u16::to_le_bytes));
-        assert!(matches!(load(&utf_16), Err(PeerKeyError::Encoding { .. })));
+        assert_matches!(load(&utf_16), Err(PeerKeyError::Encoding { .. }));
     }
 
     #[test]

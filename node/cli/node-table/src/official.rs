@@ -122,6 +122,8 @@ fn slot(number: i64) -> Result<Slot, OfficialTableError> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 mod tests {
+    use std::assert_matches;
+
     use k256::ecdsa::SigningKey;
 
     use super::*;
@@ -191,9 +193,9 @@ mod tests {
         ];
         for row in bad {
             let refused = OfficialDutyTable { rows: vec![row.clone()], ..table(vec![good.clone()]) }.to_interchange(1);
-            assert!(matches!(refused, Err(OfficialTableError::Field { .. })), "{row:?}: {refused:?}");
+            assert_matches!(refused, Err(OfficialTableError::Field { .. }), "{row:?}");
         }
         let empty = OfficialDutyTable { rollup: ROLLUP, stop_lines: Vec::new(), rows: Vec::new() }.to_interchange(1);
-        assert!(matches!(empty, Err(OfficialTableError::Contents(InterchangeError::NoAttesters))));
+        assert_matches!(empty, Err(OfficialTableError::Contents(InterchangeError::NoAttesters)));
     }
 }

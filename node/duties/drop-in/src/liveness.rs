@@ -136,6 +136,8 @@ impl SharedRecord for HeardNodes {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use ollin_fuzz::Fuzz;
 
     use super::*;
@@ -158,7 +160,7 @@ mod tests {
         nodes.merge(heard("renamed", 1_005, None));
         nodes.merge(heard("node", 900, Some(600)));
         assert_eq!(alive_at(&mut nodes, [1_035, 1_036]), [true, false]);
-        assert!(matches!(&nodes.judge(100_000, |_| true)[..], [node] if node.id.to_string() == "renamed" && !node.is_alive));
+        assert_matches!(&nodes.judge(100_000, |_| true)[..], [node] if node.id.to_string() == "renamed" && !node.is_alive);
         assert_eq!(nodes.judge(100_000, |_| false), [], "the login was removed");
     }
 

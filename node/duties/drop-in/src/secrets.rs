@@ -266,6 +266,8 @@ fn parse(text: &str) -> Result<BTreeMap<&str, &str>, SecretsError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const OLD: &str = "0123456789abcdef0123456789abcdef";
@@ -292,7 +294,7 @@ mod tests {
         let names = [OLD, NEW, ""].map(|secret| secrets.login_with(secret).map(|login| login.name().to_owned()));
         assert_eq!(names, [None, Some("node-1b".to_owned()), None]);
         write(format!("node-1b {NEW}\nnode-2 {OLD}"));
-        assert!(matches!(secrets.refresh(), Err(SecretsError::TooMany { found: 2, most: 1 })));
+        assert_matches!(secrets.refresh(), Err(SecretsError::TooMany { found: 2, most: 1 }));
         assert!(!secrets.still_has(&old) && !secrets.still_has(&Login::decoy()));
     }
 
@@ -339,9 +341,7 @@ mod tests {
             let said = parse(&text).unwrap_err().to_string();
             assert!(said.contains(expected) && !said.contains(OLD), "{said}");
         }
-        assert!(
-            matches!(Secrets::open(Path::new("/dev/zero"), 1), Err(SecretsError::Io(error)) if error.kind() == io::ErrorKind::FileTooLarge)
-        );
+        assert_matches!(Secrets::open(Path::new("/dev/zero"), 1), Err(SecretsError::Io(error)) if error.kind() == io::ErrorKind::FileTooLarge);
     }
 }
 

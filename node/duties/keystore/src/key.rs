@@ -70,6 +70,8 @@ impl fmt::Debug for Key {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy_primitives::{address, b256, hex};
 
     use super::*;
@@ -94,7 +96,7 @@ mod tests {
     fn a_signature_that_recovers_to_another_address_is_not_used() {
         let key = Key { address: Address::repeat_byte(7), ..Key::from_bytes(&SECRET).unwrap() };
         let signed = key.sign(&SigningRoot::new(B256::repeat_byte(1)));
-        assert!(matches!(signed, Err(LocalKeyError::Signer { expected, .. }) if expected == key.address()), "{signed:?}");
+        assert_matches!(signed, Err(LocalKeyError::Signer { expected, .. }) if expected == key.address());
     }
 
     /// Compares with a signature made by viem, the npm library that the official node uses. See `fixtures/README.md`.

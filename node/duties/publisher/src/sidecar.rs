@@ -99,6 +99,8 @@ pub(crate) fn of_zeros(proofs: ProofFormat) -> BlobTransactionSidecarVariant {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy::primitives::{Address, B256};
     use ollin_protocol::chain::{BlockContent, ChainState, CheckpointInputs, build_checkpoint};
     use ollin_protocol::header::GasFees;
@@ -142,11 +144,11 @@ mod tests {
         let sidecar = of_checkpoint(&claimed, None, ProofFormat::OfBlob).unwrap();
         assert!(sidecar.versioned_hashes().eq(hashes));
         let two = CheckpointPayload { block_count: 2, ..claimed };
-        assert!(matches!(of_checkpoint(&two, None, ProofFormat::OfBlob), Err(SidecarError::NotExecuted)));
+        assert_matches!(of_checkpoint(&two, None, ProofFormat::OfBlob), Err(SidecarError::NotExecuted));
         let mut fields = built.blob_fields;
         assert_eq!(of_checkpoint(&two, Some(fields.clone()), ProofFormat::OfBlob).unwrap(), sidecar);
         fields[2] = Fr::from_u64(1);
-        assert!(matches!(of_checkpoint(&two, Some(fields), ProofFormat::OfBlob), Err(SidecarError::NotClaimed { .. })));
+        assert_matches!(of_checkpoint(&two, Some(fields), ProofFormat::OfBlob), Err(SidecarError::NotClaimed { .. }));
     }
 
     #[test]

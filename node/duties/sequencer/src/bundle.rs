@@ -126,6 +126,7 @@ fn name_some(attesters: &[Address]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::Arc;
 
     use alloy_primitives::B256;
@@ -205,7 +206,7 @@ mod tests {
         let too_few = of(vec![broken(1), silent(2), signed(3), signed(4)]).unwrap();
         assert!(too_few.failure.is_some_and(|error| error.is_transient()), "the one that may still answer is asked again");
         let without_proposer = of(vec![signed(1), signed(2), broken(3), signed(4)]);
-        assert!(matches!(without_proposer, Err(SignError::Signer { .. })), "L1 refuses a bundle without the proposer's");
+        assert_matches!(without_proposer, Err(SignError::Signer { .. }), "L1 refuses a bundle without the proposer's");
         assert_eq!(of(vec![signed(3)]).unwrap().signatures.len(), 1, "nothing failed: others may be the committee's");
     }
 }

@@ -92,6 +92,8 @@ pub(crate) fn check_block(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy_primitives::B256;
     use ollin_builder::claims::SlotClaims;
     use ollin_builder::proposal::AbandonReason;
@@ -119,17 +121,17 @@ mod tests {
         let (none, first_hash) = (ValidatorLimits::default(), blocks()[0].tx_hashes[0]);
         assert_eq!(third_block(|_| (), none), Ok(()));
         assert_eq!(third_block(|block| block.header.global_variables.chain_id = Fr::ZERO, none), Err(BlockFault::OtherChain));
-        assert!(matches!(
+        assert_matches!(
             third_block(|block| block.header.global_variables.timestamp += 1, none),
             Err(BlockFault::Timestamp { .. })
-        ));
+        );
         assert_eq!(
             third_block(|block| block.header.global_variables.gas_fees.fee_per_da_gas = 1, none),
             Err(BlockFault::DataFee)
         );
         assert_eq!(third_block(|block| block.tx_hashes.clear(), none), Err(BlockFault::Empty));
         assert_eq!(third_block(|block| block.tx_hashes.push(first_hash), none), Err(BlockFault::Repeated(first_hash)));
-        assert!(matches!(third_block(|block| block.tx_hashes = vec![Fr::ZERO; 65_536], none), Err(BlockFault::TooMany { .. })));
+        assert_matches!(third_block(|block| block.tx_hashes = vec![Fr::ZERO; 65_536], none), Err(BlockFault::TooMany { .. }));
     }
 
     #[test]
@@ -151,7 +153,7 @@ mod tests {
         let repeat =
             |count: usize| reexecute(SlotClaims::from_gossip(&blocks()[..count], Some(closing), inputs().checkpoint), &inputs());
         assert_eq!(repeat(3).unwrap().checkpoint.propose_args(), closing);
-        assert!(matches!(repeat(2), Err(AbandonReason::HeaderDiffers { .. })));
+        assert_matches!(repeat(2), Err(AbandonReason::HeaderDiffers { .. }));
     }
 
     #[test]

@@ -141,15 +141,17 @@ fn check_schedule(schedule: &Schedule, now: u64) -> Result<(), RollupAdmissionEr
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn one_dissenting_endpoint_prevents_agreement_and_a_silent_one_does_not() {
         let agreed = |answers: [Option<u8>; 3]| unanimous("it", answers);
-        assert!(matches!(agreed([None, Some(7), Some(7)]), Ok(7)));
-        assert!(matches!(agreed([None; 3]), Err(RollupAdmissionError::NoAnswer)));
-        assert!(matches!(agreed([Some(7), Some(7), Some(8)]), Err(RollupAdmissionError::Disagreement { one: 1, other: 3, .. })));
-        assert!(matches!(agreed([None, Some(8), Some(7)]), Err(RollupAdmissionError::Disagreement { one: 2, other: 3, .. })));
+        assert_matches!(agreed([None, Some(7), Some(7)]), Ok(7));
+        assert_matches!(agreed([None; 3]), Err(RollupAdmissionError::NoAnswer));
+        assert_matches!(agreed([Some(7), Some(7), Some(8)]), Err(RollupAdmissionError::Disagreement { one: 1, other: 3, .. }));
+        assert_matches!(agreed([None, Some(8), Some(7)]), Err(RollupAdmissionError::Disagreement { one: 2, other: 3, .. }));
     }
 
     #[test]

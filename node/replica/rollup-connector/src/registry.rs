@@ -190,6 +190,8 @@ fn attester_at_work(rollup: Address, found: Option<RecentUse>) -> Result<Option<
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -202,7 +204,7 @@ mod tests {
             [Uncertainty::MissingLogs, Uncertainty::L1Fails, Uncertainty::NotReadYet].map(names_command),
             [true, true, false]
         );
-        assert!(matches!(attester_at_work(Address::ZERO, Some(RecentUse::default())), Ok(None)));
-        assert!(matches!(attester_at_work(Address::ZERO, None), Ok(None)));
+        assert_matches!(attester_at_work(Address::ZERO, Some(RecentUse::default())), Ok(None));
+        assert_matches!(attester_at_work(Address::ZERO, None), Ok(None));
     }
 }

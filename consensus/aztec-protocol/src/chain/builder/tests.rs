@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use alloy_primitives::Address;
 
 use super::*;
@@ -63,36 +65,36 @@ fn a_checkpoint_cannot_begin_with_over_1024_messages_or_in_a_full_epoch() {
     let state = ChainState::genesis();
     let crowded = CheckpointInputs { messages: vec![Fr::ZERO; 1025], ..inputs(&state, 1) };
     let refusal = CheckpointBuilder::begin(&state, crowded).unwrap_err();
-    assert!(matches!(refusal, CheckpointBuildError::Tree(TreeError::Full { count: 1025, .. })));
+    assert_matches!(refusal, CheckpointBuildError::Tree(TreeError::Full { count: 1025, .. }));
     let late = CheckpointInputs { previous_out_hashes: vec![Fr::ZERO; 32], ..inputs(&state, 1) };
     let refusal = CheckpointBuilder::begin(&state, late).unwrap_err();
-    assert!(matches!(refusal, CheckpointBuildError::Leaves(TooManyLeaves { count: 33, limit: 32 })));
+    assert_matches!(refusal, CheckpointBuildError::Leaves(TooManyLeaves { count: 33, limit: 32 }));
 }
 
 #[test]
 fn building_a_checkpoint_fails_if_its_slot_exceeds_32_bits() {
     let state = ChainState::genesis();
     let far = CheckpointInputs { slot: Slot::new(1 << 32), ..inputs(&state, 1) };
-    assert!(matches!(build_checkpoint(&state, far, &[empty(&state)]), Err(CheckpointBuildError::Header(_))));
+    assert_matches!(build_checkpoint(&state, far, &[empty(&state)]), Err(CheckpointBuildError::Header(_)));
 }
 
 #[test]
 fn the_builder_rejects_a_skipped_checkpoint_number_or_block_number() {
     let state = ChainState::genesis();
     let refusal = CheckpointBuilder::begin(&state, inputs(&state, 2)).unwrap_err();
-    assert!(matches!(refusal, CheckpointBuildError::Order { checkpoints: 0, .. }));
+    assert_matches!(refusal, CheckpointBuildError::Order { checkpoints: 0, .. });
     let skipped = CheckpointInputs { first_block: BlockNumber::new(2), ..inputs(&state, 1) };
-    assert!(matches!(CheckpointBuilder::begin(&state, skipped), Err(CheckpointBuildError::Order { blocks: 0, .. })));
+    assert_matches!(CheckpointBuilder::begin(&state, skipped), Err(CheckpointBuildError::Order { blocks: 0, .. }));
 }
 
 #[test]
 fn a_checkpoint_needs_at_least_one_block_and_only_its_first_block_may_be_empty() {
     let state = ChainState::genesis();
     let mut builder = CheckpointBuilder::begin(&state, inputs(&state, 1)).unwrap();
-    assert!(matches!(builder.clone().finish(), Err(CheckpointBuildError::NoBlock)));
+    assert_matches!(builder.clone().finish(), Err(CheckpointBuildError::NoBlock));
     builder.add(&empty(&state)).unwrap();
     let refusal = builder.add(&empty(&state)).unwrap_err();
-    assert!(matches!(refusal, CheckpointBuildError::EmptyBlock { block } if block == BlockNumber::new(2)));
+    assert_matches!(refusal, CheckpointBuildError::EmptyBlock { block } if block == BlockNumber::new(2));
     builder.add(&block_of(state.partial(), 10)).unwrap();
     assert_eq!(builder.finish().unwrap().blocks().map(|block| block.num_txs).collect::<Vec<_>>(), [0, 1]);
 }
@@ -128,7 +130,7 @@ fn the_mana_limit_applies_to_the_sum_of_all_blocks_in_a_checkpoint() {
     assert_eq!(built.header.total_mana_used, Fr::from_u64(1_000));
     let blocks = [first, BlockContent { mana: 401, ..second }];
     let refusal = build_checkpoint(&state, inputs(&state, 1), &blocks).unwrap_err();
-    assert!(matches!(refusal, CheckpointBuildError::Mana { mana: 1_001, limit: 1_000, .. }));
+    assert_matches!(refusal, CheckpointBuildError::Mana { mana: 1_001, limit: 1_000, .. });
     let taken = CheckpointInputs { mana_limit: None, ..inputs(&state, 1) };
     assert!(build_checkpoint(&state, taken, &blocks).is_ok(), "L1 has compared it");
 }
@@ -140,8 +142,8 @@ fn an_empty_block_that_changes_a_tree_or_uses_mana_is_rejected() {
     let mut changed = *state.partial();
     changed.public_data.root = Fr::from_u64(1);
     let refused = refusal(BlockContent::empty(changed));
-    assert!(matches!(refused, CheckpointBuildError::State { tree: "public data tree", .. }), "{refused}");
-    assert!(matches!(refusal(BlockContent { mana: 1, ..empty(&state) }), CheckpointBuildError::Mana { limit: 0, .. }));
+    assert_matches!(refused, CheckpointBuildError::State { tree: "public data tree", .. });
+    assert_matches!(refusal(BlockContent { mana: 1, ..empty(&state) }), CheckpointBuildError::Mana { limit: 0, .. });
 }
 
 #[test]
@@ -172,7 +174,7 @@ fn a_checkpoint_can_fill_six_blobs_exactly_and_one_more_field_is_rejected() {
     };
     let full = build(0).unwrap();
     assert_eq!((full.blob_fields.len(), full.blobs.len()), (24_576, 6));
-    assert!(matches!(build(1), Err(CheckpointBuildError::Blob(BlobCodecError::Sponge(_)))));
+    assert_matches!(build(1), Err(CheckpointBuildError::Blob(BlobCodecError::Sponge(_))));
 }
 
 #[test]
@@ -185,5 +187,5 @@ fn the_73rd_block_of_a_checkpoint_is_rejected() {
         content = block_of(&content.state, 10);
     }
     let refusal = builder.add(&content).unwrap_err();
-    assert!(matches!(refusal, CheckpointBuildError::TooManyBlocks { block } if block == BlockNumber::new(73)));
+    assert_matches!(refusal, CheckpointBuildError::TooManyBlocks { block } if block == BlockNumber::new(73));
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use alloy_primitives::{Address, B256};
 use proptest::prelude::*;
 
@@ -85,7 +87,7 @@ fn duty_payloads_round_trip_and_truncated_or_extended_bytes_are_rejected() {
         for cut in 0..stored.len() {
             assert!(DutyPayload::decode(&stored[..cut]).is_err());
         }
-        assert!(matches!(DutyPayload::decode(&[stored, vec![0]].concat()), Err(PayloadError::NotCanonical)));
+        assert_matches!(DutyPayload::decode(&[stored, vec![0]].concat()), Err(PayloadError::NotCanonical));
     }
 }
 
@@ -93,17 +95,15 @@ fn duty_payloads_round_trip_and_truncated_or_extended_bytes_are_rejected() {
 fn an_empty_oversized_or_wrong_version_duty_payload_is_rejected() {
     let mut stored = checkpoint(0).encode();
     stored[0] = 1;
-    assert!(matches!(DutyPayload::decode(&stored), Err(PayloadError::Version { found: 1 })));
-    assert!(matches!(DutyPayload::decode(&[]), Err(PayloadError::Empty)));
-    assert!(matches!(DutyPayload::decode(&vec![PAYLOAD_VERSION; MAX_PAYLOAD_BYTES + 1]), Err(PayloadError::TooLong { .. })));
+    assert_matches!(DutyPayload::decode(&stored), Err(PayloadError::Version { found: 1 }));
+    assert_matches!(DutyPayload::decode(&[]), Err(PayloadError::Empty));
+    assert_matches!(DutyPayload::decode(&vec![PAYLOAD_VERSION; MAX_PAYLOAD_BYTES + 1]), Err(PayloadError::TooLong { .. }));
 }
 
 #[test]
 fn a_fee_asset_price_modifier_beyond_one_percent_is_rejected() {
     for modifier in [-101, 101, i64::MIN, i64::MAX] {
-        assert!(
-            matches!(DutyPayload::decode(&checkpoint(modifier).encode()), Err(PayloadError::Modifier(found)) if found == modifier)
-        );
+        assert_matches!(DutyPayload::decode(&checkpoint(modifier).encode()), Err(PayloadError::Modifier(found)) if found == modifier);
     }
 }
 
@@ -115,43 +115,43 @@ fn a_duty_payload_with_an_overlong_varint_is_rejected() {
     let tail = stored.len() - 4;
     assert_eq!(stored[tail..], [0, 0, 3, 0], "count, is_last, checkpoint, no start");
     let longer = [&stored[..tail], &[0x80, 0x00, 0, 3, 0]].concat();
-    assert!(matches!(DutyPayload::decode(&longer), Err(PayloadError::NotCanonical)));
+    assert_matches!(DutyPayload::decode(&longer), Err(PayloadError::NotCanonical));
 }
 
 #[test]
 fn a_payload_whose_block_number_block_index_or_slot_exceeds_32_bits_is_rejected() {
     let mut wide = block(Vec::new());
     wide.header.global_variables.block_number = BlockNumber::new(1 << 32);
-    assert!(matches!(DutyPayload::Block(wide).check(), Err(PayloadError::Header(_))));
+    assert_matches!(DutyPayload::Block(wide).check(), Err(PayloadError::Header(_)));
     let mut far = block(Vec::new());
     far.index = BlockIndex::new(1 << 32);
-    assert!(matches!(DutyPayload::Block(far).check(), Err(PayloadError::TooLarge { what: "block index", .. })));
+    assert_matches!(DutyPayload::Block(far).check(), Err(PayloadError::TooLarge { what: "block index", .. }));
     let mut late = bundle();
     late.propose.header.slot = Slot::new(1 << 32);
-    assert!(matches!(DutyPayload::Bundle(late).check(), Err(PayloadError::TooLarge { what: "slot", .. })));
+    assert_matches!(DutyPayload::Bundle(late).check(), Err(PayloadError::TooLarge { what: "slot", .. }));
 }
 
 #[test]
 fn a_first_block_payload_without_its_checkpoint_start_is_rejected() {
     let mut first = block(Vec::new());
     first.index = BlockIndex::new(0);
-    assert!(matches!(DutyPayload::Block(first).check(), Err(PayloadError::StartMissing)));
+    assert_matches!(DutyPayload::Block(first).check(), Err(PayloadError::StartMissing));
 }
 
 #[test]
 fn a_bundle_with_truncated_blob_input_or_too_many_signers_or_members_is_rejected() {
     let mut cut = bundle();
     cut.blob_input.pop();
-    assert!(matches!(DutyPayload::decode(&DutyPayload::Bundle(cut).encode()), Err(PayloadError::BlobInput(_))));
+    assert_matches!(DutyPayload::decode(&DutyPayload::Bundle(cut).encode()), Err(PayloadError::BlobInput(_)));
     let mut crowd = bundle();
     crowd.signers = vec![Address::ZERO; MAX_SIGNERS + 1];
-    assert!(matches!(
+    assert_matches!(
         DutyPayload::decode(&DutyPayload::Bundle(crowd).encode()),
         Err(PayloadError::TooMany { what: "signers", .. })
-    ));
+    );
     let mut crowd = bundle();
     crowd.invalidation.as_mut().unwrap().committee = vec![Address::ZERO; MAX_SIGNERS + 1];
-    assert!(matches!(DutyPayload::Bundle(crowd).check(), Err(PayloadError::TooMany { what: "members of a committee", .. })));
+    assert_matches!(DutyPayload::Bundle(crowd).check(), Err(PayloadError::TooMany { what: "members of a committee", .. }));
 }
 
 #[test]

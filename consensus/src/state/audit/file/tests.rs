@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, Sighting, Usage};
 use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
@@ -128,10 +130,10 @@ fn audit_verification_detects_a_changed_removed_or_duplicated_record() {
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     for gone in 1..lines.len() - 1 {
         let kept: String = lines.iter().enumerate().filter(|(line, _)| *line != gone).map(|(_, line)| *line).collect();
-        assert!(matches!(checked(&[&kept]), Err(AuditFault::Number { .. })), "line {gone} taken out");
+        assert_matches!(checked(&[&kept]), Err(AuditFault::Number { .. }), "line {gone} taken out");
     }
     let doubled: String = [&lines[..3], &lines[2..]].concat().concat();
-    assert!(matches!(checked(&[&doubled]), Err(AuditFault::Number { .. })));
+    assert_matches!(checked(&[&doubled]), Err(AuditFault::Number { .. }));
 }
 
 #[test]
@@ -140,7 +142,7 @@ fn a_rewritten_audit_file_verifies_alone_but_diverges_from_another_replicas_file
     let (mut one, mut two) = (AuditCheck::default(), AuditCheck::default());
     one.add_segment(&segment(&worked(), 0)).unwrap();
     two.add_segment(&segment(&other, 0)).unwrap();
-    assert!(matches!(one.compare_with_replica(&two), Err(AuditFault::Diverged { number: 3, .. })));
+    assert_matches!(one.compare_with_replica(&two), Err(AuditFault::Diverged { number: 3, .. }));
     assert!(one.contains(&worked().head().hash) && !one.contains(&other.head().hash));
 }
 
@@ -154,9 +156,9 @@ fn comparing_an_audit_file_with_the_log_detects_a_rolled_back_or_diverged_log() 
     let (whole, shorter) = (worked(), applied(&[set_up(), vec![claim(6, &[ALICE, BOB], 1)]].concat()));
     assert!(copied(&whole).compare_with_log(&whole.page(0)).is_ok());
     assert!(copied(&shorter).compare_with_log(&whole.page(0)).is_ok(), "the copy lags behind");
-    assert!(matches!(copied(&whole).compare_with_log(&shorter.page(0)), Err(AuditFault::Ahead { .. })), "it was rolled back");
+    assert_matches!(copied(&whole).compare_with_log(&shorter.page(0)), Err(AuditFault::Ahead { .. }), "it was rolled back");
     let other = applied(&[set_up(), vec![claim(6, &[ALICE, BOB], 1), claim(7, &[ALICE], 8), claim(8, &[BOB], 3)]].concat());
-    assert!(matches!(copied(&whole).compare_with_log(&other.page(0)), Err(AuditFault::Diverged { number: 3, .. })));
+    assert_matches!(copied(&whole).compare_with_log(&other.page(0)), Err(AuditFault::Diverged { number: 3, .. }));
 }
 
 #[test]
@@ -171,9 +173,9 @@ fn audit_verification_joins_consecutive_segments_and_reports_gaps() {
     let later = segment(&trail, 4);
     let summary = checked(&[&first, &later]).unwrap();
     assert_eq!((summary.head, summary.gaps), (trail.head(), vec![AuditGap { first: 2, next: 4 }]));
-    assert!(matches!(checked(&[&second, &first]), Err(AuditFault::Segment { .. })));
+    assert_matches!(checked(&[&second, &first]), Err(AuditFault::Segment { .. }));
     let foreign = second.replacen("\"c1\"", "\"c2\"", 1);
-    assert!(matches!(checked(&[&first, &foreign]), Err(AuditFault::OtherCluster { .. })));
+    assert_matches!(checked(&[&first, &foreign]), Err(AuditFault::OtherCluster { .. }));
 }
 
 #[test]
@@ -200,17 +202,17 @@ fn audit_verification_detects_a_duty_with_two_roots_despite_valid_hashes() {
         head = head.after(&record);
         text += &record_line(&record, &head);
     }
-    assert!(matches!(checked(&[&text]), Err(AuditFault::TwoRoots { number: 1, .. })));
+    assert_matches!(checked(&[&text]), Err(AuditFault::TwoRoots { number: 1, .. }));
 }
 
 #[test]
 fn an_audit_file_with_an_unknown_format_or_version_is_refused() {
     let text = segment(&worked(), 0);
     let newer = text.replacen("\"version\":1", "\"version\":2", 1);
-    assert!(matches!(checked(&[&newer]), Err(AuditFault::Version { found: 2 })));
+    assert_matches!(checked(&[&newer]), Err(AuditFault::Version { found: 2 }));
     let other = text.replacen("ollin-audit", "something", 1);
-    assert!(matches!(checked(&[&other]), Err(AuditFault::Format { .. })));
-    assert!(matches!(checked(&[""]), Err(AuditFault::Header { .. })));
+    assert_matches!(checked(&[&other]), Err(AuditFault::Format { .. }));
+    assert_matches!(checked(&[""]), Err(AuditFault::Header { .. }));
 }
 
 #[test]
@@ -242,7 +244,7 @@ fn audit_verification_allows_one_root_for_a_duty_on_each_rollup() {
         checked(&[&segment(&trail, 0)])
     };
     assert_eq!([bind(1, 7).unwrap().duties, bind(2, 8).unwrap().duties], [5, 6]);
-    assert!(matches!(bind(1, 8), Err(AuditFault::TwoRoots { .. })));
+    assert_matches!(bind(1, 8), Err(AuditFault::TwoRoots { .. }));
 }
 
 #[test]

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -70,7 +71,7 @@ async fn a_resumed_archive_download_fetches_only_missing_or_corrupt_data() {
     for (damage, fetched_again) in [(None, 0), (Some([0; 1_000]), 3_000)] {
         let folder = tempfile::tempdir().unwrap();
         let dying = TestSource { dies_after_bytes: 4_000, ..TestSource::new() };
-        assert!(matches!(dying.copy_to(&folder, UNLIMITED).await, Err(CopyError::Interrupted(_))));
+        assert_matches!(dying.copy_to(&folder, UNLIMITED).await, Err(CopyError::Interrupted(_)));
         fs::write(ArchiveFile::Table(1).path_in(folder.path()), "the source has compacted this table away").unwrap();
         if let Some(zeros) = damage {
             fs::write(part_path(folder.path(), ArchiveFile::Table(9)), zeros).unwrap();

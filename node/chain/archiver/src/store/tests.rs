@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::path::Path;
 
 use alloy_primitives::{Address, B256, FixedBytes};
@@ -41,7 +42,7 @@ fn a_store_of_another_rollup_chain_or_version_is_refused_with_a_remedy() {
     ];
     for (other, expected) in others {
         let refusal = ArchiverStore::open(directory.path(), &other, &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap_err();
-        assert!(matches!(&refusal, ArchiverError::OtherRollup { what, .. } if *what == expected), "{refusal}");
+        assert_matches!(&refusal, ArchiverError::OtherRollup { what, .. } if *what == expected);
         assert!(refusal.to_string().contains("move this directory away") && !refusal.is_unreadable());
     }
 }
@@ -50,10 +51,10 @@ fn a_store_of_another_rollup_chain_or_version_is_refused_with_a_remedy() {
 fn an_archive_directory_cannot_be_opened_twice_at_once() {
     let directory = tempfile::tempdir().unwrap();
     let _open = ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
-    assert!(matches!(
+    assert_matches!(
         ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES),
         Err(ArchiverError::Store { .. })
-    ));
+    );
 }
 
 #[test]
@@ -84,7 +85,8 @@ fn a_damaged_record_is_reported_with_a_remedy() {
     for damaged in [&good[..good.len() - 1], &[], &long] {
         store.db.put(key(ArchiverTable::MESSAGE, &1024_u64.to_be_bytes()), damaged).unwrap();
         let refusal = store.last_message().unwrap_err();
-        assert!(matches!(refusal, ArchiverError::Corrupt { .. }) && refusal.to_string().contains("move this directory away"));
+        assert_matches!(refusal, ArchiverError::Corrupt { .. });
+        assert!(refusal.to_string().contains("move this directory away"), "{refusal}");
     }
 }
 
@@ -123,7 +125,8 @@ fn an_archive_with_a_newer_schema_is_refused_and_left_unchanged() {
     let directory = tempfile::tempdir().unwrap();
     set_schema(&open(directory.path()).unwrap(), migration::SCHEMA + 1);
     let (before, refusal) = (files(directory.path()), open(directory.path()).unwrap_err());
-    assert!(matches!(refusal, ArchiverError::Newer { .. }) && !refusal.is_unreadable(), "{refusal}");
+    assert_matches!(refusal, ArchiverError::Newer { .. });
+    assert!(!refusal.is_unreadable(), "{refusal}");
     assert!(files(directory.path()) == before);
 }
 
@@ -250,14 +253,14 @@ fn an_archive_snapshot_is_complete_despite_concurrent_writes_and_compaction() {
 fn a_snapshot_is_refused_for_a_damaged_archive_a_used_directory_and_a_full_disk() {
     let (archive, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let request = snapshot_request(archive.path(), copy.path());
-    assert!(matches!(request.take(|_, _| ()), Err(SnapshotError::NoArchive(_))));
+    assert_matches!(request.take(|_, _| ()), Err(SnapshotError::NoArchive(_)));
     let store = open(archive.path()).unwrap();
     store.insert_messages(&Vec::from_iter((0..5_000).map(message))).unwrap();
     store.db.flush().unwrap();
     let table = archive.path().join(store.db.live_files().unwrap()[0].name.trim_start_matches('/'));
-    assert!(matches!(snapshot_request(archive.path(), archive.path()).take(|_, _| ()), Err(SnapshotError::NotEmpty(_))));
+    assert_matches!(snapshot_request(archive.path(), archive.path()).take(|_, _| ()), Err(SnapshotError::NotEmpty(_)));
     let full = SnapshotRequest { reserve: DiskReserve { bytes: Some(u64::MAX) }, ..request };
-    assert!(matches!(full.take(|_, _| ()), Err(SnapshotError::LowDisk(_))));
+    assert_matches!(full.take(|_, _| ()), Err(SnapshotError::LowDisk(_)));
 
     let mut bytes = std::fs::read(&table).unwrap();
     let middle = bytes.len() / 2;

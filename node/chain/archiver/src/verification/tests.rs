@@ -10,6 +10,8 @@
 #[path = "../../../../../consensus/aztec-protocol/tests/fixture/mod.rs"]
 mod fixture;
 
+use std::assert_matches;
+
 use alloy_primitives::Address;
 use fixture::{Fixture, bytes, checkpoint_header, fr, frs, genesis_settings, list, number, snapshot};
 use ollin_protocol::blob::{blobs_from_fields, checkpoint_fields, decode_blob_input};
@@ -237,10 +239,10 @@ fn verifying_a_tampered_checkpoint_header_reports_the_mismatching_value() {
     // The messages come from the inbox, and the header must match them.
     assert_eq!(named(|changed| changed.inputs.messages = vec![Fr::from_u64(1)]), "the hash of its messages");
     let inputs = CheckpointInputs { checkpoint: CheckpointNumber::new(2), ..verification.inputs.clone() };
-    assert!(matches!(
+    assert_matches!(
         CheckpointVerifier { inputs, ..verification }.verify(None),
         Err(VerificationError::Fault(CheckpointFault::Execution { .. }))
-    ));
+    );
 }
 
 #[test]

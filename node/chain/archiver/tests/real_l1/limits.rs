@@ -1,5 +1,6 @@
 //! Tests that read one chain through endpoints that imitate the limits of real providers and clients.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
@@ -131,7 +132,7 @@ impl LimitsFixture {
             .await
             .unwrap();
         let error = l1.blobs(&l1.block_at(self.block).await.unwrap().unwrap(), &[lost, kept]).await.unwrap_err();
-        assert!(matches!(&error, BlobFetchError::Missing { missing, .. } if *missing == [lost]), "{error}");
+        assert_matches!(&error, BlobFetchError::Missing { missing, .. } if *missing == [lost]);
         let said = error.to_string();
         assert!(said.contains("Insufficient data columns") && said.contains("--semi-supernode") && !said.contains(KEY), "{said}");
     }
@@ -146,7 +147,7 @@ impl LimitsFixture {
         assert_eq!(geth.blob_base_fee_wei, 0x77, "the next block's, where eth_blobBaseFee tells the head's");
         let erigon =
             client("eth_sendRawTransaction", r#"{"error":{"code":-32000,"message":"existing txn with same hash"}}"#).await;
-        assert!(matches!(erigon.send_raw(&[3]).await, Err(SendError::AlreadyKnown)));
+        assert_matches!(erigon.send_raw(&[3]).await, Err(SendError::AlreadyKnown));
     }
 
     async fn transactions_need_no_index(&self) {

@@ -8,6 +8,7 @@ mod limits;
 mod proposer;
 mod provider;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -135,7 +136,7 @@ async fn the_archiver_syncs_checkpoints_and_inbox_messages_across_a_reorg_and_a_
         let simulated = l1.simulate_bundle(publisher, &right, l1.schedule().slot_start(slot)).await.unwrap();
         assert_eq!(simulated.method, method);
     }
-    assert!(matches!(l1.send_raw(&[2, 0xc0]).await, Err(SendError::Rejected(_))));
+    assert_matches!(l1.send_raw(&[2, 0xc0]).await, Err(SendError::Rejected(_)));
 
     // The search that a cluster runs before it starts signing finds the attesters' keys in use, and finds nothing for an
     // unrelated key.
@@ -263,14 +264,15 @@ async fn a_wrong_registry_address_and_an_unreachable_l1_endpoint_give_different_
     let config = l1_config(&dev);
     let connect = |config: L1ClientConfig| async { L1::connect(config).await.map(|_| ()).unwrap_err() };
     let nothing = connect(L1ClientConfig { registry: Address::repeat_byte(9), ..config.clone() }).await;
-    assert!(matches!(nothing, L1Error::NoContract { .. }), "{nothing}");
+    assert_matches!(nothing, L1Error::NoContract { .. });
     let other = connect(L1ClientConfig { registry: dev.info().inbox, ..config.clone() }).await;
-    assert!(matches!(other, L1Error::NotARegistry { .. }), "{other}");
+    assert_matches!(other, L1Error::NotARegistry { .. });
     let version = connect(L1ClientConfig { rollup_version: Some(12345), ..config.clone() }).await;
-    assert!(matches!(version, L1Error::NoSuchRollup { version: 12345, .. }), "{version}");
+    assert_matches!(version, L1Error::NoSuchRollup { version: 12345, .. });
     let dead = Url::parse("http://user:secret@127.0.0.1:1").unwrap();
     let unreachable = connect(L1ClientConfig { rpc_urls: vec![dead.clone()], ..config.clone() }).await;
-    assert!(matches!(unreachable, L1Error::Unreachable(_)) && !unreachable.to_string().contains("secret"), "{unreachable}");
+    assert_matches!(unreachable, L1Error::Unreachable(_));
+    assert!(!unreachable.to_string().contains("secret"), "{unreachable}");
     let beside = L1ClientConfig {
         rpc_urls: vec![dead, dev.info().rpc_url.clone()],
         rollup_version: Some(dev.info().rollup_version),

@@ -1,6 +1,8 @@
 //! Tests block execution on a real world state, with blocks from an official local network and with synthetic blocks that reach
 //! each limit.
 
+use std::assert_matches;
+
 use ollin_dev_l1::{FundedAccounts, test_transaction};
 use ollin_execution::{
     AllowList, BlockCapacity, BlockConditions, BlockExecution, ExecutionRuntime, PublishedContracts, SkipReason,
@@ -116,9 +118,9 @@ fn block_capacity_counts_gas_used_rather_than_transaction_gas_limits() {
     let (mut block, _database) = begin(BlockConditions { mana_limit: 1_200_000, ..CONDITIONS });
     let generous = |seed| changed(seed, |tx| tx.constants.gas_settings.gas_limits.l2_gas = 1_000_000);
     block.offer(&generous(1), BlockCapacity::UNLIMITED, None).unwrap();
-    assert!(matches!(block.offer(&generous(2), BlockCapacity::of_checkpoint(1_000_000), None), Err(SkipReason::NoRoom)));
+    assert_matches!(block.offer(&generous(2), BlockCapacity::of_checkpoint(1_000_000), None), Err(SkipReason::NoRoom));
     block.offer(&generous(2), BlockCapacity::UNLIMITED, None).unwrap();
-    assert!(matches!(block.add(&generous(3)), Err(SkipReason::NoRoom)));
+    assert_matches!(block.add(&generous(3)), Err(SkipReason::NoRoom));
 }
 
 #[test]
@@ -131,10 +133,10 @@ fn a_block_is_limited_by_blob_space_regardless_of_declared_gas() {
         .count();
     assert_eq!(taken, 22, "1,098 fields each");
     // The blobs have 412 fields left, and a transaction needs 10 fields besides its logs.
-    assert!(matches!(
+    assert_matches!(
         block.offer(&changed(30, |tx| end(tx).private_logs = logs(31, 12)), BlockCapacity::UNLIMITED, None),
         Err(SkipReason::NoRoom)
-    ));
+    );
     block.offer(&changed(31, |tx| end(tx).private_logs = logs(39, 9)), BlockCapacity::UNLIMITED, None).unwrap();
     block.offer(&changed(32, |tx| end(tx).private_logs = logs(1, 1)), BlockCapacity::UNLIMITED, None).unwrap();
     let inputs = CheckpointInputs {
@@ -167,11 +169,11 @@ fn a_block_gets_only_the_blob_space_and_mana_left_by_earlier_blocks_of_its_check
         block
     };
     let mana = u128::from(content.mana) / 22;
-    assert!(matches!(second(23 * mana - 1).add(&test_transaction(7, 30)), Err(SkipReason::NoRoom)));
+    assert_matches!(second(23 * mana - 1).add(&test_transaction(7, 30)), Err(SkipReason::NoRoom));
 
     // The end marker of the second block takes six of the 412 remaining fields.
     let mut block = second(23 * mana);
-    assert!(matches!(block.add(&changed(30, |tx| end(tx).private_logs = logs(40, 9))), Err(SkipReason::NoRoom)));
+    assert_matches!(block.add(&changed(30, |tx| end(tx).private_logs = logs(40, 9))), Err(SkipReason::NoRoom));
     block.add(&changed(31, |tx| end(tx).private_logs = logs(36, 10))).unwrap();
     builder.add(&block.seal().unwrap().0).unwrap();
     assert_eq!(builder.finish().unwrap().blob_fields.len(), 24_576);

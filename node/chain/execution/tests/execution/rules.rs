@@ -1,5 +1,6 @@
 //! Tests the rules that the official test vectors do not cover: validation, block limits, contract publication and upgrades.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -103,7 +104,7 @@ fn a_reverted_contract_publication_is_undone_even_though_its_bytecode_is_cached(
     let mut again = calling(2, contract);
     assert_eq!(block.simulate(&again).unwrap().calls[0].end, CallEnd::Halted(ExceptionalHalt::NoContract));
     publish_instance(&mut again, contract, class);
-    assert!(matches!(block.add(&again), Err(SkipReason::Failed(ExecutionFailure::Unpublished(_)))));
+    assert_matches!(block.add(&again), Err(SkipReason::Failed(ExecutionFailure::Unpublished(_))));
     publish_class(&mut again, &constant(7));
     block.add(&again).unwrap();
     assert_eq!(answer(&block, contract), 7);
@@ -146,7 +147,7 @@ fn a_contract_whose_upgrade_time_overflows_runs_its_old_class_and_is_skipped_whe
     let mut block = chain.block(CONDITIONS).with_published(published);
     assert_eq!(answer(&block, contract), 1);
     let left = block.offer(&calling(2, contract), BlockCapacity::UNLIMITED, None).unwrap_err();
-    assert!(matches!(left, SkipReason::Failed(ExecutionFailure::DisputedClass(address)) if address == contract), "{left}");
+    assert_matches!(left, SkipReason::Failed(ExecutionFailure::DisputedClass(address)) if address == contract);
     block.add(&calling(2, contract)).unwrap();
 }
 
@@ -199,10 +200,10 @@ fn a_deadline_during_execution_rolls_back_only_the_running_transaction() {
     let (chain, [quick, slow]) = RulesFixture::with([constant(1), slow], "");
     let (mut built, mut repeated, late) = (chain.block(CONDITIONS), chain.block(CONDITIONS), calling(2, slow));
     built.offer(&calling(1, quick), BlockCapacity::UNLIMITED, None).unwrap();
-    assert!(matches!(
+    assert_matches!(
         built.offer(&late, BlockCapacity::UNLIMITED, Some(Instant::now() + Duration::from_millis(5))),
         Err(SkipReason::NoTime)
-    ));
+    );
     repeated.add(&calling(1, quick)).unwrap();
     assert_eq!(built.seal().unwrap().0, repeated.seal().unwrap().0);
 }
@@ -220,7 +221,7 @@ fn a_teardown_gas_limit_above_the_billed_gas_makes_a_transaction_unprovable() {
     let mut tx = transaction(1, &[], &[], Some(&call(NOBODY, &[])));
     assert_eq!(check_provable(&tx), Ok(()));
     tx.data.constants.gas_settings.teardown_gas_limits.l2_gas += 1;
-    assert!(matches!(check_provable(&tx), Err(InvalidReason::Unprovable(_))));
+    assert_matches!(check_provable(&tx), Err(InvalidReason::Unprovable(_)));
 }
 
 #[test]

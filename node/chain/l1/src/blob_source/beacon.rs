@@ -119,6 +119,8 @@ pub(crate) fn parse_genesis(body: &[u8]) -> Result<u64, SourceError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use ollin_protocol::blob::BLOB_BYTES;
     use ollin_protocol::units::L1BlockNumber;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -204,10 +206,10 @@ mod tests {
 
     #[tokio::test]
     async fn missing_blocks_and_malformed_beacon_responses_give_distinct_errors() {
-        assert!(matches!(blobs_of(&serve(|_| None).await).await, Err(SourceError::NotKept { .. })));
-        assert!(matches!(blobs_of(&serve(|_| Some("<html>".into())).await).await, Err(SourceError::Json(_))));
+        assert_matches!(blobs_of(&serve(|_| None).await).await, Err(SourceError::NotKept { .. }));
+        assert_matches!(blobs_of(&serve(|_| Some("<html>".into())).await).await, Err(SourceError::Json(_)));
         let short = serve(|_| Some(r#"{"data":["0x00"]}"#.into()));
-        assert!(matches!(blobs_of(&short.await).await, Err(SourceError::Length { .. })));
+        assert_matches!(blobs_of(&short.await).await, Err(SourceError::Length { .. }));
     }
 
     #[tokio::test]
@@ -218,8 +220,8 @@ mod tests {
         let block = |timestamp| L1Block { number: L1BlockNumber::new(1), hash: B256::ZERO, timestamp };
         let times = Mutex::default();
         assert_eq!(node.slot_of(&block(1120), 12, &times).await.unwrap(), 10);
-        assert!(matches!(node.slot_of(&block(999), 12, &times).await, Err(SourceError::BeaconTime)));
-        assert!(matches!(node.slot_of(&block(1120), 0, &times).await, Err(SourceError::BeaconTime)));
+        assert_matches!(node.slot_of(&block(999), 12, &times).await, Err(SourceError::BeaconTime));
+        assert_matches!(node.slot_of(&block(1120), 0, &times).await, Err(SourceError::BeaconTime));
         times.lock().insert(url, 1060);
         assert_eq!(node.slot_of(&block(1120), 12, &times).await.unwrap(), 5, "the node is not asked again");
     }

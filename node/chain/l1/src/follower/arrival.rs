@@ -104,6 +104,8 @@ impl ArrivalSchedule {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const BLOCKS: u64 = 600;
@@ -144,14 +146,14 @@ mod tests {
     #[test]
     fn a_block_takes_little_more_than_one_request_whenever_it_arrives() {
         for delays in [|_| Some(0), |_| Some(6_000), |_| Some(11_500)] as [Delays; 3] {
-            assert!(matches!(follow(delays, |_| None), (100..=130, ..=500)), "{:?}", follow(delays, |_| None));
+            assert_matches!(follow(delays, |_| None), (100..=130, ..=500), "{:?}", follow(delays, |_| None));
         }
-        assert!(matches!(follow(uneven, |_| None), (100..=150, _)), "{:?}", follow(uneven, |_| None));
+        assert_matches!(follow(uneven, |_| None), (100..=150, _), "{:?}", follow(uneven, |_| None));
     }
 
     #[test]
     fn a_stalled_endpoint_is_asked_three_times_a_block() {
-        assert!(matches!(follow(|block| (block < 5).then_some(0), |_| None), (290..=310, _)));
+        assert_matches!(follow(|block| (block < 5).then_some(0), |_| None), (290..=310, _));
     }
 
     #[test]
@@ -164,7 +166,7 @@ mod tests {
 
     #[test]
     fn a_replica_with_a_quicker_endpoint_causes_one_request_in_three_blocks() {
-        assert!(matches!(follow(|_| Some(6_000), |_| Some(1_000)), (130..=160, ..=500)));
+        assert_matches!(follow(|_| Some(6_000), |_| Some(1_000)), (130..=160, ..=500));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Tests of the endpoint pool against small HTTP servers on loopback.
 
+use std::assert_matches;
+
 use alloy::primitives::Address;
 use alloy::providers::{Provider, RootProvider};
 use alloy::rpc::client::RpcClient;
@@ -164,7 +166,7 @@ async fn no_rollup_is_selected_on_another_chain_than_the_settings_name() {
     for (bound, named) in [(None, None), (None, Some(address)), (Some(bound), None), (Some(bound), Some(address))] {
         let config = L1ClientConfig { expected_chain_id: Some(11_155_111), ..config_of(&server) };
         let error = RollupBasics::connect_to(config, bound, named).await.unwrap_err();
-        assert!(matches!(error, L1Error::OtherChain { found: 1, expected: 11_155_111 }), "{error}");
+        assert_matches!(error, L1Error::OtherChain { found: 1, expected: 11_155_111 });
     }
 }
 
@@ -172,7 +174,7 @@ async fn no_rollup_is_selected_on_another_chain_than_the_settings_name() {
 async fn an_l1_node_at_block_zero_is_reported_as_still_syncing() {
     let server = Server::start(ServerBehavior::Answers { head: 0 }).await;
     let error = L1::connect(config_of(&server)).await.unwrap_err();
-    assert!(matches!(error, L1Error::StillSyncing { head: 0, .. }), "{error}");
+    assert_matches!(error, L1Error::StillSyncing { head: 0, .. });
 }
 
 #[tokio::test]
@@ -269,7 +271,7 @@ async fn a_non_revert_json_rpc_error_is_returned_only_if_no_endpoint_succeeds() 
     assert!(pool.status()[0].healthy, "it answers");
     drop(second);
     let error = L1Error::from_transport("test", provider.get_chain_id().await.unwrap_err());
-    assert!(matches!(&error, L1Error::Rpc { code: -32000, .. }), "{error}");
+    assert_matches!(&error, L1Error::Rpc { code: -32000, .. });
 }
 
 #[tokio::test]
@@ -331,7 +333,7 @@ async fn the_error_for_unreachable_endpoints_lists_them_all_without_credentials(
     let (_, provider) = pool(vec![dead_url(), dead_url()]);
     for _ in 0..2 {
         let error = provider.get_chain_id().await.unwrap_err();
-        assert!(matches!(error, RpcError::Transport(_)));
+        assert_matches!(error, RpcError::Transport(_));
         let L1Error::Unreachable(exhausted) = L1Error::from_transport("test", error) else { panic!("not unreachable") };
         assert_eq!(exhausted.failures.len(), 2);
         assert!(!exhausted.to_string().contains("secret") && !exhausted.to_string().contains("key"), "{exhausted}");
@@ -496,5 +498,5 @@ async fn a_null_result_makes_the_next_endpoint_answer_unless_it_means_that_nothi
         assert_eq!(result.is_null(), is_null_valid, "{method} {parameter}");
     }
     let (_, alone) = pool(vec![behind.url.clone()]);
-    assert!(matches!(alone.get_balance(Address::ZERO).await, Err(RpcError::ErrorResp(_))));
+    assert_matches!(alone.get_balance(Address::ZERO).await, Err(RpcError::ErrorResp(_)));
 }

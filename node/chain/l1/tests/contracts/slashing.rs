@@ -1,5 +1,7 @@
 //! Tests of the watch of slashing votes.
 
+use std::assert_matches;
+
 use super::*;
 
 fn returned(value: impl SolValue) -> Value {
@@ -45,7 +47,7 @@ async fn votes_are_read_once_and_counted_for_each_seat_as_the_contract_does_unti
     let committees = chain.read(chain.contract, getSlashTargetCommitteesCall { round }).await;
     chain.send(Address::repeat_byte(1), chain.contract, executeRoundCall { round, committees }.abi_encode()).await;
     assert_eq!(chain.poll().await, [""; 0]);
-    assert!(matches!(chain.watch.executed(&chain.attesters)[..], [slash] if slash.amount == U256::from(20) * Unit::ETHER.wei()));
+    assert_matches!(chain.watch.executed(&chain.attesters)[..], [slash] if slash.amount == U256::from(20) * Unit::ETHER.wei());
     chain.dev.reorg(1).await.unwrap();
     assert_eq!(chain.poll().await, ["agreed 20"], "a reorg has removed the execution");
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -64,7 +66,7 @@ fn a_full_pool_or_an_exhausted_payer_balance_evicts_the_lowest_priority_transact
 
     let of_one = |number, fee| TxMetadata { payer: Fr::ZERO, ..entry(number, fee) };
     let mut index = pool((1..=3).map(|number| of_one(number, 10)));
-    assert!(matches!(add(&mut index, of_one(4, 9), TxSource::Wallet), Err(PoolRefusal::Balance { .. })));
+    assert_matches!(add(&mut index, of_one(4, 9), TxSource::Wallet), Err(PoolRefusal::Balance { .. }));
     add(&mut index, of_one(4, 11), TxSource::Wallet).unwrap();
     assert_eq!(index.best(), [4, 3, 2].map(hash));
 }
@@ -124,9 +126,9 @@ fn claimed_fee_juice_funds_only_its_own_and_lower_priority_transactions() {
         ..entry(number, priority_fee)
     };
     let mut index = pool([TxMetadata { claimed: Fr::from_u64(BALANCE + 2), ..dear(1, 50) }]);
-    assert!(matches!(add(&mut index, dear(2, 60), TxSource::Wallet), Err(PoolRefusal::Balance { .. })));
+    assert_matches!(add(&mut index, dear(2, 60), TxSource::Wallet), Err(PoolRefusal::Balance { .. }));
     assert_eq!(add(&mut index, dear(3, 40), TxSource::Wallet), Ok(()));
-    assert!(matches!(add(&mut index, dear(4, 30), TxSource::Wallet), Err(PoolRefusal::Balance { .. })));
+    assert_matches!(add(&mut index, dear(4, 30), TxSource::Wallet), Err(PoolRefusal::Balance { .. }));
 }
 
 #[test]
@@ -175,7 +177,7 @@ fn a_quarter_of_the_mempool_is_reserved_for_small_private_transactions() {
     let plain = |number| TxMetadata { cost, ..entry(number, 0) };
     let mut index = pool((1..=5).map(|number| entry(number, 1_000)));
     add(&mut index, plain(10), TxSource::Wallet).unwrap();
-    assert!(matches!(add(&mut index, plain(11), TxSource::Wallet), Err(PoolRefusal::Full { .. })), "a quarter of five is one");
+    assert_matches!(add(&mut index, plain(11), TxSource::Wallet), Err(PoolRefusal::Full { .. }), "a quarter of five is one");
     (20..30).for_each(|number| add(&mut index, entry(number, 1 << number), TxSource::Wallet).unwrap());
     assert_eq!(index.best(), [29, 28, 27, 26, 10].map(hash));
 }

@@ -1,5 +1,7 @@
 //! Tests the verifier with a script that fails in place of `bb`. The scenario `proofs` runs the real program.
 
+use std::assert_matches;
+
 use futures::future::join_all;
 use futures::poll;
 use tempfile::TempDir;
@@ -61,7 +63,7 @@ async fn an_invalid_proof_verdict_is_not_cached_and_every_outcome_is_counted() {
     bb.behave("valid");
     assert_eq!(verifier.verify(&tx, ProofSource::Wallet).await.unwrap(), ProofVerdict::Valid);
     bb.behave("dies");
-    assert!(matches!(verifier.verify(&tx, ProofSource::Wallet).await, Err(VerifierError::Failed { .. })));
+    assert_matches!(verifier.verify(&tx, ProofSource::Wallet).await, Err(VerifierError::Failed { .. }));
     assert_eq!(verifier.status(), VerifierStatus { accepted: 1, refused: 1, unanswered: 1, fault: None });
 }
 
@@ -72,7 +74,7 @@ async fn proof_verification_fails_after_the_bb_binary_breaks_until_a_self_test_p
         let verifier = bb.start().await.unwrap();
         age_self_test(&verifier);
         bb.behave(behaviour);
-        assert!(matches!(verifier.verify(&tx, ProofSource::Peer).await, Err(VerifierError::OutOfOrder { .. })), "{behaviour}");
+        assert_matches!(verifier.verify(&tx, ProofSource::Peer).await, Err(VerifierError::OutOfOrder { .. }), "{behaviour}");
         bb.behave("valid");
         assert!(verifier.verify(&tx, ProofSource::Peer).await.is_err());
         verifier.repeat_self_test_if_due().await.unwrap();
@@ -114,7 +116,7 @@ async fn wallet_proofs_have_a_bounded_queue_and_yield_to_block_and_peer_proofs()
             assert!(poll!(wallet).is_pending());
         }
         for source in [ProofSource::Wallet, ProofSource::Query] {
-            assert!(matches!(verifier.verify(&tx, source).await, Err(VerifierError::Busy)));
+            assert_matches!(verifier.verify(&tx, source).await, Err(VerifierError::Busy));
         }
         drop(process);
         tokio::select! {

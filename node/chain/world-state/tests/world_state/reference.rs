@@ -1,6 +1,7 @@
 //! Property tests that compare the world state, over random histories, with a simple model. The model holds all leaves in memory
 //! and computes the roots directly from their definition.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use ollin_protocol::blob::{PublicDataWrite, TxEffect};
@@ -217,7 +218,7 @@ impl History {
             let last = u64::from(expected.state.partial.note_hash.next_available_leaf_index);
             assert_eq!(view.leaf_node(Tree::NoteHash, last).unwrap(), Fr::ZERO);
         }
-        assert!(matches!(state.at(number(self.chain.len())), Err(StateReadError::NotKept { .. })));
+        assert_matches!(state.at(number(self.chain.len())), Err(StateReadError::NotKept { .. }));
     }
 
     /// Finishes the blocks that `Step::Fork` started and left open. Each must either build correctly on its original parent
@@ -235,8 +236,8 @@ impl History {
                 fill(&mut fork, &mut model, &effects);
                 assert_eq!(*fork.seal().unwrap().state(), model.state().state);
             } else {
-                assert!(matches!(fork.apply(&effects[0]), Err(ApplyEffectError::Read(StateReadError::BlockGone { .. }))));
-                assert!(matches!(fork.seal(), Err(BlockSealError::Read(StateReadError::BlockGone { .. }))));
+                assert_matches!(fork.apply(&effects[0]), Err(ApplyEffectError::Read(StateReadError::BlockGone { .. })));
+                assert_matches!(fork.seal(), Err(BlockSealError::Read(StateReadError::BlockGone { .. })));
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Tests of the stored data, covering corrupted bytes, other formats and networks, and batches that are never written.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use ollin_protocol::blob::{PublicDataWrite, TxEffect};
@@ -62,7 +63,7 @@ fn a_corrupt_world_state_row_is_reported_with_its_column_family_and_key() {
         database.db().put_cf(family, &key, damaged).unwrap();
         let expected = key.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         let Err(error) = read_all(&database, &genesis) else { panic!("a changed byte was believed at {expected} of {name}") };
-        assert!(matches!(&error, StateReadError::Damaged { family, key, .. } if *family == name && *key == expected), "{error}");
+        assert_matches!(&error, StateReadError::Damaged { family, key, .. } if *family == name && *key == expected);
         database.db().put_cf(family, &key, value).unwrap();
     }
     read_all(&database, &genesis).unwrap();
@@ -86,15 +87,15 @@ fn opening_the_world_state_fails_on_a_wrong_format_or_genesis_or_missing_column_
     let db = open(directory.path());
     WorldState::open(Arc::clone(&db), &Genesis::default()).unwrap();
     let funded = Genesis::new(&GenesisSettings { test_accounts: true, ..GenesisSettings::default() }).unwrap();
-    assert!(matches!(WorldState::open(Arc::clone(&db), &funded), Err(StateOpenError::Genesis { .. })));
+    assert_matches!(WorldState::open(Arc::clone(&db), &funded), Err(StateOpenError::Genesis { .. }));
     db.put_cf(db.cf_handle("state-blocks").unwrap(), "format", [9]).unwrap();
-    assert!(matches!(WorldState::open(db, &Genesis::default()), Err(StateOpenError::Format { found: 9, .. })));
+    assert_matches!(WorldState::open(db, &Genesis::default()), Err(StateOpenError::Format { found: 9, .. }));
 
     let directory = tempfile::tempdir().unwrap();
     let mut options = Options::default();
     options.create_if_missing(true);
     let plain = Arc::new(DB::open(&options, directory.path()).unwrap());
-    assert!(matches!(WorldState::open(plain, &Genesis::default()), Err(StateOpenError::Family(name)) if name == FAMILIES[0]));
+    assert_matches!(WorldState::open(plain, &Genesis::default()), Err(StateOpenError::Family(name)) if name == FAMILIES[0]);
 }
 
 #[test]
@@ -118,7 +119,7 @@ fn only_blocks_that_extend_the_tip_can_be_committed() {
     let second = block(first.fork(), 3000);
     let refused = |blocks: &[Arc<ClosedBlock>]| {
         let error = database.state().commit(blocks, &mut WriteBatch::default()).unwrap_err();
-        assert!(matches!(error, CommitError::NotNext { .. }), "{error}");
+        assert_matches!(error, CommitError::NotNext { .. });
     };
     refused(&[Arc::clone(&second)]);
     refused(&[Arc::clone(&second), Arc::clone(&first)]);
@@ -137,7 +138,7 @@ fn reading_or_unwinding_to_a_pruned_block_fails() {
         database.state().unwind(GENESIS, &mut WriteBatch::default()).unwrap_err(),
         database.state().at(BlockNumber::new(2)).unwrap_err(),
     ] {
-        assert!(matches!(error, StateReadError::NotKept { .. }), "{error}");
+        assert_matches!(error, StateReadError::NotKept { .. });
     }
     assert!(!database.rows().iter().any(|(name, ..)| *name == FAMILIES[1]), "an earlier value that nobody can ask for");
     database.state().at(BlockNumber::new(1)).unwrap();

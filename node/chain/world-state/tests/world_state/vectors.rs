@@ -1,6 +1,8 @@
 //! Tests against golden vectors from the official world state, including whole chains rebuilt from their effects. See
 //! `../protocol/fixtures/README.md`.
 
+use std::assert_matches;
+
 use ollin_protocol::blob::{PublicDataWrite, TxEffect};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
@@ -122,7 +124,7 @@ fn duplicates(vectors: &mut Fixture) {
         }
         let before = fork.savepoint();
         let error = fork.apply(&effect(&nullifiers)).unwrap_err();
-        assert!(matches!(error, ApplyEffectError::DuplicateNullifier(nullifier) if nullifier == refused), "{error}");
+        assert_matches!(error, ApplyEffectError::DuplicateNullifier(nullifier) if nullifier == refused);
         assert_eq!(fork.savepoint(), before, "a refused transaction left something");
     });
 }

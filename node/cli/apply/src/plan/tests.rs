@@ -8,6 +8,8 @@ mod recovery;
 mod repair;
 mod routine;
 
+use std::assert_matches;
+
 use alloy_primitives::Address;
 use model::{HostsModel, NODES, WRONG_SETTING};
 use ollin_client::{NeededKey, ReplicaHealth};
@@ -108,7 +110,7 @@ fn a_run_that_is_interrupted_after_every_step_does_exactly_what_was_announced() 
 fn a_wrong_setting_stops_one_replica_which_is_then_restored() {
     let mut model = HostsModel::signing();
     model.folder.setting = WRONG_SETTING.to_owned();
-    assert!(matches!(model.run().unwrap()[..], [ApplyStep::Restart { .. }]));
+    assert_matches!(model.run().unwrap()[..], [ApplyStep::Restart { .. }]);
     assert_eq!(model.working(), 3);
 }
 
@@ -269,7 +271,7 @@ fn the_operator_is_told_of_keys_and_publishers_that_reach_no_node() {
     let planner = Planner { wanted: &wanted, observed: &model.observe(), consent: &model.consent };
     let tasks = planner.findings().remaining.join("\n");
     assert!(tasks.contains("b has no publisher") && tasks.contains("no node may sign for 1 attester, such as 0x0202"), "{tasks}");
-    assert!(matches!(&planner.own_keystore_tasks(&model.plan().unwrap().steps)[..], [task] if task.starts_with("a has")));
+    assert_matches!(&planner.own_keystore_tasks(&model.plan().unwrap().steps)[..], [task] if task.starts_with("a has"));
     assert!(planner.own_keystore_tasks(&[]).is_empty());
 }
 

@@ -1,5 +1,6 @@
 //! Tests the client against sequences of answers that a real cluster gives only by chance.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -69,7 +70,8 @@ async fn the_answer_of_another_server_is_a_failure_with_its_cause() {
         (StatusCode::UNAUTHORIZED, "--api-key-file"),
     ] {
         let error = client_of([(status, "a proxy".to_owned())]).await.raise_rules().await.unwrap_err();
-        assert!(matches!(error, AdminError::Failed(_)) && error.to_string().contains(cause), "{error}");
+        assert_matches!(error, AdminError::Failed(_));
+        assert!(error.to_string().contains(cause), "{error}");
     }
 }
 

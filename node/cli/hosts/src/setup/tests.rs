@@ -1,5 +1,6 @@
 //! Checks the verdicts on the facts that `tests/scripts/record-node-facts` has recorded, and on those of a unit.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use ollin_folder::source::NodeNetwork;
@@ -74,7 +75,7 @@ fn a_node_that_has_not_moved_only_lacks_the_list_unless_its_layout_has_a_fault()
         assert_eq!(obstacles(layout, &[]), unlisted, "{layout}");
     }
     assert_eq!(obstacles("no-network", &[])[0], Obstacle::NetworkMode("none".to_owned()));
-    assert!(matches!(&obstacles("variable-from-shell", &[])[0], Obstacle::FromShell { variable, .. } if variable == "COINBASE"));
+    assert_matches!(&obstacles("variable-from-shell", &[])[0], Obstacle::FromShell { variable, .. } if variable == "COINBASE");
     assert!(obstacles("coinbase-flag", &[])[0].to_string().contains("use the variable COINBASE"));
     assert!(obstacles("started-with-file", &[])[0].to_string().contains("write COMPOSE_FILE=aztec.yml into"));
 }
@@ -108,7 +109,7 @@ fn another_tools_override_never_hides_ollins_file_and_is_named_until_the_list_fi
     assert!(verdict("list-lost", &[], |setup| setup.settings_file_use().is_unread));
     assert_eq!([obstacles("moved", &[]), obstacles("moved-before-restart", &[])].concat(), []);
     assert_eq!(obstacles("monitoring-installed", &[]), [Obstacle::HiddenOverride("docker-compose.override.yml".to_owned())]);
-    assert!(matches!(obstacles("monitoring-removed", &[])[..], [Obstacle::MissingFile { .. }]));
+    assert_matches!(obstacles("monitoring-removed", &[])[..], [Obstacle::MissingFile { .. }]);
 }
 
 #[test]
@@ -120,7 +121,7 @@ fn the_former_name_stays_while_anything_starts_the_node_by_it() {
     assert_eq!(change("former-name-in-script", &[]), Some(ListChange::Link));
     for changes in [&with_former[..], &from_elsewhere, &in_variable] {
         assert_eq!(change("former-name", changes), Some(ListChange::Link), "{changes:?}");
-        assert!(matches!(obstacles("former-name", changes)[..], [Obstacle::FormerName { .. }]), "{changes:?}");
+        assert_matches!(obstacles("former-name", changes)[..], [Obstacle::FormerName { .. }], "{changes:?}");
     }
     let link = ("link", "docker-compose.override.yml");
     assert_eq!(change("former-name", &[with_former[0], link]), None);
@@ -146,7 +147,7 @@ fn the_former_name_stays_while_a_command_lists_it_in_a_form_that_is_not_understo
         "if [ -f docker-compose.override.yml ]; then docker compose up -d; fi",
         "sh -c 'cd /srv/other; docker compose -f a.yml -f docker-compose.override.yml up -d'",
     ] {
-        assert!(matches!(change_with(script), Some(ListChange::Write { .. })), "{script}");
+        assert_matches!(change_with(script), Some(ListChange::Write { .. }), "{script}");
     }
 }
 
@@ -155,7 +156,7 @@ fn a_start_from_a_subfolder_would_skip_the_list_unless_that_folder_is_another_pr
     let [below] = cron("@reboot cd /srv/recorded-node/scripts; docker compose up -d");
     assert_eq!(change("former-name", &[below]), Some(ListChange::Link));
     for layout in ["guide", "moved"] {
-        assert!(matches!(obstacles(layout, &[below])[..], [Obstacle::StarterFromElsewhere { .. }]), "{layout}");
+        assert_matches!(obstacles(layout, &[below])[..], [Obstacle::StarterFromElsewhere { .. }], "{layout}");
     }
     assert_eq!(obstacles("moved", &[below, ("inner-projects", "/srv/recorded-node/scripts")]), []);
 }
@@ -181,9 +182,9 @@ fn the_fee_ceiling_in_a_stopped_nodes_own_files_is_seen_below_ollins() {
 #[test]
 fn a_coinbase_flag_is_an_obstacle_for_a_stopped_node_and_a_further_one_until_it_has_moved() {
     let stopped = [("variables", ""), ("arguments", "")];
-    assert!(matches!(obstacles("coinbase-flag", &stopped)[0], Obstacle::Flag(_)));
+    assert_matches!(obstacles("coinbase-flag", &stopped)[0], Obstacle::Flag(_));
     let obstacle = |changes: &[_]| verdict("coinbase-flag", changes, |setup| setup.settings_file_use().obstacle);
-    assert!(matches!(obstacle(&[]), Some(Obstacle::Flag(_))));
+    assert_matches!(obstacle(&[]), Some(Obstacle::Flag(_)));
     let [moved, _] = recorded_with("moved", &[]);
     let moved = [stopped[0], stopped[1], ("settings", moved.text(RawFact::Settings))];
     assert_eq!(obstacle(&moved), None);
@@ -207,12 +208,12 @@ fn a_file_that_is_listed_before_another_still_gives_the_node_its_variables() {
 #[test]
 fn a_starter_that_would_skip_ollins_file_or_fail_with_the_list_is_named() {
     let skips = cron("@reboot cd /srv/recorded-node; docker compose -f docker-compose.yml up -d");
-    assert!(matches!(obstacles("moved", &skips)[..], [Obstacle::StarterSkipsFile { is_automatic: true, .. }]));
+    assert_matches!(obstacles("moved", &skips)[..], [Obstacle::StarterSkipsFile { is_automatic: true, .. }]);
     let from_elsewhere = cron("@reboot docker compose --project-directory /srv/recorded-node up");
     assert_eq!(change("guide", &from_elsewhere), None);
-    assert!(matches!(obstacles("guide", &from_elsewhere)[..], [Obstacle::StarterFromElsewhere { .. }]));
+    assert_matches!(obstacles("guide", &from_elsewhere)[..], [Obstacle::StarterFromElsewhere { .. }]);
     let later = [("container-created", "9999999999")];
-    assert!(matches!(obstacles("moved-before-restart", &later)[..], [Obstacle::LastStartSkippedFile(_)]));
+    assert_matches!(obstacles("moved-before-restart", &later)[..], [Obstacle::LastStartSkippedFile(_)]);
 }
 
 #[test]
@@ -279,11 +280,11 @@ fn a_unit_must_give_the_node_its_variables_and_read_ollins_file() {
         ("environment /a", "KEY_STORE_DIRECTORY=/\\\nk"),
     ];
     assert_eq!(obstacles(&files), [], "the last file wins, and its line goes on");
-    assert!(matches!(obstacles(&[("unit-environment", "")])[..], [Obstacle::NotFromUnit { .. }]));
-    assert!(matches!(obstacles(&[("service", ""), ("control-group", "a.scope")])[..], [Obstacle::NoUnit { .. }]));
-    assert!(matches!(obstacles(&[("command", "{ argv[]=aztec --sequencer.nodeId a ; }")])[..], [Obstacle::Flag(_)]));
-    assert!(matches!(obstacles(&[("unit-identity", "7 7 7"), ("identity", "0 0 0")])[..], [Obstacle::UnitHasOtherUser(_)]));
-    assert!(matches!(obstacles(&[("settings", "A=1")])[..], [Obstacle::UnitSkipsSettings(_)]));
+    assert_matches!(obstacles(&[("unit-environment", "")])[..], [Obstacle::NotFromUnit { .. }]);
+    assert_matches!(obstacles(&[("service", ""), ("control-group", "a.scope")])[..], [Obstacle::NoUnit { .. }]);
+    assert_matches!(obstacles(&[("command", "{ argv[]=aztec --sequencer.nodeId a ; }")])[..], [Obstacle::Flag(_)]);
+    assert_matches!(obstacles(&[("unit-identity", "7 7 7"), ("identity", "0 0 0")])[..], [Obstacle::UnitHasOtherUser(_)]);
+    assert_matches!(obstacles(&[("settings", "A=1")])[..], [Obstacle::UnitSkipsSettings(_)]);
     assert_eq!(obstacles(&[("settings", "A=1"), ("environment-files", "/srv/.env\n/etc/ollin-node/node.env\n")]), []);
 }
 

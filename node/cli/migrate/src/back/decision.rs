@@ -133,6 +133,8 @@ pub(super) fn forget_retired_hosts(session: &mut FolderSession) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use ollin_folder::source::NodeKeys;
 
     use super::*;
@@ -145,9 +147,7 @@ mod tests {
             let keys = ["a", "b"].map(str::to_owned).into_iter().zip(keys).collect();
             as_before(&BeforeMove { keys, awaits_creation: true, ..BeforeMove::default() })
         };
-        assert!(
-            matches!(destination([1, 2]), Some(Destination::AsBefore(nodes)) if nodes["b"] == [Address::repeat_byte(2)].into())
-        );
+        assert_matches!(destination([1, 2]), Some(Destination::AsBefore(nodes)) if nodes["b"] == [Address::repeat_byte(2)].into());
         assert_eq!(destination([1, 1]), None);
     }
 }

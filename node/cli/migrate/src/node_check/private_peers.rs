@@ -31,6 +31,8 @@ fn warnings(observed: &Observed, family: Option<Family>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use ollin_hosts::observed::ObservedNode;
 
@@ -41,7 +43,7 @@ mod tests {
         let observed = Observed { nodes: [node("a", true), node("b", false)].into(), ..Observed::default() };
         let named = |family| Vec::from_iter(warnings(&observed, family).iter().map(ToString::to_string));
         let of_version_5 = named(Some(Family::V5));
-        assert!(matches!(&of_version_5[..], [only] if only.starts_with("a: ") && only.contains(SETTING)));
+        assert_matches!(&of_version_5[..], [only] if only.starts_with("a: ") && only.contains(SETTING));
         assert_eq!(named(None).len(), 1);
         assert!(named(Some(Family::V4)).is_empty());
     }

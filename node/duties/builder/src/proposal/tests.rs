@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::claims::SlotClaims;
 use crate::sample::{begin, claimed, content, inputs, reexecute, several};
@@ -27,16 +29,16 @@ fn only_the_first_block_has_start_data_and_the_checkpoint_embeds_the_last_block(
 fn reexecution_rejects_a_block_with_a_forged_transaction_list() {
     let mut forged = several(1, 3);
     forged.blocks[1].tx_hashes.push(Fr::from_u64(1));
-    assert!(matches!(reexecute(forged, &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
+    assert_matches!(reexecute(forged, &inputs()), Err(AbandonReason::HeaderDiffers { .. }));
 }
 
 #[test]
 fn reexecution_rejects_a_checkpoint_with_mixed_or_missing_blocks() {
     let mut mixed = several(1, 2);
     mixed.blocks[1] = several(2, 2).blocks.remove(1);
-    assert!(matches!(reexecute(mixed, &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
+    assert_matches!(reexecute(mixed, &inputs()), Err(AbandonReason::HeaderDiffers { .. }));
     let too_few = SlotClaims { checkpoint: several(1, 3).checkpoint, ..several(1, 2) };
-    assert!(matches!(reexecute(too_few, &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
+    assert_matches!(reexecute(too_few, &inputs()), Err(AbandonReason::HeaderDiffers { .. }));
 }
 
 #[test]
@@ -47,10 +49,7 @@ fn reexecution_abandons_the_slot_if_the_gas_fee_changed() {
 
 #[test]
 fn reexecution_abandons_the_slot_if_the_inbox_messages_changed() {
-    assert!(matches!(
-        changed(&L1Inputs { messages: vec![Fr::from_u64(3)], ..inputs() }),
-        Err(AbandonReason::InboxChanged { .. })
-    ));
+    assert_matches!(changed(&L1Inputs { messages: vec![Fr::from_u64(3)], ..inputs() }), Err(AbandonReason::InboxChanged { .. }));
 }
 
 #[test]
@@ -58,12 +57,12 @@ fn reexecution_abandons_the_slot_if_the_parent_state_changed() {
     let mut other = begin(3).builder;
     other.add(&content(0)).unwrap();
     let parent = other.finish().unwrap().state;
-    assert!(matches!(changed(&L1Inputs { parent, ..inputs() }), Err(AbandonReason::ParentChanged { .. })));
+    assert_matches!(changed(&L1Inputs { parent, ..inputs() }), Err(AbandonReason::ParentChanged { .. }));
 }
 
 #[test]
 fn reexecution_rejects_a_forged_checkpoint_header() {
     let mut forged = claimed();
     forged.header.total_mana_used = Fr::from_u64(1);
-    assert!(matches!(reexecute(SlotClaims::single(forged), &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
+    assert_matches!(reexecute(SlotClaims::single(forged), &inputs()), Err(AbandonReason::HeaderDiffers { .. }));
 }

@@ -1,5 +1,7 @@
 //! Tests of the search against mock L1 endpoints on loopback.
 
+use std::assert_matches;
+
 use alloy_primitives::{B256, Bloom, U256};
 use ollin_l1::{L1, L1Error};
 use serde_json::{Value, json};
@@ -131,7 +133,7 @@ async fn the_search_goes_on_after_too_many_requests_shows_its_progress_and_reads
     let fixture = SearchFixture::start([MockChain { limits_every: Some(14), ..chain(&events) }]).await;
     let mut state = fixture.search.started(&fixture.rollup).state.subscribe();
     state.wait_for(|state| state.progress.is_some()).await.unwrap();
-    assert!(matches!(fixture.search.progress()[..], [SearchProgress { read: 1..8, total: 8, .. }]));
+    assert_matches!(fixture.search.progress()[..], [SearchProgress { read: 1..8, total: 8, .. }]);
     assert_eq!(fixture.verdicts(RECENT_SLOTS).await, [KeyUse::AtWork, KeyUse::Idle]);
     assert_eq!(fixture.verdicts(RECENT_SLOTS).await, [KeyUse::AtWork, KeyUse::Idle]);
     assert_eq!((state.borrow().record.additions(), fixture.search.progress()), (8, Vec::new()));
@@ -288,7 +290,7 @@ async fn connect(circuits: B256, endpoints: &[Value]) -> Result<Option<L1>, L1Er
 async fn a_malformed_answer_fails_the_search_instead_of_skipping_it() {
     for result in [json!("0x"), json!("0x01"), json!("busy"), json!(7), json!(B256::from(U256::from(u128::MAX)))] {
         let found = connect(B256::ZERO, &[json!({"result": result})]).await;
-        assert!(matches!(found, Err(L1Error::Malformed { .. })), "{result}: {found:?}");
+        assert_matches!(found, Err(L1Error::Malformed { .. }), "{result}");
     }
 }
 

@@ -1,5 +1,7 @@
 //! Fuzz tests for the companion's parsing of frames from a node and from a replica.
 
+use std::assert_matches;
+
 use ollin_fuzz::Fuzz;
 
 use super::frame::{RequestScan, find_request, find_response};
@@ -25,7 +27,7 @@ fn the_end_of_a_postgres_response_is_found_regardless_of_trailing_bytes() {
         [[frame(b'C', b"UPDATE 1\0"), ready()].concat(), [error("ERROR", "57P03"), ready()].concat(), error("FATAL", "28P01")];
     Fuzz::new("companion-answer").seeds(seeds).run(|bytes| {
         let Ok(Some(end)) = find_response(bytes) else { return };
-        assert!(matches!(find_response(&bytes[..end.bytes - 1]), Ok(None)));
+        assert_matches!(find_response(&bytes[..end.bytes - 1]), Ok(None));
         assert_eq!(find_response(&bytes[..end.bytes]).ok().flatten(), Some(end));
     });
 }

@@ -175,6 +175,8 @@ fn number(value: &Value) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use alloy_primitives::Address;
     use ollin_test_servers::json_rpc::serve;
 
@@ -241,7 +243,7 @@ mod tests {
             node_with(json!({ "node_getNodeInfo": {}, "node_getBlockNumber": 5, "node_getWorldStateSyncStatus": status })).await;
         node.ask().await;
         node.url = failing.await;
-        assert!(matches!(node.block_numbers().await, Some(BlockNumbers { archive: 9, state: 5 })));
+        assert_matches!(node.block_numbers().await, Some(BlockNumbers { archive: 9, state: 5 }));
         assert!(NodeWatch::new(node.url).unwrap().block_numbers().await.is_none(), "a proxy may block the method");
     }
 

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use ollin_fuzz::Fuzz;
 use tempfile::NamedTempFile;
 
@@ -46,7 +48,7 @@ fn an_error_gives_the_line_and_the_rule_but_no_secret() {
     let large = NamedTempFile::new().unwrap();
     for blank in [&b"\n"[..], b"\xef\xbb\xbf", b"\xff\xfe\r\0\n\0"] {
         std::fs::write(large.path(), blank).unwrap();
-        assert!(matches!(read(large.path()), Err(FileFault::Empty)));
+        assert_matches!(read(large.path()), Err(FileFault::Empty));
     }
     std::fs::write(large.path(), "#".repeat(limit::ADDRESS_LIST.bytes() + 1)).unwrap();
     for (path, expected) in [(large.path(), "more than 1048576 bytes"), (&std::env::temp_dir(), "a regular file")] {

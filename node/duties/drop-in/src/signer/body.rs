@@ -90,6 +90,8 @@ async fn read_up_to(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use futures::FutureExt;
     use http_body_util::Full;
 
@@ -104,14 +106,14 @@ mod tests {
     fn large_bodies_are_limited_in_size_shape_and_number_and_never_delay_a_small_one_or_another_login() {
         let read = |text: &str, scope| read_as("node-1", text, scope);
         let (scope, large) = (CallScope::MessagesAndTransactions, "0".repeat(MAX_BODY_BYTES + 1));
-        assert!(matches!(read(&large, CallScope::Messages), Some(Err(SignerCallError::TooLargeForToken))));
-        assert!(matches!(read(&"0".repeat(MAX_LARGE_BODY_BYTES), scope), Some(Ok(_))));
+        assert_matches!(read(&large, CallScope::Messages), Some(Err(SignerCallError::TooLargeForToken)));
+        assert_matches!(read(&"0".repeat(MAX_LARGE_BODY_BYTES), scope), Some(Ok(_)));
         for refused in ["0".repeat(MAX_LARGE_BODY_BYTES + 1), "0,".repeat(MAX_BODY_BYTES), "{\"\":".repeat(MAX_BODY_BYTES)] {
-            assert!(matches!(read(&refused, scope), Some(Err(SignerCallError::TooLarge))));
+            assert_matches!(read(&refused, scope), Some(Err(SignerCallError::TooLarge)));
         }
         let held: Vec<_> = std::iter::from_fn(|| read(&large, scope)).take(100).collect();
         assert_eq!(held.len(), MAX_LARGE_BODIES_PER_LOGIN);
-        assert!(matches!(read_as("node-2", &large, scope), Some(Ok(_))));
-        assert!(matches!(read(&large[1..], scope), Some(Ok(_))));
+        assert_matches!(read_as("node-2", &large, scope), Some(Ok(_)));
+        assert_matches!(read(&large[1..], scope), Some(Ok(_)));
     }
 }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -258,10 +259,7 @@ fn an_attester_uses_the_most_specific_remote_signer_setting() {
     let keystore = load_one(&document);
     for (address, url) in [(ATTESTER_0, whole), (ATTESTER_1, block), (ATTESTER_2, own)] {
         let signer = &keystore.keys.attesters[&address].1;
-        assert!(
-            matches!(signer, Signer::Remote(remote) if (remote.address, &remote.url) == (address, &url.parse().unwrap())),
-            "{address}"
-        );
+        assert_matches!(signer, Signer::Remote(remote) if (remote.address, &remote.url) == (address, &url.parse().unwrap()), "{address}");
     }
     assert!(!format!("{keystore:?}").contains("hunter2"));
 }
@@ -464,7 +462,7 @@ fn a_world_readable_keystore_causes_a_warning() {
 #[test]
 fn an_empty_keystore_directory_and_a_missing_path_give_distinct_errors() {
     let folder = Folder::new(&[]);
-    assert!(matches!(folder.load(), Err(KeystoreError::Empty { .. })));
+    assert_matches!(folder.load(), Err(KeystoreError::Empty { .. }));
     let missing = load(&folder.0.path().join("absent")).unwrap_err();
     assert!(missing.to_string().contains("absent cannot be read"), "{missing}");
 }
@@ -543,7 +541,7 @@ fn a_folder_whose_keystores_together_pass_the_limit_is_refused() {
     for name in ["a.json", "b.json", "c.json"] {
         folder.write(name, &" ".repeat(11 << 20));
     }
-    assert!(matches!(folder.load(), Err(KeystoreError::Unreadable { source, .. }) if source.to_string().contains("32 MiB")));
+    assert_matches!(folder.load(), Err(KeystoreError::Unreadable { source, .. }) if source.to_string().contains("32 MiB"));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests of the module's thread with a token that refuses read-only sessions, returns its keys in pages, and can be slow or hang.
 //! Each test needs a process of its own, as nextest gives it.
 
+use std::assert_matches;
 use std::time::Instant;
 
 use alloy_primitives::Address;
@@ -134,5 +135,5 @@ async fn an_earlier_wrong_pin_of_somebody_else_does_not_make_a_failed_login_a_re
     token.set_fault("login-error", CKR_FUNCTION_FAILED).unwrap();
     let module = HardwareModule::start(settings, None).unwrap();
     let fault = module.client.wait_for_addresses().unwrap_err();
-    assert!(matches!(*fault, ModuleError::LoginFailed { .. }), "{fault}");
+    assert_matches!(*fault, ModuleError::LoginFailed { .. });
 }

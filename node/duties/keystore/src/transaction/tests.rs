@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use alloy::consensus::transaction::SignerRecoverable;
 use alloy::consensus::{BlobTransactionSidecar, EthereumTxEnvelope, TxEip4844Variant};
 use alloy::eips::eip2718::Decodable2718;
@@ -144,23 +146,23 @@ fn bundle_transaction_parts_that_differ_from_the_signing_log_are_rejected() {
     let refused =
         |attempt: RecordedAttempt, parts: TransactionParts| build_bundle(BOUND, &attempt, Some(&bundle()), parts).unwrap_err();
     let stray = Address::repeat_byte(9);
-    assert!(matches!(refused(attempt(), TransactionParts { chain_id: 1, ..parts() }), TransactionError::Chain { found: 1, .. }));
+    assert_matches!(refused(attempt(), TransactionParts { chain_id: 1, ..parts() }), TransactionError::Chain { found: 1, .. });
     for (parts, name) in [
         (TransactionParts { rollup: stray, ..parts() }, "rollup"),
         (TransactionParts { multicall: stray, ..parts() }, "multicall"),
     ] {
-        assert!(matches!(refused(attempt(), parts), TransactionError::Target { contract, .. } if contract == name));
+        assert_matches!(refused(attempt(), parts), TransactionError::Target { contract, .. } if contract == name);
     }
 
     let foreign = key(3).sign(&root()).unwrap();
     let signed = TransactionParts { attestations_and_signers_signature: foreign, ..parts() };
-    assert!(matches!(refused(attempt(), signed), TransactionError::Signer { expected, .. } if expected == attester().address()));
+    assert_matches!(refused(attempt(), signed), TransactionError::Signer { expected, .. } if expected == attester().address());
 
     let rebound = RecordedAttempt { root: Some(SigningRoot::new(B256::ZERO)), ..attempt() };
-    assert!(matches!(refused(rebound, parts()), TransactionError::Root { .. }));
+    assert_matches!(refused(rebound, parts()), TransactionError::Root { .. });
     let mut late = attempt();
     late.request.slot = Slot::new(13);
-    assert!(matches!(refused(late, parts()), TransactionError::Slot { .. }));
+    assert_matches!(refused(late, parts()), TransactionError::Slot { .. });
 }
 
 /// Checks that a transaction can also be encoded with EIP-7594 cell proofs. Mainnet and Sepolia accept only that form since
@@ -189,7 +191,7 @@ fn a_sidecar_that_does_not_match_the_bundles_blobs_is_rejected() {
     let signed = sign(build_bundle(BOUND, &attempt(), Some(&bundle()), parts()).unwrap(), &attempt());
     let wrong = [other, more, unproven, BlobTransactionSidecar::default()].map(BlobTransactionSidecarVariant::from);
     for blobs in wrong.into_iter().map(Some).chain([Some(short.into()), None]) {
-        assert!(matches!(signed.raw(blobs), Err(TransactionError::Sidecar { expected: 1, .. })));
+        assert_matches!(signed.raw(blobs), Err(TransactionError::Sidecar { expected: 1, .. }));
     }
 }
 
@@ -197,7 +199,7 @@ fn a_sidecar_that_does_not_match_the_bundles_blobs_is_rejected() {
 fn a_cancellation_is_a_zero_value_transfer_to_the_publisher() {
     let attempt = cancellation(false);
     let signed = sign(build_cancellation(BOUND, &attempt).unwrap(), &attempt);
-    assert!(matches!(signed.raw(Some(sidecar().into())), Err(TransactionError::Sidecar { expected: 0, .. })));
+    assert_matches!(signed.raw(Some(sidecar().into())), Err(TransactionError::Sidecar { expected: 0, .. }));
     let TxEnvelope::Eip1559(inner) = decode(&signed, None) else { panic!("type") };
     let tx = inner.tx();
     assert_eq!((tx.to, tx.value, tx.gas_limit, tx.nonce), (TxKind::Call(publisher().address()), U256::ZERO, 21_000, 9));
@@ -219,9 +221,9 @@ fn cancelling_a_blob_transaction_uses_a_zero_blob_with_a_valid_commitment() {
 
 #[test]
 fn transaction_builders_reject_an_attempt_with_the_wrong_content() {
-    assert!(matches!(build_cancellation(BOUND, &attempt()), Err(TransactionError::Content { .. })));
-    assert!(matches!(build_bundle(BOUND, &cancellation(true), None, parts()), Err(TransactionError::Content { .. })));
-    assert!(matches!(build_bundle(BOUND, &attempt(), None, parts()), Err(TransactionError::Content { .. })));
+    assert_matches!(build_cancellation(BOUND, &attempt()), Err(TransactionError::Content { .. }));
+    assert_matches!(build_bundle(BOUND, &cancellation(true), None, parts()), Err(TransactionError::Content { .. }));
+    assert_matches!(build_bundle(BOUND, &attempt(), None, parts()), Err(TransactionError::Content { .. }));
 }
 
 const GOVERNANCE: Address = Address::repeat_byte(0x41);
@@ -303,9 +305,9 @@ fn votes_and_round_executions_that_differ_from_the_signing_log_are_rejected() {
     ];
     for parts in others.into_iter().chain(other_executions.map(|other| CallParts { execution: Some(other), ..call_parts() })) {
         let refused = build_with_votes(&attempt_with_calls(Some(root())), &parts).unwrap_err();
-        assert!(matches!(refused, TransactionError::Call { .. }), "{parts:?}: {refused}");
+        assert_matches!(refused, TransactionError::Call { .. }, "{parts:?}: {refused}");
     }
     let rebound = attempt_with_calls(Some(SigningRoot::new(B256::ZERO)));
-    assert!(matches!(build_with_votes(&rebound, &call_parts()), Err(TransactionError::Root { .. })));
-    assert!(matches!(build_with_votes(&attempt(), &call_parts()), Err(TransactionError::Content { .. })));
+    assert_matches!(build_with_votes(&rebound, &call_parts()), Err(TransactionError::Root { .. }));
+    assert_matches!(build_with_votes(&attempt(), &call_parts()), Err(TransactionError::Content { .. }));
 }

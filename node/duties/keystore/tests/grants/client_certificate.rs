@@ -1,5 +1,6 @@
 //! Tests of a remote signer behind a TLS server that demands a client certificate. OpenSSL writes the files, as for an operator.
 
+use std::assert_matches;
 use std::path::Path;
 use std::process::Command;
 
@@ -80,7 +81,7 @@ async fn a_signer_that_demands_a_certificate_signs_for_a_pkcs12_or_pem_file_but_
         let grant = world.log.claim(vec![ClaimRequest { duties, payload }], deadline()).await.unwrap().remove(0).unwrap();
         keystore.sign(grant, deadline()).await
     };
-    assert!(matches!(sign("stranger.pem", None, 10).await, Err(SignError::NoAnswer { .. })));
+    assert_matches!(sign("stranger.pem", None, 10).await, Err(SignError::NoAnswer { .. }));
     assert_eq!(signer.asked.load(Ordering::SeqCst), 0);
     let accepted = [
         ("client.p12", Some("pässword")),

@@ -7,6 +7,7 @@
 mod client_certificate;
 mod slow_signer;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
@@ -303,7 +304,7 @@ async fn a_vote_of_another_chain_or_rollup_is_not_signed() {
     for payload in [signal(CHAIN + 1, ROLLUP), signal(CHAIN, STRANGER)] {
         let world = KeystoreFixture::created().await;
         let refused = world.sign(world.claim(ATTESTER, &payload, DutyKind::GovernanceVote).await).await;
-        assert!(matches!(refused, Err(SignError::OtherChain { .. })), "{refused:?}");
+        assert_matches!(refused, Err(SignError::OtherChain { .. }));
         assert_eq!(world.outlets().len(), 0);
         world.log.shutdown().await;
     }
@@ -313,7 +314,7 @@ async fn a_vote_of_another_chain_or_rollup_is_not_signed() {
 async fn signing_fails_if_the_key_is_missing_or_the_outlet_record_cannot_be_written() {
     let world = KeystoreFixture::created().await;
     let refused = world.sign(world.claim(STRANGER, &attestation(), DutyKind::Attestation).await).await;
-    assert!(matches!(refused, Err(SignError::NoKey { address: STRANGER })));
+    assert_matches!(refused, Err(SignError::NoKey { address: STRANGER }));
     assert_eq!(world.outlets().len(), 0);
 
     // Every write to `/dev/full` fails, as on a full disk.
@@ -326,7 +327,7 @@ async fn signing_fails_if_the_key_is_missing_or_the_outlet_record_cannot_be_writ
     );
     let grant = world.claim(ATTESTER, &attestation(), DutyKind::Attestation).await;
     let refused = keystore.sign(grant, deadline()).await;
-    assert!(matches!(refused, Err(SignError::Outlet(_))), "{refused:?}");
+    assert_matches!(refused, Err(SignError::Outlet(_)));
     world.log.shutdown().await;
 }
 
@@ -362,7 +363,7 @@ async fn a_remote_signature_by_the_wrong_key_is_neither_returned_nor_recorded() 
     let grant = async || world.claim(ATTESTER, &payload, DutyKind::Attestation).await;
     let stranger = VaryingSigner::start(KEY_1).await;
     let refused = world.with_signer(&stranger.url).sign(grant().await, deadline()).await;
-    assert!(matches!(refused, Err(SignError::Signer { address: ATTESTER, .. })), "{refused:?}");
+    assert_matches!(refused, Err(SignError::Signer { address: ATTESTER, .. }));
     let grant = grant().await;
     assert_eq!((grant.recorded(), world.outlets().len()), (None, 0));
     let signer = VaryingSigner::start(KEY_0).await;
@@ -432,7 +433,7 @@ async fn a_remote_signature_of_typed_data_is_accepted_only_for_the_granted_root(
             )
             .await
     };
-    assert!(matches!(sign(other).await, Err(SignError::Signer { .. })));
+    assert_matches!(sign(other).await, Err(SignError::Signer { .. }));
     assert_eq!(sign(hash).await.unwrap(), sign(hash).await.unwrap(), "the same request gets the same bytes");
 
     let waived = async |message| {
@@ -446,10 +447,7 @@ async fn a_remote_signature_of_typed_data_is_accepted_only_for_the_granted_root(
             .await
     };
     assert_eq!(recover(&eip191(hash), &waived(NonDutyMessage::Authentication(hash)).await.unwrap()), Ok(attester));
-    assert!(
-        matches!(waived(NonDutyMessage::Transactions(hash)).await, Err(SignError::Signer { .. })),
-        "it may be a duty's digest"
-    );
+    assert_matches!(waived(NonDutyMessage::Transactions(hash)).await, Err(SignError::Signer { .. }), "it may be a duty's digest");
     world.log.shutdown().await;
 }
 

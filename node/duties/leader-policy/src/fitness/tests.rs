@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use ollin_protocol::units::ReplicaId;
@@ -218,8 +219,8 @@ fn the_backoff_between_leadership_transfers_doubles_but_does_not_delay_a_drain()
         too_soon(600_000 + 4 * SLOT_MS),
         "it works no slot meanwhile"
     );
-    assert!(matches!(decided(FitnessClass::Unable, &fit, vec![1_000], 1_000 + SLOT_MS), HandOverDecision::HandOver { .. }));
-    assert!(matches!(decided(FitnessClass::Draining, &fit, vec![1_000], 2_000), HandOverDecision::HandOver { .. }));
+    assert_matches!(decided(FitnessClass::Unable, &fit, vec![1_000], 1_000 + SLOT_MS), HandOverDecision::HandOver { .. });
+    assert_matches!(decided(FitnessClass::Draining, &fit, vec![1_000], 2_000), HandOverDecision::HandOver { .. });
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Tests the decisions of leaders whose transactions do not land, on a cluster in which every replica has a judge of its own.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -102,9 +103,9 @@ fn rules() -> HandOverRules {
 fn a_refusal_counts_at_once_and_a_missed_slot_when_its_last_l1_block_is_read() {
     let mut cluster = Cluster::of(3);
     let (slot, next) = (cluster.slot, cluster.slot.saturating_add(1));
-    assert!(matches!(cluster.decision(Refused, slot), Some(LandingDecision::GiveWay { .. })));
+    assert_matches!(cluster.decision(Refused, slot), Some(LandingDecision::GiveWay { .. }));
     assert_eq!(cluster.decision(Missed, slot), None);
-    assert!(matches!(cluster.decision(Missed, next), Some(LandingDecision::GiveWay { .. })));
+    assert_matches!(cluster.decision(Missed, next), Some(LandingDecision::GiveWay { .. }));
     cluster.judge().note_landed(Some(slot));
     assert_eq!(cluster.decision(Missed, next), None, "the checkpoint was in the slot's last block");
 }

@@ -1,6 +1,7 @@
 //! Tests what a single publisher step records for a claimed bundle. The tests use a real one-replica signing log and a mock L1
 //! with one account.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 
@@ -173,11 +174,11 @@ fn deadline() -> Instant {
 async fn an_attempt_that_the_publisher_cannot_afford_is_not_recorded() {
     let mut bound = BoundBundleFixture::new().await;
     let refused = bound.step(MockAccount { balance: COST / 2, ..MockAccount::default() }).await;
-    assert!(matches!(refused, Err(PublishStepError::Send(SendError::InsufficientFunds(_)))), "{refused:?}");
+    assert_matches!(refused, Err(PublishStepError::Send(SendError::InsufficientFunds(_))));
     assert_eq!(bound.recorded(), [], "no pool would take it");
 
     let unsigned = bound.step(MockAccount { balance: COST, ..MockAccount::default() }).await;
-    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
+    assert_matches!(unsigned, Err(PublishStepError::Sign(_)));
     assert_eq!(bound.recorded(), [bound.job.slot], "it was refilled");
 }
 
@@ -197,11 +198,11 @@ async fn a_nonce_gap_is_filled_before_another_attempt_is_recorded_at_a_later_non
     );
 
     let unsigned = bound.step(behind).await;
-    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
+    assert_matches!(unsigned, Err(PublishStepError::Sign(_)));
     assert_eq!(bound.recorded(), [bound.job.slot, earlier], "the gap is closed first");
 
     let resumed = bound.step(behind).await;
-    assert!(matches!(resumed, Err(PublishStepError::Sign(_))), "{resumed:?}");
+    assert_matches!(resumed, Err(PublishStepError::Sign(_)));
     assert_eq!(bound.recorded(), [bound.job.slot, earlier], "what is open behind it is no reason to pay more");
 }
 
@@ -215,17 +216,17 @@ async fn a_nonce_is_cancelled_if_its_replacement_fees_would_exceed_the_cap() {
     let cost = 21_000 * (cap + 2) + 2 * u128::from(DATA_GAS_PER_BLOB);
     let view = |balance| MockAccount { count: NONCE, balance: u64::try_from(balance).unwrap(), ..MockAccount::default() };
     let refused = bound.step(view(cost - 1)).await;
-    assert!(matches!(refused, Err(PublishStepError::Fees(_))), "{refused:?}");
+    assert_matches!(refused, Err(PublishStepError::Fees(_)));
     assert_eq!(bound.attempts().len(), 1, "the account cannot pay for that either");
 
     let unsigned = bound.step(view(cost)).await;
-    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
+    assert_matches!(unsigned, Err(PublishStepError::Sign(_)));
     let newest = bound.attempts().remove(1);
     assert_eq!((newest.request.content, newest.request.slot), (AttemptContent::Cancellation, bound.job.slot));
     assert!(newest.request.fees.max_fee_per_gas > cap, "twice what was open");
 
     let again = bound.step(view(cost)).await;
-    assert!(matches!(again, Err(PublishStepError::Sign(_))), "{again:?}");
+    assert_matches!(again, Err(PublishStepError::Sign(_)));
     assert_eq!(bound.attempts().len(), 2, "the same one is sent until it is mined");
 }
 
@@ -234,13 +235,13 @@ async fn an_attempt_of_the_current_slot_is_retried_rather_than_cancelled_when_fu
     let mut bound = BoundBundleFixture::new().await;
     let poor = MockAccount { count: NONCE, balance: COST, ..MockAccount::default() };
     let unsigned = bound.step(poor).await;
-    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
+    assert_matches!(unsigned, Err(PublishStepError::Sign(_)));
     let newest = bound.attempts().remove(0);
     bound.job.sent(newest.request.nonce, newest.number, 0);
     assert_eq!(bound.job.gas_limit.replace((B256::ZERO, GAS)), None, "the next one is simulated again");
     // The step fails at signing, because this replica has no key.
     let refused = bound.step(poor).await;
-    assert!(matches!(refused, Err(PublishStepError::Sign(_))), "the same one is to be sent again: {refused:?}");
+    assert_matches!(refused, Err(PublishStepError::Sign(_)), "the same one is to be sent again");
     assert_eq!(bound.attempts().len(), 1, "it may still be mined");
 }
 
@@ -252,10 +253,10 @@ async fn votes_are_dropped_from_a_bundle_if_the_publisher_cannot_afford_them() {
     bound.job.with_votes = Some((calls, 2 * GAS));
     // With enough funds the votes are added, which this log refuses, because its rules are too old.
     let with_votes = bound.step(MockAccount { balance: COST + 3 * GAS, ..MockAccount::default() }).await;
-    assert!(matches!(with_votes, Err(PublishStepError::Attempt(_))), "{with_votes:?}");
+    assert_matches!(with_votes, Err(PublishStepError::Attempt(_)));
 
     let unsigned = bound.step(MockAccount { balance: COST, ..MockAccount::default() }).await;
-    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
+    assert_matches!(unsigned, Err(PublishStepError::Sign(_)));
     let recorded = bound.attempts().remove(0).request;
     assert_eq!((recorded.content, recorded.gas_limit), (AttemptContent::Bundle { duty: duty(bound.job.slot) }, GAS));
 }
@@ -283,7 +284,7 @@ async fn a_bundle_that_cannot_outbid_the_votes_of_its_slot_cancels_them() {
     assert!(!bound.publisher.has_begun(PUBLISHER, slot), "another account may still send the bundle");
 
     let unsigned = bound.step(MockAccount { count: NONCE, balance: u64::MAX, ..MockAccount::default() }).await;
-    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
+    assert_matches!(unsigned, Err(PublishStepError::Sign(_)));
     assert_eq!(bound.attempts().remove(1).request.content, AttemptContent::Cancellation);
 }
 
@@ -307,7 +308,7 @@ async fn an_unfunded_publisher_falls_back_to_the_next_account_which_then_keeps_t
     bound.job.publisher = bound.publisher.publisher_for(ATTESTER, duty.slot).unwrap();
     assert_eq!((bound.job.publisher, bound.step(poor).await.unwrap()), (EMPTY, PublishPollOutcome::PollAgain));
     let refused = bound.step(poor).await;
-    assert!(matches!(refused, Err(PublishStepError::Send(SendError::InsufficientFunds(_)))), "{refused:?}");
+    assert_matches!(refused, Err(PublishStepError::Send(SendError::InsufficientFunds(_))));
     assert_eq!(
         (bound.job.publisher, bound.step(rich).await.unwrap()),
         (EMPTY, PublishPollOutcome::PollAgain),
@@ -330,7 +331,7 @@ async fn the_publisher_account_does_not_change_once_it_has_an_attempt_for_the_sl
     bound.job.publisher = EMPTY;
     bound.job.sent(0, 0, 0);
     let refused = bound.step(MockAccount { balance: COST, ..MockAccount::default() }).await;
-    assert!(matches!(refused, Err(PublishStepError::Sign(_))), "what it has begun with is to be sent again: {refused:?}");
+    assert_matches!(refused, Err(PublishStepError::Sign(_)), "what it has begun with is to be sent again");
     assert_eq!(bound.job.publisher, EMPTY, "both may be mined");
 }
 
@@ -432,6 +433,6 @@ fn an_invalid_slot_number_revert_in_simulation_means_the_slot_is_over() {
         let revert = ollin_l1::RevertReason { name: name.to_owned(), arguments: Vec::new() };
         PublishStepError::from(SimulationError::Refused { revert })
     };
-    assert!(matches!(refused("HeaderLib__InvalidSlotNumber"), PublishStepError::SlotOver));
-    assert!(matches!(refused("Rollup__InvalidManaMinFee"), PublishStepError::Simulation(_)));
+    assert_matches!(refused("HeaderLib__InvalidSlotNumber"), PublishStepError::SlotOver);
+    assert_matches!(refused("Rollup__InvalidManaMinFee"), PublishStepError::Simulation(_));
 }

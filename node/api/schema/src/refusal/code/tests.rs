@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use serde_json::json;
 
 use super::*;
@@ -49,6 +51,6 @@ fn the_refusals_keep_their_released_exit_codes() {
 #[test]
 fn a_refusal_that_may_have_changed_something_is_retried_only_if_that_is_harmless() {
     for code in all_codes().filter(|code| code.exit() != RefusalExit::Refused) {
-        assert!(matches!(code.retry(), RetryRule::Never | RetryRule::IfHarmless), "{code}");
+        assert_matches!(code.retry(), RetryRule::Never | RetryRule::IfHarmless, "{code}");
     }
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use ollin_protocol::units::ReplicaId;
 
 use super::*;
@@ -75,7 +77,7 @@ fn one_cause_gives_one_reason() {
         let mut status = ClusterStatus { warnings: warnings.collect(), ..well() };
         change(&mut status);
         let health = ClusterHealth::from_status(&status);
-        assert!(matches!(&health.reasons[..], [reason] if reason.starts_with(start)), "{health:?}");
+        assert_matches!(&health.reasons[..], [reason] if reason.starts_with(start), "{health:?}");
     };
     assert_only_reason("ports_closed", &[PortsClosed], |_| ());
     assert_only_reason("signer", &[WarningCode::Signer, WarningCode::KeysDiffer], |status| {
@@ -128,7 +130,7 @@ fn a_halted_replica_reports_the_halt_as_its_only_health_reason() {
     let halted = Some("its store is empty".to_owned());
     let status = ClusterStatus { phase: ClusterPhase::Sealed, leader: None, halted, members: Vec::new(), ..well() };
     let reasons = ClusterHealth::from_status(&status).reasons;
-    assert!(matches!(&reasons[..], [reason] if reason.starts_with("this replica is halted: its store is empty")), "{reasons:?}");
+    assert_matches!(&reasons[..], [reason] if reason.starts_with("this replica is halted: its store is empty"), "{reasons:?}");
 }
 
 #[test]

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use UpdateStep::{Done, Replace, Wait};
 use alloy_primitives::Address;
 use ollin_protocol::units::ReplicaId;
@@ -99,7 +101,7 @@ fn an_update_stops_at_the_first_pod_that_works_worse_also_if_it_is_repeated() {
     for (fault, words) in faults {
         for pods in [outdated_pods(), pods_with(fault, &[2])] {
             let outcome = update(pods, fault);
-            assert!(matches!(&outcome, (replaced, Wait(reason)) if replaced == &[2] && reason.contains(words)), "{outcome:?}");
+            assert_matches!(&outcome, (replaced, Wait(reason)) if replaced == &[2] && reason.contains(words));
         }
     }
 }
@@ -109,10 +111,10 @@ fn a_pod_that_is_silent_or_restarts_is_replaced_only_if_the_others_are_a_quorum(
     let silence: fn(&mut ReplicaPod) = |pod| pod.state = PodState::Silent("timed out".to_owned());
     for fault in [silence, |pod| pod.state = PodState::Down("its state is Error".to_owned())] {
         assert_eq!(update(pods_with(fault, &[3]), |_| {}), (vec![3, 2, 1], Done));
-        assert!(matches!(update(pods_with(fault, &[2, 3]), |_| {}), (replaced, Wait(_)) if replaced.is_empty()));
+        assert_matches!(update(pods_with(fault, &[2, 3]), |_| {}), (replaced, Wait(_)) if replaced.is_empty());
         let mut pods = pods_with(fault, &[3]);
         pods.entry(2).and_modify(keep_ending).and_modify(|pod| pod.is_outdated = false);
-        assert!(matches!(update(pods, keep_ending), (replaced, Wait(_)) if replaced.is_empty()), "beside a new pod that fails");
+        assert_matches!(update(pods, keep_ending), (replaced, Wait(_)) if replaced.is_empty(), "beside a new pod that fails");
     }
 }
 
@@ -120,5 +122,5 @@ fn a_pod_that_is_silent_or_restarts_is_replaced_only_if_the_others_are_a_quorum(
 fn only_a_cluster_that_is_not_created_may_end_an_update_without_a_quorum() {
     let seal = |pod: &mut ReplicaPod| status_of(pod).phase = ClusterPhase::Sealed;
     assert_eq!(update(pods_with(seal, &[1, 2, 3]), seal).1, Done);
-    assert!(matches!(update(pods_with(lose_the_quorum, &[1, 2, 3]), lose_the_quorum).1, Wait(_)));
+    assert_matches!(update(pods_with(lose_the_quorum, &[1, 2, 3]), lose_the_quorum).1, Wait(_));
 }

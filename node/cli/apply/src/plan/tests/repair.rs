@@ -1,5 +1,7 @@
 //! Checks the limits of a run while the way back is unfinished.
 
+use std::assert_matches;
+
 use ollin_hosts::observed::HostName;
 use ollin_hosts::record::is_keystore;
 
@@ -27,7 +29,7 @@ fn a_repair_changes_the_replicas_settings_but_no_node_and_no_key() {
     let steps = model.run().unwrap();
     assert_eq!(steps.iter().filter(|step| matches!(step, ApplyStep::Restart { .. })).count(), 3);
     for step in &steps {
-        assert!(matches!(step.host(), Some(HostName::Replica(_))), "{step}");
+        assert_matches!(step.host(), Some(HostName::Replica(_)), "{step}");
         if let ApplyStep::Deliver { files, .. } | ApplyStep::Restart { files, .. } = step {
             assert!(!files.iter().any(|path| is_keystore(path)), "{step}");
         }

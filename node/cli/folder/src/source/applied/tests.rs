@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use serde_json::json;
 
 use super::*;
@@ -48,7 +50,7 @@ fn an_outdated_copy_gets_the_nodes_publishers_and_comments_of_the_applied_one() 
 fn an_own_change_stays_unless_the_other_copy_has_changed_that_file_and_is_then_named() {
     let (copy, warnings) = fetched(&[("all-hosts/one", "own"), ("all-hosts/two", "own")], &[("all-hosts/two", "applied")]);
     assert_eq!([copy.text("all-hosts/one"), copy.text("all-hosts/two")], ["own", "applied"]);
-    assert!(matches!(&warnings[..], [warning] if warning.contains("own changes of all-hosts/two")), "{warnings:?}");
+    assert_matches!(&warnings[..], [warning] if warning.contains("own changes of all-hosts/two"), "{warnings:?}");
 }
 
 #[test]

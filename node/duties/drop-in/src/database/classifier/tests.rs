@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use ollin_fuzz::Fuzz;
 use ollin_protocol::official::Family;
 
@@ -25,7 +27,7 @@ fn the_claims_of_schemas_1_and_2_and_of_a_schema_with_an_expiry_column_are_under
         assert_eq!((claim.parameters().count(), claim.columns().len()), (parameters, columns));
         assert_eq!(Vec::from_iter(Family::ALL.into_iter().filter(|other| claim.fits(*other))), [family]);
     }
-    assert!(matches!([UPDATE, GIVE_BACK].map(classify), [Ok(Statement::Update(_)), Ok(Statement::GiveBack(_))]));
+    assert_matches!([UPDATE, GIVE_BACK].map(classify), [Ok(Statement::Update(_)), Ok(Statement::GiveBack(_))]);
 }
 
 #[test]
@@ -138,7 +140,7 @@ fn no_single_word_or_symbol_of_a_claim_update_or_give_back_goes_unread() {
         let words: Vec<_> = spelling.split(' ').collect();
         for index in 0..words.len() {
             let text = [&words[..index], &["other"], &words[index + 1..]].concat().join(" ");
-            assert!(matches!(classify(&text), Err(_) | Ok(Statement::DeleteOld(_))), "{text}");
+            assert_matches!(classify(&text), Err(_) | Ok(Statement::DeleteOld(_)), "{text}");
         }
     }
 }
@@ -147,9 +149,9 @@ fn no_single_word_or_symbol_of_a_claim_update_or_give_back_goes_unread() {
 fn any_other_delete_from_the_table_is_a_rollup_check_a_heartbeat_or_without_effect() {
     let delete = |rest: &str| classify(&format!("DELETE FROM validator_duties {rest}"));
     for condition in ["WHERE rollup_address != $1;", "WHERE ($1 <> rollup_address)"] {
-        assert!(matches!(delete(condition), Ok(Statement::DeleteOtherRollups(_))), "{condition}");
+        assert_matches!(delete(condition), Ok(Statement::DeleteOtherRollups(_)), "{condition}");
     }
-    assert!(matches!(classify(HEARTBEAT), Ok(Statement::DeleteStuck(parameters)) if parameters.count() == 2));
+    assert_matches!(classify(HEARTBEAT), Ok(Statement::DeleteStuck(parameters)) if parameters.count() == 2);
     for (statement, count) in [
         (delete(""), 0),
         (delete("WHERE expires_at <= CURRENT_TIMESTAMP"), 0),
@@ -184,7 +186,7 @@ fn the_deepest_statements_within_the_limits_need_less_than_half_of_the_parsers_s
                 drop(classify_write(SqlTokens::read(&changed(UPDATE, "CURRENT_TIMESTAMP", &value)).unwrap()));
             }
             let too_long = classify(&changed(UPDATE, "CURRENT_TIMESTAMP", &value(5000)));
-            assert!(matches!(too_long, Err(StatementFault::TooLarge { .. })));
+            assert_matches!(too_long, Err(StatementFault::TooLarge { .. }));
         }
     };
     thread::Builder::new().stack_size(PARSER_STACK_BYTES / 2).spawn(check).unwrap().join().unwrap();

@@ -1,5 +1,7 @@
 //! Tests of the default caps against an honest node's transactions, and against those of a reader of its signer's URL.
 
+use std::assert_matches;
+
 use alloy::sol_types::SolCall;
 use alloy_primitives::{B256, Bytes, U256};
 use ollin_protocol::multicall::{BundledCall, MULTICALL3, encode_aggregate3};
@@ -277,7 +279,7 @@ fn transactions_without_a_fee_neither_grow_the_ledger_without_bound_nor_take_a_p
         (Replica::new(), NonceCharge { cost: Cost::default(), proposer_transaction: None, charged_at: Instant::now() });
     for (count, context) in [(MAX_DAILY_NONCES_WITHOUT_DUTY, IDLE), (MAX_DAILY_NONCES, PROPOSING)] {
         replica.0.accounts.lock().insert(SENDER, (1..).take(count).map(|nonce| (nonce, charge)).collect());
-        assert!(matches!(replica.sign(&empty(0, 0), context), Err(SpendingRefusal::Nonces { .. })));
+        assert_matches!(replica.sign(&empty(0, 0), context), Err(SpendingRefusal::Nonces { .. }));
         assert_eq!(replica.sign(&empty(0, 0), PROPOSING).is_ok(), context == IDLE);
         replica.sign(&empty(1, 0), context).unwrap();
         replica.sign(&NodeTransaction { from: SLASHER, ..empty(0, 0) }, context).unwrap();
