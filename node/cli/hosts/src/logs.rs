@@ -4,11 +4,13 @@ mod merge;
 
 use std::collections::VecDeque;
 use std::path::Path;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use futures::future::join_all;
+use jiff::tz::TimeZone;
+use jiff::{Span, Timestamp};
 use ollin_console::{errln, output};
 use ollin_folder::source::{SourceFolder, Standing};
 use ollin_schema::{CommandRefused, RefusalCode};
@@ -168,13 +170,17 @@ impl LogsArgs {
 
 /// Parses a time, or a duration before now, into a Unix time.
 fn parse_since(text: &str) -> Result<u64, &'static str> {
-    let ago = || SystemTime::now().checked_sub(humantime::parse_duration(text).ok()?);
-    let time = humantime::parse_rfc3339_weak(text).ok().or_else(ago);
+    let in_utc = || TimeZone::UTC.to_timestamp(text.parse().ok()?).ok();
+    let ago = || {
+        let span = text.parse::<Span>().ok().filter(|span| !span.is_negative())?;
+        Some(Timestamp::now().to_zoned_datetime(TimeZone::UTC).checked_sub(span).ok()?.timestamp())
+    };
+    let time = text.parse().ok().or_else(in_utc).or_else(ago);
     time.and_then(unix_seconds).ok_or("expected a duration such as 10m, 2h or 1d, or a time in UTC such as 2026-05-01T14:30:00")
 }
 
-fn unix_seconds(time: SystemTime) -> Option<u64> {
-    Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs())
+fn unix_seconds(time: Timestamp) -> Option<u64> {
+    time.as_second().try_into().ok()
 }
 
 #[cfg(test)]
@@ -183,11 +189,14 @@ mod tests {
 
     #[test]
     fn since_is_a_time_in_utc_or_a_duration_before_now() {
-        for time in ["2026-05-01 14:30:00", "2026-05-01T14:30:00Z", "2026-05-01T14:30:00.123456Z"] {
+        for time in ["2026-05-01 14:30:00", "2026-05-01T14:30:00Z", "2026-05-01T14:30:00.123456Z", "2026-05-01T16:30:00+02:00"] {
             assert_eq!(parse_since(time), Ok(1_777_645_800), "{time}");
         }
         assert!((parse_since("1h").unwrap() - parse_since("1d").unwrap()).abs_diff(23 * 3_600) < 60);
-        for wrong in ["", "10", "yesterday", "-5m", "100y", "2026-05-01T14:30:00+02:00"] {
+        for (duration, seconds) in [("90s", 90), ("10min", 600), ("1h30m", 5_400), ("2 days", 172_800), ("1w", 604_800)] {
+            assert!((parse_since("0s").unwrap() - parse_since(duration).unwrap()).abs_diff(seconds) < 30, "{duration}");
+        }
+        for wrong in ["", "10", "yesterday", "-5m", "100y", "2026-05-01T14:30:00+27:00"] {
             assert!(parse_since(wrong).is_err(), "{wrong}");
         }
     }

@@ -1,8 +1,8 @@
 //! Puts the lines of several logs in order, by the times that the programs have written into them.
 
 use std::fmt;
-use std::time::SystemTime;
 
+use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -22,13 +22,13 @@ pub(super) struct LogLine {
     /// The line, without characters that could control the terminal.
     text: String,
     #[serde(skip)]
-    time: Option<SystemTime>,
+    time: Option<Timestamp>,
 }
 
 /// The reader of one log. A line without a time, such as the rest of a message, gets that of the line before it.
 pub(super) struct LineReader {
     host: HostName,
-    time: Option<SystemTime>,
+    time: Option<Timestamp>,
 }
 
 impl MergedLog {
@@ -51,12 +51,12 @@ impl LineReader {
         let object = serde_json::from_str::<Value>(line).unwrap_or_default();
         let stamp = object["timestamp"].as_str().or(line.split(' ').next());
         // A clock that was set back must not change the order within one log.
-        self.time = self.time.max(stamp.and_then(|stamp| humantime::parse_rfc3339(stamp).ok()));
+        self.time = self.time.max(stamp.and_then(|stamp| stamp.parse().ok()));
         LogLine { host: self.host.clone(), text: line.replace(char::is_control, " "), time: self.time }
     }
 
     /// Returns the latest time in the log so far.
-    pub(super) const fn time(&self) -> Option<SystemTime> {
+    pub(super) const fn time(&self) -> Option<Timestamp> {
         self.time
     }
 }
