@@ -4,21 +4,21 @@ use std::io;
 use std::path::Path;
 
 use alloy::primitives::hex;
-use alloy::signers::local::PrivateKeySigner;
 use ollin_text::limit;
 use zeroize::Zeroizing;
 
+use crate::account_key::AccountKey;
 use crate::error::KeysError;
 
 /// Reads a hex private key from the file at `path`. `flag` is the command-line flag to name in errors.
 ///
 /// # Errors
 /// [`KeysError::Read`], [`KeysError::Content`].
-pub fn private_key(flag: &'static str, path: &Path) -> Result<PrivateKeySigner, KeysError> {
+pub fn private_key(flag: &'static str, path: &Path) -> Result<AccountKey, KeysError> {
     let (text, mut bytes) = (text(flag, path)?, Zeroizing::new([0; 32]));
     let text = ollin_text::key::trimmed(&text);
     let decoded = hex::decode_to_slice(text, bytes.as_mut_slice()).ok();
-    decoded.and_then(|()| PrivateKeySigner::from_slice(bytes.as_slice()).ok()).ok_or_else(|| KeysError::Content {
+    decoded.and_then(|()| AccountKey::from_bytes(&bytes)).ok_or_else(|| KeysError::Content {
         flag,
         found: format!("holds no private key but {}", ollin_text::key::describe(text)),
         expected: "one private key: 0x and 64 hex digits",

@@ -7,12 +7,12 @@ use std::num::NonZeroU32;
 
 use aes::cipher::{KeyIvInit, StreamCipher};
 use alloy::primitives::{hex, keccak256};
-use alloy::signers::local::PrivateKeySigner;
 use ring::{digest, pbkdf2};
 use serde_json::{Value, json};
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
+use crate::account_key::AccountKey;
 use crate::bls::BlsKey;
 use crate::error::KeysError;
 
@@ -69,8 +69,8 @@ impl Password {
         Ok(Self { text: Zeroizing::new(text.to_owned()), rounds: CHOSEN_PASSWORD_ROUNDS })
     }
 
-    pub(crate) fn account_file(&self, account: &PrivateKeySigner) -> Value {
-        let EncryptedKey { parameters, iv, ciphertext, authenticated } = self.encrypt(account.to_bytes().0);
+    pub(crate) fn account_file(&self, account: &AccountKey) -> Value {
+        let EncryptedKey { parameters, iv, ciphertext, authenticated } = self.encrypt(account.to_bytes());
         let crypto = json!({
             "kdf": "pbkdf2", "kdfparams": parameters,
             "cipher": CIPHER, "cipherparams": {"iv": iv}, "ciphertext": ciphertext,

@@ -23,6 +23,7 @@
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+mod account_key;
 mod bls;
 mod check;
 mod error;
@@ -39,6 +40,7 @@ mod token;
 
 use std::process::ExitCode;
 
+pub use account_key::AccountKey;
 pub use error::KeysError;
 pub use registration::Registration;
 

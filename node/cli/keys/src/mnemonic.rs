@@ -1,9 +1,11 @@
 //! BIP-39 mnemonics, and the derivation of Ethereum and BLS keys from them.
 
-use alloy::signers::local::coins_bip39::{self, English, Wordlist};
-use alloy::signers::local::{MnemonicBuilder, PrivateKeySigner};
+use coins_bip32::xkeys::Parent;
+use coins_bip39::{English, Wordlist};
+use k256::ecdsa::SigningKey;
 use zeroize::Zeroizing;
 
+use crate::account_key::AccountKey;
 use crate::bls::BlsKey;
 use crate::error::KeysError;
 
@@ -44,15 +46,18 @@ impl Mnemonic {
     }
 
     /// Derives the first `count` accounts under `m/44'/60'/0'/0`, the path that wallets use.
-    pub(crate) fn accounts(&self, count: u32) -> Result<Vec<PrivateKeySigner>, KeysError> {
-        let parent =
-            MnemonicBuilder::from_phrase(self.phrase().as_str()).build_parent_key().map_err(|_| KeysError::Derivation(0))?;
-        (0..count).map(|index| Ok(parent.child(index).map_err(|_| KeysError::Derivation(index))?.signer())).collect()
+    pub(crate) fn accounts(&self, count: u32) -> Result<Vec<AccountKey>, KeysError> {
+        let parent = self.0.derive_key("m/44'/60'/0'/0", None).map_err(|_| KeysError::Derivation(0))?;
+        let account = |index| {
+            let child = parent.derive_child(index).map_err(|_| KeysError::Derivation(index))?;
+            Ok(AccountKey::new(SigningKey::clone(child.as_ref())))
+        };
+        (0..count).map(account).collect()
     }
 
     /// Derives the BLS key of the attester at `index`.
     pub(crate) fn bls_key(&self, index: u32) -> Result<BlsKey, KeysError> {
-        let seed = self.0.to_seed(None).ok().map(Zeroizing::new);
+        let seed = self.0.to_seed(None).ok();
         seed.and_then(|seed| BlsKey::derive(&seed, index)).ok_or(KeysError::Derivation(index))
     }
 }

@@ -1,12 +1,12 @@
 //! The `ollin keys new` command, which derives keys from a mnemonic and writes them as a keystore.
 
 use alloy::primitives::{Address, hex};
-use alloy::signers::local::PrivateKeySigner;
 use ollin_console::address::AddressArgument;
 use ollin_console::path::PathArgument;
 use ollin_protocol::field::Fr;
 use serde_json::{Value, json};
 
+use crate::account_key::AccountKey;
 use crate::bls::BlsKey;
 use crate::error::KeysError;
 use crate::input;
@@ -101,8 +101,8 @@ struct KeyEntryWriter<'a> {
 }
 
 impl KeyEntryWriter<'_> {
-    fn account(&mut self, account: &PrivateKeySigner) -> Result<Value, KeysError> {
-        self.key(&account.to_bytes().0, &format!("{}.json", account.address()), |password| password.account_file(account))
+    fn account(&mut self, account: &AccountKey) -> Result<Value, KeysError> {
+        self.key(&account.to_bytes(), &format!("{}.json", account.address()), |password| password.account_file(account))
     }
 
     fn bls(&mut self, attester: Address, key: &BlsKey, index: u32) -> Result<Value, KeysError> {

@@ -18,9 +18,6 @@ pub enum StakeError {
     /// An L1 request failed, or the simulated transaction reverted.
     #[error(transparent)]
     L1(#[from] L1Error),
-    /// The transaction could not be signed with the key from `--key-file`.
-    #[error("the transaction cannot be signed")]
-    Sign(#[from] alloy::signers::Error),
     /// The transaction was sent, but its outcome is unknown. It may still be mined.
     #[error("transaction {0} is not known to be mined ({1}): see `ollin sequencer status` before you run the command again")]
     Unknown(B256, String),
@@ -53,7 +50,7 @@ impl StakeError {
             Self::Keys(error) => error.code(),
             Self::L1(error) => error.revert().map(|_| RefusalCode::Reverted),
             Self::Unknown(..) | Self::HalfDone(..) => Some(RefusalCode::Unknown),
-            Self::Sign(_) | Self::Reverted(_) | Self::File { .. } | Self::Output(_) => None,
+            Self::Reverted(_) | Self::File { .. } | Self::Output(_) => None,
         }
     }
 }

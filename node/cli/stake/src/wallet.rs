@@ -7,11 +7,9 @@ use std::time::Duration;
 use alloy::consensus::{SignableTransaction, TxEip1559};
 use alloy::eips::Encodable2718;
 use alloy::primitives::{Address, B256, U256};
-use alloy::signers::SignerSync;
-use alloy::signers::local::PrivateKeySigner;
 use ollin_console::path::PathArgument;
 use ollin_console::{errln, output};
-use ollin_keys::input;
+use ollin_keys::{AccountKey, input};
 use ollin_l1::simulation::TRANSACTION_GAS_LIMIT;
 use ollin_l1::{L1, SendError};
 use ollin_schema::RefusalCode;
@@ -51,7 +49,7 @@ pub(crate) struct StakeWallet<'a> {
     l1: &'a L1,
     arguments: &'a WalletArgs,
     /// The key from `--key-file`, or `None` if the transactions are printed for an external wallet.
-    key: Option<PrivateKeySigner>,
+    key: Option<AccountKey>,
 }
 
 impl<'a> StakeWallet<'a> {
@@ -75,7 +73,7 @@ impl<'a> StakeWallet<'a> {
 
     /// Returns the address of the key from `--key-file`, or `None` if the transactions are only printed.
     pub(crate) fn address(&self) -> Option<Address> {
-        self.key.as_ref().map(PrivateKeySigner::address)
+        self.key.as_ref().map(AccountKey::address)
     }
 
     /// Simulates the calls and, if the wallet has a key, sends them in order. `from` is the account that must send them, or
@@ -103,7 +101,7 @@ impl<'a> StakeWallet<'a> {
         Ok(self.l1.estimate_gas(call.function, from, call.to, call.data.clone()).await?)
     }
 
-    async fn send(&self, key: &PrivateKeySigner, call: &mut StakeCall) -> Result<B256, StakeError> {
+    async fn send(&self, key: &AccountKey, call: &mut StakeCall) -> Result<B256, StakeError> {
         let sender = key.address();
         let gas = *call.gas.insert(self.simulate(sender, call).await?);
         let market = self.l1.market_fees().await?;
@@ -126,7 +124,7 @@ impl<'a> StakeWallet<'a> {
         errln!("{}\n  from {sender} to {} on chain {}", call.explanation, call.to, transaction.chain_id);
         errln!("  simulated: succeeds with {gas} gas, and costs at most {}", ether(cost));
         self.confirm()?;
-        let signature = key.sign_hash_sync(&transaction.signature_hash())?;
+        let signature = key.sign(&transaction.signature_hash());
         let signed = transaction.into_signed(signature);
         match self.l1.send_raw(&signed.encoded_2718()).await {
             // Wait for a receipt even if the endpoint did not respond, because it may still have accepted the transaction.

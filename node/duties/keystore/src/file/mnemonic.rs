@@ -5,8 +5,10 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use alloy::signers::local::{MnemonicBuilder, MnemonicKey};
 use alloy_primitives::{B256, keccak256};
+use coins_bip32::xkeys::{Parent, XPriv};
+use coins_bip39::{English, Mnemonic};
+use k256::ecdsa::SigningKey;
 use zeroize::Zeroizing;
 
 use super::diagnostics::LoadDiagnostics;
@@ -26,15 +28,15 @@ const HARDENED: u32 = 1 << 31;
 /// The keys at `m/44'/60'` that one reading has derived, by the hash of their phrase. A phrase is slow to stretch, and every entry
 /// of a keystore may name the same one.
 #[derive(Default)]
-pub(super) struct PhraseRoots(BTreeMap<B256, Option<MnemonicKey>>);
+pub(super) struct PhraseRoots(BTreeMap<B256, Option<XPriv>>);
 
 impl PhraseRoots {
     /// Returns the key at `m/44'/60'/account'/0`, or `None` if `phrase` is invalid.
-    fn parent_key(&mut self, phrase: &str, account: u32) -> Option<MnemonicKey> {
+    fn parent_key(&mut self, phrase: &str, account: u32) -> Option<XPriv> {
         // Discard the library's errors, because they may quote a word of the secret phrase.
-        let derive = || MnemonicBuilder::english().phrase(phrase).derivation_path("m/44'/60'").ok()?.build_key().ok();
+        let derive = || Mnemonic::<English>::new_from_phrase(phrase).ok()?.derive_key("m/44'/60'", None).ok();
         let root = self.0.entry(keccak256(phrase)).or_insert_with(derive).as_ref()?;
-        root.child(HARDENED | account).ok()?.child(0).ok()
+        root.derive_child(HARDENED | account).ok()?.derive_child(0).ok()
     }
 }
 
@@ -99,7 +101,7 @@ impl MnemonicAccount {
             let parent = LazyCell::new(|| reading.phrase_roots.parent_key(&self.phrase, account));
             for address in self.address_index..self.address_index.saturating_add(self.address_count) {
                 let path = format!("m/44'/60'/{account}'/0/{address}");
-                let derive = || Key::from_bytes(&Zeroizing::new(parent.as_ref()?.child(address).ok()?.signer().to_bytes().0));
+                let derive = || Some(Key::from_secret(SigningKey::clone(parent.as_ref()?.derive_child(address).ok()?.as_ref())));
                 let Some(key) = reading.cache.get_or_open(&self.phrase, &path, derive) else {
                     let found = format!("is <{} words>", self.phrase.split_whitespace().count());
                     reading.fault(place.key("mnemonic").fault(
@@ -131,6 +133,7 @@ impl MnemonicAccount {
 mod tests {
     use std::path::Path;
 
+    use alloy::signers::local::MnemonicBuilder;
     use serde_json::json;
 
     use super::*;
