@@ -18,7 +18,7 @@ jobs:
         run: |
           mkdir "$RUNNER_TEMP/release"
           docker run --rm --volume "$PWD:/checkout:ro" --volume "$RUNNER_TEMP/release:/out" "rust:$RUSTUP_TOOLCHAIN-bookworm" sh -ec '
-            apt-get update && apt-get install --yes clang libclang-dev pkg-config nodejs npm
+            apt-get update && apt-get install --yes clang libclang-dev pkg-config
             cp -R /checkout /source && cd /source && deploy/package --yes --out /out'
       - run: docker build --file deploy/Dockerfile --tag ollin:latest .
       - working-directory: ${{ runner.temp }}/release
