@@ -1,4 +1,4 @@
-# Attaches the packages and the image to a draft, which a maintainer publishes after the suites of docs/dev/testing.md have passed.
+# Attaches the packages and the image to a draft, which a maintainer publishes after the gate and the pool have passed.
 name: Release
 on:
   push: {tags: ["v*"]}

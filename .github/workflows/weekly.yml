@@ -1,16 +1,13 @@
-# Runs the suites and the soaks that are too long for each commit.
+# Runs the pool and the soaks, which are too long for each commit.
 name: Weekly
 on:
   schedule: [{cron: "41 1 * * 6"}]
   workflow_dispatch:
 permissions: {contents: read}
 jobs:
-  suite:
-    strategy:
-      fail-fast: false
-      matrix: {suite: [clusters, release]}
+  pool:
     uses: ./.github/workflows/tests.yml
-    with: {name: "${{ matrix.suite }}", command: "tests/run --suite ${{ matrix.suite }} --yes", minutes: 240}
+    with: {name: pool, command: tests/run --pool --yes, minutes: 320}
   soak:
     strategy:
       fail-fast: false

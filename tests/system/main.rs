@@ -93,7 +93,7 @@ fn main() -> Result<ExitCode> {
 /// Returns the form in which nextest's profile runs the system tests, or `None` if it does not ask for them.
 fn form_of_profile() -> Option<RunLength> {
     match std::env::var("NEXTEST_PROFILE").ok()?.as_str() {
-        "quick" | "ci" | "clusters" | "release" | "named" => Some(RunLength::Push),
+        "quick" | "gate" | "pool" | "named" => Some(RunLength::Push),
         "full" => Some(RunLength::Full),
         _ => None,
     }
