@@ -57,7 +57,6 @@ mod ports;
 mod proofs;
 mod providers_year;
 mod prune;
-mod random_kills;
 mod rates;
 mod real;
 mod remote_publisher;

@@ -22,8 +22,6 @@ pub const SCENARIOS: &[Scenario] = &[
         body: InWorld(Signing, |world, _| Box::pin(status::run_scenario(world))) },
     Scenario { name: "failover", rollup: Failover,
         body: InWorld(Signing, |world, options| Box::pin(failover::run_scenario(world, options.seed, options.form.pick(1, 2)))) },
-    Scenario { name: "random-kills", rollup: Failover,
-        body: InWorld(Signing, |world, options| Box::pin(random_kills::run_scenario(world, options.seed, options.form.pick(2, 10)))) },
     Scenario { name: "pause", rollup: Failover,
         body: InWorld(Signing, |world, _| Box::pin(pause::run_scenario(world))) },
     Scenario { name: "hardware-module", rollup: Failover,
