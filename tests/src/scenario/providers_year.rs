@@ -1,5 +1,5 @@
-//! Plays a staking provider's year against one cluster: a move from PostgreSQL, new and released keys, two changes of the rollup,
-//! and a node release with another schema.
+//! Plays a staking provider's year against one cluster: a move from PostgreSQL, a rolling upgrade, new and released keys, two
+//! changes of the rollup, and a node release with another schema.
 //!
 //! Three tasks run side by side. The [`Provider`] makes these changes, the [`DutyStream`] has two nodes request the duties of every
 //! slot, and the [`Supervisor`] kills one replica after another. At the end, the [`ledger`] compares the duties that were due with
@@ -44,7 +44,7 @@ const SLOT_DURATIONS_S: [u64; 3] = [6, 6, 8];
 
 /// A release of Ollin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OllinRelease {
+enum OllinRelease {
     Previous,
     Current,
 }
@@ -58,10 +58,10 @@ impl OllinRelease {
     }
 }
 
-/// Plays the year on a cluster that the release `creator` creates.
-pub(super) async fn run_scenario(site: &TestChain, creator: OllinRelease, options: ScenarioOptions) -> Result<ScenarioOutcome> {
-    let name = if creator == OllinRelease::Current { "providers-year" } else { "rolling-year" };
-    let mut outcome = ScenarioOutcome::new(name, &["event", "seconds", "replicas killed", "signatures of node-1", "of node-2"]);
+/// Plays the year on a cluster that the previous release creates.
+pub(super) async fn run_scenario(site: &TestChain, options: ScenarioOptions) -> Result<ScenarioOutcome> {
+    let mut outcome =
+        ScenarioOutcome::new("rolling-year", &["event", "seconds", "replicas killed", "signatures of node-1", "of node-2"]);
     // The rollups are deployed within seconds of each other, so that the same slot numbers occur on several of them.
     let mut rollups = Vec::new();
     for seconds in SLOT_DURATIONS_S {
@@ -70,7 +70,7 @@ pub(super) async fn run_scenario(site: &TestChain, creator: OllinRelease, option
     site.make_canonical(&rollups[0]).await?;
     let cluster = TestCluster::prepare(site, "cluster", &attesters(FIRST_KEYS)).await?;
     let script = OfficialSignerScript::start(SigningSetup::default(), &site.directory.join("official")).await?;
-    let supervisor = Supervisor::new(&cluster, creator);
+    let supervisor = Supervisor::new(&cluster);
     let stream = DutyStream::new(options.form.pick(12, 48));
     let (replicas, end) = (supervisor.start().await?, CancellationToken::new());
     let fixture = YearFixture { site, cluster: &cluster, script: &script, supervisor: &supervisor, stream: &stream };
@@ -78,7 +78,7 @@ pub(super) async fn run_scenario(site: &TestChain, creator: OllinRelease, option
 
     let year = async {
         // The duties are checked after a failed event too, because their answers often explain the failure.
-        if let Err(error) = play_year(&mut provider, creator, &rollups).await {
+        if let Err(error) = play_year(&mut provider, &rollups).await {
             provider.outcome.check(format!("{error:#}"), false);
         }
         end.cancel();
@@ -94,11 +94,9 @@ pub(super) async fn run_scenario(site: &TestChain, creator: OllinRelease, option
     Ok(outcome)
 }
 
-async fn play_year(provider: &mut Provider<'_, '_>, creator: OllinRelease, rollups: &[TestRollup]) -> Result<()> {
-    provider.play("the move from PostgreSQL", async |provider| provider.move_from_postgres(creator).await).await?;
-    if creator != OllinRelease::Current {
-        provider.play("the rolling upgrade", async |provider| provider.upgrade_replicas().await).await?;
-    }
+async fn play_year(provider: &mut Provider<'_, '_>, rollups: &[TestRollup]) -> Result<()> {
+    provider.play("the move from PostgreSQL", async |provider| provider.move_from_postgres().await).await?;
+    provider.play("the rolling upgrade", async |provider| provider.upgrade_replicas().await).await?;
     provider.play("the second rollup", async |provider| provider.change_rollup(rollups[1]).await).await?;
     provider.play("500 new keys", async |provider| provider.gain_keys().await).await?;
     provider.play("100 released keys", async |provider| provider.release_keys().await).await?;

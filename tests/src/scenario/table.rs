@@ -5,7 +5,6 @@ use ollin_dev_l1::RollupProfile::{Committee, Demo, Failover, Prune, Real, Timeta
 use super::Body::{InWorld, OnChain, WithoutDuties};
 use super::Replicas::{Following, NeverSigning, Signing, SigningWithProver, Unstarted, UnstartedOnAnyClient, UnstartedOnSepolia};
 use super::mainnet::TestVersion;
-use super::providers_year::OllinRelease;
 use super::*;
 use crate::failpoint::Failpoint;
 
@@ -174,10 +173,8 @@ pub const SCENARIOS: &[Scenario] = &[
         body: OnChain(|chain, _| Box::pin(drop_in_migration::run_scenario(chain))) },
     Scenario { name: "next-rollup", rollup: Demo,
         body: OnChain(|chain, _| Box::pin(next_rollup::run_scenario(chain))) },
-    Scenario { name: "providers-year", rollup: Demo,
-        body: OnChain(|chain, options| Box::pin(providers_year::run_scenario(chain, OllinRelease::Current, options))) },
     Scenario { name: "rolling-year", rollup: Demo,
-        body: OnChain(|chain, options| Box::pin(providers_year::run_scenario(chain, OllinRelease::Previous, options))) },
+        body: OnChain(|chain, options| Box::pin(providers_year::run_scenario(chain, options))) },
     Scenario { name: "companion", rollup: Failover,
         body: OnChain(|chain, _| Box::pin(companion::run_scenario(chain))) },
     Scenario { name: "peer", rollup: Committee,

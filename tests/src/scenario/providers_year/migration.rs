@@ -11,15 +11,15 @@ use crate::drop_in::wire::PgTestClient;
 use crate::drop_in::{NodeAccess, NodeSettings, TestDuty, TestDutyKind, attesters, statement};
 
 impl Provider<'_, '_> {
-    /// Moves the running nodes to the cluster with the commands of the release `creator`.
-    pub(super) async fn move_from_postgres(&mut self, creator: OllinRelease) -> Result<()> {
+    /// Moves the running nodes to the cluster with the commands of the previous release.
+    pub(super) async fn move_from_postgres(&mut self) -> Result<()> {
         let YearFixture { cluster, stream, .. } = self.fixture;
         let postgres = PostgresServer::start()?;
         let database = NodeAccess::create_database(&postgres, "duties")?;
         self.sign_on_postgres(&database).await?;
         let (url, chain_id) = (database.url(), self.rollup.contracts.chain_id.to_string());
         let keystore = cluster.keystore_path().display().to_string();
-        self.operator.program = creator.program()?;
+        self.operator.program = OllinRelease::Previous.program()?;
         let import = ["duties", "import", "--from-postgres", &url];
         let dry_run = cluster.run_program(&self.operator.program, 1, &[&import[..], &["--dry-run"]].concat()).await?;
         self.outcome.check(format!("a dry run on the live table passes: {}", dry_run.text.trim()), dry_run.code == Some(0));

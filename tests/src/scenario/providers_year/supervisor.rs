@@ -40,10 +40,10 @@ pub(super) struct Supervisor<'a> {
 pub(super) type Replicas = BTreeMap<u64, (Child, OllinRelease)>;
 
 impl<'a> Supervisor<'a> {
-    pub(super) fn new(cluster: &'a TestCluster, release: OllinRelease) -> Self {
+    pub(super) fn new(cluster: &'a TestCluster) -> Self {
         Self {
             cluster,
-            release: release.into(),
+            release: OllinRelease::Previous.into(),
             kills: 0.into(),
             leader_kills: 0.into(),
             upgrades: 0.into(),
