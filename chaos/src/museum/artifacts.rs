@@ -10,8 +10,16 @@ use serde::Deserialize;
 use super::exhibit::Suite;
 
 /// The cargo arguments that compile all tests. They match the build that the `tests/run` script does.
-const CARGO_ARGS: [&str; 7] =
-    ["test", "--workspace", "--locked", "--features", "ollin/failpoints", "--no-run", "--message-format=json"];
+const CARGO_ARGS: [&str; 8] = [
+    "test",
+    "--workspace",
+    "--locked",
+    "--features",
+    "ollin/failpoints",
+    "--no-run",
+    "--message-format=json",
+    "--config=build.rustc-workspace-wrapper='clippy-driver'",
+];
 
 /// The workspace's compiled test binaries, keyed by the kind and name of their cargo target.
 pub(crate) struct Artifacts {
