@@ -108,7 +108,7 @@ pub enum DrillName {
 /// The size of a drill run, which sets the number of rounds of each drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum DrillSize {
-    /// The short run of the suite `clusters`. It takes a few minutes.
+    /// The short run of the pool. It takes a few minutes.
     Push,
     /// The medium run that accompanies the long tests.
     Full,
