@@ -42,7 +42,7 @@ impl RulesVersion {
     /// The version in which an L1 attempt may be a cancellation without a blob, although earlier attempts at its nonce have blobs.
     pub const PLAIN_CANCELLATION: Self = Self(8);
     /// The newest version of the previous release. Under older rules, a log only signs and changes its members.
-    pub const ASSUMED: Self = Self::ROLLUPS;
+    pub const ASSUMED: Self = Self::PLAIN_CANCELLATION;
     /// A rules version that no release supports, for testing upgrades.
     #[cfg(any(test, feature = "next-rules"))]
     pub(crate) const NEXT: Self = Self(9);

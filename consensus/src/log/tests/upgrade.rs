@@ -51,6 +51,23 @@ pub(super) async fn upgrade(cluster: &Cluster) -> Result<Upgraded, UpgradeError>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_log_opens_and_grants_claims_under_every_rules_version() {
+    let mut cluster = Cluster::created().await;
+    for slot in 10.. {
+        cluster.stop(name(1)).await;
+        cluster.start(name(1)).await.unwrap();
+        let leader = cluster.leader().await;
+        assert_matches!(claim_one(&leader, &attestation(slot, 1)).await, Ok(_), "version {}", leader.rules());
+        assert_matches!(claim_one(&leader, &attestation(slot, 2)).await, Err(Refusal::Conflict { .. }));
+        drop(leader);
+        if upgrade(&cluster).await.unwrap().already {
+            break;
+        }
+    }
+    cluster.kill_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_rules_version_is_raised_only_when_every_member_supports_it() {
     let mut cluster = under_todays_rules().await;
     let nothing_newer = upgrade(&cluster).await.unwrap();

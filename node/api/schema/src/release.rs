@@ -6,9 +6,9 @@ use semver::Version;
 
 use crate::{CommandRefused, RefusalCode};
 
-pub const PREVIOUS_RELEASE: Version = Version::new(0, 8, 0);
+pub const PREVIOUS_RELEASE: Version = Version::new(0, 9, 0);
 /// The newest version of the rules that the previous release knows.
-pub const PREVIOUS_RULES: u16 = 6;
+pub const PREVIOUS_RULES: u16 = 8;
 
 /// Checks whether `version` is earlier than `other`. A text that is no version is not earlier than anything.
 pub fn is_earlier(version: &str, other: &str) -> bool {
@@ -54,20 +54,20 @@ mod tests {
 
     #[test]
     fn going_back_is_refused_once_the_rules_are_raised() {
-        for (version, rules) in [("0.8.0", 7), ("0.8.0", 8), ("0.8.3", 8)] {
+        for (version, rules) in [("0.9.0", 9), ("0.9.0", 10), ("0.9.3", 9)] {
             assert_eq!(require_rules(version, rules).unwrap_err().code, RefusalCode::Rules);
         }
-        for (version, rules) in [("0.8.0", 6), ("0.8.0", 1), (env!("CARGO_PKG_VERSION"), 8), ("1.8.0", 8), ("unknown", 8)] {
+        for (version, rules) in [("0.9.0", 8), ("0.9.0", 1), (env!("CARGO_PKG_VERSION"), 9), ("1.9.0", 9), ("unknown", 9)] {
             assert!(require_rules(version, rules).is_ok(), "{version} under version {rules}");
         }
     }
 
     #[test]
     fn only_a_version_before_the_previous_release_is_refused() {
-        for version in ["0.1.0", "0.7.0", "0.7.12"] {
+        for version in ["0.1.0", "0.7.0", "0.8.0", "0.8.12"] {
             assert_eq!(require_supported("replica 2", version).unwrap_err().code, RefusalCode::OldRelease);
         }
-        for version in ["0.8.0", "0.8.1", "0.10.0", "1.0.0", env!("CARGO_PKG_VERSION"), "", "unknown"] {
+        for version in ["0.9.0", "0.9.1", "0.10.0", "1.0.0", env!("CARGO_PKG_VERSION"), "", "unknown"] {
             assert!(require_supported("replica 2", version).is_ok(), "{version}");
         }
     }

@@ -29,7 +29,7 @@ fn old_rules(version: RulesVersion, members: &[MemberView]) -> Option<StatusWarn
     } else {
         return None;
     };
-    let remedy = "run `ollin cluster upgrade --all`, after which you cannot go back to an earlier release";
+    let remedy = "run `ollin cluster upgrade --all`, after which you cannot go back to a release without the new version";
     Some(StatusWarning {
         code: WarningCode::OldRules,
         message: format!("version {version} of the rules is in force, so {effect}: {remedy}"),
@@ -68,15 +68,16 @@ mod tests {
 
     #[test]
     fn a_member_from_before_the_previous_release_is_named() {
-        assert!(old_member(&member(Some("0.7.0"))).unwrap().message.starts_with("replica 2 has release 0.7.0"));
-        assert_eq!([Some("0.8.0"), None].map(|version| old_member(&member(version))), [None, None]);
+        assert!(old_member(&member(Some("0.8.0"))).unwrap().message.starts_with("replica 2 has release 0.8.0"));
+        assert_eq!([Some("0.9.0"), None].map(|version| old_member(&member(version))), [None, None]);
     }
 
     #[test]
-    fn old_rules_are_named_if_they_limit_the_cluster_or_can_be_raised() {
-        let versions = [RulesVersion::LOGINS_AND_TIME, RulesVersion::ASSUMED, SupportedRules::RELEASED.newest()];
-        let warns_beside = |other| versions.map(|rules| old_rules(rules, &[member(Some("0.9.0")), member(other)]).is_some());
-        assert_eq!(warns_beside(Some("0.9.0")), [true, true, false]);
-        assert_eq!(warns_beside(None), [true, false, false]);
+    fn rules_before_those_of_the_previous_release_are_named_even_if_a_member_is_silent() {
+        let versions = [RulesVersion::ROLLUPS, RulesVersion::PROPOSAL_STOPS, SupportedRules::RELEASED.newest()];
+        for other in [Some("0.9.0"), None] {
+            let warns = versions.map(|rules| old_rules(rules, &[member(Some("0.9.0")), member(other)]).is_some());
+            assert_eq!(warns, [true, true, false], "beside {other:?}");
+        }
     }
 }

@@ -31,7 +31,7 @@ impl Provider<'_, '_> {
         Ok(())
     }
 
-    /// Upgrades one replica after the other to the current build, and then the rules.
+    /// Upgrades one replica after the other to the current build, and then the rules if it has newer ones.
     pub(super) async fn upgrade_replicas(&mut self) -> Result<()> {
         self.fixture.supervisor.upgrade().await?;
         self.operator.program = program("ollin")?;

@@ -305,7 +305,7 @@ warning_codes! {
     /// official nodes this is advice.
     PublisherBalance = "publisher_balance":
         Ready, CanSign, DoctorHasOwnCheck, AllowsRestart, Public, BothModes, ["OllinPublisherLow"];
-    /// The signing log's rules are not the newest, so some protections are off. Below version 6, the attesters, the rollups and the
+    /// The signing log's rules are not the newest, so some protections are off. Below version 8, the attesters, the rollups and the
     /// drained nodes cannot be changed either. [Raise the rules](upgrading.md#raise-the-rules).
     OldRules = "old_rules":
         Ready, CanSign, DoctorWarns, AllowsRestart, Public, BothModes, ["OllinWarning"];

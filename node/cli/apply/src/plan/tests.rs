@@ -55,9 +55,9 @@ fn a_release_that_is_too_old_is_refused_only_while_it_runs() {
             model.hosts.host_mut(&name).running_version = Some(version.to_owned());
             model.plan().err().map(|refusal| refusal.code)
         };
-        assert_eq!([code(&model, "0.7.0"), code(&model, "0.8.0")], [Some(RefusalCode::OldRelease), None]);
+        assert_eq!([code(&model, "0.8.0"), code(&model, "0.9.0")], [Some(RefusalCode::OldRelease), None]);
         model.hosts.host_mut(&name).is_running = false;
-        assert_eq!(code(&model, "0.7.0"), None);
+        assert_eq!(code(&model, "0.8.0"), None);
     }
 }
 
