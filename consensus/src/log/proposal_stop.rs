@@ -41,7 +41,6 @@ impl SigningLog {
     /// # Errors
     /// [`HoldError`]. Retrying is safe.
     pub async fn stop_proposals(&self, cause: ForeignAttestation, deadline: Instant) -> Result<(), HoldError> {
-        // Before rules version 7, the leader may run a release that cannot decode the request (R13).
         if !self.is_cause_for_stop(&cause) {
             return Ok(());
         }

@@ -8,9 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_consensus::{
-    Duty, ForeignAttestation, ForeignSignature, RollupLog, RulesVersion, SeenSignature, SetupPhase, SigningLog,
-};
+use ollin_consensus::{Duty, ForeignAttestation, ForeignSignature, RollupLog, SeenSignature, SetupPhase, SigningLog};
 use ollin_guard::CommandRejection;
 use ollin_l1::RollupBasics;
 use ollin_planted::{Fault, planted};
@@ -113,18 +111,12 @@ impl OtherSigners {
     /// Returns one warning for each stopped attester, and one for each rollup with other findings that are still recent at the Unix
     /// time `now`.
     pub fn warnings(&self, now: u64) -> Vec<StatusWarning> {
-        let upgrade = if self.log.rules() < RulesVersion::PROPOSAL_STOPS {
-            ". The upgrade of the rules is due, without which such a key still proposes: run `ollin cluster upgrade --all`"
-        } else {
-            ""
-        };
         let warning = |(rollup, findings): (&Address, &BTreeMap<Address, OtherSignerFinding>)| {
             let recent = || findings.values().filter(|finding| self.needs_warning(*rollup, finding, now));
             let ForeignSignature { duty, seen, .. } = recent().max_by_key(|finding| finding.expires_at)?.evidence;
             let message = format!(
                 "attester {} attested in slot {} of rollup {rollup} ({seen}) without this cluster's permission. This replica's log \
-                 names {}. Two signers of one key cost its stake: stop the other signer, or run `ollin attester \
-                 release`{upgrade}",
+                 names {}. Two signers of one key cost its stake: stop the other signer, or run `ollin attester release`",
                 duty.attester,
                 duty.slot,
                 counted(recent().count(), "such attester")

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
 use futures::future::join_all;
-use ollin_consensus::{ForeignAttestation, MemberKind, RulesVersion, ServiceLink, Sighting, SigningLog};
+use ollin_consensus::{ForeignAttestation, MemberKind, ServiceLink, Sighting, SigningLog};
 use ollin_l1::{L1, L1Error, LogCheck, RollupBasics};
 use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
@@ -111,11 +111,8 @@ impl ProposalStopper {
                 }
                 continue;
             }
-            // The findings wait for the upgrade of the rules.
-            if self.log.rules() >= RulesVersion::PROPOSAL_STOPS {
-                self.query_endpoints().await;
-                self.stop_agreed_keys().await;
-            }
+            self.query_endpoints().await;
+            self.stop_agreed_keys().await;
             tokio::time::sleep(ROUND_INTERVAL).await;
         }
     }
@@ -123,9 +120,7 @@ impl ProposalStopper {
     /// Drops the findings that have expired or that can no longer stop anything. Returns true if any remain.
     fn keep_open_findings(&self) -> bool {
         let now = ollin_clock::now().as_secs();
-        let awaits_upgrade = self.log.rules() < RulesVersion::PROPOSAL_STOPS;
-        let is_open =
-            |one: &OpenFinding| now < one.expires_at && (awaits_upgrade || self.log.is_cause_for_stop(&one.attestation));
+        let is_open = |one: &OpenFinding| now < one.expires_at && self.log.is_cause_for_stop(&one.attestation);
         self.findings.0.send_modify(|findings| findings.retain(|_, finding| is_open(finding)));
         !self.findings.0.borrow().is_empty()
     }
@@ -169,8 +164,7 @@ impl ProposalStopper {
 
     /// Asks the replicas that have never answered. One of them may be down by the time that its endpoints matter.
     async fn learn_endpoints(&mut self) {
-        let has_service = self.log.rules() >= RulesVersion::PROPOSAL_STOPS;
-        let unknown = self.link.replicas().into_iter().filter(|id| has_service && !self.responses.contains_key(id));
+        let unknown = self.link.replicas().into_iter().filter(|id| !self.responses.contains_key(id));
         let responses = join_all(unknown.map(|id| ask(&self.link, id))).await;
         self.responses.extend(responses.into_iter().flatten());
     }

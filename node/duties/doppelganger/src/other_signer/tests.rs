@@ -64,7 +64,7 @@ impl WatchedCluster {
         log.set_slot_horizon(Slot::new(100));
         let mut role = log.role();
         tokio::time::timeout_at(deadline().into(), role.wait_for(|role| role.active_term().is_some())).await.unwrap().unwrap();
-        while log.upgrade().await.unwrap().version < RulesVersion::ROLLUPS {}
+        while log.upgrade().await.unwrap().version < ollin_consensus::RulesVersion::ASSUMED {}
         log.drop_in().declare_family(Family::V5).await.unwrap();
         log.add_attesters(&[attester].into(), ollin_consensus::Usage::DropIn, Slot::new(floor), deadline()).await.unwrap();
         Self { recording, attester, log, _directory: directory }
@@ -147,8 +147,6 @@ async fn an_attestation_stops_the_proposals_once_both_endpoints_show_it_and_unti
 
     let steps = async {
         signers.findings.subscribe().wait_for(|findings| !findings.is_empty()).await.unwrap();
-        assert!(signers.warnings(0)[0].message.contains("The upgrade of the rules is due"));
-        while log.upgrade().await.unwrap().version < RulesVersion::PROPOSAL_STOPS {}
 
         // The second query about the checkpoint shows that a whole round has passed.
         second.subscribe().wait_for(|chain| chain.single_block_queries >= 2).await.unwrap();
