@@ -95,9 +95,7 @@ impl AdminClient {
         if let Some(version) = status.parse::<Value>("a cluster status")?["version"].as_str() {
             ollin_schema::release::require_supported("the replica", version)?;
         }
-        let mut status: ClusterStatus = status.parse("a cluster status")?;
-        status.correct_health_of_previous_release();
-        Ok(status)
+        status.parse("a cluster status")
     }
 
     /// Returns the status as plain JSON, which can be read even if it has values that only another release knows.

@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn late_reports_are_no_silence_at_a_slow_pace() {
         let mut status = status_with_silent(&[1, 3]);
-        status["leadership"]["timers"] = json!(TimersSection { pace: Some(6.0.into()), ..TimersSection::default() });
+        status["leadership"]["timers"] = json!(TimersSection { pace: 6.0.into(), ..TimersSection::default() });
         assert_eq!(verdict(status), "it runs, and replica 1 leads; its pace is 6");
     }
 

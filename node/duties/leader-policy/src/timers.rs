@@ -12,7 +12,7 @@ pub(crate) fn timers_section(log: &SigningLog, profile: &str) -> TimersSection {
     let slowness = leadership.slowness();
     let voters = leadership.members().into_iter().filter(|member| member.voter && member.id != log.replica());
     TimersSection {
-        pace: Some(PaceFactor::from(leadership.pace().factor())),
+        pace: PaceFactor::from(leadership.pace().factor()),
         profile: profile.to_owned(),
         heartbeat_ms: millis(timers.heartbeat),
         election_timeout_ms: millis(timers.election_timeout_min),

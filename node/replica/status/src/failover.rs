@@ -29,7 +29,7 @@ impl FailoverWarnings {
             (WarningCode::NoSuccessor, &mut self.no_successor, no_successor(status)),
             (WarningCode::NotReached, &mut self.not_reached, unreached),
         ];
-        let delay = status.leadership.timers.pace.map_or(REPORT_DELAY, |pace| pace.stretch(REPORT_DELAY));
+        let delay = status.leadership.timers.pace.stretch(REPORT_DELAY);
         let mut warnings = Vec::new();
         for (code, since, message) in problems {
             // A halted replica no longer follows the cluster, so what it knows of the other replicas is outdated.
@@ -163,7 +163,7 @@ pub(crate) mod tests {
     fn a_slow_replica_waits_longer_before_it_blames_the_firewall() {
         let (mut tracker, start) = (FailoverWarnings::default(), Instant::now());
         let mut slow = healthy();
-        slow.leadership.timers.pace = Some(4.0.into());
+        slow.leadership.timers.pace = 4.0.into();
         let counts = [0, 3, 4].map(|delays| tracker.poll(&slow, true, start + REPORT_DELAY * delays).len());
         assert_eq!(counts, [0, 0, 1]);
     }

@@ -35,7 +35,7 @@ impl StatusGauges {
             metric::describe(metric::REPLICA);
             set_health(&status, streak);
             set_lag(&status);
-            gauge!("ollin_pace").set(status.leadership.timers.pace.map_or(1.0, f64::from));
+            gauge!("ollin_pace").set(f64::from(status.leadership.timers.pace));
             set_slashing(&status);
             gauge!("ollin_attesters_with_wrong_coinbase").set(status.wrong_coinbases.len() as f64);
             status.official_nodes.iter().for_each(set_nodes);
@@ -131,7 +131,7 @@ mod tests {
         troubled.warnings.push(StatusWarning { code: WarningCode::Drained, message: String::new() });
         troubled.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 250_000_000_000_000_000 });
         (troubled.members[1].lag, troubled.members[2].reachable) = (Some(7), Some(false));
-        troubled.leadership.timers.pace = Some(2.5.into());
+        troubled.leadership.timers.pace = 2.5.into();
         let judged = |mut status: ClusterStatus| {
             status.signing.can_sign = true;
             ClusterStatus { health: ollin_schema::view::ClusterHealth::from_status(&status), ..status }

@@ -78,15 +78,6 @@ impl HealthVerdict {
 }
 
 impl ClusterStatus {
-    /// Corrects the verdict of release 0.8.0, which may serve `healthy` although it cannot sign. That release also denies that it can
-    /// sign if it merely cannot judge the nodes, as on a witness, and its verdict is then right.
-    pub fn correct_health_of_previous_release(&mut self) {
-        let is_unjudged = self.official_nodes.as_ref().is_some_and(|section| section.are_nodes_unjudged());
-        if self.health.verdict == HealthVerdict::Healthy && !self.signing.can_sign && !is_unjudged {
-            self.health = ClusterHealth::from_status(self);
-        }
-    }
-
     /// Sets the diagnosis, and the health that follows from it and from the other fields.
     pub fn set_diagnosis(&mut self, outages: Vec<Outage>) {
         self.health = ClusterHealth::with_outages(self, &outages);

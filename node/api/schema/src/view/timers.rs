@@ -14,8 +14,8 @@ const PERCENT: u32 = 100;
 /// A replica's pace, the delays that it follows, and Raft's timers at that pace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimersSection {
-    /// The current pace. Releases up to 0.8.0 have none.
-    pub pace: Option<PaceFactor>,
+    /// The current pace.
+    pub pace: PaceFactor,
     /// The value of `OLLIN_TIMER_PROFILE`.
     pub profile: String,
     /// The interval between the leader's heartbeats, in milliseconds.
@@ -33,26 +33,26 @@ pub struct TimersSection {
     pub quorum_round_trip_us: Option<u64>,
     /// The time by which the process has lately woken up late again and again, in microseconds.
     pub stall_us: Option<u64>,
-    /// An empty list, without which the commands of releases up to 0.8.0 cannot read the status.
+    /// An empty list, without which the commands of release 0.9.0 cannot read the status. This release does not require it.
+    #[serde(default)]
     pub misfits: Vec<String>,
 }
 
 impl TimersSection {
     /// Returns the time without a health report or an answer after which a member counts as unreachable, in milliseconds.
     pub fn member_timeout_ms(&self) -> u64 {
-        let percent = self.pace.map_or(PERCENT, |pace| pace.percent);
-        (MEMBER_TIMEOUT_MS * u64::from(percent) / u64::from(PERCENT)).min(MAX_MEMBER_TIMEOUT_MS)
+        (MEMBER_TIMEOUT_MS * u64::from(self.pace.percent) / u64::from(PERCENT)).min(MAX_MEMBER_TIMEOUT_MS)
     }
 
-    /// Returns the pace, unless the replica is quick or reports none.
+    /// Returns the pace, unless the replica is quick.
     pub fn slow_pace(&self) -> Option<PaceFactor> {
-        self.pace.filter(|pace| pace.percent > PERCENT)
+        (self.pace.percent > PERCENT).then_some(self.pace)
     }
 }
 
 /// The factor by which a replica stretches its timeouts. In JSON it is a number of at least 1, with up to two decimals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "f64", into = "f64")]
+#[serde(from = "Option<f64>", into = "f64")]
 pub struct PaceFactor {
     percent: u32,
 }
@@ -61,6 +61,19 @@ impl PaceFactor {
     /// Multiplies a timeout by this factor.
     pub fn stretch(self, timeout: Duration) -> Duration {
         timeout.saturating_mul(self.percent) / PERCENT
+    }
+}
+
+impl Default for PaceFactor {
+    fn default() -> Self {
+        Self { percent: PERCENT }
+    }
+}
+
+/// Release 0.9.0 sends `null` while its leader policy does not run, as during its start.
+impl From<Option<f64>> for PaceFactor {
+    fn from(factor: Option<f64>) -> Self {
+        factor.map(Self::from).unwrap_or_default()
     }
 }
 
@@ -90,16 +103,24 @@ mod tests {
     use super::*;
 
     fn at_pace(factor: f64) -> TimersSection {
-        TimersSection { pace: Some(factor.into()), ..TimersSection::default() }
+        TimersSection { pace: factor.into(), ..TimersSection::default() }
     }
 
     #[test]
-    fn the_section_of_release_0_8_0_is_read_and_its_required_fields_are_written() {
-        let released = json!({"profile": "", "heartbeat_ms": 0, "election_timeout_ms": 0, "lease_ms": 0, "misfits": []});
-        assert_eq!(TimersSection::deserialize(&released).unwrap(), TimersSection::default());
+    fn a_section_without_misfits_is_read() {
+        let section = json!({"pace": 2.5, "profile": "", "heartbeat_ms": 0, "election_timeout_ms": 0, "lease_ms": 0});
+        assert_eq!(TimersSection::deserialize(&section).unwrap(), at_pace(2.5));
+    }
+
+    #[test]
+    fn the_section_of_release_0_9_0_is_read_and_its_required_fields_are_written() {
+        let required = json!({"profile": "", "heartbeat_ms": 0, "election_timeout_ms": 0, "lease_ms": 0, "misfits": []});
+        let mut starting = required.clone();
+        starting["pace"] = json!(null);
+        assert_eq!(TimersSection::deserialize(&starting).unwrap(), at_pace(1.0));
         let written = json!(at_pace(2.504));
         assert_eq!(written["pace"], 2.5);
-        for (name, value) in released.as_object().unwrap() {
+        for (name, value) in required.as_object().unwrap() {
             assert_eq!(written[name], *value, "{name}");
         }
     }

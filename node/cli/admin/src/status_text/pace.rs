@@ -6,21 +6,16 @@ use super::Verbosity;
 use super::builder::StatusTextBuilder;
 use super::details::milliseconds;
 
-/// Appends the pace with the delays that it follows. The verbose form adds the timers, which are all that releases up to 0.8.0 report.
+/// Appends the pace with the delays that it follows. The verbose form adds the timers.
 pub(super) fn append(text: &mut StatusTextBuilder, timers: &TimersSection, verbosity: Verbosity) {
     let [round_trip, sync, stall] =
         [timers.quorum_round_trip_us, timers.sync_us, timers.stall_us].map(|micros| micros.map_or("-".to_owned(), milliseconds));
     let is_verbose = verbosity == Verbosity::Verbose;
-    match timers.pace {
-        Some(pace) if is_verbose || timers.slow_pace().is_some() => {
-            text.line(
-                "pace",
-                &format!("{pace}: round trip to a quorum {round_trip}, sync {sync}, wait for the processor {stall}"),
-            );
-        }
-        Some(pace) => text.line("pace", &pace.to_string()),
-        None if is_verbose => text.line("sync", &sync),
-        None => {}
+    let pace = timers.pace;
+    if is_verbose || timers.slow_pace().is_some() {
+        text.line("pace", &format!("{pace}: round trip to a quorum {round_trip}, sync {sync}, wait for the processor {stall}"));
+    } else {
+        text.line("pace", &pace.to_string());
     }
     if is_verbose {
         let TimersSection { heartbeat_ms, lease_ms, election_timeout_ms, .. } = timers;

@@ -87,10 +87,8 @@ fn status_text_shows_the_served_health_in_place_of_its_own() {
 #[test]
 fn the_short_status_shows_the_pace_and_the_delays_of_a_slow_replica() {
     let mut status = well();
-    assert!(!render(&status, Verbosity::Short, ColourMode::Plain).contains("pace"), "release 0.8.0 has none");
-    status.leadership.timers.pace = Some(1.0.into());
     assert!(render(&status, Verbosity::Short, ColourMode::Plain).contains("\npace            1\n"));
-    status.leadership.timers.pace = Some(4.5.into());
+    status.leadership.timers.pace = 4.5.into();
     status.leadership.timers.quorum_round_trip_us = Some(600_000);
     let text = render(&status, Verbosity::Short, ColourMode::Plain);
     assert!(text.contains("\npace            4.5: round trip to a quorum 600.0 ms, sync -,"), "{text}");

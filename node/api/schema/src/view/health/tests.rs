@@ -4,7 +4,7 @@ use ollin_protocol::units::ReplicaId;
 
 use super::*;
 use crate::view::sample::{judged, well, with_full_disk};
-use crate::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, OfficialNodesSection, ReplicaFitness, RoleName, SigningAbility};
+use crate::view::{DutyState, FitnessName, MEMBER_TIMEOUT_MS, ReplicaFitness, RoleName, SigningAbility};
 
 #[test]
 fn a_cluster_with_an_active_leader_and_all_members_reachable_is_healthy() {
@@ -55,7 +55,7 @@ fn a_follower_of_a_slow_cluster_is_healthy_with_reports_that_a_quick_one_would_c
     let late = |id| ReplicaFitness { class: None, reasons: Vec::new(), age_ms: Some(4_000), ..with_full_disk(id) };
     status.leadership.replicas = vec![late(1), late(3)];
     assert_eq!(ClusterHealth::from_status(&status).verdict, HealthVerdict::NoQuorum);
-    status.leadership.timers.pace = Some(8.0.into());
+    status.leadership.timers.pace = 8.0.into();
     assert_eq!(ClusterHealth::from_status(&status).verdict, HealthVerdict::Healthy);
 }
 
@@ -171,16 +171,6 @@ fn a_cluster_that_cannot_sign_is_degraded_for_every_reader_and_gives_the_cause_o
     };
     assert_eq!(reasons_with(WarningCode::Dns).len(), 2, "another warning does not hide the cause");
     assert_eq!(reasons_with(WarningCode::Frozen), ["frozen: "]);
-}
-
-#[test]
-fn the_previous_release_is_not_healthy_if_it_cannot_sign_unless_it_merely_cannot_judge_the_nodes() {
-    let unjudged = OfficialNodesSection { attesters: well().attesters, ..Default::default() };
-    for (official_nodes, verdict) in [(None, HealthVerdict::Degraded), (Some(unjudged), HealthVerdict::Healthy)] {
-        let mut status = ClusterStatus { official_nodes, ..unable_to_sign("") };
-        status.correct_health_of_previous_release();
-        assert_eq!(status.health.verdict, verdict);
-    }
 }
 
 #[test]
