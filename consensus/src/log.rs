@@ -349,6 +349,11 @@ impl SigningLog {
         (ServiceLink { service, shared: shared.clone(), client: client.clone() }, shared.services.open(service))
     }
 
+    /// Checks whether this replica has halted. Its services still get requests then.
+    pub fn is_halted(&self) -> bool {
+        self.inner.shared.halt.is_halted()
+    }
+
     /// Returns the cluster's id as 32 hexadecimal digits.
     pub fn cluster_id(&self) -> &str {
         &self.inner.cluster.cluster_id

@@ -17,7 +17,7 @@ use crate::member::{Member, MemberKind};
 pub struct Service {
     /// The service's number, which is never reused for another service. `docs/dev/ARCHITECTURE.md` lists the numbers in use.
     pub number: u8,
-    /// The version of the service's message format. A release that raises it must still read the previous version, or replicas
+    /// The version of the service's message format. A release must read each version that the previous release sends, or replicas
     /// cannot be upgraded one at a time.
     pub version: u8,
     /// The members that may send requests to this service.

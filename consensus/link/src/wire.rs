@@ -100,6 +100,10 @@ pub enum WireError {
     /// The connection broke or the response was unusable. The request may still have arrived.
     #[error("gave no usable answer: {reason}")]
     Broken { reason: String },
+    /// The member has received an envelope, but no service has answered it. The service is not running, is closed to the sender,
+    /// has a full queue, or has dropped the request.
+    #[error("does not serve that now")]
+    NotServed,
 }
 
 /// A future that serves incoming requests until it is stopped.

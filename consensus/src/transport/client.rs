@@ -168,6 +168,7 @@ impl TransportClient {
                 unreachable(address, reason)
             }
             WireError::Broken { reason } => TransportCallError::Broken { callee, reason },
+            WireError::NotServed => TransportCallError::Broken { callee, reason: error.to_string() },
         })?;
         let broken = |reason: String| TransportCallError::Broken { callee, reason };
         let frame = ReplicaFrame::<FrameResponse>::decode(&answer.body).map_err(|error| broken(error.to_string()))?;
@@ -282,6 +283,7 @@ pub(crate) async fn request_certificate_report(
     let answer = timeout(wait, wire.carry(outgoing)).await.map_err(late)?.map_err(|error| match error {
         WireError::Unreachable { reason } | WireError::PortClosed { reason } => CertificateReportError::Silent { reason },
         WireError::Broken { reason } => CertificateReportError::Unreadable { reason },
+        WireError::NotServed => CertificateReportError::Unreadable { reason: error.to_string() },
     })?;
     checksummed::decode(&answer).map_err(|error| CertificateReportError::Unreadable { reason: error.to_string() })
 }

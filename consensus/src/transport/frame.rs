@@ -82,9 +82,10 @@ pub(crate) enum FrameRequest {
     },
     /// The receiver should hand leadership over to the sender. This is allowed only while the cluster is being created.
     Yield,
-    /// The sender reports its fitness, and the receiver responds with its own report.
+    /// The sender reports its fitness, and the receiver responds with its own report. Only release 0.9.0 sends this.
     Report(InlineMessage),
-    /// The sender forwards an operator's request that concerns leadership, which the receiver's leader policy handles.
+    /// The sender forwards an operator's request that concerns leadership, which the receiver's leader policy handles. Only
+    /// release 0.9.0 sends this.
     Ask(InlineMessage),
     /// The sender is about to create the cluster and has checked that no replica has a log. The receiver should record its
     /// initial Raft id in its store.
@@ -107,7 +108,8 @@ pub(crate) enum FrameRequest {
     Evidence(SeenSignature),
     /// The receiver should raise the rules version, if it is the leader.
     Upgrade,
-    /// The receiver should execute a draft that the sender is about to claim (safety rule R17). This binds no duty.
+    /// The receiver should execute a draft that the sender is about to claim (safety rule R17). This binds no duty. Only release
+    /// 0.9.0 sends this.
     Draft(InlineMessage),
     /// The sender dials back to check which process listens at the receiver's address, after receiving a frame. The receiver
     /// responds at once without dialling back itself. Otherwise two replicas that have not verified each other would loop

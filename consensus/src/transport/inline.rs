@@ -1,6 +1,6 @@
-//! Embeds version 1 of three services (fitness reports, operator requests and drafts) inside frames.
+//! Serves release 0.9.0, which sends version 1 of three services (fitness reports, operator requests and drafts) inside frames.
 //!
-//! The signing log does not interpret these bytes. All other services, and later versions of these three, are sent in envelopes.
+//! This release only answers such frames, and sends all its own requests in envelopes. The signing log does not interpret the bytes.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ pub(super) const ASKS: u8 = 3;
 pub(super) const DRAFTS: u8 = 4;
 const VERSION: u8 = 1;
 
-/// A fitness report, operator request or draft that is embedded directly in a frame, as version 1 of those services requires. It
+/// A fitness report, operator request or draft that is embedded directly in a frame, as release 0.9.0 sends it. It
 /// has neither a version byte nor a length prefix, and extends to the end of the frame.
 #[derive(Debug)]
 pub(crate) struct InlineMessage(Vec<u8>);
@@ -66,7 +66,7 @@ mod tests {
     use crate::primitives::checksummed::{from_bytes, to_bytes};
 
     #[test]
-    fn inline_messages_keep_the_wire_encoding_of_the_first_release() {
+    fn inline_messages_keep_the_bytes_of_the_previous_release() {
         let inline = || InlineMessage::of(&[VERSION, 0, 200]).unwrap();
         let asked = [FrameRequest::Report, FrameRequest::Ask, FrameRequest::Draft].map(|request| to_bytes(&request(inline())));
         assert_eq!(asked, [[7, 0, 200], [8, 0, 200], [16, 0, 200]]);

@@ -7,9 +7,7 @@ use bytes::Bytes;
 use ollin_link::{Lane, MemberKind, Service, ServiceEnvelope, WireError};
 use ollin_protocol::units::ReplicaId;
 
-use super::client::{TransportCallError, TransportClient};
-use super::frame::{FrameRefusal, FrameRequest, FrameResponse};
-use super::inline::{ASKS, DRAFTS, InlineMessage, REPORTS};
+use super::client::TransportClient;
 use super::peers::TransportState;
 use crate::pace::Pace;
 use crate::runtime::timeout;
@@ -33,12 +31,9 @@ pub enum LinkError {
     /// The message did not reach the service.
     #[error("{reason}")]
     Unreachable { reason: String },
-    /// The other replica is starting, stopping or halted.
+    /// The service is not running on the other replica, which may be starting or stopping, or it has refused the message.
     #[error("it does not serve that now")]
     NotServing,
-    /// This replica is a witness, and the service is for full members.
-    #[error("a witness may not ask for that")]
-    NotPermitted,
     /// No valid response arrived, but the other replica may have processed the message.
     #[error("{reason}")]
     Unknown { reason: String },
@@ -67,23 +62,8 @@ impl ServiceLink {
     /// # Errors
     /// [`LinkError`], at the latest after `wait`.
     pub async fn ask(&self, replica: ReplicaId, message: &[u8], wait: Duration) -> Result<Bytes, LinkError> {
-        let extended = self.pace().extend(wait);
-        let Some(request) = self.in_frame(message) else {
-            return self
-                .ask_on(Some(Lane::Link), replica, message, wait)
-                .await
-                .unwrap_or_else(|| Err(LinkError::Unknown { reason: format!("none within {} ms", extended.as_millis()) }));
-        };
-        let id = self
-            .shared
-            .id(replica)
-            .ok_or_else(|| LinkError::Unreachable { reason: "no member has this replica id".to_owned() })?;
-        match (self.service.number, self.client.call(id, Lane::Heartbeat, request, extended).await?) {
-            (REPORTS, FrameResponse::Report(answer))
-            | (ASKS, FrameResponse::Answer(answer))
-            | (DRAFTS, FrameResponse::Ready(answer)) => Ok(answer.message()),
-            _ => Err(LinkError::Unknown { reason: "an answer of another kind".to_owned() }),
-        }
+        let timed_out = || LinkError::Unknown { reason: format!("none within {} ms", self.pace().extend(wait).as_millis()) };
+        self.ask_on(Some(Lane::Link), replica, message, wait).await.ok_or_else(timed_out)?
     }
 
     /// Sends `message` on the connection of `lane`, or without one on a connection that is opened for it alone. Returns `None` if
@@ -100,16 +80,6 @@ impl ServiceLink {
         let wait = self.pace().extend(wait);
         Some(timeout(wait, self.client.send_envelope(replica, lane, envelope.encode())).await.ok()?.map_err(LinkError::from))
     }
-
-    fn in_frame(&self, message: &[u8]) -> Option<FrameRequest> {
-        let request = match self.service.number {
-            REPORTS => FrameRequest::Report,
-            ASKS => FrameRequest::Ask,
-            DRAFTS => FrameRequest::Draft,
-            _ => return None,
-        };
-        InlineMessage::of(message).map(request)
-    }
 }
 
 impl From<WireError> for LinkError {
@@ -117,21 +87,7 @@ impl From<WireError> for LinkError {
         match error {
             WireError::Unreachable { reason } | WireError::PortClosed { reason } => Self::Unreachable { reason },
             WireError::Broken { reason } => Self::Unknown { reason },
-        }
-    }
-}
-
-impl From<TransportCallError> for LinkError {
-    fn from(error: TransportCallError) -> Self {
-        match error {
-            TransportCallError::Refused { refused: FrameRefusal::NotServing { .. } | FrameRefusal::Halted { .. }, .. } => {
-                Self::NotServing
-            }
-            TransportCallError::Refused { refused: FrameRefusal::NotPermitted { .. }, .. } => Self::NotPermitted,
-            TransportCallError::Refused { .. } | TransportCallError::Unreachable { .. } => {
-                Self::Unreachable { reason: error.to_string() }
-            }
-            TransportCallError::Timeout { .. } | TransportCallError::Broken { .. } => Self::Unknown { reason: error.to_string() },
+            WireError::NotServed => Self::NotServing,
         }
     }
 }

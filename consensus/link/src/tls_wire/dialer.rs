@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
+use hyper::StatusCode;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use ollin_protocol::units::ReplicaId;
@@ -93,6 +94,9 @@ impl Dialer {
         let uri = format!("https://{}{path}", server_name(name));
         let request = hyper::Request::post(uri).body(Full::new(frame)).map_err(|error| broken(error.to_string()))?;
         let response = send.send_request(request).await.map_err(|error| broken(error.to_string()))?;
+        if route == WireRoute::Envelope && response.status() == StatusCode::BAD_REQUEST {
+            return Err(WireError::NotServed);
+        }
         if !response.status().is_success() {
             return Err(broken(format!("status {}", response.status())));
         }

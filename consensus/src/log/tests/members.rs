@@ -7,8 +7,10 @@ use ollin_link::{Lane, MAX_ENVELOPE_BYTES, Service};
 
 use super::cluster::new_attestations;
 use super::*;
+use crate::LinkError;
 use crate::log_error::MemberError;
 use crate::membership::{MemberKind, MemberRefusal, MemberRequest};
+use crate::primitives::checksummed;
 use crate::primitives::incarnation::RaftId;
 use crate::transport::admission::CertificateReport;
 use crate::transport::{FrameRefusal, FrameRequest, TransportCallError};
@@ -320,6 +322,34 @@ async fn a_link_service_for_full_members_refuses_witnesses_and_oversized_request
     assert_eq!(ask(&witness, b"body").await, None);
     assert!(!link.replicas().contains(&name(4)));
     drop((witness, leader, full, link));
+    cluster.kill_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_services_2_to_4_are_asked_in_envelopes_and_still_answer_the_frames_of_release_0_9_0() {
+    let mut cluster = Cluster::created().await;
+    let leader = cluster.leader().await;
+    let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();
+    // Each service's number, and the first byte of its request and its response inside a frame.
+    for (number, request, response) in [(2, 7, 7), (3, 8, 8), (4, 16, 15)] {
+        let service = Service { number, version: 1, audience: ollin_link::Audience::FullMembers, queue: 1 };
+        let (link, _) = follower.link(service);
+        assert_matches!(link.ask(leader.replica(), &[1, 200], WAIT_TIMEOUT).await, Err(LinkError::NotServing));
+        let (_, mut questions) = leader.link(service);
+        tokio::spawn(async move {
+            while let Some(question) = questions.recv().await {
+                let is_from_frame = question.bytes == [1, 0, 200][..];
+                // A frame could not carry a response of version 2.
+                drop(question.reply.send(if is_from_frame { question.bytes } else { vec![2].into() }));
+            }
+        });
+        assert_eq!(link.ask(leader.replica(), &[1, 200], WAIT_TIMEOUT).await.unwrap(), [2][..]);
+
+        let inline = checksummed::from_bytes(&[request, 0, 200]).unwrap();
+        let answer = follower.inner.client.call(RaftId::new(leader.replica().get()), Lane::Heartbeat, inline, WAIT_TIMEOUT).await;
+        assert_eq!(checksummed::to_bytes(&answer.unwrap()), [response, 0, 200]);
+    }
+    drop((leader, follower));
     cluster.kill_all().await;
 }
 

@@ -68,7 +68,7 @@ pub struct HealthReport {
     /// The rules versions that the replica's binary supports. Nothing reads the field, but it is part of the message.
     pub rules: SupportedRules,
     /// The number of the replica's p2p peers, or `None` if p2p is off. It is not serialized with the other fields, but is sent
-    /// after them in version 2 of the report message.
+    /// after them.
     #[serde(skip)]
     pub peers: Option<u16>,
     /// The milliseconds by which the replica's clock is ahead of the receiver's. The receiver measures it, so it is not sent. It

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use ollin_consensus::{LinkError, ServiceLink, SigningLog};
-use ollin_link::ServiceRequest;
+use ollin_link::{Lane, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::RefusalCode;
 use ollin_schema::view::LeadershipSection;
@@ -20,6 +20,7 @@ const REMOTE_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct LeaderPolicyHandle {
     pub(crate) log: SigningLog,
     pub(crate) link: ServiceLink,
+    pub(crate) is_witness: bool,
     pub(crate) requests: mpsc::Sender<PolicyMessage>,
     pub(crate) view: watch::Receiver<LeadershipSection>,
     /// The timeout for another replica's response.
@@ -65,7 +66,9 @@ impl LeaderPolicyHandle {
     /// drain to finish.
     pub(crate) async fn serve(&self, mut questions: mpsc::Receiver<ServiceRequest>) {
         let serve_one = |ServiceRequest { bytes, reply, .. }| async move {
-            if let Some(ask) = REQUEST_SERVICE.decode(&bytes) {
+            if !self.log.is_halted()
+                && let Some(ask) = REQUEST_SERVICE.decode(&bytes)
+            {
                 drop(reply.send(REQUEST_SERVICE.encode(&self.send_local(ask).await)));
             }
         };
@@ -73,27 +76,38 @@ impl LeaderPolicyHandle {
     }
 
     async fn send_remote(&self, to: ReplicaId, ask: LeaderChangeRequest) -> LeaderChangeResponse {
+        let own = self.log.replica();
+        // The other replica would refuse a witness too, but without a reason.
+        if self.is_witness {
+            let message =
+                format!("replica {own} is a witness, which cannot forward commands: ask at a full replica's admin port");
+            return refuse(RefusalCode::Witness, message);
+        }
+        if self.log.is_halted() {
+            return refuse(
+                RefusalCode::Unreachable,
+                format!("replica {own} is halted, so it cannot forward commands: ask another one"),
+            );
+        }
         let unknown = |reason: &str| {
             let advice = "it may have been done. See `ollin status`, then ask again";
             refuse(RefusalCode::Unknown, format!("replica {to} was asked and has not answered ({reason}): {advice}"))
         };
         let timeout = self.timeout.max(self.log.pace().stretch(REMOTE_TIMEOUT));
-        match self.link.ask(to, &REQUEST_SERVICE.encode(&ask), timeout).await {
+        // Large messages of other services must not delay an operator's request.
+        let Some(outcome) = self.link.ask_on(Some(Lane::Heartbeat), to, &REQUEST_SERVICE.encode(&ask), timeout).await else {
+            return unknown("the request has timed out");
+        };
+        match outcome {
             Ok(answer) => REQUEST_SERVICE.decode(&answer).unwrap_or_else(|| unknown("its response cannot be decoded")),
             Err(LinkError::Unknown { reason }) => unknown(&reason),
             Err(LinkError::Unreachable { reason }) => {
                 refuse(RefusalCode::Unreachable, format!("replica {to} does not answer: {reason}"))
             }
-            Err(LinkError::NotServing) => {
-                refuse(RefusalCode::Unreachable, format!("replica {to} takes no commands now: it is starting or stopping"))
-            }
-            Err(LinkError::NotPermitted) => {
-                let own = self.log.replica();
-                refuse(
-                    RefusalCode::Witness,
-                    format!("replica {own} is a witness, which cannot forward commands: ask at a full replica's admin port"),
-                )
-            }
+            Err(LinkError::NotServing) => refuse(
+                RefusalCode::Unreachable,
+                format!("replica {to} takes no commands now: it is starting, stopping or halted"),
+            ),
         }
     }
 

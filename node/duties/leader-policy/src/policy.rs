@@ -89,7 +89,14 @@ impl LeaderPolicy {
         let (send, orders) = mpsc::channel(16);
         let (view, seen) = watch::channel(LeadershipSection::default());
         let wait = parts.safe_point_timeout + Duration::from_secs(10);
-        let handle = LeaderPolicyHandle { log: parts.log.clone(), link, requests: send, view: seen, timeout: wait };
+        let handle = LeaderPolicyHandle {
+            log: parts.log.clone(),
+            link,
+            is_witness: parts.is_witness,
+            requests: send,
+            view: seen,
+            timeout: wait,
+        };
         let schedule = parts.chain.as_ref().map(|chain| chain.rollup.schedule());
         let slot = schedule.map_or(WITNESS_SLOT, |schedule| Duration::from_secs(schedule.slot_duration));
         let l1_slot = schedule.map(|schedule| Duration::from_secs(schedule.ethereum_slot_duration));

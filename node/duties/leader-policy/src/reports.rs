@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::{join, join_all};
 use ollin_consensus::{LogFitness, MemberKind, MemberView, ServiceLink, SigningLog, runtime};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_link::{Audience, Lane, Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
@@ -17,11 +17,10 @@ use crate::fitness::{Assessment, ClusterBaseline, FitnessClass, HealthReport, Ne
 use crate::network_reports::NetworkReports;
 use crate::timers::millis;
 
-/// The service that exchanges health reports. Both request and response are a [`HealthReport`].
-pub(crate) const REPORT_SERVICE: Service = Service { number: 2, version: 1, audience: Audience::Members, queue: 32 };
-/// Version 2 of the service that exchanges health reports, which adds the sender's number of p2p peers. Only a replica with p2p
-/// sends this version, and the response uses the request's version.
-const REPORT_SERVICE_WITH_PEERS: Service = Service { version: 2, ..REPORT_SERVICE };
+/// The service that exchanges health reports. Both request and response are a [`HealthReport`] and the number of p2p peers.
+const REPORT_SERVICE: Service = Service { number: 2, version: 2, audience: Audience::Members, queue: 32 };
+/// Version 1 of that service, which lacks the number of peers. Release 0.9.0 sends it if p2p is off, and needs the response in it.
+const REPORT_SERVICE_WITHOUT_PEERS: Service = Service { version: 1, ..REPORT_SERVICE };
 
 /// The interval between a replica's requests. A response carries a report too, so two arrive from each member in this time.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -153,8 +152,8 @@ impl HealthReports {
         slow.filter(|id| !self.log.is_quorum(&network.members_near(*id))).collect()
     }
 
-    /// Checks whether other members respond to this replica while none of their own requests arrives. Members of every release
-    /// send a request at least every two seconds, so this means that they cannot connect to this replica.
+    /// Checks whether other members respond to this replica while none of their own requests arrives. Each member
+    /// sends a request at least every two seconds, so this means that they cannot connect to this replica.
     pub fn is_unreached(&self) -> bool {
         !self.members_without_requests().is_empty()
             && !self.known.lock().last_requests.values().any(|at| self.network.is_recent(at))
@@ -168,35 +167,34 @@ impl HealthReports {
     }
 
     async fn exchange_with(&self, link: &ServiceLink, to: ReplicaId) {
-        let own = self.own();
-        let question = encode(&own, own.peers.is_some());
-        match link.ask(to, &question, REPORT_TIMEOUT).await {
-            // A version 1 response has no peer count. Keep the count from that replica's own requests.
-            Ok(answer) => self.store_report(to, &answer, self.peers_of(to)),
-            Err(error) => tracing::debug!(%to, %error, "no response to our health report"),
+        // The others must notice that a halted replica takes no part, so it neither sends nor answers reports.
+        if self.log.is_halted() {
+            return;
+        }
+        // Large messages of other services must not delay a report, because a member without reports counts as gone.
+        match link.ask_on(Some(Lane::Heartbeat), to, &encode(&self.own()), REPORT_TIMEOUT).await {
+            Some(Ok(answer)) => self.store_report(to, &answer),
+            Some(Err(error)) => tracing::debug!(%to, %error, "no response to our health report"),
+            None => tracing::debug!(%to, "no timely response to our health report"),
         }
     }
 
     async fn serve(&self, mut questions: mpsc::Receiver<ServiceRequest>) {
         while let Some(ServiceRequest { from, bytes, reply }) = questions.recv().await {
+            if self.log.is_halted() {
+                continue;
+            }
             self.known.lock().last_requests.insert(from, runtime::now());
             // Ignore reports from a member that we cannot connect to. It could not be handed leadership, however healthy it is.
             if self.log.leadership().members().iter().any(|member| member.id == from && member.is_responsive()) {
-                self.store_report(from, &bytes, None);
+                self.store_report(from, &bytes);
             }
-            drop(reply.send(encode(&self.own(), bytes.first() == Some(&REPORT_SERVICE_WITH_PEERS.version))));
+            drop(reply.send(encode_response(&self.own(), &bytes)));
         }
     }
 
-    fn peers_of(&self, replica: ReplicaId) -> Option<u16> {
-        self.known.lock().others.get(&replica).and_then(|(report, _)| report.peers)
-    }
-
-    /// Decodes and stores another replica's health report. A version 1 report has no count of p2p peers, so `untold_peers` is
-    /// stored in its place.
-    fn store_report(&self, from: ReplicaId, bytes: &[u8], untold_peers: Option<u16>) {
-        let read = REPORT_SERVICE_WITH_PEERS.decode(bytes).or_else(|| Some((REPORT_SERVICE.decode(bytes)?, untold_peers)));
-        let Some(mut report) = read.map(|(report, peers)| HealthReport { peers, ..report }) else {
+    fn store_report(&self, from: ReplicaId, bytes: &[u8]) {
+        let Some(mut report) = decode(bytes) else {
             return tracing::debug!(%from, "cannot decode a health report");
         };
         report.hand_overs_ms.truncate(HealthReport::MAX_HAND_OVERS);
@@ -218,8 +216,53 @@ impl HealthReports {
     }
 }
 
-fn encode(report: &HealthReport, with_peers: bool) -> Bytes {
+pub(crate) fn encode(report: &HealthReport) -> Bytes {
+    REPORT_SERVICE.encode(&(as_sent(report), report.peers))
+}
+
+/// Encodes `report` in the version of the `request` that it answers.
+fn encode_response(report: &HealthReport, request: &[u8]) -> Bytes {
+    if request.first() == Some(&REPORT_SERVICE_WITHOUT_PEERS.version) {
+        return REPORT_SERVICE_WITHOUT_PEERS.encode(&as_sent(report));
+    }
+    encode(report)
+}
+
+pub(crate) fn decode(bytes: &[u8]) -> Option<HealthReport> {
+    let with_peers = REPORT_SERVICE.decode(bytes).map(|(report, peers)| HealthReport { peers, ..report });
+    with_peers.or_else(|| REPORT_SERVICE_WITHOUT_PEERS.decode(bytes))
+}
+
+fn as_sent(report: &HealthReport) -> HealthReport {
     // A replica that has missed the network report would otherwise hand leadership back to this one.
-    let report = &HealthReport { can_grant: report.can_grant && report.network_problem.is_none(), ..report.clone() };
-    if with_peers { REPORT_SERVICE_WITH_PEERS.encode(&(report, report.peers)) } else { REPORT_SERVICE.encode(report) }
+    HealthReport { can_grant: report.can_grant && report.network_problem.is_none(), ..report.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // The bytes of release 0.9.0. The fields end with the oldest and the newest supported version of the rules, 1 and 8.
+    const WITHOUT_PEERS: &[u8] = &[1, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 8];
+    const WITH_P2P_OFF: &[u8] = &[2, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 8, 0];
+    const WITH_SEVEN_PEERS: &[u8] = &[2, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 8, 1, 7];
+
+    fn report(peers: Option<u16>) -> HealthReport {
+        HealthReport { can_grant: true, l1_head: Some(5), hand_overs_ms: vec![9], peers, ..HealthReport::default() }
+    }
+
+    #[test]
+    fn a_report_is_sent_in_version_2_with_and_without_p2p() {
+        for (peers, bytes) in [(None, WITH_P2P_OFF), (Some(7), WITH_SEVEN_PEERS)] {
+            assert_eq!(encode(&report(peers)), bytes);
+            assert_eq!(decode(bytes), Some(report(peers)));
+        }
+    }
+
+    #[test]
+    fn version_1_of_the_previous_release_is_read_and_answered_in_that_version() {
+        assert_eq!(decode(WITHOUT_PEERS), Some(report(None)));
+        assert_eq!(encode_response(&report(Some(7)), WITHOUT_PEERS), WITHOUT_PEERS);
+        assert_eq!(encode_response(&report(Some(7)), WITH_P2P_OFF), WITH_SEVEN_PEERS);
+    }
 }
