@@ -25,11 +25,11 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-/// Version 1 of the service by which the leader sends drafts to followers. Every Ollin release understands it. The request is the
-/// proposer's address and a single-block checkpoint, and the response is a `Result<DraftResult, NotReady>`.
+/// Version 1 of the service by which the leader sends drafts to followers. Every response has this version, and is a
+/// `Result<DraftResult, NotReady>`. Only release 0.9.0 sends a request in it, which is the proposer's address and a single-block
+/// checkpoint.
 pub(crate) const DRAFT_SERVICE: Service = Service { number: 4, version: 1, audience: Audience::FullMembers, queue: 4 };
-/// Version 2 of the service by which the leader sends drafts to followers. It carries any [`Draft`] that is not a single-block
-/// checkpoint, and the leader sends one for each block. The response is a `Result<DraftResult, NotReady>`.
+/// Version 2 of that service, whose request is a [`Draft`]. The leader sends one for each block.
 const BLOCK_DRAFT_SERVICE: Service = Service { version: 2, ..DRAFT_SERVICE };
 
 /// The number of recent slots for which the leader remembers whether another replica rehearsed all of the slot's drafts.
@@ -101,10 +101,7 @@ impl Draft {
     }
 
     fn encode(&self) -> Bytes {
-        match (&self.claims.blocks[..], &self.claims.checkpoint) {
-            ([only], Some(checkpoint)) if *only == checkpoint.last_block => DRAFT_SERVICE.encode(&(self.proposer, checkpoint)),
-            _ => BLOCK_DRAFT_SERVICE.encode(self),
-        }
+        BLOCK_DRAFT_SERVICE.encode(self)
     }
 }
 

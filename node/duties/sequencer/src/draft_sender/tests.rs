@@ -175,9 +175,12 @@ async fn a_slot_stays_unprotected_once_followers_fail_to_execute_one_of_its_bloc
 }
 
 #[test]
-fn a_single_block_draft_keeps_the_encoding_of_earlier_releases() {
+fn a_single_block_draft_is_sent_in_version_2_and_also_read_as_release_0_9_0_sends_it() {
     let (draft, _) = drafted(9);
-    assert_eq!(DRAFT_SERVICE.decode(&draft.encode()), draft.claims.checkpoint.map(|checkpoint| (PROPOSER, checkpoint)));
+    assert_eq!(BLOCK_DRAFT_SERVICE.decode(&draft.encode()), Some(draft.clone()));
+    assert_eq!(Draft::decode(&draft.encode()), Some(draft.clone()));
+    let of_previous_release = DRAFT_SERVICE.encode(&(PROPOSER, draft.claims.checkpoint.as_ref().unwrap()));
+    assert_eq!(Draft::decode(&of_previous_release), Some(draft));
 }
 
 mod fuzz {
