@@ -29,6 +29,7 @@ use crate::recovery::{DurableState, MemberBootHistories, MemberBootHistory, Reco
 use crate::state::all_rollups::tests::LATER;
 use crate::state::drop_in::tests::{duty, hold, root, word};
 use crate::state::holder::{DropInRefusal, HoldRefusal};
+use crate::state::proposal_stop::ForeignAttestation;
 use crate::state::relayed::{RelayReceipt, RelayedRequest, RollupRequest};
 use crate::state::rollup_state::RollupKey;
 use crate::state::votes::VotePolicyRefusal;
@@ -318,11 +319,21 @@ fn command_rejections() -> Vec<CommandRejection> {
     ]
 }
 
+fn variants_of_release_0_9_0() -> (FrameRequest, FrameResponse) {
+    let evidence = ForeignSignature { duty: duty(9), root: root(1), seen: Sighting::Gossip };
+    let stop = RelayedRequest::StopProposals(ForeignAttestation { rollup: Address::repeat_byte(2), evidence });
+    let refusal = Some(HoldRefusal::ProposalsStopped { attester: ATTESTER });
+    (FrameRequest::Relay(stop), FrameResponse::Receipt(RelayReceipt { applied: position(), refusal }))
+}
+
 #[test]
 fn frames_keep_the_bytes_of_the_previous_release() {
     let mut samples = vec![("a whole frame".to_owned(), frame(FrameRequest::Hello).encode().to_vec())];
     samples.extend(requests().iter().map(|request| (format!("{request:?}"), checksummed::to_bytes(request))));
     samples.extend(responses().iter().map(|response| (format!("{response:?}"), checksummed::to_bytes(response))));
+    let (request, response) = variants_of_release_0_9_0();
+    samples.push((format!("{request:?}"), checksummed::to_bytes(&request)));
+    samples.push((format!("{response:?}"), checksummed::to_bytes(&response)));
     let recorded = Vec::from_iter(include_str!("samples.txt").lines());
     assert_eq!(samples.len(), recorded.len());
     for ((sample, bytes), recorded) in samples.iter().zip(recorded) {
