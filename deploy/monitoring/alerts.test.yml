@@ -27,7 +27,7 @@ tests:
           - exp_labels: {severity: warning, job: ollin, instance: one}
             exp_annotations: {summary: one does not respond., runbook: docs/trouble.md#a-replica-is-down}
 
-  - name: each cluster is judged by itself, also if all of its replicas are down or of an earlier release
+  - name: each cluster is judged by itself, also if all of its replicas are down
     interval: 15s
     input_series:
       - {series: 'up{job="ollin", cluster="lone", instance="a"}', values: 1x8}
@@ -35,8 +35,6 @@ tests:
       - {series: 'up{job="ollin", cluster="dead", instance="b"}', values: 0x8}
       - {series: 'up{job="ollin", cluster="well", instance="c"}', values: 1x8}
       - {series: 'ollin_quorum{job="ollin", cluster="well", instance="c"}', values: 1x8}
-      - {series: 'up{job="ollin", cluster="earlier", instance="d"}', values: 1x8}
-      - {series: 'ollin_role_active{job="ollin", cluster="earlier", instance="d"}', values: 1x8}
     alert_rule_test:
       - alertname: OllinNoQuorum
         eval_time: 1m

@@ -6,9 +6,9 @@
 groups:
   - name: ollin
     rules:
-      # A failover ends long before this alert fires. `ollin_role_active` covers replicas of releases without `ollin_quorum`.
+      # A failover ends long before this alert fires.
       - alert: OllinNoQuorum
-        expr: count by (cluster) (up{job="ollin"}) unless on (cluster) (ollin_quorum == 1 or ollin_role_active == 1)
+        expr: count by (cluster) (up{job="ollin"}) unless on (cluster) ollin_quorum == 1
         for: 30s
         labels: {severity: critical}
         annotations:
