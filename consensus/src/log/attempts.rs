@@ -26,7 +26,7 @@ impl SigningLog {
     pub async fn record_attempt(&self, request: AttemptRequest, deadline: Instant) -> Result<AttemptGrant, AttemptError> {
         let started = runtime::now();
         let unknown = || LogError::unknown(started);
-        // A member of an earlier release would halt at a content that it cannot decode (R13).
+        // No entry may have a content that the rules in force do not know (R13).
         request.check_rules(self.rules()).map_err(SendRefusal::Ledger)?;
         let number = self.inner.writer.submit(submission::attempt(request), deadline).await?.map_err(SendRefusal::Ledger)?;
         let state = self.inner.state.read();

@@ -32,7 +32,7 @@ type Reply<T> = oneshot::Sender<Result<T, CommandRefused>>;
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum ForwardedCommand {
-    /// This changes nothing. Without it, the refusal of an older leader could not be told from a lost response.
+    /// This changes nothing. Without it, a leader that has never got the command could not be told from a lost response.
     Probe,
     Duties(DutiesRequest),
     DrainNode(NodeDrainRequest),
@@ -114,7 +114,7 @@ impl Forwarder {
             return Err(not_sent("this command names too many attesters to be forwarded"));
         }
         if self.link.ask(leader, &encode(&ForwardedCommand::Probe), PROBE_TIMEOUT).await.is_err() {
-            return Err(not_sent("it is busy, cannot be reached, or runs a release that takes no forwarded commands"));
+            return Err(not_sent("it is busy or cannot be reached"));
         }
         let response = self.link.ask(leader, &message, LEADER_TIMEOUT).await.ok().and_then(|bytes| decode(&bytes));
         let LeaderResponse::<T> { result, applied } = response.ok_or_else(|| {

@@ -12,7 +12,7 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-/// The request is empty, and the response is a [`SigningOpinion`]. Releases up to 0.8.0 give none.
+/// The request is empty, and the response is a [`SigningOpinion`].
 const OPINION_SERVICE: Service = Service { number: 23, version: 1, audience: Audience::Members, queue: 16 };
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The further wait of a replica that is sure of its own opinion. It needs the others' only for their lost keys.

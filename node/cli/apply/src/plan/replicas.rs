@@ -168,7 +168,7 @@ impl<'a> Planner<'a> {
             Some(_) | None => VoterState::Unknown,
         };
         let voters = cluster.members.iter().filter(|(_, member)| member.is_voter);
-        // The replicas' own lists are complete, whereas a status names only a few differences, and none up to release 0.5.0.
+        // The replicas' own lists are complete, whereas a status names only a few differences.
         let attesters = replicas[&id].loaded_keys.difference(&cluster.released).map(|address| {
             let holders = replicas.iter().filter(|(_, replica)| replica.loaded_keys.contains(address));
             NeededKey { role: KeyRole::Attester, address: *address, held_by: holders.map(|(holder, _)| *holder).collect() }

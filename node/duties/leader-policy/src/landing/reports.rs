@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use super::judge::LandingHistory;
 
-/// The service between replicas. Both request and response are a [`LandingReport`]. Releases up to 0.8.0 give none.
+/// The service between replicas. Both request and response are a [`LandingReport`].
 pub(super) const LANDING_SERVICE: Service = Service { number: 25, version: 1, audience: Audience::FullMembers, queue: 16 };
 /// The interval at which an unchanged report is sent again, for a replica that has missed it.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(10);

@@ -23,7 +23,7 @@ struct Cluster {
     members: BTreeMap<u64, (MemberHealth, FitnessClass)>,
     leader: u64,
     slot: Slot,
-    /// False if the replicas do not learn who has given way, as beside an earlier release.
+    /// False if the replicas do not learn who has given way, because the reports are lost.
     has_reports: bool,
 }
 

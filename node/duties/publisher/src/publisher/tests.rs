@@ -356,7 +356,7 @@ async fn a_plain_transaction_in_the_pool_is_cancelled_once_all_members_know_how(
 
     let applied = *log.applied().borrow();
     bound.step(rich).await.unwrap();
-    assert_eq!((kinds(), *log.applied().borrow()), (vec![bundle], applied), "the previous release could not decode the entry");
+    assert_eq!((kinds(), *log.applied().borrow()), (vec![bundle], applied), "older rules do not know the entry");
     assert_eq!(bound.failures()[0], Some(LandingFailureKind::Refused), "another replica's pool may be free");
 
     while !log.upgrade().await.unwrap().already {}
