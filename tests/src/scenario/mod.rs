@@ -103,7 +103,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The length of a run: the short form or the full form of each scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunLength {
-    /// The short form, which the suites run.
+    /// The short form, which the gate and the pool run.
     Push,
     /// The long form, which has more rounds and also enforces the timing goals.
     Full,
