@@ -94,6 +94,11 @@ impl Machine {
         Child::start(self.shell(command)?)
     }
 
+    /// Installs the Debian package that has this path on the machine.
+    pub async fn install(&self, package: &str) -> Result<()> {
+        self.run(&format!("dpkg --install {package}")).await.map(drop)
+    }
+
     /// Returns the id of a service's process, which changes with each restart.
     pub async fn process_of(&self, service: &str) -> Result<u32> {
         let id = self.run(&format!("systemctl show --value --property MainPID {service}")).await?.parse()?;

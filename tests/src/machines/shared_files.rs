@@ -41,6 +41,14 @@ impl SharedFiles {
         self.add_program("install-official-node", &script("install-official-node"))
     }
 
+    /// Returns a program without its symbol names, as the real package has it. The names are half of a test build, which the hosts
+    /// copy and hash many times.
+    pub(super) fn strip(&self, program: &Path) -> Result<Vec<u8>> {
+        let file = tempfile::NamedTempFile::new_in(&self.directory)?;
+        run(Command::new("strip").arg("-o").arg(file.path()).arg(program))?;
+        Ok(fs::read(file.path())?)
+    }
+
     /// Makes a Debian package whose `ollin` has these contents, and returns its path on the machines.
     pub fn package(&self, name: &str, ollin: impl AsRef<[u8]>) -> Result<String> {
         let file = tempfile::NamedTempFile::new_in(&self.directory)?;

@@ -68,21 +68,26 @@ impl OperatorSite {
         if start == CaseStart::ForOfficialNodes {
             shared.add_official_node()?;
         }
-        let package = shared.package("ollin", fs::read(start.program()?)?)?;
-        let desk = Machine::start("desk.test", &mut network, &shared, directory).await?;
-        desk.run(&format!("dpkg --install {package}")).await?;
-        let folder = ClusterFolder::create(desk.into(), "cluster").await?;
+        let package = shared.package("ollin", shared.strip(&start.program()?)?)?;
+        let desk = Rc::new(Machine::start("desk.test", &mut network, &shared, directory).await?);
+        let mut hosts = Vec::new();
+        for name in ["one.test", "two.test", "three.test"] {
+            hosts.push(Rc::new(Machine::start(name, &mut network, &shared, directory).await?));
+        }
+        let folder = ClusterFolder::create(desk, "cluster").await?;
 
-        let postgres = PostgresServer::start()?;
+        let installations = try_join_all(hosts.iter().chain([&folder.desk]).map(|machine| machine.install(&package)));
         let options = Options { listen: Ipv4Addr::UNSPECIFIED.into(), seed: Some(seed), ..Options::new(start.rollup()) };
-        let chain = TestChain::start_with(options, directory).await?;
+        // The start of PostgreSQL blocks the thread, so it comes after the others have started their processes.
+        let postgres = async { PostgresServer::start() };
+        let (_, chain, postgres) = tokio::try_join!(biased; installations, TestChain::start_with(options, directory), postgres)?;
         chain.register_cluster(directory);
         let _database_proxy = open_to_machines(&postgres)?;
         let database = NodeAccess { hosts: vec![HARNESS], ..NodeAccess::create_database(&postgres, "aztec")? };
         SignerClient::new(database.clone(), Family::V5, chain.rollup)?.query(&statement::schema(Family::V5), &[]).await?;
 
-        let mut site = Self {
-            hosts: Vec::new(),
+        Ok(Self {
+            hosts,
             nodes: Vec::new(),
             folder,
             attester: attester(0),
@@ -93,18 +98,13 @@ impl OperatorSite {
             postgres,
             database,
             _database_proxy,
-        };
-        for name in ["one.test", "two.test", "three.test"] {
-            let host = site.start_machine(name).await?;
-            site.hosts.push(host);
-        }
-        Ok(site)
+        })
     }
 
     /// Starts a further machine, and installs Ollin's package on it.
     pub async fn start_machine(&mut self, name: &'static str) -> Result<Rc<Machine>> {
         let machine = Machine::start(name, &mut self.network, &self.shared, &self.chain.directory).await?;
-        machine.run(&format!("dpkg --install {}", self.package)).await?;
+        machine.install(&self.package).await?;
         Ok(machine.into())
     }
 

@@ -25,7 +25,7 @@ pub(super) async fn upgrade_and_downgrade(site: &mut OperatorSite) -> Result<()>
 
     site.folder.set("release", &earlier_package)?;
     site.while_signing(site.folder.apply("")).await?.ensure_success()?;
-    site.folder.desk.run(&format!("dpkg --install {earlier_package}")).await?;
+    site.folder.desk.install(&earlier_package).await?;
     release::ensure_everywhere(site).await?;
     site.folder.set("settings.LOG_LEVEL", "warn")?;
     site.while_signing(site.folder.apply("")).await?.ensure_success()?;
@@ -43,9 +43,9 @@ pub(super) async fn finish_what_was_begun(site: &mut OperatorSite) -> Result<()>
         site.restart_in_turn().await?;
         site.folder.run_with_code("ollin cluster migrate-back --dry-run", 0).await?;
 
-        site.folder.desk.run(&format!("dpkg --install {earlier_package}")).await?;
+        site.folder.desk.install(&earlier_package).await?;
         stop_after_the_release(site).await?;
-        site.folder.desk.run(&format!("dpkg --install {}", site.package)).await?;
+        site.folder.desk.install(&site.package).await?;
         ensure_stage(site, "released").await?;
         site.folder.run_with_code(MIGRATE_BACK, WORK_REMAINS).await?;
         site.restart_in_turn().await?;
@@ -120,6 +120,6 @@ async fn move_as_release_6(site: &OperatorSite) -> Result<()> {
 
 /// Installs this release on the operator's machine, and makes it the site's package.
 async fn upgrade_desk(site: &mut OperatorSite) -> Result<()> {
-    site.package = site.shared.package("current", std::fs::read(program("ollin")?)?)?;
-    site.folder.desk.run(&format!("dpkg --install {}", site.package)).await.map(drop)
+    site.package = site.shared.package("current", site.shared.strip(&program("ollin")?)?)?;
+    site.folder.desk.install(&site.package).await
 }

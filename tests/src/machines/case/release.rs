@@ -36,10 +36,10 @@ pub(super) async fn failing(site: &OperatorSite) -> Result<()> {
 
 /// Names a package whose program has one more byte, and applies once.
 pub(super) async fn upgrade(site: &mut OperatorSite) -> Result<()> {
-    let mut next = std::fs::read(program("ollin")?)?;
+    let mut next = site.shared.strip(&program("ollin")?)?;
     next.push(0);
     site.package = site.shared.package("next", next)?;
-    site.folder.desk.run(&format!("dpkg --install {}", site.package)).await?;
+    site.folder.desk.install(&site.package).await?;
     roll_out(site).await
 }
 
