@@ -1,7 +1,8 @@
-//! Makes a test of each case on an operator's machines, and two of the cases that begin after the move.
+//! Makes a test of each case on an operator's machines, and of each chain of cases.
 
 use anyhow::{Context, Result, ensure};
-use ollin_tests::machines::case::{self, CASES, CaseStart, MachineCase};
+use ollin_tests::catalogue;
+use ollin_tests::machines::case::{self, CASES, CHAINS, CaseStart, MachineCase};
 use ollin_tests::program::cache_directory;
 use tokio::process::Command;
 
@@ -9,18 +10,39 @@ use crate::{SEED_VARIABLE, TestStart, with_terms_on_failure};
 
 /// The variable that names the test's directory for the process in the new namespaces.
 const DIRECTORY_VARIABLE: &str = "OLLIN_TEST_MACHINES";
-/// The cases after the move that `machines::all-changes` leaves to `machines::further-changes`, because CI has other tests of the
-/// same features: `foreign-certificate` and `bad-companion`, and `outdated-copy`.
-const FURTHER_CHANGES: [&str; 2] = ["wrong-replica-hosts", "restored-backup"];
 
+/// Returns a test for each case and for each chain.
+///
+/// # Panics
+/// When a chain is invalid, or when no suite would run a case.
 pub(crate) fn all(seed: u64) -> impl Iterator<Item = (String, TestStart)> {
-    let after_the_move = CASES.iter().filter(|case| case.start == CaseStart::Moved);
-    let (further, most): (Vec<_>, Vec<_>) = after_the_move.partition(|case| FURTHER_CHANGES.contains(&case.name));
-    let series = [("all-changes", most), ("further-changes", further)];
-    CASES.iter().map(|case| (case.name, vec![case])).chain(series).map(move |(name, cases)| {
+    assert_each_case_is_in_a_suite();
+    let chains = CHAINS.iter().map(|(name, cases)| (*name, cases_of_chain(cases)));
+    CASES.iter().map(|case| (case.name, vec![case])).chain(chains).map(move |(name, cases)| {
         let start: TestStart = Box::new(move || Box::pin(run(name, cases, seed)));
         (format!("machines::{name}"), start)
     })
+}
+
+fn cases_of_chain(names: &[&str]) -> Vec<&'static MachineCase> {
+    let cases = Vec::from_iter(names.iter().filter_map(|name| CASES.iter().find(|case| case.name == *name)));
+    assert_eq!(cases.len(), names.len(), "one of {names:?} is no case");
+    for [earlier, later] in cases.array_windows() {
+        assert!(later.can_follow(earlier), "the case {} cannot begin where {} ends", later.name, earlier.name);
+    }
+    cases
+}
+
+/// Checks that a suite runs each case exactly once, either by itself or in a chain.
+fn assert_each_case_is_in_a_suite() {
+    // The caller reports a catalogue that cannot be read.
+    let Ok(entries) = catalogue::entries() else { return };
+    let is_soak = |name: &str| entries.iter().any(|entry| entry.name.starts_with(&format!("machines::{name}::soak::")));
+    for MachineCase { name, .. } in CASES {
+        let chains = CHAINS.iter().filter(|(_, cases)| cases.contains(name)).map(|(chain, _)| chain);
+        let tests = Vec::from_iter(chains.chain([name]).filter(|test| !is_soak(test)));
+        assert_eq!(tests.len(), 1, "the suites run machines::{name} in {tests:?}: correct CHAINS or the catalogue");
+    }
 }
 
 async fn run(name: &str, cases: Vec<&MachineCase>, seed: u64) -> Result<()> {

@@ -1,7 +1,7 @@
 //! The tests on an operator's machines.
 //!
-//! A move takes most of a minute, so the cases that begin after it also run one after another on one site. Each of them must
-//! therefore end with the folder applied and all nodes signing, which is checked.
+//! A move takes most of a minute, so the cases that begin after it run in [`CHAINS`], one after another on one site. Where it can, a
+//! chain begins with a case that tests the move itself. A new site takes only seconds, so a case that needs one runs by itself.
 
 mod access;
 mod companion;
@@ -35,6 +35,7 @@ use anyhow::{Context, Result, ensure};
 use futures::future::LocalBoxFuture;
 use ollin_dev_l1::RollupProfile;
 
+use self::CaseEnd::{Anywhere, Working};
 use self::CaseStart::{ForNativeMode, ForOfficialNodes, Moved, OnPostgres, OnPostgresWithPreviousRelease, WithoutNodes};
 use super::site::OperatorSite;
 use crate::judge::Verdict;
@@ -43,40 +44,52 @@ use crate::program::{previous_program, program};
 /// All cases. Each also has a line in `tests/system/catalogue.txt`.
 #[rustfmt::skip]
 pub const CASES: &[MachineCase] = &[
-    MachineCase { name: "move", start: OnPostgres, body: |site| Box::pin(round_trip::there_and_back(site)) },
-    MachineCase { name: "provider-keystores", start: OnPostgres, body: |site| Box::pin(setup::provider_keystores(site)) },
-    MachineCase { name: "previous-release", start: OnPostgresWithPreviousRelease, body: |site| Box::pin(previous_release::upgrade_and_downgrade(site)) },
-    MachineCase { name: "previous-begun", start: OnPostgresWithPreviousRelease, body: |site| Box::pin(previous_release::finish_what_was_begun(site)) },
-    MachineCase { name: "stopped-upgrade", start: OnPostgresWithPreviousRelease, body: |site| Box::pin(previous_release::upgrade_while_stopped(site)) },
-    MachineCase { name: "recorded-folders", start: OnPostgres, body: |site| Box::pin(recorded_folders::plan_the_upgrade(site)) },
-    MachineCase { name: "single-node", start: WithoutNodes, body: |site| Box::pin(single_node::there_and_back(site)) },
-    MachineCase { name: "old-keys", start: WithoutNodes, body: |site| Box::pin(old_keys::aside_and_back(site)) },
-    MachineCase { name: "interruptions", start: OnPostgres, body: |site| Box::pin(interruption::at_each_step(site)) },
-    MachineCase { name: "abandoned-move", start: OnPostgres, body: |site| Box::pin(interruption::abandoned_move(site)) },
-    MachineCase { name: "resumed-move", start: OnPostgres, body: |site| Box::pin(interruption::resumed_move(site)) },
-    MachineCase { name: "remote-signer", start: WithoutNodes, body: |site| Box::pin(remote_signer::leave(site)) },
-    MachineCase { name: "troubled-way-back", start: OnPostgres, body: |site| Box::pin(troubled_way_back::through_faults(site)) },
-    MachineCase { name: "way-back-by-hand", start: OnPostgres, body: |site| Box::pin(troubled_way_back::by_hand(site)) },
-    MachineCase { name: "two-rollups", start: OnPostgres, body: |site| Box::pin(two_rollups::go_back(site)) },
-    MachineCase { name: "outages", start: OnPostgres, body: |site| Box::pin(outage::follow_the_messages(site)) },
-    MachineCase { name: "routine", start: OnPostgres, body: |site| Box::pin(routine::all_tasks(site)) },
-    MachineCase { name: "native", start: ForNativeMode, body: |site| Box::pin(native::first_cluster(site)) },
-    MachineCase { name: "official-nodes", start: ForOfficialNodes, body: |site| Box::pin(official::round_trip(site)) },
-    MachineCase { name: "rollback", start: Moved, body: |site| Box::pin(restart::rollback(site)) },
-    MachineCase { name: "slow-host", start: Moved, body: |site| Box::pin(restart::slow_host(site)) },
-    MachineCase { name: "foreign-certificate", start: Moved, body: |site| Box::pin(access::foreign_certificate(site)) },
-    MachineCase { name: "wrong-replica-hosts", start: Moved, body: |site| Box::pin(access::wrong_replica_hosts(site)) },
-    MachineCase { name: "bad-companion", start: Moved, body: |site| Box::pin(companion::bad_settings(site)) },
-    MachineCase { name: "quiet-companion", start: Moved, body: |site| Box::pin(companion::quiet_log(site)) },
-    MachineCase { name: "refused-release", start: Moved, body: |site| Box::pin(release::refused(site)) },
-    MachineCase { name: "failing-release", start: Moved, body: |site| Box::pin(release::failing(site)) },
-    MachineCase { name: "new-release", start: Moved, body: |site| Box::pin(release::upgrade(site)) },
-    MachineCase { name: "changed-coinbase", start: Moved, body: |site| Box::pin(question::changed_coinbase(site)) },
-    MachineCase { name: "unlisted-node", start: Moved, body: |site| Box::pin(question::unlisted_node(site)) },
-    MachineCase { name: "deleted-keys", start: Moved, body: |site| Box::pin(fetch::deleted_keys(site)) },
-    MachineCase { name: "outdated-copy", start: Moved, body: |site| Box::pin(fetch::outdated_copy(site)) },
-    MachineCase { name: "restored-backup", start: Moved, body: |site| Box::pin(fetch::restored_backup(site)) },
-    MachineCase { name: "recovery", start: Moved, body: |site| Box::pin(recovery::two_lost_replicas(site)) },
+    MachineCase { name: "move", start: OnPostgres, end: Anywhere, body: |site| Box::pin(round_trip::there_and_back(site)) },
+    MachineCase { name: "provider-keystores", start: OnPostgres, end: Working, body: |site| Box::pin(setup::provider_keystores(site)) },
+    MachineCase { name: "previous-release", start: OnPostgresWithPreviousRelease, end: Working, body: |site| Box::pin(previous_release::upgrade_and_downgrade(site)) },
+    MachineCase { name: "previous-begun", start: OnPostgresWithPreviousRelease, end: Anywhere, body: |site| Box::pin(previous_release::finish_what_was_begun(site)) },
+    MachineCase { name: "stopped-upgrade", start: OnPostgresWithPreviousRelease, end: Working, body: |site| Box::pin(previous_release::upgrade_while_stopped(site)) },
+    MachineCase { name: "recorded-folders", start: OnPostgres, end: Anywhere, body: |site| Box::pin(recorded_folders::plan_the_upgrade(site)) },
+    MachineCase { name: "single-node", start: WithoutNodes, end: Anywhere, body: |site| Box::pin(single_node::there_and_back(site)) },
+    MachineCase { name: "old-keys", start: WithoutNodes, end: Anywhere, body: |site| Box::pin(old_keys::aside_and_back(site)) },
+    MachineCase { name: "interruptions", start: OnPostgres, end: Working, body: |site| Box::pin(interruption::at_each_step(site)) },
+    MachineCase { name: "abandoned-move", start: OnPostgres, end: Anywhere, body: |site| Box::pin(interruption::abandoned_move(site)) },
+    MachineCase { name: "resumed-move", start: OnPostgres, end: Working, body: |site| Box::pin(interruption::resumed_move(site)) },
+    MachineCase { name: "remote-signer", start: WithoutNodes, end: Working, body: |site| Box::pin(remote_signer::leave(site)) },
+    MachineCase { name: "troubled-way-back", start: Moved, end: Anywhere, body: |site| Box::pin(troubled_way_back::through_faults(site)) },
+    MachineCase { name: "way-back-by-hand", start: Moved, end: Working, body: |site| Box::pin(troubled_way_back::by_hand(site)) },
+    MachineCase { name: "two-rollups", start: Moved, end: Anywhere, body: |site| Box::pin(two_rollups::go_back(site)) },
+    MachineCase { name: "outages", start: Moved, end: Working, body: |site| Box::pin(outage::follow_the_messages(site)) },
+    MachineCase { name: "routine", start: Moved, end: Working, body: |site| Box::pin(routine::all_tasks(site)) },
+    MachineCase { name: "native", start: ForNativeMode, end: Anywhere, body: |site| Box::pin(native::first_cluster(site)) },
+    MachineCase { name: "official-nodes", start: ForOfficialNodes, end: Anywhere, body: |site| Box::pin(official::round_trip(site)) },
+    MachineCase { name: "rollback", start: Moved, end: Working, body: |site| Box::pin(restart::rollback(site)) },
+    MachineCase { name: "slow-host", start: Moved, end: Working, body: |site| Box::pin(restart::slow_host(site)) },
+    MachineCase { name: "foreign-certificate", start: Moved, end: Working, body: |site| Box::pin(access::foreign_certificate(site)) },
+    MachineCase { name: "wrong-replica-hosts", start: Moved, end: Working, body: |site| Box::pin(access::wrong_replica_hosts(site)) },
+    MachineCase { name: "bad-companion", start: Moved, end: Working, body: |site| Box::pin(companion::bad_settings(site)) },
+    MachineCase { name: "quiet-companion", start: Moved, end: Working, body: |site| Box::pin(companion::quiet_log(site)) },
+    MachineCase { name: "refused-release", start: Moved, end: Working, body: |site| Box::pin(release::refused(site)) },
+    MachineCase { name: "failing-release", start: Moved, end: Working, body: |site| Box::pin(release::failing(site)) },
+    MachineCase { name: "new-release", start: Moved, end: Working, body: |site| Box::pin(release::upgrade(site)) },
+    MachineCase { name: "changed-coinbase", start: Moved, end: Working, body: |site| Box::pin(question::changed_coinbase(site)) },
+    MachineCase { name: "unlisted-node", start: Moved, end: Working, body: |site| Box::pin(question::unlisted_node(site)) },
+    MachineCase { name: "deleted-keys", start: Moved, end: Working, body: |site| Box::pin(fetch::deleted_keys(site)) },
+    MachineCase { name: "outdated-copy", start: Moved, end: Working, body: |site| Box::pin(fetch::outdated_copy(site)) },
+    MachineCase { name: "restored-backup", start: Moved, end: Working, body: |site| Box::pin(fetch::restored_backup(site)) },
+    MachineCase { name: "recovery", start: Moved, end: Working, body: |site| Box::pin(recovery::two_lost_replicas(site)) },
+];
+
+/// The chains, each with its name and its cases. Each also has a line in the catalogue, where its cases have the suite `soak`.
+#[rustfmt::skip]
+pub const CHAINS: &[(&str, &[&str])] = &[
+    ("all-changes", &[
+        "resumed-move", "rollback", "slow-host", "foreign-certificate", "bad-companion", "quiet-companion", "refused-release",
+        "failing-release", "new-release", "changed-coinbase", "unlisted-node", "deleted-keys", "outdated-copy", "recovery",
+    ]),
+    ("all-outages", &["provider-keystores", "outages"]),
+    ("all-interruptions", &["interruptions", "wrong-replica-hosts", "restored-backup", "troubled-way-back"]),
+    ("routine-and-back", &["routine", "way-back-by-hand", "two-rollups"]),
 ];
 
 /// A test on an operator's machines.
@@ -84,6 +97,7 @@ pub const CASES: &[MachineCase] = &[
 pub struct MachineCase {
     pub name: &'static str,
     pub start: CaseStart,
+    end: CaseEnd,
     body: fn(&mut OperatorSite) -> LocalBoxFuture<'_, Result<()>>,
 }
 
@@ -104,9 +118,19 @@ pub enum CaseStart {
     Moved,
 }
 
-/// Runs cases with the same start on one site, whose files are in `directory`. The oracles then check all that the nodes have signed.
+/// The state of the site when a case has passed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CaseEnd {
+    /// The folder is applied and all nodes sign through Ollin, which is checked. A case that begins after the move can follow.
+    Working,
+    /// No case can follow.
+    Anywhere,
+}
+
+/// Runs cases one after another on one site, whose files are in `directory`. The oracles then check all that the nodes have signed.
 pub async fn run(cases: &[&MachineCase], seed: u64, directory: &Path) -> Result<()> {
     let start = cases.first().context("no case is selected")?.start;
+    let started = Instant::now();
     let mut site = OperatorSite::start(start, seed, directory).await.context("the machines did not start")?;
     for index in 0..start.node_count() {
         site.add_old_node(site.hosts[index].clone()).await?;
@@ -114,6 +138,7 @@ pub async fn run(cases: &[&MachineCase], seed: u64, directory: &Path) -> Result<
     if start == Moved {
         site.move_to_ollin().await.context("the move before the first case")?;
     }
+    println!("the site is ready ({} s)\n", started.elapsed().as_secs());
     for case in cases {
         let started = Instant::now();
         case.run(&mut site).await.with_context(|| format!("machines::{}", case.name))?;
@@ -126,9 +151,14 @@ pub async fn run(cases: &[&MachineCase], seed: u64, directory: &Path) -> Result<
 }
 
 impl MachineCase {
+    /// Checks whether this case can begin in the state in which `earlier` ends.
+    pub fn can_follow(&self, earlier: &Self) -> bool {
+        earlier.end == Working && self.start == Moved
+    }
+
     async fn run(&self, site: &mut OperatorSite) -> Result<()> {
         (self.body)(site).await?;
-        if self.start == Moved {
+        if self.end == Working {
             site.ensure_working().await?;
         }
         Ok(())

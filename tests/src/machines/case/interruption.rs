@@ -99,7 +99,7 @@ async fn move_to_second_cluster(site: &mut OperatorSite) -> Result<()> {
         ensure!(site.is_table_locked().await?, "the old folder has unlocked the table");
         ensure!([site.replica_processes().await?, site.companion_processes().await?] == processes, "a service was restarted");
         ensure!(site.restart_nodes().await? == keystores, "the old folder has changed a node's keystore");
-        site.ensure_working().await
+        Ok(())
     })
     .await
 }
@@ -136,8 +136,7 @@ pub(super) async fn resumed_move(site: &OperatorSite) -> Result<()> {
         site.restart_in_turn().await?;
         site.hosts[2].power_on().await?;
         site.wait_for_replicas().await?;
-        site.folder.apply("").await?;
-        site.ensure_working().await
+        site.folder.apply("").await.map(drop)
     })
     .await
 }

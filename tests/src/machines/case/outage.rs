@@ -49,7 +49,6 @@ enum Fault {
 }
 
 pub(super) async fn follow_the_messages(site: &OperatorSite) -> Result<()> {
-    site.move_to_ollin().await?;
     for (faults, cause) in OUTAGES {
         println!("\nThe second and the third host get {faults:?}.");
         site.wait_for_replicas().await?;
@@ -69,8 +68,7 @@ pub(super) async fn follow_the_messages(site: &OperatorSite) -> Result<()> {
         host.run("find /var/lib/ollin -mindepth 1 -delete").await?;
     }
     site.folder.run_agreeing("ollin cluster apply").await?;
-    site.wait_for_replicas().await?;
-    site.ensure_working().await
+    site.wait_for_replicas().await
 }
 
 async fn inflict(site: &OperatorSite, host: &Machine, fault: Fault) -> Result<()> {

@@ -29,8 +29,7 @@ pub(super) async fn upgrade_and_downgrade(site: &mut OperatorSite) -> Result<()>
     release::ensure_everywhere(site).await?;
     site.folder.set("settings.LOG_LEVEL", "warn")?;
     site.while_signing(site.folder.apply("")).await?.ensure_success()?;
-    site.restart_nodes().await?;
-    site.ensure_working().await
+    site.restart_nodes().await.map(drop)
 }
 
 /// Lets the previous release begin the move and later the way back, and finishes each with this one. The hosts are not upgraded.
@@ -100,8 +99,7 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
     site.folder.set("release", &earlier_package)?;
     let code = site.folder.try_run("ollin cluster apply --yes --json").await?.json["error"]["code"].take();
     ensure!(code == "rules" || code == "old_release", "under the newest rules, going back ends with the code {code}");
-    site.folder.set("release", &site.package)?;
-    site.ensure_working().await
+    site.folder.set("release", &site.package)
 }
 
 /// Follows the set-up of 0.6.0, which takes all nodes' keystores from one folder, and leaves the nodes' units to the operator.

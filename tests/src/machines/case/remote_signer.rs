@@ -73,6 +73,5 @@ pub(super) async fn leave(site: &mut OperatorSite) -> Result<()> {
 
     ensure!(loaded.publishers() == [publisher.address].into(), "the node has another publisher");
     site.nodes[0].machine.run(&format!("! grep -R -q {url} /etc/ollin-node")).await.context("the node still names the signer")?;
-    site.wait_for_signatures(&encrypted).await?;
-    site.ensure_working().await
+    site.wait_for_signatures(&encrypted).await
 }

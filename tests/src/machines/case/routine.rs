@@ -9,7 +9,6 @@ use crate::wait::until_ok;
 const APPLY: &str = "ollin cluster apply --yes";
 
 pub(super) async fn all_tasks(site: &mut OperatorSite) -> Result<()> {
-    site.move_to_ollin().await?;
     site.while_signing(replace_access_keys(site)).await?;
     site.while_signing(renew_certificates(site)).await?;
     site.while_signing(read_a_failover(site)).await?;
@@ -34,10 +33,9 @@ pub(super) async fn all_tasks(site: &mut OperatorSite) -> Result<()> {
 
         site.hosts[2].run("systemctl stop ollin").await?;
         site.folder.is_refused("ollin cluster remove 2", "quorum_lost").await?;
-        site.folder.apply("").await?.ensure_success()
+        site.folder.apply("").await?.ensure_success().map(drop)
     })
-    .await?;
-    site.ensure_working().await
+    .await
 }
 
 /// Delivers a new admin key and a new metrics key, in a run that is killed after the first restart and a second one.

@@ -50,6 +50,5 @@ pub(super) async fn provider_keystores(site: &OperatorSite) -> Result<()> {
 
     // The encrypted key file comes back with the keystores, or the folder would differ from the hosts after this case.
     site.folder.run("rm -r keys/*").await?;
-    site.folder.apply("--fetch-keys").await?;
-    site.ensure_working().await
+    site.folder.apply("--fetch-keys").await.map(drop)
 }

@@ -22,8 +22,9 @@ const FAIL_COMMITS: [&str; 4] = [
 
 /// Takes three nodes back, of which one was added after the move. Each step meets a fault, and a printed command leads on.
 pub(super) async fn through_faults(site: &mut OperatorSite) -> Result<()> {
-    site.move_to_ollin().await?;
-    add_third_node(site).await?;
+    if site.nodes.len() < 3 {
+        add_third_node(site).await?;
+    }
     let backup = site.postgres.copy()?;
     is_refused_after_late_edits(site).await.context("with edits during the question")?;
     is_refused_without_l1(site).await.context("without L1")?;
@@ -115,7 +116,6 @@ async fn repair_and_recover(site: &OperatorSite) -> Result<()> {
 
 /// Goes back by hand while two replicas are stopped, retires them when they return, and later moves again with a new coinbase.
 pub(super) async fn by_hand(site: &mut OperatorSite) -> Result<()> {
-    site.move_to_ollin().await?;
     site.while_competing(async {
         site.wait_for_block(site.chain.clock.slot_now()).await?;
         leave_by_hand(site).await?;
@@ -141,7 +141,7 @@ pub(super) async fn by_hand(site: &mut OperatorSite) -> Result<()> {
     site.folder.run_with_code(MIGRATE, WORK_REMAINS).await?;
     site.restart_nodes().await?;
     ensure!(site.coinbase().await? == coinbase, "the second move has changed the coinbase");
-    site.ensure_working().await
+    Ok(())
 }
 
 /// Follows "Without a quorum" in `docs/go-back.md`, but leaves the replicas their keys.

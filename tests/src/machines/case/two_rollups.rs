@@ -12,7 +12,6 @@ use crate::wait::until_ok;
 
 /// Lets the second node sign on a younger rollup, whose slots have much lower numbers. No single minimum slot would suit both.
 pub(super) async fn go_back(site: &mut OperatorSite) -> Result<()> {
-    site.move_to_ollin().await?;
     let first = site.chain.first_rollup();
     let second = site.chain.deploy_rollup(NextRollup::default()).await?;
     let offset_s = (second.clock.genesis_time - first.clock.genesis_time) % second.clock.slot_duration;
