@@ -151,11 +151,6 @@ impl OperatorSite {
     pub async fn move_to_ollin(&self) -> Result<()> {
         self.collect_keystores().await?;
         self.init("--keystore old-keys").await?;
-        self.finish_move().await
-    }
-
-    /// Takes the steps of the set-up that follow `ollin cluster init`.
-    pub async fn finish_move(&self) -> Result<()> {
         self.wait_for_signatures(&self.attester).await?;
         self.folder.apply("").await?;
         self.folder.run(&format!("{MIGRATE} --from-postgres {}", self.database.url())).await?;

@@ -2,7 +2,8 @@
 
 use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
-use ollin_schema::release::require_supported;
+use ollin_schema::CommandRefused;
+use ollin_schema::release::{require_rules, require_supported};
 use serde_json::json;
 
 use super::interruption::kill_after_the_lock;
@@ -61,20 +62,14 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
         keystore["validators"][0]["coinbase"] = json!(Address::repeat_byte(0x55));
         node.write_keystore("key2.json", &keystore)?;
     }
-    if site.folder.desk.run("ollin --version").await?.contains("0.6.0") {
-        move_as_release_6(site).await?;
-    } else {
-        site.restart_nodes().await?;
-        site.move_to_ollin().await?;
-    }
+    site.restart_nodes().await?;
+    site.move_to_ollin().await?;
     let before = site.restart_nodes().await?;
-    let version = site.folder.run("ollin status --json").await?.json["version"].take();
+    let version: String = serde_json::from_value(site.folder.run("ollin status --json").await?.json["version"].take())?;
     let earlier_package = site.package.clone();
     upgrade_desk(site).await?;
     site.folder.set("release", &site.package)?;
-    let refusal = require_supported("", version.as_str().context("the status has no version")?).err();
-    let code = site.folder.try_run("ollin cluster apply --dry-run --json").await?.json["error"]["code"].take();
-    ensure!(code == json!(refusal.map(|refusal| refusal.code)), "beside {version}, `apply` ends with the code {code}");
+    ensure_dry_run_ends_as(site, require_supported("", &version)).await.with_context(|| format!("beside {version}"))?;
     site.while_competing(async {
         site.wait_for_block(site.chain.clock.slot_now() + 1).await?;
         for node in &site.nodes {
@@ -96,24 +91,19 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
     release::ensure_everywhere(site).await?;
     site.wait_for_signatures(&delegated).await?;
     site.folder.doctor().await?;
+
     site.folder.set("release", &earlier_package)?;
-    let code = site.folder.try_run("ollin cluster apply --yes --json").await?.json["error"]["code"].take();
-    ensure!(code == "rules" || code == "old_release", "under the newest rules, going back ends with the code {code}");
+    let rules = serde_json::from_value(site.folder.run("ollin status --json").await?.json["rules"]["version"].take())?;
+    let verdict = require_supported("", &version).and_then(|()| require_rules(&version, rules));
+    ensure_dry_run_ends_as(site, verdict).await.with_context(|| format!("back to {version} under the newest rules"))?;
     site.folder.set("release", &site.package)
 }
 
-/// Follows the set-up of 0.6.0, which takes all nodes' keystores from one folder, and leaves the nodes' units to the operator.
-async fn move_as_release_6(site: &OperatorSite) -> Result<()> {
-    for machine in site.nodes.iter().map(|node| &node.machine) {
-        machine.run("install -d -o aztec -g aztec /etc/ollin-node").await?;
-        machine.run("echo EnvironmentFile=-/etc/ollin-node/node.env >> /etc/systemd/system/aztec.service").await?;
-        let host = machine.name;
-        let copy = format!("for n in 1 2; do scp {host}:/var/lib/keystore/key$n.json old-keys/{host}-key$n.json; done");
-        site.folder.run(&format!("mkdir -p old-keys; {copy}")).await?;
-    }
-    site.restart_nodes().await?;
-    site.init("--keystore old-keys").await?;
-    site.finish_move().await
+/// Fails unless a dry run of `apply` is refused with the code of `expected`, or is not refused if that is no error.
+async fn ensure_dry_run_ends_as(site: &OperatorSite, expected: Result<(), CommandRefused>) -> Result<()> {
+    let code = site.folder.try_run("ollin cluster apply --dry-run --json").await?.json["error"]["code"].take();
+    ensure!(code == json!(expected.err().map(|refusal| refusal.code)), "`apply` ends with the code {code}");
+    Ok(())
 }
 
 /// Installs this release on the operator's machine, and makes it the site's package.

@@ -1,6 +1,7 @@
 //! The cases that name another package in `cluster.toml`.
 
 use anyhow::{Result, ensure};
+use ollin_schema::release::PREVIOUS_RELEASE;
 
 use crate::machines::{Machine, OperatorSite};
 use crate::program::program;
@@ -14,8 +15,9 @@ const FAILING_PROGRAM: &str = "#!/bin/sh\ncase $* in --version | *--print-config
 pub(super) async fn refused(site: &OperatorSite) -> Result<()> {
     let processes = site.replica_processes().await?;
     let description = site.folder.read("cluster.toml")?;
-    site.folder.set("release", &site.shared.package("old", REFUSING_PROGRAM.replace("98.0.0", "0.7.0"))?)?;
-    site.folder.apply_is_refused("", "old_release").await?.ensure_mentions(&["0.7.0", "set `release`"])?;
+    let too_old = format!("0.{}.0", PREVIOUS_RELEASE.minor - 1);
+    site.folder.set("release", &site.shared.package("old", REFUSING_PROGRAM.replace("98.0.0", &too_old))?)?;
+    site.folder.apply_is_refused("", "old_release").await?.ensure_mentions(&[&too_old, "set `release`"])?;
     site.folder.set("release", &site.shared.package("refusing", REFUSING_PROGRAM)?)?;
     site.folder.apply_fails("").await?.ensure_mentions(&[env!("CARGO_PKG_VERSION"), "98.0.0"])?;
     ensure!(site.replica_processes().await? == processes, "a replica was stopped");
