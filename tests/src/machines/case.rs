@@ -36,7 +36,9 @@ use futures::future::LocalBoxFuture;
 use ollin_dev_l1::RollupProfile;
 
 use self::CaseEnd::{Anywhere, Working};
-use self::CaseStart::{ForNativeMode, ForOfficialNodes, Moved, OnPostgres, OnPostgresWithPreviousRelease, WithoutNodes};
+use self::CaseStart::{
+    ForNativeMode, ForOfficialNodes, Moved, MovedByPreviousRelease, OnPostgres, OnPostgresWithPreviousRelease, WithoutNodes,
+};
 use super::site::OperatorSite;
 use crate::judge::Verdict;
 use crate::program::{previous_program, program};
@@ -46,9 +48,9 @@ use crate::program::{previous_program, program};
 pub const CASES: &[MachineCase] = &[
     MachineCase { name: "move", start: OnPostgres, end: Anywhere, body: |site| Box::pin(round_trip::there_and_back(site)) },
     MachineCase { name: "provider-keystores", start: OnPostgres, end: Working, body: |site| Box::pin(setup::provider_keystores(site)) },
-    MachineCase { name: "previous-release", start: OnPostgresWithPreviousRelease, end: Working, body: |site| Box::pin(previous_release::upgrade_and_downgrade(site)) },
+    MachineCase { name: "previous-release", start: MovedByPreviousRelease, end: Working, body: |site| Box::pin(previous_release::upgrade_and_downgrade(site)) },
     MachineCase { name: "previous-begun", start: OnPostgresWithPreviousRelease, end: Anywhere, body: |site| Box::pin(previous_release::finish_what_was_begun(site)) },
-    MachineCase { name: "stopped-upgrade", start: OnPostgresWithPreviousRelease, end: Working, body: |site| Box::pin(previous_release::upgrade_while_stopped(site)) },
+    MachineCase { name: "stopped-upgrade", start: MovedByPreviousRelease, end: Anywhere, body: |site| Box::pin(previous_release::upgrade_while_stopped(site)) },
     MachineCase { name: "recorded-folders", start: OnPostgres, end: Anywhere, body: |site| Box::pin(recorded_folders::plan_the_upgrade(site)) },
     MachineCase { name: "single-node", start: WithoutNodes, end: Anywhere, body: |site| Box::pin(single_node::there_and_back(site)) },
     MachineCase { name: "old-keys", start: WithoutNodes, end: Anywhere, body: |site| Box::pin(old_keys::aside_and_back(site)) },
@@ -90,6 +92,7 @@ pub const CHAINS: &[(&str, &[&str])] = &[
     ("all-outages", &["provider-keystores", "outages"]),
     ("all-interruptions", &["interruptions", "wrong-replica-hosts", "restored-backup", "troubled-way-back"]),
     ("routine-and-back", &["routine", "way-back-by-hand", "two-rollups"]),
+    ("all-upgrades", &["previous-release", "stopped-upgrade"]),
 ];
 
 /// A test on an operator's machines.
@@ -116,12 +119,14 @@ pub enum CaseStart {
     OnPostgresWithPreviousRelease,
     /// The nodes sign through Ollin. Other cases may have added keys, nodes and settings.
     Moved,
+    /// Like `Moved`, but all machines have the previous release, which has also moved a second attester.
+    MovedByPreviousRelease,
 }
 
 /// The state of the site when a case has passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CaseEnd {
-    /// The folder is applied and all nodes sign through Ollin, which is checked. A case that begins after the move can follow.
+    /// The folder is applied and all nodes sign through Ollin, which is checked. The machines have the version with which they began.
     Working,
     /// No case can follow.
     Anywhere,
@@ -135,8 +140,10 @@ pub async fn run(cases: &[&MachineCase], seed: u64, directory: &Path) -> Result<
     for index in 0..start.node_count() {
         site.add_old_node(site.hosts[index].clone()).await?;
     }
-    if start == Moved {
-        site.move_to_ollin().await.context("the move before the first case")?;
+    match start {
+        Moved => site.move_to_ollin().await.context("the move before the first case")?,
+        MovedByPreviousRelease => previous_release::move_two_attesters(&site).await.context("the previous release's move")?,
+        WithoutNodes | ForNativeMode | ForOfficialNodes | OnPostgres | OnPostgresWithPreviousRelease => {}
     }
     println!("the site is ready ({} s)\n", started.elapsed().as_secs());
     for case in cases {
@@ -153,7 +160,8 @@ pub async fn run(cases: &[&MachineCase], seed: u64, directory: &Path) -> Result<
 impl MachineCase {
     /// Checks whether this case can begin in the state in which `earlier` ends.
     pub fn can_follow(&self, earlier: &Self) -> bool {
-        earlier.end == Working && self.start == Moved
+        let next = if earlier.start.has_previous_release() { MovedByPreviousRelease } else { Moved };
+        earlier.end == Working && self.start == next
     }
 
     async fn run(&self, site: &mut OperatorSite) -> Result<()> {
@@ -173,9 +181,13 @@ impl CaseStart {
 
     /// Returns the `ollin` with which all machines begin.
     pub(super) fn program(self) -> Result<PathBuf> {
+        if self.has_previous_release() { previous_program() } else { program("ollin") }
+    }
+
+    const fn has_previous_release(self) -> bool {
         match self {
-            OnPostgresWithPreviousRelease => previous_program(),
-            WithoutNodes | ForNativeMode | ForOfficialNodes | OnPostgres | Moved => program("ollin"),
+            OnPostgresWithPreviousRelease | MovedByPreviousRelease => true,
+            WithoutNodes | ForNativeMode | ForOfficialNodes | OnPostgres | Moved => false,
         }
     }
 
@@ -183,14 +195,14 @@ impl CaseStart {
     const fn builds_blocks(self) -> bool {
         match self {
             ForNativeMode | ForOfficialNodes => true,
-            WithoutNodes | OnPostgres | OnPostgresWithPreviousRelease | Moved => false,
+            WithoutNodes | OnPostgres | OnPostgresWithPreviousRelease | Moved | MovedByPreviousRelease => false,
         }
     }
 
     const fn node_count(self) -> usize {
         match self {
             WithoutNodes | ForNativeMode | ForOfficialNodes => 0,
-            OnPostgres | OnPostgresWithPreviousRelease | Moved => 2,
+            OnPostgres | OnPostgresWithPreviousRelease | Moved | MovedByPreviousRelease => 2,
         }
     }
 }

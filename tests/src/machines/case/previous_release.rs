@@ -2,6 +2,7 @@
 
 use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
+use ollin_dev_l1::DevAccount;
 use ollin_schema::CommandRefused;
 use ollin_schema::release::{require_rules, require_supported};
 use serde_json::json;
@@ -15,10 +16,21 @@ use crate::machines::folder::WORK_REMAINS;
 use crate::machines::site::{MIGRATE, MIGRATE_BACK, old_keystore};
 use crate::program::program;
 
+/// Gives the nodes a second attester with a coinbase of its own, and moves them with the release that the machines have.
+pub(super) async fn move_two_attesters(site: &OperatorSite) -> Result<()> {
+    for (number, node) in (1..).zip(&site.nodes) {
+        let mut keystore = old_keystore(&delegated(), number);
+        keystore["validators"][0]["coinbase"] = json!(Address::repeat_byte(0x55));
+        node.write_keystore("key2.json", &keystore)?;
+    }
+    site.restart_nodes().await?;
+    site.move_to_ollin().await
+}
+
 /// Upgrades all hosts with the first run of this release's `apply`, and takes them back with the second. Then lets the previous
 /// release change a setting from the same folder.
 pub(super) async fn upgrade_and_downgrade(site: &mut OperatorSite) -> Result<()> {
-    site.move_to_ollin().await?;
+    let keystores = site.restart_nodes().await?;
     let earlier_package = site.package.clone();
     upgrade_desk(site).await?;
     release::roll_out(site).await?;
@@ -27,10 +39,12 @@ pub(super) async fn upgrade_and_downgrade(site: &mut OperatorSite) -> Result<()>
     site.folder.set("release", &earlier_package)?;
     site.while_signing(site.folder.apply("")).await?.ensure_success()?;
     site.folder.desk.install(&earlier_package).await?;
+    site.package = earlier_package;
     release::ensure_everywhere(site).await?;
     site.folder.set("settings.LOG_LEVEL", "warn")?;
     site.while_signing(site.folder.apply("")).await?.ensure_success()?;
-    site.restart_nodes().await.map(drop)
+    ensure!(site.restart_nodes().await? == keystores, "a node's keystore has another meaning");
+    Ok(())
 }
 
 /// Lets the previous release begin the move and later the way back, and finishes each with this one. The hosts are not upgraded.
@@ -56,14 +70,6 @@ pub(super) async fn finish_what_was_begun(site: &mut OperatorSite) -> Result<()>
 
 /// Follows the steps of `docs/upgrading.md` for releases that cannot run beside this one, while two nodes compete.
 pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()> {
-    let delegated = attester(1);
-    for (number, node) in (1..).zip(&site.nodes) {
-        let mut keystore = old_keystore(&delegated, number);
-        keystore["validators"][0]["coinbase"] = json!(Address::repeat_byte(0x55));
-        node.write_keystore("key2.json", &keystore)?;
-    }
-    site.restart_nodes().await?;
-    site.move_to_ollin().await?;
     let before = site.restart_nodes().await?;
     let version: String = serde_json::from_value(site.folder.run("ollin status --json").await?.json["version"].take())?;
     let earlier_package = site.package.clone();
@@ -89,14 +95,15 @@ pub(super) async fn upgrade_while_stopped(site: &mut OperatorSite) -> Result<()>
         ensure!(node.keystore().await? == before, "the keystore on {} has another meaning", node.machine.name);
     }
     release::ensure_everywhere(site).await?;
-    site.wait_for_signatures(&delegated).await?;
+    site.wait_for_signatures(&delegated()).await?;
     site.folder.doctor().await?;
 
     site.folder.set("release", &earlier_package)?;
     let rules = serde_json::from_value(site.folder.run("ollin status --json").await?.json["rules"]["version"].take())?;
     let verdict = require_supported("", &version).and_then(|()| require_rules(&version, rules));
     ensure_dry_run_ends_as(site, verdict).await.with_context(|| format!("back to {version} under the newest rules"))?;
-    site.folder.set("release", &site.package)
+    site.folder.set("release", &site.package)?;
+    site.ensure_working().await
 }
 
 /// Fails unless a dry run of `apply` is refused with the code of `expected`, or is not refused if that is no error.
@@ -110,4 +117,9 @@ async fn ensure_dry_run_ends_as(site: &OperatorSite, expected: Result<(), Comman
 async fn upgrade_desk(site: &mut OperatorSite) -> Result<()> {
     site.package = site.shared.package("current", site.shared.strip(&program("ollin")?)?)?;
     site.folder.desk.install(&site.package).await
+}
+
+/// Returns the attester that has a coinbase of its own.
+fn delegated() -> DevAccount {
+    attester(1)
 }
