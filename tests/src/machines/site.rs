@@ -212,10 +212,8 @@ impl OperatorSite {
 
     /// Waits until every replica can sign.
     pub async fn wait_for_replicas(&self) -> Result<()> {
-        for host in &self.hosts {
-            self.folder.run(&format!("ollin status --wait --via {} > /dev/null", host.id)).await?;
-        }
-        Ok(())
+        let wait = async |id| self.folder.run(&format!("ollin status --wait --via {id} > /dev/null")).await;
+        try_join_all(self.hosts.iter().map(|host| wait(host.id))).await.map(drop)
     }
 
     /// Puts an earlier `cluster.toml` back after a failed run, and applies it. The hosts have undone that run themselves, so only
