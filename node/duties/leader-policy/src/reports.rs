@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::{join, join_all};
-use ollin_consensus::{LogFitness, MemberKind, MemberView, ServiceLink, SigningLog, runtime};
+use ollin_consensus::{LogFitness, MemberKind, MemberSign, MemberView, ServiceLink, SigningLog, runtime};
 use ollin_link::{Audience, Lane, Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
@@ -173,10 +173,18 @@ impl HealthReports {
         }
         // Large messages of other services must not delay a report, because a member without reports counts as gone.
         match link.ask_on(Some(Lane::Heartbeat), to, &encode(&self.own()), REPORT_TIMEOUT).await {
+            // A halted replica of release 0.9.0 still answers envelopes.
+            Some(Ok(_)) if self.has_halted(to) => tracing::debug!(%to, "ignoring the health report of a halted replica"),
             Some(Ok(answer)) => self.store_report(to, &answer),
             Some(Err(error)) => tracing::debug!(%to, %error, "no response to our health report"),
             None => tracing::debug!(%to, "no timely response to our health report"),
         }
+    }
+
+    fn has_halted(&self, id: ReplicaId) -> bool {
+        let members = self.log.leadership().members();
+        let newest = members.iter().filter(|member| member.id == id).max_by_key(|member| member.raft_id);
+        newest.is_some_and(|member| matches!(member.sign, Some(MemberSign::Halted { .. })))
     }
 
     async fn serve(&self, mut questions: mpsc::Receiver<ServiceRequest>) {

@@ -2,10 +2,13 @@
 //! through a companion of each release.
 
 use std::path::Path;
+use std::time::Instant;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use ollin_protocol::official::Family;
+use ollin_schema::view::ClusterStatus;
 
+use crate::backup;
 use crate::cluster::TestCluster;
 use crate::drop_in::{CompanionProcess, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester};
 use crate::program::{previous_program, program};
@@ -58,6 +61,14 @@ pub(in crate::scenario) async fn run_round_trip(site: &TestChain) -> Result<Scen
     trip.outcome
         .check("the previous release knows the new keys", status["attesters"].as_array().is_some_and(|all| all.len() == 4));
     trip.outcome.check("no slot was closed", status["closed"].is_null());
+
+    trip.exchange(1, &current).await?;
+    trip.cluster.make_leader(2).await?;
+    trip.cluster.power_off(3)?;
+    backup::empty(&trip.cluster.replica(3).data_directory())?;
+    for ollin in [&previous, &current] {
+        trip.check_halted_replica_is_silent(ollin).await?;
+    }
     Ok(trip.outcome)
 }
 
@@ -74,6 +85,25 @@ impl RoundTrip<'_> {
         self.outcome
             .check(format!("{step}, it signs no conflict: {conflict:?}"), !matches!(conflict, Ok(SigningOutcome::Signed)));
         self.attest().await.map(drop)
+    }
+
+    /// Starts the wiped replica 3 with the program `ollin`. Once it has halted, the follower 1 must take no report from it. Otherwise
+    /// that follower's status would allow a restart that costs the quorum.
+    async fn check_halted_replica_is_silent(&mut self, ollin: &Path) -> Result<()> {
+        self.cluster.replica_mut(3).set_program(ollin.to_owned());
+        self.cluster.start().await?;
+        self.cluster.wait_for_status(3, "its halt", |status| status["halted"].is_string()).await?;
+        let halted = Instant::now();
+        let is_silent = |status: &serde_json::Value| {
+            serde_json::from_value::<ClusterStatus>(status.clone()).is_ok_and(|status| {
+                // Until then, the replica may be silent only because it was off.
+                let is_long_enough = halted.elapsed().as_millis() > status.leadership.timers.member_timeout_ms().into();
+                is_long_enough && status.silent_members().any(|member| member.id.get() == 3)
+            })
+        };
+        let silent = self.cluster.wait_for_status(1, "a silent replica 3", is_silent).await;
+        silent.with_context(|| format!("while {} is halted", ollin.display()))?;
+        self.cluster.power_off(3)
     }
 
     /// Has both nodes attest in the next slot, and returns one of the duties.
