@@ -17,7 +17,7 @@ use crate::refusal::{from_command_error, refused};
 
 /// The time allowed for one command to the signing log.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
-/// The additional time allowed for each attester of a batch. Before rules version 6, each needs a log entry of its own.
+/// The additional time allowed for each attester of a batch.
 const TIMEOUT_PER_ATTESTER: Duration = Duration::from_millis(10);
 
 impl AdminContext {
