@@ -1,4 +1,4 @@
-//! Tests that the stores of clusters under rules versions 2, 4 and 6, with transactions and a drop-in attester, open with all
+//! Tests that the stores of clusters under rules versions 2, 4, 6 and 8, with transactions and a drop-in attester, open with all
 //! their contents.
 //!
 //! An unreadable archive or pool is silently replaced by an empty one. The tests therefore compare both with the responses that
@@ -69,7 +69,7 @@ struct LaterClaims {
     audit_head: &'static str,
 }
 
-const FIXTURES: [StoredCluster; 8] = [
+const FIXTURES: [StoredCluster; 9] = [
     StoredCluster {
         file: "rules-2.tar.gz",
         rules: RulesVersion::DROP_IN,
@@ -211,6 +211,23 @@ const FIXTURES: [StoredCluster; 8] = [
             count: 3,
             audit_head: "99481cc1a57c8f446dd2757eac6f0adb28557c765acbef4eee47dff6e474cfe2",
         }),
+    },
+    StoredCluster {
+        file: "release-0.9.0.tar.gz",
+        rules: RulesVersion::PLAIN_CANCELLATION,
+        floor: Slot::new(712),
+        watermark: Slot::new(658),
+        checkpoints: 10,
+        later_checkpoints: 1,
+        duties: 52,
+        last_claimed: Slot::new(723),
+        last_index: 127,
+        audit_records: 57,
+        audit_head: "277770cefc9a561c21cb8486387898d8edb19b6afe77761e3ca5c9808a3f75f9",
+        judged: [Some([720, 722]), Some([713, 722]), Some([713, 722])],
+        has_limits: true,
+        mined_bodies: [12, 18, 18],
+        later_claims: None,
     },
 ];
 
