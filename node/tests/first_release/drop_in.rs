@@ -15,10 +15,11 @@ use crate::cluster::{HORIZON, LoopbackCluster, deadline};
 use crate::fixture::UnpackedFixture;
 
 /// Each archive, with its rules version and its drained nodes.
-const FIXTURES: [(&str, RulesVersion, &[&str]); 3] = [
+const FIXTURES: [(&str, RulesVersion, &[&str]); 4] = [
     ("drop-in-rules-2.tar.gz", RulesVersion::DROP_IN, &[]),
     ("drop-in-0.3.0.tar.gz", RulesVersion::ROLLUPS, &["node-3"]),
     ("drop-in-0.8.0.tar.gz", RulesVersion::ROLLUPS, &["node-3"]),
+    ("drop-in-0.9.0.tar.gz", RulesVersion::PLAIN_CANCELLATION, &["node-3"]),
 ];
 
 /// A duty as the node saw it when the fixture was recorded.
@@ -87,6 +88,6 @@ fn assert_record(log: &DropIn, asked: &AskedDuty) {
     assert_eq!(record.given_back, asked.progress == Progress::Returned, "{asked:?}");
 }
 
-fn text<const MAX: usize>(text: &str) -> BoundedText<MAX> {
+pub(crate) fn text<const MAX: usize>(text: &str) -> BoundedText<MAX> {
     text.to_owned().try_into().unwrap()
 }

@@ -12,6 +12,7 @@ mod drop_in;
 mod fixture;
 mod l1;
 mod later_releases;
+mod newer_rules;
 
 use std::assert_matches;
 use std::collections::BTreeMap;
