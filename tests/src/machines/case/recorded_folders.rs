@@ -22,7 +22,7 @@ pub(super) async fn plan_the_upgrade(site: &OperatorSite) -> Result<()> {
     for node in &site.nodes {
         node.machine.run("systemctl stop aztec").await?;
     }
-    let package = site.shared.package("next", [std::fs::read(program("ollin")?)?, vec![0]].concat())?;
+    let package = site.shared.package("next", [site.shared.strip(&program("ollin")?)?, vec![0]].concat())?;
     for name in FOLDERS {
         unpack(site, name).await?;
         site.folder.set("release", &package)?;
