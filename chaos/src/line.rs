@@ -20,6 +20,7 @@ pub enum OutletLineError {
     IndexUnexpected { index: u64 },
 }
 
+#[derive(Debug)]
 pub(crate) struct OutletLine {
     pub(crate) time_ms: u64,
     pub(crate) replica: ReplicaId,
@@ -27,6 +28,7 @@ pub(crate) struct OutletLine {
 }
 
 /// The kind of event that a line records.
+#[derive(Debug)]
 pub(crate) enum OutletEvent {
     /// A signature left the keystore, or a transaction was sent to L1.
     Emitted(Emitted),

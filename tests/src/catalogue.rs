@@ -33,7 +33,8 @@ fn parse(line: &'static str) -> Result<CatalogueEntry> {
     let (&[path, suite, weight, needs], Some(shows)) = (&words[..], parts.next()) else {
         bail!("this line of the catalogue lacks a field: {line}")
     };
-    if !["quick", "gate", "pool", "soak"].contains(&suite) || !["background", "light", "long", "heavy", "alone"].contains(&weight) {
+    if !["quick", "gate", "pool", "soak"].contains(&suite) || !["background", "light", "long", "heavy", "alone"].contains(&weight)
+    {
         bail!("{path} has an unknown suite or weight in the catalogue");
     }
     let name = format!("{path}::{suite}::{weight}::{}", shows.replace(',', "").replace([' ', '-'], "_")).to_lowercase();

@@ -327,7 +327,7 @@ async fn a_link_service_for_full_members_refuses_witnesses_and_oversized_request
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_services_2_to_4_are_asked_in_envelopes_and_still_answer_the_frames_of_release_0_9_0() {
-    let mut cluster = Cluster::created().await;
+    let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();
     // Each service's number, and the first byte of its request and its response inside a frame.

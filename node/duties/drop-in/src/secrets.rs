@@ -341,7 +341,7 @@ mod tests {
             let said = parse(&text).unwrap_err().to_string();
             assert!(said.contains(expected) && !said.contains(OLD), "{said}");
         }
-        assert_matches!(Secrets::open(Path::new("/dev/zero"), 1), Err(SecretsError::Io(error)) if error.kind() == io::ErrorKind::FileTooLarge);
+        assert_matches!(Secrets::open(Path::new("/dev/zero"), 1).err(), Some(SecretsError::Io(error)) if error.kind() == io::ErrorKind::FileTooLarge);
     }
 }
 

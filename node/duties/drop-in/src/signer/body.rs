@@ -106,14 +106,17 @@ mod tests {
     fn large_bodies_are_limited_in_size_shape_and_number_and_never_delay_a_small_one_or_another_login() {
         let read = |text: &str, scope| read_as("node-1", text, scope);
         let (scope, large) = (CallScope::MessagesAndTransactions, "0".repeat(MAX_BODY_BYTES + 1));
-        assert_matches!(read(&large, CallScope::Messages), Some(Err(SignerCallError::TooLargeForToken)));
-        assert_matches!(read(&"0".repeat(MAX_LARGE_BODY_BYTES), scope), Some(Ok(_)));
+        assert_matches!(
+            read(&large, CallScope::Messages).map(|body| body.map(drop)),
+            Some(Err(SignerCallError::TooLargeForToken))
+        );
+        assert_matches!(read(&"0".repeat(MAX_LARGE_BODY_BYTES), scope).map(|body| body.map(drop)), Some(Ok(())));
         for refused in ["0".repeat(MAX_LARGE_BODY_BYTES + 1), "0,".repeat(MAX_BODY_BYTES), "{\"\":".repeat(MAX_BODY_BYTES)] {
-            assert_matches!(read(&refused, scope), Some(Err(SignerCallError::TooLarge)));
+            assert_matches!(read(&refused, scope).map(|body| body.map(drop)), Some(Err(SignerCallError::TooLarge)));
         }
         let held: Vec<_> = std::iter::from_fn(|| read(&large, scope)).take(100).collect();
         assert_eq!(held.len(), MAX_LARGE_BODIES_PER_LOGIN);
-        assert_matches!(read_as("node-2", &large, scope), Some(Ok(_)));
-        assert_matches!(read(&large[1..], scope), Some(Ok(_)));
+        assert_matches!(read_as("node-2", &large, scope).map(|body| body.map(drop)), Some(Ok(())));
+        assert_matches!(read(&large[1..], scope).map(|body| body.map(drop)), Some(Ok(())));
     }
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 pub(super) const MAX_STATE_LAG: Duration = Duration::from_secs(30);
 
 /// The numbers of a node's newest blocks at one moment.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct BlockNumbers {
     pub(super) archive: u64,
     pub(super) state: u64,
