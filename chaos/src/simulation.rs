@@ -186,29 +186,23 @@ mod tests {
     }
 
     #[test]
-    fn a_finished_simulation_leaks_no_reference_to_its_event_recorder() {
+    fn a_simulation_is_deterministic_for_a_seed_violates_no_invariant_and_leaks_no_recorder() {
         for (seed, options) in seeds_of_both_modes() {
+            let first = run(seed, options);
+            assert_eq!(first.findings, [], "seed {seed}");
+            assert!(first.story.signatures() > 0, "seed {seed}: the logs did nothing");
+
             let plan = SimulationPlan::generate(seed, options);
             let cluster = SimulatedCluster::new(seed, &plan);
             let recorder = cluster.recorder.clone();
-            assert!(cluster.run(&plan).signatures() > 0, "seed {seed}: the logs did nothing");
+            let again = cluster.run(&plan);
             assert_eq!(recorder.count(), 1, "seed {seed}: a process's log is still there, and with it its way to the network");
-        }
-    }
 
-    #[test]
-    fn a_simulation_is_deterministic_for_a_seed_and_violates_no_invariant() {
-        let mut signatures = 0;
-        for (seed, options) in seeds_of_both_modes() {
-            let [first, again] = [(), ()].map(|()| run(seed, options));
-            assert_eq!(first.findings, [], "seed {seed}");
-            signatures += first.story.signatures();
-            let told = first.story.events.iter().zip(&again.story.events);
+            let told = first.story.events.iter().zip(&again.events);
             let parted = told.into_iter().find(|(first, again)| first != again);
             assert!(parted.is_none(), "seed {seed} had two courses: {parted:?}");
-            let frames = [&first, &again].map(|run| (run.story.events.len(), run.story.frame_count, run.story.frame_hash));
+            let frames = [&first.story, &again].map(|story| (story.events.len(), story.frame_count, story.frame_hash));
             assert_eq!(frames[0], frames[1], "seed {seed} had two courses");
         }
-        assert!(signatures > 0, "nothing was signed: this proves nothing");
     }
 }
