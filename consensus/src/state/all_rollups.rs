@@ -32,7 +32,9 @@ impl ReplicatedState {
                 self.later.iter().filter_map(|rollup| rollup.address().zip(self.convert_command(command, rollup))).collect();
             for (rollup, command) in converted {
                 let reply = self.apply_to_rollup(RollupKey::Later(rollup), &command, index);
-                debug_assert_eq!(reply, GuardReply::Done, "a later rollup accepts what the first rollup has accepted");
+                if cfg!(any(test, feature = "simulation")) {
+                    assert_eq!(reply, GuardReply::Done, "a later rollup accepts what the first rollup has accepted");
+                }
             }
             self.end_obsolete_stops();
         }
