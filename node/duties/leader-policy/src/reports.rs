@@ -181,10 +181,11 @@ impl HealthReports {
         }
     }
 
+    /// Checks whether the member refuses greetings because it has halted, as it also does after its store was emptied.
     fn has_halted(&self, id: ReplicaId) -> bool {
         let members = self.log.leadership().members();
         let newest = members.iter().filter(|member| member.id == id).max_by_key(|member| member.raft_id);
-        newest.is_some_and(|member| matches!(member.sign, Some(MemberSign::Halted { .. })))
+        newest.is_some_and(|member| matches!(member.sign, Some(MemberSign::Halted { .. } | MemberSign::EmptyStore)))
     }
 
     async fn serve(&self, mut questions: mpsc::Receiver<ServiceRequest>) {
