@@ -37,7 +37,7 @@ pub const SCENARIOS: &[Scenario] = &[
         body: InWorld(UnstartedOnAnyClient, |world, _| Box::pin(any_client::run_scenario(world))) },
     Scenario { name: "dead-endpoint", rollup: Demo,
         body: InWorld(Signing, |world, _| Box::pin(dead_endpoint::run_scenario(world))) },
-    Scenario { name: "transfer", rollup: Demo,
+    Scenario { name: "transfer", rollup: Failover,
         body: InWorld(Signing, |world, options| Box::pin(leadership::play_transfer(world, options.seed, options.form.pick(3, 10)))) },
     Scenario { name: "drain", rollup: Failover,
         body: InWorld(Signing, |world, _| Box::pin(leadership::play_drain(world))) },
