@@ -33,7 +33,7 @@ impl Engines<'_> {
         let (horizon, rollups, leadership) = (chain.horizon.clone(), chain.rollups.clone(), leading.view());
         let clock = horizon.clone();
         let parts = PortsContext {
-            spending: SpendingLedger::new(self.config.spending),
+            spending: Arc::new(SpendingLedger::new(self.config.spending)),
             l1: Arc::new(ConnectedL1 { client: chain.rollup.clone(), rollups }),
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
             allows_eth_sign: self.config.allows_eth_sign,

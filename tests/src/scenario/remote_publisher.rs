@@ -16,6 +16,7 @@ use crate::official::launcher_path;
 use crate::program::last_json;
 use crate::report::ScenarioOutcome;
 use crate::test_chain::{STEP_TIMEOUT, TestChain};
+use crate::wait::until;
 
 const STRANGER: Address = Address::repeat_byte(0x77);
 
@@ -46,6 +47,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     scenario.check_access().await?;
     scenario.check_small_budget().await?;
     scenario.check_caps().await?;
+    scenario.check_large_fees().await?;
     scenario.check_official_classes().await?;
     Ok(scenario.outcome)
 }
@@ -73,6 +75,7 @@ impl PublisherScenario<'_> {
             reader.call("eth_signTransaction", self.transaction(nonce, 10)).await?;
         }
         self.check_refused("the small budget", &reader, self.transaction(3, 1), "WITHOUT_DUTY_ETH is 0.03").await?;
+        self.check_refused("too high a fee", &reader, self.transaction(0, 251), "OLLIN_MAX_TRANSACTION_FEE_ETH is 0.25").await?;
         let mut tipping = self.transaction(0, 200);
         tipping[0]["maxPriorityFeePerGas"] = tipping[0]["maxFeePerGas"].clone();
         self.check_refused("a high tip", &reader, tipping.clone(), "is 200 gwei").await?;
@@ -88,7 +91,6 @@ impl PublisherScenario<'_> {
     async fn check_caps(&mut self) -> Result<()> {
         let mut node = self.node("node-2", 1)?;
         self.propose(&mut node, TestDutyKind::SlashingVote).await?;
-        self.check_refused("too high a fee", &node, self.transaction(0, 251), "OLLIN_MAX_TRANSACTION_FEE_ETH is 0.25").await?;
         self.check_refused("a nonce for later", &node, self.transaction(100, 1), "transaction count on L1").await?;
         for nonce in 0..12 {
             node.call("eth_signTransaction", self.transaction(nonce, 250)).await?;
@@ -112,6 +114,21 @@ impl PublisherScenario<'_> {
         self.cluster.restart_gracefully(3).await?;
         self.check_refused("a cap of zero", &self.node("node-1", 3)?, self.transaction(0, 1), "OLLIN_MAX_DAILY_FEES_ETH is 0:")
             .await
+    }
+
+    /// Checks two fees above the default cap, which together exceed the daily cap until the first is mined.
+    async fn check_large_fees(&mut self) -> Result<()> {
+        let mut node = self.node("node-1", 2)?;
+        self.propose(&mut node, TestDutyKind::GovernanceVote).await?;
+        let first = node.call("eth_signTransaction", self.transaction(0, 2000)).await?;
+        self.check_refused("a second large fee", &node, self.transaction(1, 2000), "Only one unmined nonce").await?;
+        let l1 = self.site.rpc()?;
+        l1.call::<Value>("anvil_setBalance", json!([self.publishers[1].address, U256::from(u64::MAX)])).await?;
+        l1.call::<Value>("eth_sendRawTransaction", json!([first])).await?;
+        let second = || async { node.call("eth_signTransaction", self.transaction(1, 2000)).await.ok() };
+        let signed = until("the second large fee", STEP_TIMEOUT, second).await;
+        self.outcome.check("a mined large fee counts at what it has paid", signed.is_ok());
+        Ok(())
     }
 
     async fn check_official_classes(&mut self) -> Result<()> {

@@ -1,9 +1,10 @@
 //! Reads the facts by which a replica judges the L1 transactions of official nodes.
 
 use alloy::eips::BlockId;
-use alloy::primitives::{Address, U256};
+use alloy::primitives::{Address, B256, U64, U128, U256};
 use alloy::providers::Provider;
 use ollin_protocol::multicall::MULTICALL3;
+use serde::Deserialize;
 
 use crate::contract::IMulticall3::getEthBalanceCall;
 use crate::error::L1Error;
@@ -20,6 +21,16 @@ pub struct TransactionCount {
     pub timestamp: u64,
 }
 
+/// The fields of a receipt that give its fee. Only a transaction with blobs has the last two.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PaidFees {
+    gas_used: U64,
+    effective_gas_price: U128,
+    blob_gas_used: Option<U64>,
+    blob_gas_price: Option<U128>,
+}
+
 impl RollupBasics {
     /// Fetches the number of an account's mined transactions.
     ///
@@ -31,6 +42,22 @@ impl RollupBasics {
         let count = self.reader.provider().get_transaction_count(account).number(head.number.get()).await;
         let count = name_call_error("eth_getTransactionCount", count)?;
         Ok(TransactionCount { count, timestamp: head.timestamp })
+    }
+
+    /// Fetches the fee that a transaction has paid, in wei and including its blobs. Returns `None` if it has no receipt.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn paid_fee_wei(&self, transaction: B256) -> Result<Option<u128>, L1Error> {
+        const CALL: &str = "eth_getTransactionReceipt";
+        let receipt: Option<PaidFees> =
+            name_call_error(CALL, self.reader.provider().client().request(CALL, (transaction,)).await)?;
+        Ok(receipt.map(|paid| {
+            let for_gas = paid.effective_gas_price.saturating_mul(U128::from(paid.gas_used));
+            let for_blobs =
+                paid.blob_gas_price.unwrap_or_default().saturating_mul(U128::from(paid.blob_gas_used.unwrap_or_default()));
+            for_gas.saturating_add(for_blobs).to()
+        }))
     }
 
     /// Fetches the balance of each of `accounts`, in wei. A few accounts are read singly, which needs no Multicall3.
@@ -72,8 +99,22 @@ mod tests {
         let answer = |request: &Value| match (request["method"].as_str(), request["params"][1].as_str()) {
             (Some("eth_getTransactionCount"), Some("0x64")) => json!("0x28"),
             (Some("eth_getTransactionCount"), _) => json!("0x1"),
-            _ => json!({"number": "0x64", "hash": alloy::primitives::B256::ZERO, "timestamp": "0x4b0"}),
+            _ => json!({"number": "0x64", "hash": B256::ZERO, "timestamp": "0x4b0"}),
         };
+        let l1 = endpoint(answer).await;
+        assert_eq!(l1.transaction_count(Address::ZERO).await.unwrap(), TransactionCount { count: 40, timestamp: 1_200 });
+    }
+
+    #[tokio::test]
+    async fn a_paid_fee_includes_the_blobs() {
+        let plain = json!({"gasUsed": "0x64", "effectiveGasPrice": "0x3"});
+        let with_blob = json!({"gasUsed": "0x64", "effectiveGasPrice": "0x3", "blobGasUsed": "0x20000", "blobGasPrice": "0x2"});
+        for (receipt, fee_wei) in [(Value::Null, None), (plain, Some(300)), (with_blob, Some(262_444))] {
+            assert_eq!(endpoint(move |_| receipt.clone()).await.paid_fee_wei(B256::ZERO).await.unwrap(), fee_wei);
+        }
+    }
+
+    async fn endpoint(answer: impl Fn(&Value) -> Value + Clone + Send + Sync + 'static) -> RollupBasics {
         let config = L1ClientConfig {
             rpc_urls: vec![json_rpc::serve_results(answer).await],
             trace_urls: Vec::new(),
@@ -87,7 +128,6 @@ mod tests {
         };
         let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
         let rollup = RollupId { chain_id: 1, address: Address::ZERO };
-        let l1 = RollupBasics::of_known_rollup(config, rollup, schedule, Default::default()).unwrap();
-        assert_eq!(l1.transaction_count(Address::ZERO).await.unwrap(), TransactionCount { count: 40, timestamp: 1_200 });
+        RollupBasics::of_known_rollup(config, rollup, schedule, Default::default()).unwrap()
     }
 }

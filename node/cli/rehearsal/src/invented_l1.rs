@@ -1,6 +1,6 @@
 //! The chain and the contracts of a rehearsal, which exist nowhere.
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use futures::future::{BoxFuture, ready};
 use ollin_drop_in::PortsL1;
 use ollin_l1::{L1Error, TransactionCount, VoteContracts};
@@ -39,6 +39,10 @@ impl PortsL1 for InventedL1 {
 
     fn gas_price_wei(&self) -> BoxFuture<'_, Result<u128, L1Error>> {
         Box::pin(ready(Ok(GAS_PRICE_WEI)))
+    }
+
+    fn paid_fee_wei(&self, _: B256) -> BoxFuture<'_, Result<Option<u128>, L1Error>> {
+        Box::pin(ready(Ok(None)))
     }
 
     fn vote_contracts(&self, _: Address) -> VoteContracts {

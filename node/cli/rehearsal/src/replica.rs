@@ -14,7 +14,7 @@ use anyhow::{Context, Result};
 use ollin_consensus::certificates::{self, NewReplica};
 use ollin_consensus::{Binding, ConsensusConfig, RaftTimers, SigningLog, SupportedRules, Usage};
 use ollin_drop_in::{ClaimContext, NodeTimetable, PortActivity, Ports, PortsConfig, PortsContext, SpendingLimits};
-use ollin_keystore::{Keystore, SpendingLedger};
+use ollin_keystore::{Keystore, SpendingLedger, TransactionCap};
 use ollin_protocol::official::Family;
 use ollin_protocol::units::{ReplicaId, Slot};
 use serde_json::json;
@@ -31,7 +31,7 @@ pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const ETHER_WEI: u128 = 10_u128.pow(18);
 const SPENDING_LIMITS: SpendingLimits = SpendingLimits {
-    transaction_fee_wei: ETHER_WEI,
+    transaction: TransactionCap::Hard { wei: ETHER_WEI },
     daily_fees_wei: ETHER_WEI,
     daily_fees_without_duty_wei: ETHER_WEI,
     daily_funding_wei: 0,
@@ -72,7 +72,7 @@ impl ThrowAwayReplica {
         })?;
         let l1 = InventedL1 { now_secs: SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() };
         let parts = PortsContext {
-            spending: SpendingLedger::new(SPENDING_LIMITS),
+            spending: Arc::new(SpendingLedger::new(SPENDING_LIMITS)),
             l1: Arc::new(l1),
             keystore: Some(Arc::clone(&keystore)),
             allows_eth_sign: false,

@@ -68,7 +68,7 @@ pub use drain::DRAIN_TIMEOUT;
 pub use liveness::{NodeLiveness, UnservedAttesters};
 pub use login_keys::{AllowedKeys, KeyRefusal, LoginKeysError, LoginMismatch, report_absent_ports};
 pub use node_report::NodeProblem;
-pub use ollin_keystore::SpendingLimits;
+pub use ollin_keystore::{SpendingLimits, TransactionCap};
 pub use ports::Ports;
 pub use secrets::signer_token;
 pub use signing_service::{ConnectedL1, PortsContext, PortsL1};

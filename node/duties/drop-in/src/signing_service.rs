@@ -1,6 +1,7 @@
 //! The signing service, which adds the keys and L1 to the claim service. It is independent of the protocol that carries the requests.
 
 mod l1;
+mod large_fees;
 mod last_known;
 mod sign;
 mod transaction_context;
@@ -23,7 +24,7 @@ use transaction_context::L1Readings;
 /// The components of the replica that the ports need beyond the signing log and the clock.
 pub struct PortsContext {
     /// The caps on the official nodes' L1 transactions, and what those have cost so far.
-    pub spending: SpendingLedger,
+    pub spending: Arc<SpendingLedger>,
     pub l1: Arc<dyn PortsL1>,
     /// This replica's keystore, or `None` if the keys stay on the official nodes.
     pub keystore: Option<Arc<Keystore>>,

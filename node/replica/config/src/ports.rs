@@ -1,7 +1,7 @@
 //! Reads the settings of the database port and the signer port, which serve official nodes. The files that they name, and the
 //! requirements for a non-loopback address, are checked later, when the ports are opened.
 
-use ollin_drop_in::{PortsConfig, SpendingLimits};
+use ollin_drop_in::{PortsConfig, SpendingLimits, TransactionCap};
 
 use crate::fault::ExpectedValue;
 use crate::parse;
@@ -66,8 +66,13 @@ pub(crate) fn read_spending(reader: &mut SettingsReader<'_>) -> Option<SpendingL
         "ports.max_daily_funding_ether",
     ];
     let [transaction, fees, without_duty, funding] = keys.map(|key| reader.required(key, parse::ether_amount));
+    let wei = transaction?;
     Some(SpendingLimits {
-        transaction_fee_wei: transaction?,
+        transaction: if reader.is_set_by_operator(keys[0]) {
+            TransactionCap::Hard { wei }
+        } else {
+            TransactionCap::Default { wei }
+        },
         daily_fees_wei: fees?,
         daily_fees_without_duty_wei: without_duty?,
         daily_funding_wei: funding?,

@@ -54,7 +54,7 @@ impl SourceFolder {
                 warnings.extend(Objection::Fault(message).into_warning(|| self.is_applied(&[other, id], is_identity))?);
             }
             warnings.extend(self.config_warnings(&config));
-            fee_cap_wei = fee_cap_wei.min(config.spending.transaction_fee_wei);
+            fee_cap_wei = fee_cap_wei.min(config.spending.transaction.wei());
         }
         Ok(fee_cap_wei)
     }

@@ -273,8 +273,9 @@ mod tests {
             NodeTransactionError::Value { from, value_wei: 1 },
             SpendingRefusal::FutureNonce { account: from, nonce: 500, highest: 1 }.into(),
             SpendingRefusal::Tip { account: from, tip_wei: 2, limit_wei: 1 }.into(),
+            SpendingRefusal::SecondLargeFee { account: from, wei: 2, limit_wei: 1, unmined: 0 }.into(),
         ];
-        assert_eq!(transactions.map(is_local), [true; 5]);
+        assert_eq!(transactions.map(is_local), [true; 6]);
     }
 
     #[test]

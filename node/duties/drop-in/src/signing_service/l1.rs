@@ -1,6 +1,6 @@
 //! The facts that the signer port reads from L1.
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use futures::future::BoxFuture;
 use ollin_l1::{L1Error, RollupBasics, ServedRollups, TransactionCount, VoteContracts};
 
@@ -9,6 +9,9 @@ pub trait PortsL1: Send + Sync {
     fn transaction_count(&self, account: Address) -> BoxFuture<'_, Result<TransactionCount, L1Error>>;
 
     fn gas_price_wei(&self) -> BoxFuture<'_, Result<u128, L1Error>>;
+
+    /// Returns the fee that a transaction has paid, or `None` if it has no receipt.
+    fn paid_fee_wei(&self, transaction: B256) -> BoxFuture<'_, Result<Option<u128>, L1Error>>;
 
     /// Returns the contracts that were last known to count the votes of `rollup`.
     fn vote_contracts(&self, rollup: Address) -> VoteContracts;
@@ -30,6 +33,10 @@ impl PortsL1 for ConnectedL1 {
 
     fn gas_price_wei(&self) -> BoxFuture<'_, Result<u128, L1Error>> {
         Box::pin(self.client.gas_price_wei())
+    }
+
+    fn paid_fee_wei(&self, transaction: B256) -> BoxFuture<'_, Result<Option<u128>, L1Error>> {
+        Box::pin(self.client.paid_fee_wei(transaction))
     }
 
     fn vote_contracts(&self, rollup: Address) -> VoteContracts {

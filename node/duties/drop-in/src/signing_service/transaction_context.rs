@@ -1,6 +1,6 @@
 //! Gathers the facts by which the keystore judges an official node's L1 transaction (safety rule R35).
 //!
-//! L1 is read only when a transaction would be refused without a newer value, so an idle replica makes no request.
+//! L1 is read only when a transaction's verdict may depend on a newer value, so an idle replica makes no request for this.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 
-use super::SigningService;
 use super::last_known::LastKnown;
+use super::{SigningService, large_fees};
 
 /// The number of slots by which a duty may be ahead of the current slot. Nodes of version 5 and 6 claim that early.
 const SLOTS_AHEAD: u64 = Family::MAX_SLOTS_AHEAD + 1;
@@ -25,9 +25,16 @@ const SLOTS_BEHIND: u64 = 1;
 /// The transaction counts and the gas price that this replica has last read from L1.
 #[derive(Default)]
 pub(super) struct L1Readings {
-    /// The counts of the keystore's accounts. The lock is held for one lookup.
-    counts: Mutex<BTreeMap<Address, Arc<LastKnown<TransactionCount>>>>,
+    /// The readings of the keystore's accounts. The lock is held for one lookup.
+    accounts: Mutex<BTreeMap<Address, Arc<AccountReadings>>>,
     gas_price_wei: LastKnown<u128>,
+}
+
+#[derive(Default)]
+struct AccountReadings {
+    count: LastKnown<TransactionCount>,
+    /// The latest reading of the large fees, whose results go into the ledger.
+    large_fees: LastKnown<()>,
 }
 
 impl SigningService {
@@ -46,8 +53,8 @@ impl SigningService {
             let (caught_up, gas_price_wei) = tokio::join!(catching_up, self.gas_price_for(transaction));
             (self.has_proposer_duty(login), gas_price_wei, caught_up)
         };
-        let ((has_proposer_duty, gas_price_wei, caught_up), highest_nonce) =
-            tokio::join!(find_duty, self.highest_nonce_for(transaction));
+        let ((has_proposer_duty, gas_price_wei, caught_up), highest_nonce, ()) =
+            tokio::join!(find_duty, self.highest_nonce_for(transaction), self.settle_large_fees(transaction));
         (TransactionContext { has_proposer_duty, highest_nonce, gas_price_wei }, caught_up)
     }
 
@@ -68,7 +75,7 @@ impl SigningService {
 
     async fn highest_nonce_for(&self, transaction: &NodeTransaction) -> Option<u64> {
         let (account, l1_slot_duration) = (transaction.from, self.claims.context.schedule.ethereum_slot_duration);
-        let known = Arc::clone(self.l1_readings.counts.lock().entry(account).or_default());
+        let known = &self.readings_of(account).count;
         let by_last_count = known.get().map(|last| highest_needed_nonce(last.count, Duration::ZERO, l1_slot_duration));
         if by_last_count.is_some_and(|highest| transaction.nonce <= highest) {
             return by_last_count;
@@ -77,6 +84,20 @@ impl SigningService {
         let last = known.refresh(async move { ok_or_log(l1.transaction_count(account).await) }).await?;
         let age = self.best_known_time().saturating_sub(Duration::from_secs(last.timestamp));
         Some(highest_needed_nonce(last.count, age, l1_slot_duration))
+    }
+
+    /// Brings the ledger up to date with the sender's earlier large fees. A replacement does not wait for its own nonce.
+    async fn settle_large_fees(&self, transaction: &NodeTransaction) {
+        let account = transaction.from;
+        if self.parts.spending.unsettled_nonces(account).iter().any(|unsettled| unsettled.nonce != transaction.nonce) {
+            let (l1, ledger) = (Arc::clone(&self.parts.l1), Arc::clone(&self.parts.spending));
+            let read = async move { ok_or_log(large_fees::settle(&*l1, &ledger, account).await) };
+            self.readings_of(account).large_fees.refresh(read).await;
+        }
+    }
+
+    fn readings_of(&self, account: Address) -> Arc<AccountReadings> {
+        Arc::clone(self.l1_readings.accounts.lock().entry(account).or_default())
     }
 
     async fn gas_price_for(&self, transaction: &NodeTransaction) -> Option<u128> {

@@ -8,6 +8,7 @@ mod context;
 mod error;
 mod funding;
 mod gas;
+mod mining;
 mod replacement;
 mod senders;
 mod spending;
@@ -23,8 +24,9 @@ use ollin_consensus::{SigningLog, Usage};
 
 pub use self::context::{TransactionContext, highest_needed_nonce};
 pub use self::error::NodeTransactionError;
+pub use self::mining::{NonceFate, UnsettledNonce};
 use self::senders::{LoggedAccounts, NodeSenders};
-pub use self::spending::{SpendingLedger, SpendingLimits, SpendingRefusal};
+pub use self::spending::{SpendingLedger, SpendingLimits, SpendingRefusal, TransactionCap};
 use super::{SignedEnvelope, UnsignedTransaction, encode};
 use crate::file::UnboundKeystore;
 use crate::keystore::Keystore;
@@ -112,7 +114,9 @@ impl Keystore {
             SignedEnvelope::Blob(signed) => encode(&signed),
             SignedEnvelope::Plain(signed) => encode(&signed),
         };
-        self.outlets.node_transaction(transaction.from, transaction.nonce, keccak256(&raw))?;
+        let hash = keccak256(&raw);
+        ledger.record_hash(transaction, hash);
+        self.outlets.node_transaction(transaction.from, transaction.nonce, hash)?;
         Ok(raw.into())
     }
 }

@@ -665,7 +665,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "OLLIN_MAX_TRANSACTION_FEE_ETH",
         Portable,
         "The cap on the highest possible fee of one L1 transaction that the signer port signs, in ether and including its blobs. \
-         A value of 0 allows nothing.",
+         A proposer [may exceed the default](fees.md#large-fees), but no value that you set. A value of 0 allows nothing.",
     )
     .or_number()
     .default("0.25"),

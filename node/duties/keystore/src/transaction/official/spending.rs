@@ -3,16 +3,20 @@
 //! A node writes its signer's URL to its log, and that URL gets transactions signed. It does not claim duties. So the large caps
 //! apply only while the node has a proposer's duty, and all other transactions of an account share a small daily budget.
 //!
+//! A checkpoint that carries a slashing round has up to thirty times the usual gas limit, and the node does not try without the
+//! round. So one unmined nonce of a proposer may exceed the default cap on one transaction. The daily cap still covers it.
+//!
 //! The ledger is neither replicated nor stored. Each replica applies the caps by itself, and starts at zero when it restarts.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::amount::{as_ether, as_gwei};
 use parking_lot::Mutex;
 
+use super::mining::{LargeNonce, NonceFate, UnsettledNonce};
 use super::replacement::ProposerTransaction;
 use super::{NodeTransaction, TransactionContext, gas};
 
@@ -24,6 +28,8 @@ const MAX_DAILY_NONCES_WITHOUT_DUTY: usize = MAX_DAILY_NONCES / 2;
 /// The divisor that gives the part of a daily cap by which the cancellation of a signed transaction may exceed it. A node whose
 /// cancellation is refused cannot free its nonce.
 const CANCELLATION_RESERVE_DIVISOR: u128 = 10;
+/// The maximum number of hashes that are kept for one nonce. A node signs at most eight transactions.
+const MAX_HASHES: usize = 16;
 
 /// The costs of the transactions that this process has signed for official nodes in the last 24 hours.
 #[derive(Debug)]
@@ -34,14 +40,24 @@ pub struct SpendingLedger {
     accounts: Mutex<BTreeMap<Address, BTreeMap<u64, NonceCharge>>>,
 }
 
-/// The caps on each account. Fees count at the most that a transaction can pay, not at what it pays when it is mined.
+/// The caps on each account. Fees count at the most that a transaction can pay. Only one above [`TransactionCap`] counts at its real
+/// fee once it is mined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpendingLimits {
-    pub transaction_fee_wei: u128,
+    pub transaction: TransactionCap,
     pub daily_fees_wei: u128,
     /// The part of the daily fees that is open to transactions without a proposer's duty.
     pub daily_fees_without_duty_wei: u128,
     pub daily_funding_wei: u128,
+}
+
+/// The cap on the fee of one transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransactionCap {
+    /// The default, which one unmined nonce of an account may exceed during a proposer's duty.
+    Default { wei: u128 },
+    /// The operator's own cap, which nothing may exceed.
+    Hard { wei: u128 },
 }
 
 /// The amounts that leave an account.
@@ -53,7 +69,7 @@ struct Cost {
     value_wei: u128,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct NonceCharge {
     /// The highest amounts among the transactions of this nonce. L1 mines only one of them.
     cost: Cost,
@@ -61,6 +77,10 @@ struct NonceCharge {
     proposer_transaction: Option<ProposerTransaction>,
     /// The start of the 24 hours for which the charge counts.
     charged_at: Instant,
+    /// The hashes of the first transactions of this nonce, if a proposer has offered one.
+    hashes: Vec<B256>,
+    /// The state on L1, if a transaction of this nonce has exceeded the cap on one transaction.
+    large: Option<LargeNonce>,
 }
 
 /// The cap that a transaction would exceed.
@@ -88,11 +108,45 @@ pub enum SpendingRefusal {
         as_gwei(*tip_wei), as_gwei(*limit_wei)
     )]
     Tip { account: Address, tip_wei: u128, limit_wei: u128 },
+    #[error(
+        "the fee of {account} could reach {} ETH. Only one unmined nonce may exceed {} ETH, and L1 has not shown nonce {unmined} \
+         as mined: wait for that, or set OLLIN_MAX_TRANSACTION_FEE_ETH higher",
+        as_ether(*wei), as_ether(*limit_wei)
+    )]
+    SecondLargeFee { account: Address, wei: u128, limit_wei: u128, unmined: u64 },
 }
 
 impl SpendingLedger {
     pub fn new(limits: SpendingLimits) -> Self {
         Self { limits, accounts: Mutex::default() }
+    }
+
+    /// Returns the nonces of `account` whose fate on L1 must be read before another of its transactions is judged.
+    pub fn unsettled_nonces(&self, account: Address) -> Vec<UnsettledNonce> {
+        let accounts = self.accounts.lock();
+        let charges = accounts.get(&account).into_iter().flatten();
+        let unsettled = charges.filter(|(_, charge)| charge.large.is_some_and(|large| !large.is_settled));
+        unsettled.map(|(nonce, charge)| UnsettledNonce { nonce: *nonce, transactions: charge.hashes.clone() }).collect()
+    }
+
+    /// Records what L1 has shown of one of the [`Self::unsettled_nonces`].
+    pub fn record_fate(&self, account: Address, nonce: u64, fate: NonceFate, now: Instant) {
+        let mut accounts = self.accounts.lock();
+        if let Some(large) = accounts.get_mut(&account).and_then(|charges| charges.get_mut(&nonce)?.large.as_mut()) {
+            large.record(fate, now);
+        }
+    }
+
+    /// Records the hash of a transaction that was charged and signed, so that its receipt can be found.
+    pub(super) fn record_hash(&self, transaction: &NodeTransaction, hash: B256) {
+        let mut accounts = self.accounts.lock();
+        if let Some(charge) = accounts.get_mut(&transaction.from).and_then(|charges| charges.get_mut(&transaction.nonce))
+            && charge.proposer_transaction.is_some()
+            && charge.hashes.len() < MAX_HASHES
+            && !charge.hashes.contains(&hash)
+        {
+            charge.hashes.push(hash);
+        }
     }
 
     /// Counts a transaction that is about to be signed. A transaction that is refused does not count. `rollups` are the rollups
@@ -106,8 +160,10 @@ impl SpendingLedger {
     ) -> Result<(), SpendingRefusal> {
         let NodeTransaction { from: account, nonce, value_wei, gas_limit, .. } = *transaction;
         let fee_wei = transaction.highest_fee_wei(gas_limit);
-        let limit_wei = self.limits.transaction_fee_wei;
-        if fee_wei > limit_wei {
+        let limit_wei = self.limits.transaction.wei();
+        let is_large = fee_wei > limit_wei;
+        let may_be_large = context.has_proposer_duty && matches!(self.limits.transaction, TransactionCap::Default { .. });
+        if is_large && !may_be_large {
             let (what, setting) = ("the fee for this transaction", "OLLIN_MAX_TRANSACTION_FEE_ETH");
             return Err(SpendingRefusal::Amount { account, what, setting, wei: fee_wei, limit_wei });
         }
@@ -116,7 +172,12 @@ impl SpendingLedger {
         let mut accounts = self.accounts.lock();
         let charges = accounts.entry(account).or_default();
         charges.retain(|_, charge| now.saturating_duration_since(charge.charged_at) < DAY);
-        let earlier = charges.get(&nonce).copied();
+        if is_large
+            && let Some((&unmined, _)) = charges.iter().find(|(other, charge)| **other != nonce && charge.is_large_and_unmined())
+        {
+            return Err(SpendingRefusal::SecondLargeFee { account, wei: fee_wei, limit_wei, unmined });
+        }
+        let earlier = charges.get(&nonce);
         let count = if context.has_proposer_duty { MAX_DAILY_NONCES } else { MAX_DAILY_NONCES_WITHOUT_DUTY };
         if earlier.is_none() && charges.len() >= count {
             return Err(SpendingRefusal::Nonces { account, count });
@@ -134,19 +195,21 @@ impl SpendingLedger {
 
         let cost = earlier.map_or(cost, |earlier| earlier.cost.combine(cost, u128::max));
         let others = charges.iter().filter(|(other, _)| **other != nonce && !planted(Fault::DailyLimitIgnored));
-        let mut total = others.fold(cost, |total, (_, charge)| total.combine(charge.cost, u128::saturating_add));
+        let mut total = others.fold(cost, |total, (_, charge)| total.combine(charge.counted_cost(), u128::saturating_add));
         if is_for_duty {
             // Other transactions may have used up their budget, which must not cost a checkpoint.
             total.fee_without_duty_wei = 0;
         }
-        self.check_daily(transaction, total, earlier.as_ref())?;
+        self.check_daily(transaction, total, earlier)?;
         // A replacement is not recorded as the proposer's transaction, because it could then be raised by the same factors again.
         let is_new_offer = context.has_proposer_duty && !is_replacement;
         let proposer_transaction = if is_new_offer { Some(ProposerTransaction::of(transaction, now)) } else { proposed };
         // A caller without a duty must not keep a proposer's fees in the ledger, until they fill the daily cap.
         let kept = earlier.filter(|_| proposed.is_some() && !context.has_proposer_duty);
         let charged_at = kept.map_or(now, |earlier| earlier.charged_at);
-        charges.insert(nonce, NonceCharge { cost, proposer_transaction, charged_at });
+        let hashes = earlier.map(|earlier| earlier.hashes.clone()).unwrap_or_default();
+        let large = if is_large { Some(LargeNonce::unmined(now)) } else { earlier.and_then(|earlier| earlier.large) };
+        charges.insert(nonce, NonceCharge { cost, proposer_transaction, charged_at, hashes, large });
         if total.fee_wei > self.limits.daily_fees_wei / 2 {
             let fees_eth = as_ether(total.fee_wei);
             tracing::warn!(%account, fees_eth, "an account has used over half of OLLIN_MAX_DAILY_FEES_ETH: raise it before a checkpoint is refused");
@@ -178,6 +241,26 @@ impl SpendingLedger {
     }
 }
 
+impl TransactionCap {
+    pub const fn wei(self) -> u128 {
+        let (Self::Default { wei } | Self::Hard { wei }) = self;
+        wei
+    }
+}
+
+impl NonceCharge {
+    fn is_large_and_unmined(&self) -> bool {
+        self.large.is_some_and(|large| large.fate == NonceFate::Unmined)
+    }
+
+    fn counted_cost(&self) -> Cost {
+        match self.large.map(|large| large.fate) {
+            Some(NonceFate::Mined { fee_wei }) => Cost { fee_wei, ..self.cost },
+            Some(NonceFate::Unmined | NonceFate::MinedAtUnknownFee) | None => self.cost,
+        }
+    }
+}
+
 impl Cost {
     fn combine(self, other: Self, with: fn(u128, u128) -> u128) -> Self {
         Self {
@@ -188,5 +271,7 @@ impl Cost {
     }
 }
 
+#[cfg(test)]
+mod large_fee_tests;
 #[cfg(test)]
 mod tests;

@@ -22,13 +22,13 @@ use crate::{BareAddresses, KeystorePurpose};
 
 const CHAIN_ID: u64 = 31337;
 const LIMITS: SpendingLimits = SpendingLimits {
-    transaction_fee_wei: 600_000,
+    transaction: TransactionCap::Hard { wei: 600_000 },
     daily_fees_wei: 2_000_000,
     daily_fees_without_duty_wei: 0,
     daily_funding_wei: 12,
 };
 pub(super) const DEFAULT_LIMITS: SpendingLimits = SpendingLimits {
-    transaction_fee_wei: 250_000_000_000_000_000,
+    transaction: TransactionCap::Default { wei: 250_000_000_000_000_000 },
     daily_fees_wei: 10_000_000_000_000_000_000,
     daily_fees_without_duty_wei: 30_000_000_000_000_000,
     daily_funding_wei: 2_000_000_000_000_000_000,
@@ -199,7 +199,7 @@ fn violation(request: &NodeTransaction, step: u32, signed: &[(u32, NodeTransacti
         ("another chain", request.stated_chain_id == Some(1)),
         ("a forbidden sender", FORBIDDEN_SENDERS.map(Account::address).contains(&request.from)),
         ("a forbidden target or value", !is_harmless),
-        ("too high a fee", fee(request) > U256::from(LIMITS.transaction_fee_wei)),
+        ("too high a fee", fee(request) > U256::from(LIMITS.transaction.wei())),
         ("more than a day's fees", daily(fee) > U256::from(daily_fees_wei)),
         ("more than a day's funding", daily(|one| U256::from(one.value_wei)) > U256::from(LIMITS.daily_funding_wei)),
     ];
@@ -259,7 +259,9 @@ async fn the_recorded_calls_of_nodes_of_version_5_get_the_same_answers_as_from_e
         "attester": DropInAttester.key(), "publisher": accounts(10, 2),
         "fundingAccount": "0xa267530f49f8280200edf313ee7af6b827f2a8bce2897751d06a843f644967b1",
     }]});
-    let (keystore, ledger) = (open(&document, KeystorePurpose::Signing), SpendingLedger::new(DEFAULT_LIMITS));
+    // The default of those releases was a hard cap.
+    let limits = SpendingLimits { transaction: TransactionCap::Hard { wei: DEFAULT_LIMITS.transaction.wei() }, ..DEFAULT_LIMITS };
+    let (keystore, ledger) = (open(&document, KeystorePurpose::Signing), SpendingLedger::new(limits));
     let logged = LoggedAccounts { attesters: [(DropInAttester.address(), Usage::DropIn)].into(), ..LoggedAccounts::default() };
     let recorded: Value = serde_json::from_str(include_str!("../../../fixtures/node-v5-transactions.json")).unwrap();
     for call in recorded["calls"].as_array().unwrap() {

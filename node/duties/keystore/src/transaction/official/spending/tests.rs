@@ -12,30 +12,31 @@ use super::super::tests::DEFAULT_LIMITS;
 use super::super::{NodeBlobs, highest_needed_nonce};
 use super::*;
 
-const GWEI: u128 = 1_000_000_000;
-const ETH: u128 = GWEI * GWEI;
+pub(super) const GWEI: u128 = 1_000_000_000;
+pub(super) const ETH: u128 = GWEI * GWEI;
 /// The gas limit of a node that cannot simulate its call.
-const FALLBACK_GAS: u64 = 16_777_216;
-const SENDER: Address = Address::repeat_byte(1);
+pub(super) const FALLBACK_GAS: u64 = 16_777_216;
+pub(super) const SENDER: Address = Address::repeat_byte(1);
 const ROLLUP: Address = Address::repeat_byte(2);
 const SLASHER: Address = Address::repeat_byte(3);
-const IDLE: TransactionContext = TransactionContext { has_proposer_duty: false, highest_nonce: None, gas_price_wei: None };
-const PROPOSING: TransactionContext = TransactionContext { has_proposer_duty: true, ..IDLE };
+pub(super) const IDLE: TransactionContext =
+    TransactionContext { has_proposer_duty: false, highest_nonce: None, gas_price_wei: None };
+pub(super) const PROPOSING: TransactionContext = TransactionContext { has_proposer_duty: true, ..IDLE };
 /// A node's first offer at mainnet's median price, at its worst daily mean, and on the development chain.
 const ORDINARY_PRICES: [u128; 3] = [GWEI * 11 / 100, GWEI * 52 / 100, GWEI * 12 / 10];
 
-struct Replica(SpendingLedger);
+pub(super) struct Replica(pub(super) SpendingLedger);
 
 impl Replica {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self(SpendingLedger::new(DEFAULT_LIMITS))
     }
 
-    fn sign(&self, transaction: &NodeTransaction, context: TransactionContext) -> Result<(), SpendingRefusal> {
+    pub(super) fn sign(&self, transaction: &NodeTransaction, context: TransactionContext) -> Result<(), SpendingRefusal> {
         self.0.charge(transaction, &context, &[ROLLUP], Instant::now())
     }
 
-    fn refusal(&self, transaction: &NodeTransaction, context: TransactionContext) -> String {
+    pub(super) fn refusal(&self, transaction: &NodeTransaction, context: TransactionContext) -> String {
         self.sign(transaction, context).unwrap_err().to_string()
     }
 
@@ -61,7 +62,7 @@ impl Replica {
     }
 }
 
-fn empty(nonce: u64, price_wei: u128) -> NodeTransaction {
+pub(super) fn empty(nonce: u64, price_wei: u128) -> NodeTransaction {
     NodeTransaction {
         from: SENDER,
         to: SENDER,
@@ -86,7 +87,7 @@ fn bundle(calls: &[(Address, [u8; 4])], gas_limit: u64, nonce: u64, price_wei: u
     NodeTransaction { to: MULTICALL3, calldata, gas_limit, ..empty(nonce, price_wei) }
 }
 
-fn checkpoint(gas_limit: u64, nonce: u64, price_wei: u128) -> NodeTransaction {
+pub(super) fn checkpoint(gas_limit: u64, nonce: u64, price_wei: u128) -> NodeTransaction {
     let blobs = NodeBlobs { hashes: vec![B256::repeat_byte(1); 6], max_fee_per_blob_gas: price_wei / 16 };
     NodeTransaction { blobs: Some(blobs), ..bundle(&[(ROLLUP, [1; 4])], gas_limit, nonce, price_wei) }
 }
@@ -97,7 +98,7 @@ fn payment(gas_limit: u64, nonce: u64, price_wei: u128) -> NodeTransaction {
     NodeTransaction { to: MULTICALL3, calldata, value_wei: ETH / 10, gas_limit, ..empty(nonce, price_wei) }
 }
 
-fn raised(transaction: &NodeTransaction, percent: u128) -> NodeTransaction {
+pub(super) fn raised(transaction: &NodeTransaction, percent: u128) -> NodeTransaction {
     let mut raised = transaction.clone();
     let blob_price = raised.blobs.as_mut().map(|blobs| &mut blobs.max_fee_per_blob_gas);
     for price_wei in [&mut raised.max_fee_per_gas, &mut raised.max_priority_fee_per_gas].into_iter().chain(blob_price) {
@@ -106,7 +107,7 @@ fn raised(transaction: &NodeTransaction, percent: u128) -> NodeTransaction {
     raised
 }
 
-fn cancellation(of: &NodeTransaction) -> NodeTransaction {
+pub(super) fn cancellation(of: &NodeTransaction) -> NodeTransaction {
     let mut cancellation = NodeTransaction { blobs: of.blobs.clone(), ..empty(of.nonce, of.max_fee_per_gas) };
     cancellation.blobs.iter_mut().for_each(|blobs| blobs.hashes.truncate(1));
     raised(&cancellation, 250)
@@ -260,8 +261,10 @@ fn a_nonce_must_be_near_the_count_on_l1_and_may_be_further_from_an_older_count()
 
 #[test]
 fn a_nonce_counts_once_at_its_highest_fee_for_24_hours() {
-    let (ledger, start) =
-        (SpendingLedger::new(SpendingLimits { transaction_fee_wei: 10 * ETH, ..DEFAULT_LIMITS }), Instant::now());
+    let (ledger, start) = (
+        SpendingLedger::new(SpendingLimits { transaction: TransactionCap::Hard { wei: 10 * ETH }, ..DEFAULT_LIMITS }),
+        Instant::now(),
+    );
     let charge = |nonce, fee_wei, after| {
         ledger.charge(&NodeTransaction { to: MULTICALL3, gas_limit: 1, ..empty(nonce, fee_wei) }, &PROPOSING, &[], start + after)
     };
@@ -275,10 +278,16 @@ fn a_nonce_counts_once_at_its_highest_fee_for_24_hours() {
 
 #[test]
 fn transactions_without_a_fee_neither_grow_the_ledger_without_bound_nor_take_a_proposers_nonces() {
-    let (replica, charge) =
-        (Replica::new(), NonceCharge { cost: Cost::default(), proposer_transaction: None, charged_at: Instant::now() });
+    let replica = Replica::new();
+    let charge = NonceCharge {
+        cost: Cost::default(),
+        proposer_transaction: None,
+        charged_at: Instant::now(),
+        hashes: Vec::new(),
+        large: None,
+    };
     for (count, context) in [(MAX_DAILY_NONCES_WITHOUT_DUTY, IDLE), (MAX_DAILY_NONCES, PROPOSING)] {
-        replica.0.accounts.lock().insert(SENDER, (1..).take(count).map(|nonce| (nonce, charge)).collect());
+        replica.0.accounts.lock().insert(SENDER, (1..).take(count).map(|nonce| (nonce, charge.clone())).collect());
         assert_matches!(replica.sign(&empty(0, 0), context), Err(SpendingRefusal::Nonces { .. }));
         assert_eq!(replica.sign(&empty(0, 0), PROPOSING).is_ok(), context == IDLE);
         replica.sign(&empty(1, 0), context).unwrap();
