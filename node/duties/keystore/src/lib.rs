@@ -71,7 +71,7 @@ pub use reload::{KeystoreReloader, ReloadStatus};
 pub use signer_trust::EXTRA_AUTHORITIES;
 pub use start_check::{StartCheckError, check_signer_as_node};
 pub use transaction::official::{
-    NodeBlobs, NodeTransaction, NodeTransactionError, NonceFate, SpendingLedger, SpendingLimits, SpendingRefusal, TransactionCap,
-    TransactionContext, UnsettledNonce, highest_needed_nonce,
+    FeeCeiling, FeeCeilings, NodeBlobs, NodeTransaction, NodeTransactionError, NonceFate, SpendingLedger, SpendingLimits,
+    SpendingRefusal, TransactionCap, TransactionContext, UnsettledNonce, highest_needed_nonce,
 };
 pub use transaction::{CallParts, SignedTransaction, TransactionError, TransactionParts};

@@ -1,39 +1,36 @@
+use ollin_keystore::TransactionCap;
+
 use super::*;
 use crate::source::env_file::parse;
 
-const DEFAULT_CAP_WEI: u128 = 250_000_000_000_000_000;
+const DEFAULT_CAP: TransactionCap = TransactionCap::Default { wei: 250_000_000_000_000_000 };
 
 /// Returns the generated ceilings for gas and for blob gas. One that is left out is empty.
-fn generated(cap_wei: u128, own: &str, settings: &str) -> [String; 2] {
-    let mut variables = generated_ceilings(cap_wei, &parse(own), &parse(settings));
+fn generated(own: &str, settings: &str) -> [String; 2] {
+    let mut variables = generated_ceilings(FeeCeilings::for_cap(DEFAULT_CAP), &parse(own), &parse(settings));
     FeeCeiling::ALL.map(|ceiling| variables.remove(ceiling.variable()).unwrap_or_default())
-}
-
-#[test]
-fn the_fee_ceilings_follow_the_cap_and_are_never_zero() {
-    assert_eq!(generated(DEFAULT_CAP_WEI, "", ""), ["110", "7.9"]);
-    assert_eq!(generated(1_000_000_000_000_000, "", ""), ["0.45", "0.031"]);
-    assert_eq!(generated(0, "", ""), ["0.000000001"; 2]);
 }
 
 #[test]
 fn a_lower_ceiling_of_the_node_is_not_overridden_in_any_form_that_the_node_reads() {
     for (own, expected) in [
+        ("", ["110", "250"]),
+        ("L1_BLOB_FEE_PER_GAS_MAX=20", ["110", ""]),
         ("L1_GAS_PRICE_MAX=20\nL1_BLOB_FEE_PER_GAS_MAX=2", ["", ""]),
         ("L1_GAS_PRICE_MAX=500\nL1_BLOB_FEE_PER_GAS_MAX=.5", ["110", ""]),
-        ("L1_GAS_PRICE_MAX=2e1\nL1_BLOB_FEE_PER_GAS_MAX=7.9", ["", "7.9"]),
-        ("L1_GAS_PRICE_MAX=20gwei\nL1_BLOB_FEE_PER_GAS_MAX=low", ["", "7.9"]),
-        ("L1_GAS_PRICE_MAX=0\nL1_BLOB_FEE_PER_GAS_MAX=-1", ["110", "7.9"]),
+        ("L1_GAS_PRICE_MAX=2e1\nL1_BLOB_FEE_PER_GAS_MAX=250", ["", "250"]),
+        ("L1_GAS_PRICE_MAX=20gwei\nL1_BLOB_FEE_PER_GAS_MAX=low", ["", "250"]),
+        ("L1_GAS_PRICE_MAX=0\nL1_BLOB_FEE_PER_GAS_MAX=-1", ["110", "250"]),
         ("L1_FEE_PER_GAS_GWEI_MAX=20\nL1_BLOB_FEE_PER_GAS_GWEI_MAX=2", ["", ""]),
-        ("L1_FEE_PER_GAS_GWEI_MAX=20\nL1_GAS_PRICE_MAX=500", ["110", "7.9"]),
+        ("L1_FEE_PER_GAS_GWEI_MAX=20\nL1_GAS_PRICE_MAX=500", ["110", "250"]),
     ] {
-        assert_eq!(generated(DEFAULT_CAP_WEI, own, ""), expected, "{own}");
+        assert_eq!(generated(own, ""), expected, "{own}");
     }
 }
 
 #[test]
 fn a_former_name_in_the_description_is_not_hidden_by_a_higher_ceiling() {
-    assert_eq!(generated(DEFAULT_CAP_WEI, "L1_GAS_PRICE_MAX=50", "L1_FEE_PER_GAS_GWEI_MAX=20"), ["20", "7.9"]);
+    assert_eq!(generated("L1_GAS_PRICE_MAX=50", "L1_FEE_PER_GAS_GWEI_MAX=20"), ["20", "250"]);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use anyhow::{Context, Result, bail};
 use ollin_drop_in::{CompanionConfig, database_name, signer_token};
+use ollin_keystore::{FeeCeiling, FeeCeilings};
 use ollin_protocol::amount::as_gwei;
 
 use super::description::write_variables;
@@ -13,7 +14,7 @@ use super::keys::{FolderKeys, missing_file_message};
 use super::node_keystore::{KeyHolder, KeystoreRecipient, distribute_funders, distribute_publishers};
 use super::render::GENERATED_NOTICE;
 use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
-use crate::fee_ceilings::{FeeCeiling, generated_ceilings};
+use crate::fee_ceilings::{generated_ceilings, wei_in};
 use crate::runtime::Runtime;
 
 /// The name of Ollin's Compose file in the folder and in the hosts' records. Compose reads a file of this name by default.
@@ -46,16 +47,11 @@ impl RenderedNode {
 }
 
 impl SourceFolder {
-    pub(super) fn render_nodes(
-        &mut self,
-        keys: &FolderKeys,
-        transaction_fee_wei: u128,
-        rendered: &mut RenderedCluster,
-    ) -> Result<()> {
+    pub(super) fn render_nodes(&mut self, keys: &FolderKeys, for_cap: FeeCeilings, rendered: &mut RenderedCluster) -> Result<()> {
         let host = &rendered.replicas[&self.first_host()?];
         let secrets = logins::secrets(host);
         let login_keys = logins::login_keys(host);
-        self.keep_inherited_ceilings(transaction_fee_wei)?;
+        self.keep_inherited_ceilings(for_cap)?;
         let nodes = self.description.nodes.clone();
         let mut recipients = Vec::new();
         for (name, described) in &nodes {
@@ -83,7 +79,7 @@ impl SourceFolder {
                 node.environment.insert("KEY_STORE_DIRECTORY".to_owned(), described.keys_directory(self.description.runtime));
             }
             if !keys.senders.is_empty() {
-                node.environment.extend(generated_ceilings(transaction_fee_wei, &described.own_ceilings, &described.settings));
+                node.environment.extend(generated_ceilings(for_cap, &described.own_ceilings, &described.settings));
             }
             node.environment.extend(described.settings.clone());
             node.environment.retain(|_, value| !value.is_empty());
@@ -94,13 +90,13 @@ impl SourceFolder {
     }
 
     /// Takes the lower fee ceilings of an earlier way back's file into the nodes' settings, because the move replaces that file.
-    fn keep_inherited_ceilings(&mut self, transaction_fee_wei: u128) -> Result<()> {
+    fn keep_inherited_ceilings(&mut self, for_cap: FeeCeilings) -> Result<()> {
         for (name, inherited) in self.inherited_variables.clone() {
             let Some(described) = self.description.nodes.get(&name) else { continue };
             let mut settings = described.settings.clone();
             for ceiling in FeeCeiling::ALL {
-                let is_described = settings.contains_key(ceiling.variable()) || ceiling.wei_in(&settings).is_some();
-                let lower = ceiling.wei_in(&inherited).filter(|wei| *wei < ceiling.wei_for_cap(transaction_fee_wei));
+                let is_described = settings.contains_key(ceiling.variable()) || wei_in(ceiling, &settings).is_some();
+                let lower = wei_in(ceiling, &inherited).filter(|wei| *wei < for_cap.wei(ceiling));
                 settings.extend(lower.filter(|_| !is_described).map(|wei| (ceiling.variable().to_owned(), as_gwei(wei))));
             }
             if settings != described.settings {

@@ -52,8 +52,8 @@ impl SourceFolder {
         for id in self.hosts_in_use() {
             rendered.replicas.insert(id, self.host_files(id)?.into_iter().chain(keys.for_replicas.clone()).collect());
         }
-        let transaction_fee_wei = self.validate_replicas(&mut rendered).await?;
-        self.render_nodes(&keys, transaction_fee_wei, &mut rendered)?;
+        let ceilings = self.validate_replicas(&mut rendered).await?;
+        self.render_nodes(&keys, ceilings, &mut rendered)?;
         Ok(RenderedCluster {
             folder_files: self.folder_files(&rendered)?,
             warnings: crate::without_repetitions(rendered.warnings),

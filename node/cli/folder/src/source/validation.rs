@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Result, anyhow};
 use ollin_config::{CompanionRequest, CompanionSettings, Modules, NodeConfig, StartRequest};
+use ollin_keystore::{FeeCeilings, TransactionCap};
 use ollin_p2p::PeerKey;
 
 use super::checks::COMPANION_SETTINGS;
@@ -23,12 +24,12 @@ struct ReadReplica {
 }
 
 impl SourceFolder {
-    /// Validates the replicas' files, and adds the warnings. Returns the lowest cap on the fee of one L1 transaction, in wei.
+    /// Validates the replicas' files, and adds the warnings. Returns the fee ceilings that suit every replica's cap.
     pub(super) async fn validate_replicas(
         &self,
         RenderedCluster { replicas, warnings, .. }: &mut RenderedCluster,
-    ) -> Result<u128> {
-        let mut fee_cap_wei = u128::MAX;
+    ) -> Result<FeeCeilings> {
+        let mut ceilings = FeeCeilings::for_cap(TransactionCap::Hard { wei: u128::MAX });
         let mut owners = BTreeMap::new();
         for (&id, files) in &*replicas {
             let host = self.address(id)?;
@@ -54,9 +55,10 @@ impl SourceFolder {
                 warnings.extend(Objection::Fault(message).into_warning(|| self.is_applied(&[other, id], is_identity))?);
             }
             warnings.extend(self.config_warnings(&config));
-            fee_cap_wei = fee_cap_wei.min(config.spending.transaction.wei());
+            let own = FeeCeilings::for_cap(config.spending.transaction);
+            ceilings = FeeCeilings::from_fn(|ceiling| ceilings.wei(ceiling).min(own.wei(ceiling)));
         }
-        Ok(fee_cap_wei)
+        Ok(ceilings)
     }
 
     /// Validates the files of a node's companion, and returns the warnings.

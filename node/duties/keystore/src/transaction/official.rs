@@ -4,6 +4,7 @@
 //! `senders` decides which account may send what, and `spending` caps the cost by the facts in `context`. The nonce is the node's,
 //! and the signing log records nothing, because L1 mines at most one transaction for each nonce.
 
+mod ceilings;
 mod context;
 mod error;
 mod funding;
@@ -22,6 +23,7 @@ use alloy::eips::eip4844::DATA_GAS_PER_BLOB;
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use ollin_consensus::{SigningLog, Usage};
 
+pub use self::ceilings::{FeeCeiling, FeeCeilings};
 pub use self::context::{TransactionContext, highest_needed_nonce};
 pub use self::error::NodeTransactionError;
 pub use self::mining::{NonceFate, UnsettledNonce};

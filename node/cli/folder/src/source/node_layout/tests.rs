@@ -1,6 +1,8 @@
 use alloy_primitives::Address;
 use serde_json::json;
 
+use ollin_keystore::{FeeCeilings, TransactionCap};
+
 use super::*;
 use crate::source::env_file::parse;
 use crate::source::keys::FolderKeys;
@@ -39,7 +41,9 @@ impl Site {
         let mut rendered =
             RenderedCluster { replicas: [(1, self.folder.host_files(1).unwrap())].into(), ..RenderedCluster::default() };
         let keys = FolderKeys { senders: [Address::ZERO].into(), ..FolderKeys::default() };
-        self.folder.render_nodes(&keys, DEFAULT_CAP_WEI, &mut rendered).unwrap();
+        self.folder
+            .render_nodes(&keys, FeeCeilings::for_cap(TransactionCap::Default { wei: DEFAULT_CAP_WEI }), &mut rendered)
+            .unwrap();
         rendered.nodes.remove(name).unwrap()
     }
 }
@@ -127,18 +131,18 @@ fn a_lower_ceiling_that_was_seen_once_is_not_overridden_by_a_run_that_sees_no_ho
     site.folder.save().unwrap();
     site.folder = SourceFolder::open(site.folder.root()).unwrap();
     let variables = node_variables(&site.render("a", NodeLayout::default()).signing_files);
-    assert_eq!((variables.get("L1_GAS_PRICE_MAX"), variables["L1_BLOB_FEE_PER_GAS_MAX"].as_str()), (None, "7.9"));
+    assert_eq!((variables.get("L1_GAS_PRICE_MAX"), variables["L1_BLOB_FEE_PER_GAS_MAX"].as_str()), (None, "250"));
 }
 
 #[test]
 fn a_lower_ceiling_in_the_file_of_a_way_back_outlasts_the_next_move() {
     for runtime in ["compose", "systemd"] {
         let mut site = Site::new(runtime, &["a"]);
-        let edited = parse("L1_GAS_PRICE_MAX=20\nL1_BLOB_FEE_PER_GAS_MAX=50");
+        let edited = parse("L1_GAS_PRICE_MAX=20\nL1_BLOB_FEE_PER_GAS_MAX=500");
         site.folder.note_node_files("a", &site.folder.files_after_leaving("a", &edited).unwrap());
         let moved = site.render("a", NodeLayout::default()).signing_files;
         site.folder.note_node_files("a", &moved);
         let variables = site.render("a", NodeLayout::default()).environment;
-        assert_eq!([&variables["L1_GAS_PRICE_MAX"], &variables["L1_BLOB_FEE_PER_GAS_MAX"]], ["20", "7.9"], "{runtime}");
+        assert_eq!([&variables["L1_GAS_PRICE_MAX"], &variables["L1_BLOB_FEE_PER_GAS_MAX"]], ["20", "250"], "{runtime}");
     }
 }

@@ -274,4 +274,4 @@ impl Cost {
 #[cfg(test)]
 mod large_fee_tests;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

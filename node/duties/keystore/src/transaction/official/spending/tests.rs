@@ -12,31 +12,31 @@ use super::super::tests::DEFAULT_LIMITS;
 use super::super::{NodeBlobs, highest_needed_nonce};
 use super::*;
 
-pub(super) const GWEI: u128 = 1_000_000_000;
-pub(super) const ETH: u128 = GWEI * GWEI;
+pub(crate) const GWEI: u128 = 1_000_000_000;
+pub(crate) const ETH: u128 = GWEI * GWEI;
 /// The gas limit of a node that cannot simulate its call.
-pub(super) const FALLBACK_GAS: u64 = 16_777_216;
-pub(super) const SENDER: Address = Address::repeat_byte(1);
+pub(crate) const FALLBACK_GAS: u64 = 16_777_216;
+pub(crate) const SENDER: Address = Address::repeat_byte(1);
 const ROLLUP: Address = Address::repeat_byte(2);
 const SLASHER: Address = Address::repeat_byte(3);
-pub(super) const IDLE: TransactionContext =
+pub(crate) const IDLE: TransactionContext =
     TransactionContext { has_proposer_duty: false, highest_nonce: None, gas_price_wei: None };
-pub(super) const PROPOSING: TransactionContext = TransactionContext { has_proposer_duty: true, ..IDLE };
+pub(crate) const PROPOSING: TransactionContext = TransactionContext { has_proposer_duty: true, ..IDLE };
 /// A node's first offer at mainnet's median price, at its worst daily mean, and on the development chain.
 const ORDINARY_PRICES: [u128; 3] = [GWEI * 11 / 100, GWEI * 52 / 100, GWEI * 12 / 10];
 
-pub(super) struct Replica(pub(super) SpendingLedger);
+pub(crate) struct Replica(pub(crate) SpendingLedger);
 
 impl Replica {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(SpendingLedger::new(DEFAULT_LIMITS))
     }
 
-    pub(super) fn sign(&self, transaction: &NodeTransaction, context: TransactionContext) -> Result<(), SpendingRefusal> {
+    pub(crate) fn sign(&self, transaction: &NodeTransaction, context: TransactionContext) -> Result<(), SpendingRefusal> {
         self.0.charge(transaction, &context, &[ROLLUP], Instant::now())
     }
 
-    pub(super) fn refusal(&self, transaction: &NodeTransaction, context: TransactionContext) -> String {
+    pub(crate) fn refusal(&self, transaction: &NodeTransaction, context: TransactionContext) -> String {
         self.sign(transaction, context).unwrap_err().to_string()
     }
 
@@ -62,7 +62,7 @@ impl Replica {
     }
 }
 
-pub(super) fn empty(nonce: u64, price_wei: u128) -> NodeTransaction {
+pub(crate) fn empty(nonce: u64, price_wei: u128) -> NodeTransaction {
     NodeTransaction {
         from: SENDER,
         to: SENDER,
@@ -87,7 +87,7 @@ fn bundle(calls: &[(Address, [u8; 4])], gas_limit: u64, nonce: u64, price_wei: u
     NodeTransaction { to: MULTICALL3, calldata, gas_limit, ..empty(nonce, price_wei) }
 }
 
-pub(super) fn checkpoint(gas_limit: u64, nonce: u64, price_wei: u128) -> NodeTransaction {
+pub(crate) fn checkpoint(gas_limit: u64, nonce: u64, price_wei: u128) -> NodeTransaction {
     let blobs = NodeBlobs { hashes: vec![B256::repeat_byte(1); 6], max_fee_per_blob_gas: price_wei / 16 };
     NodeTransaction { blobs: Some(blobs), ..bundle(&[(ROLLUP, [1; 4])], gas_limit, nonce, price_wei) }
 }
@@ -98,7 +98,7 @@ fn payment(gas_limit: u64, nonce: u64, price_wei: u128) -> NodeTransaction {
     NodeTransaction { to: MULTICALL3, calldata, value_wei: ETH / 10, gas_limit, ..empty(nonce, price_wei) }
 }
 
-pub(super) fn raised(transaction: &NodeTransaction, percent: u128) -> NodeTransaction {
+pub(crate) fn raised(transaction: &NodeTransaction, percent: u128) -> NodeTransaction {
     let mut raised = transaction.clone();
     let blob_price = raised.blobs.as_mut().map(|blobs| &mut blobs.max_fee_per_blob_gas);
     for price_wei in [&mut raised.max_fee_per_gas, &mut raised.max_priority_fee_per_gas].into_iter().chain(blob_price) {
@@ -107,7 +107,7 @@ pub(super) fn raised(transaction: &NodeTransaction, percent: u128) -> NodeTransa
     raised
 }
 
-pub(super) fn cancellation(of: &NodeTransaction) -> NodeTransaction {
+pub(crate) fn cancellation(of: &NodeTransaction) -> NodeTransaction {
     let mut cancellation = NodeTransaction { blobs: of.blobs.clone(), ..empty(of.nonce, of.max_fee_per_gas) };
     cancellation.blobs.iter_mut().for_each(|blobs| blobs.hashes.truncate(1));
     raised(&cancellation, 250)
