@@ -80,6 +80,14 @@ impl RollupBasics {
     pub async fn gas_price_wei(&self) -> Result<u128, L1Error> {
         name_call_error("eth_gasPrice", self.reader.provider().get_gas_price().await)
     }
+
+    /// Fetches the price of blob gas, in wei.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn blob_fee_wei(&self) -> Result<u128, L1Error> {
+        name_call_error("eth_blobBaseFee", self.reader.provider().get_blob_base_fee().await)
+    }
 }
 
 #[cfg(test)]

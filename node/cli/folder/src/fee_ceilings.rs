@@ -67,3 +67,18 @@ pub(crate) fn generated_ceilings(for_cap: FeeCeilings, own: &EnvVariables, setti
     };
     FeeCeiling::ALL.into_iter().filter_map(generated).collect()
 }
+
+/// Returns the companion's setting that states its node's ceilings, unless the replicas assume the right ones anyway. `given` has
+/// the variables of Ollin's file.
+pub(crate) fn companion_setting(for_cap: FeeCeilings, own: &EnvVariables, given: &EnvVariables) -> Option<(String, String)> {
+    // The replicas read no ceiling of more than nine digits.
+    const HIGHEST_WEI: u128 = 10_u128.pow(18) - 1;
+    let in_effect = EnvVariables::from_iter(own.clone().into_iter().chain(given.clone()));
+    let ceilings = FeeCeilings::from_fn(|ceiling| match wei_in(ceiling, &in_effect) {
+        Some(wei) => wei.min(HIGHEST_WEI),
+        None if in_effect.contains_key(ceiling.variable()) => HIGHEST_WEI,
+        None => FeeCeilings::OF_OFFICIAL_NODE.wei(ceiling),
+    });
+    let value = format!("{},{}", as_gwei(ceilings.gas_wei), as_gwei(ceilings.blob_gas_wei));
+    (ceilings != for_cap).then(|| ("OLLIN_NODE_FEE_CEILINGS".to_owned(), value))
+}

@@ -41,6 +41,10 @@ impl PortsL1 for InventedL1 {
         Box::pin(ready(Ok(GAS_PRICE_WEI)))
     }
 
+    fn blob_fee_wei(&self) -> BoxFuture<'_, Result<u128, L1Error>> {
+        Box::pin(ready(Ok(GAS_PRICE_WEI)))
+    }
+
     fn paid_fee_wei(&self, _: B256) -> BoxFuture<'_, Result<Option<u128>, L1Error>> {
         Box::pin(ready(Ok(None)))
     }

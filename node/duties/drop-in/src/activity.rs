@@ -13,6 +13,7 @@ use ollin_l1::ExpectedTip;
 use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;
 
+use crate::l1_prices::{ExceededCeiling, L1Prices};
 use crate::liveness::{HeardNodes, NodeAbilities, NodeLiveness, UnservedAttesters};
 use crate::login_keys::LoginMismatch;
 use crate::node_events::NodeEvents;
@@ -39,6 +40,7 @@ pub struct PortActivity {
     pub(crate) heard: Arc<Mutex<HeardNodes>>,
     pub(crate) abilities: Arc<Mutex<NodeAbilities>>,
     pub(crate) l1_checkpoints: Arc<Mutex<BTreeMap<Address, ExpectedTip>>>,
+    pub(crate) prices: Arc<Mutex<L1Prices>>,
 }
 
 /// A point-in-time copy of the [`PortActivity`] at the database and signer ports.
@@ -169,6 +171,17 @@ impl PortActivity {
     /// Returns the number that a node of version 5 or 6 has stated for the checkpoint of a recent slot.
     pub fn checkpoint_number(&self, rollup: Address, slot: Slot) -> Option<u64> {
         self.events.lock().checkpoint_number(rollup, slot)
+    }
+
+    /// Returns a ceiling that L1's price exceeds, if that keeps every working node from publishing.
+    pub fn ceiling_that_stops_all_nodes(&self) -> Option<ExceededCeiling> {
+        let table = self.table.lock();
+        let working = table.liveness.iter().filter(|node| node.is_alive && node.problem.is_none());
+        working.map(|node| node.exceeded_ceiling).reduce(Option::and)?
+    }
+
+    pub(crate) fn has_live_node(&self) -> bool {
+        self.table.lock().liveness.iter().any(|node| node.is_alive)
     }
 
     pub(crate) fn set_closed(&self, because: Option<String>) {

@@ -92,6 +92,7 @@ pub struct Companion {
     shared: Arc<CompanionState>,
     hosts_file: HostsFile,
     node_url: Option<reqwest::Url>,
+    node_ceilings: Option<ollin_keystore::FeeCeilings>,
     /// The tasks that serve the node's connections.
     connections: JoinSet<()>,
     /// The tasks that serve `/status` and `/metrics`. Shutdown does not wait for them.
@@ -140,6 +141,7 @@ impl Companion {
             status: listen("AZTEC_PORT", config.status_listen, Some(config.status_port)).await?,
             shared: Arc::new(shared),
             node_url: config.node_url.clone(),
+            node_ceilings: config.node_ceilings,
             hosts_file,
             connections: JoinSet::new(),
             status_requests: JoinSet::new(),
@@ -157,6 +159,7 @@ impl Companion {
         let shared = Arc::clone(&self.shared);
         let probing = self.hosts_file.clone().probe_and_follow(&shared.forwarder, shared.secrets());
         let watching = node_watch::watch_forever(self.node_url.take(), &shared);
+        let stating = node_watch::state_ceilings_forever(self.node_ceilings, &shared);
         let serve_and_drain = async {
             tokio::select! {
                 () = stop => {}
@@ -168,6 +171,7 @@ impl Companion {
             () = serve_and_drain => {}
             never = probing => match never {},
             never = watching => match never {},
+            never = stating => match never {},
             never = shared.access.refresh_forever(&shared.activity) => match never {},
         }
     }

@@ -144,10 +144,15 @@ async fn answer_statements(
         }
         let message = wire.receive().await?;
         if let Frontend::Query(query) = &message
-            && let Some((report, login)) = NodeReport::from_statement(&query.query).zip(client.login.as_ref())
+            && let Some(login) = &client.login
         {
-            client.require_current_secret(access)?;
-            service.claims.record_report(login.holder_name(), report);
+            if let Some(report) = NodeReport::from_statement(&query.query) {
+                client.require_current_secret(access)?;
+                service.claims.record_report(login.holder_name(), report);
+            } else if let Some(ceilings) = crate::l1_prices::from_statement(&query.query) {
+                client.require_current_secret(access)?;
+                service.claims.record_ceilings(login.holder_name(), ceilings);
+            }
         }
         let outcome = match session.step(message, service.claims.drop_in.require_family(), &mut wire.outbox).await {
             Ok(SessionAction::Read) => continue,

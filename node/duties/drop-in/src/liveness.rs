@@ -15,9 +15,9 @@ use ollin_consensus::{LoginName, NodeId};
 use ollin_link::{Audience, Service};
 use serde::{Deserialize, Serialize};
 
-use crate::NodeProblem;
 use crate::exchange::SharedRecord;
 use crate::standby::NodeIdentity;
+use crate::{ExceededCeiling, NodeProblem};
 pub(crate) use abilities::NodeAbilities;
 pub(crate) use watch::watch_forever;
 
@@ -62,6 +62,7 @@ pub struct NodeLiveness {
     pub rollups: BTreeSet<Address>,
     pub peers: Option<u32>,
     pub problem: Option<NodeProblem>,
+    pub exceeded_ceiling: Option<ExceededCeiling>,
 }
 
 /// The unreleased drop-in attesters for which no working node may sign.
@@ -108,6 +109,7 @@ impl HeardNodes {
                 rollups: BTreeSet::new(),
                 peers: None,
                 problem: None,
+                exceeded_ceiling: None,
             }
         };
         self.0.values_mut().map(judge).collect()
@@ -135,7 +137,7 @@ impl SharedRecord for HeardNodes {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::assert_matches;
 
     use ollin_fuzz::Fuzz;
@@ -147,6 +149,11 @@ mod tests {
         let mut nodes = HeardNodes::default();
         nodes.record(node, Duration::from_secs(at), period_s.map(Duration::from_secs));
         nodes
+    }
+
+    /// Returns one live node, whose login is `login`.
+    pub(crate) fn live_nodes() -> Vec<NodeLiveness> {
+        heard("node", 0, None).judge(0, |_| true)
     }
 
     fn alive_at(nodes: &mut HeardNodes, times: [u64; 2]) -> [bool; 2] {

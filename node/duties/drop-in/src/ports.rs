@@ -20,7 +20,7 @@ use crate::database::DatabaseState;
 use crate::drain;
 use crate::listener::{AccessControl, PortListener};
 use crate::signing_service::{PortsContext, SigningService};
-use crate::{database, liveness, login_keys, signer};
+use crate::{database, l1_prices, liveness, login_keys, signer};
 
 /// The interval at which a replica that serves checks whether it must close its ports. Each request checks availability too.
 const SERVING_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -77,6 +77,7 @@ impl Ports {
                 () = self.serve_and_drain(&service, &stop) => {}
                 never = service.claims.run() => match never {},
                 never = liveness::watch_forever(&service, &access) => match never {},
+                never = l1_prices::read_forever(&service) => match never {},
                 never = login_keys::compare_forever(&service.log, &access, &activity) => match never {},
                 never = login_keys::check_forever(&service, &access) => match never {},
             }

@@ -183,6 +183,7 @@ impl MissedDutyRecorder {
             leader: view.leader.filter(|leader| *leader != view.replica || acts),
             unfit: self.unfit(),
             halted: view.halted,
+            exceeded_ceiling: self.sources.official_nodes.as_ref().and_then(PortActivity::ceiling_that_stops_all_nodes),
             open: view.phase == SetupPhase::Open,
             l1_answers: archiver.is_none_or(|archiver| archiver.fault.is_none())
                 && self.sources.chain.head.latest().is_some_and(|head| !stale(head.timestamp)),

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use ollin_console::path::PathArgument;
-use ollin_drop_in::{CompanionConfig, ReplicaHost};
+use ollin_drop_in::{CompanionConfig, FeeCeilings, ReplicaHost};
 
 use crate::fault::{ConfigError, ExpectedValue};
 use crate::layer::MergedSettings;
@@ -77,6 +77,14 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "The node's public port, at which the companion asks [whether the node can work](#the-nodes-state).",
     )
     .when_unset("none"),
+    setting(
+        "companion.node_fee_ceilings",
+        "OLLIN_NODE_FEE_CEILINGS",
+        Portable,
+        "The node's two [fee ceilings](fees.md#size-the-caps) in gwei, such as `2000,3000`. The status warns of higher prices. A \
+         folder sets this where it is needed.",
+    )
+    .when_unset("those that a folder gives"),
     setting(
         "ports.authority",
         "OLLIN_PORTS_AUTHORITY",
@@ -208,6 +216,7 @@ fn read(reader: &mut SettingsReader<'_>) -> Option<CompanionConfig> {
     }
     let node_url = reader
         .optional("companion.node_url", |text| parse::http_url(text).ok_or_else(|| ExpectedValue::rule("an http or https URL")));
+    let node_ceilings = reader.optional("companion.node_fee_ceilings", fee_ceilings);
     let database_name = reader.required("companion.database_name", database_name);
     let authority = reader.optional("ports.authority", |text| existing_file(text, "copy the cluster's ca.pem there"));
     let secret_file =
@@ -230,7 +239,15 @@ fn read(reader: &mut SettingsReader<'_>) -> Option<CompanionConfig> {
         signer_port: signer_port?,
         status_port: status_port?,
         node_url,
+        node_ceilings,
     })
+}
+
+fn fee_ceilings(text: &str) -> Result<FeeCeilings, ExpectedValue> {
+    let rule = || ExpectedValue::rule("L1_GAS_PRICE_MAX and L1_BLOB_FEE_PER_GAS_MAX of the node in gwei, such as 2000,3000");
+    let (gas, blob_gas) = text.split_once(',').ok_or_else(rule)?;
+    let [Ok(gas_wei), Ok(blob_gas_wei)] = [gas, blob_gas].map(|gwei| parse::gwei(gwei.trim())) else { return Err(rule()) };
+    Ok(FeeCeilings { gas_wei, blob_gas_wei })
 }
 
 fn distinct_ports(reader: &mut SettingsReader<'_>, keys: [&str; 3]) -> [Option<u16>; 3] {

@@ -44,6 +44,7 @@ pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot
         unable.filter_map(|node| Some(format!("{} cannot work, because {}", name_with_login(node), node.problem.as_ref()?)));
     let message = Vec::from_iter(unable.take(MAX_NAMED)).join("; ");
     status.warnings.extend((!message.is_empty()).then_some(StatusWarning { code: WarningCode::NodeCannotWork, message }));
+    status.warnings.extend(ceiling_warning(&activity.liveness));
     let silent: Vec<_> = section.liveness.iter().filter(|node| !node.alive && !node.drained).collect();
     if !silent.is_empty() {
         let message = format!(
@@ -54,6 +55,18 @@ pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot
         );
         status.warnings.push(StatusWarning { code: WarningCode::NodeSilent, message });
     }
+}
+
+fn ceiling_warning(nodes: &[NodeLiveness]) -> Option<StatusWarning> {
+    let stopped =
+        Vec::from_iter(nodes.iter().filter(|node| node.is_alive).filter_map(|node| Some((&node.id, node.exceeded_ceiling?))));
+    let (_, exceeded) = stopped.first()?;
+    let names = comma_separated(stopped.iter().filter(|(_, other)| other == exceeded).take(MAX_NAMED).map(|(id, _)| id));
+    let message = format!(
+        "{exceeded} of {names}, so no checkpoint is published there: wait, or raise that setting under [nodes.NAME.settings] in \
+         cluster.toml. If a node has another ceiling, set OLLIN_NODE_FEE_CEILINGS at its companion"
+    );
+    Some(StatusWarning { code: WarningCode::FeeCeiling, message })
 }
 
 /// Counts an attester that has no working node at all, or none on a rollup with its stake or with a seat on a committee.

@@ -172,7 +172,7 @@ pub enum MissReason {
     TooFewAttestations,
     /// Signing with a key failed.
     SignerFailed,
-    /// L1's fees were above the configured caps.
+    /// L1's fees were above the configured caps, or above the official nodes' ceilings.
     FeesAboveCap,
     /// The L1 transaction failed in simulation, was mined without effect, could not be sent, or was refused at the signer port.
     PublishFailed,

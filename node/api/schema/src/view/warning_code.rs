@@ -210,6 +210,10 @@ warning_codes! {
     /// An official node runs, but [cannot work](companion.md#the-nodes-state). The message says what it lacks.
     NodeCannotWork = "node_cannot_work":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinWarning"];
+    /// A price on L1 is above an official node's [fee ceiling](fees.md#size-the-caps), so that node publishes no checkpoint. Wait,
+    /// or raise the setting that the message names.
+    FeeCeiling = "fee_ceiling":
+        Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinWarning"];
     /// In the last ten minutes, this replica refused an official node's request for a reason that needs your action, such as an
     /// attester that was never added to the cluster. The [full status](status.md#fields) has the text of the refusal.
     OfficialRefused = "official_refused":

@@ -49,3 +49,13 @@ fn only_a_complete_observation_raises_or_removes_a_known_ceiling() {
     assert_eq!(after(Some("50"), Some("50"), ""), "50", "raised");
     assert_eq!(after(Some(""), Some(""), ""), "", "removed");
 }
+
+#[test]
+fn a_companion_states_only_ceilings_that_the_replicas_do_not_assume() {
+    let for_cap = FeeCeilings::for_cap(DEFAULT_CAP);
+    let stated = |own, given| companion_setting(for_cap, &parse(own), &parse(given)).map(|(_, value)| value).unwrap_or_default();
+    assert_eq!(stated("L1_GAS_PRICE_MAX=500", "L1_GAS_PRICE_MAX=110\nL1_BLOB_FEE_PER_GAS_MAX=250"), "");
+    assert_eq!(stated("L1_GAS_PRICE_MAX=20", "L1_BLOB_FEE_PER_GAS_MAX=250"), "20,250");
+    assert_eq!(stated("", ""), "2000,3000", "the node keeps its publishers' keys");
+    assert_eq!(stated("L1_GAS_PRICE_MAX=20", "L1_GAS_PRICE_MAX=0"), "999999999.999999999,3000", "zero is no ceiling");
+}

@@ -14,7 +14,7 @@ use super::keys::{FolderKeys, missing_file_message};
 use super::node_keystore::{KeyHolder, KeystoreRecipient, distribute_funders, distribute_publishers};
 use super::render::GENERATED_NOTICE;
 use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
-use crate::fee_ceilings::{generated_ceilings, wei_in};
+use crate::fee_ceilings::{companion_setting, generated_ceilings, wei_in};
 use crate::runtime::Runtime;
 
 /// The name of Ollin's Compose file in the folder and in the hosts' records. Compose reads a file of this name by default.
@@ -63,7 +63,13 @@ impl SourceFolder {
                 ));
                 continue;
             }
-            let mut node = self.render_companion(name, login, &secrets)?;
+            let mut settings = EnvVariables::new();
+            if !keys.senders.is_empty() {
+                settings.extend(generated_ceilings(for_cap, &described.own_ceilings, &described.settings));
+            }
+            settings.extend(described.settings.clone());
+            let stated_ceilings = companion_setting(for_cap, &described.own_ceilings, &settings);
+            let mut node = self.render_companion(name, login, &secrets, stated_ceilings)?;
             rendered.warnings.extend(self.validate_companion(name, &node.companion_files)?);
             rendered.warnings.extend(self.description.host_conflict(name));
             let gets_keystore = !keys.attesters.is_empty() && !described.own_keystore;
@@ -78,10 +84,7 @@ impl SourceFolder {
                 });
                 node.environment.insert("KEY_STORE_DIRECTORY".to_owned(), described.keys_directory(self.description.runtime));
             }
-            if !keys.senders.is_empty() {
-                node.environment.extend(generated_ceilings(for_cap, &described.own_ceilings, &described.settings));
-            }
-            node.environment.extend(described.settings.clone());
+            node.environment.extend(settings);
             node.environment.retain(|_, value| !value.is_empty());
             self.add_service_files(name, &mut node)?;
             rendered.nodes.insert(name.clone(), node);
@@ -146,9 +149,16 @@ impl SourceFolder {
     }
 
     /// Returns the companion's files, and the variables that connect the node to it.
-    fn render_companion(&self, name: &str, login: &String, secrets: &BTreeMap<String, String>) -> Result<RenderedNode> {
+    fn render_companion(
+        &self,
+        name: &str,
+        login: &String,
+        secrets: &BTreeMap<String, String>,
+        stated_ceilings: Option<(String, String)>,
+    ) -> Result<RenderedNode> {
         let described = &self.description.nodes[name];
         let mut variables = self.companion_variables()?;
+        variables.extend(stated_ceilings);
         variables.extend(self.description.companion_settings(name));
         let logins = [login].into_iter().chain(&described.replaced_login);
         let files = [

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::join3;
 use ollin_consensus::{DropIn, Duty, DutyKind, HolderToken, LoginName, NodeId, runtime};
+use ollin_keystore::FeeCeilings;
 
 use super::{ClaimService, InsertRequest, SelectedRollup};
 use crate::exchange::exchange;
@@ -33,6 +34,12 @@ impl ClaimService {
     pub(crate) fn record_report(&self, login: LoginName, report: NodeReport) {
         if let Some(now) = (self.context.current_time)() {
             self.activity.abilities.lock().record_report(login, report, now);
+        }
+    }
+
+    pub(crate) fn record_ceilings(&self, login: LoginName, ceilings: FeeCeilings) {
+        if let Some(now) = (self.context.current_time)() {
+            self.activity.prices.lock().record_ceilings(login, ceilings, now);
         }
     }
 

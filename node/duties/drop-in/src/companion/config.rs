@@ -48,6 +48,8 @@ pub struct CompanionConfig {
     pub status_port: u16,
     /// The node's public port (`OLLIN_NODE_URL`).
     pub node_url: Option<reqwest::Url>,
+    /// The node's fee ceilings, if they are not those that suit the replicas' cap (`OLLIN_NODE_FEE_CEILINGS`).
+    pub node_ceilings: Option<ollin_keystore::FeeCeilings>,
 }
 
 /// The host name or IP address of a replica, as it appears in the replica's certificate.

@@ -1,4 +1,4 @@
-//! Asks the node's public port for its rollup, its sync and its peers, and reports them to the replicas.
+//! Asks the node's public port for its rollup, its sync and its peers, and reports them and the node's fee ceilings to the replicas.
 //!
 //! Source: npm @aztec/stdlib 4.1.2, `src/interfaces/{aztec-node,p2p}.ts`. Version 5 adds the namespace `aztec_` and the method
 //! `getSyncedL1Timestamp`.
@@ -8,6 +8,7 @@ mod state_lag;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use ollin_keystore::FeeCeilings;
 use reqwest::{Client, Response, StatusCode, Url};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -52,7 +53,7 @@ pub(super) async fn watch_forever(url: Option<Url>, shared: &CompanionState) -> 
     let mut silent_polls = 1_u64..;
     loop {
         if let Some(report) = watch.poll().await {
-            send(report, shared).await;
+            send(&report.to_statement(), shared).await;
         } else if silent_polls.next().is_some_and(|count| count % POLLS_PER_WARNING == 0) {
             tracing::warn!(
                 url = ollin_http::redact(&watch.url),
@@ -63,9 +64,17 @@ pub(super) async fn watch_forever(url: Option<Url>, shared: &CompanionState) -> 
     }
 }
 
-/// Sends the report to every replica that serves. A failure needs no handling, because the next report follows soon.
-async fn send(report: NodeReport, shared: &CompanionState) {
-    let query = simple_query(&report.to_statement());
+pub(super) async fn state_ceilings_forever(ceilings: Option<FeeCeilings>, shared: &CompanionState) -> ! {
+    let Some(statement) = ceilings.map(crate::l1_prices::to_statement) else { std::future::pending().await };
+    loop {
+        sleep(POLL_INTERVAL).await;
+        send(&statement, shared).await;
+    }
+}
+
+/// Sends a statement to every replica that serves. A failure needs no handling, because the next one follows soon.
+async fn send(statement: &str, shared: &CompanionState) {
+    let query = simple_query(statement);
     let replicas = shared.forwarder.replicas();
     let never_cancelled = CancellationToken::new();
     for login in shared.secrets().logins() {

@@ -112,7 +112,7 @@ mod tests {
         let login = || LoginName::try_from("login".to_owned()).unwrap();
         let at = Duration::from_secs;
         let describe = |abilities: &NodeAbilities, now| {
-            let mut nodes = crate::liveness::tests::heard("node", 0, None).judge(0, |_| true);
+            let mut nodes = crate::liveness::tests::live_nodes();
             abilities.describe(&mut nodes, at(now), at(30), &BTreeMap::new());
             (nodes[0].rollups.len(), nodes[0].problem)
         };

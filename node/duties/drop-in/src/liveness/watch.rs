@@ -74,6 +74,7 @@ fn judge(service: &SigningService, access: &AccessControl) -> Option<Vec<NodeLiv
     // Each claim takes this lock too, so the nodes are judged on a copy.
     let abilities = service.activity.abilities.lock().clone();
     abilities.describe(&mut nodes, now, MAX_L1_LAG, &service.activity.l1_checkpoints.lock().clone());
+    service.activity.prices.lock().describe(&mut nodes, service.parts.spending.ceilings(), now);
     Some(nodes)
 }
 

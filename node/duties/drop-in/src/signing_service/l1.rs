@@ -10,6 +10,8 @@ pub trait PortsL1: Send + Sync {
 
     fn gas_price_wei(&self) -> BoxFuture<'_, Result<u128, L1Error>>;
 
+    fn blob_fee_wei(&self) -> BoxFuture<'_, Result<u128, L1Error>>;
+
     /// Returns the fee that a transaction has paid, or `None` if it has no receipt.
     fn paid_fee_wei(&self, transaction: B256) -> BoxFuture<'_, Result<Option<u128>, L1Error>>;
 
@@ -33,6 +35,10 @@ impl PortsL1 for ConnectedL1 {
 
     fn gas_price_wei(&self) -> BoxFuture<'_, Result<u128, L1Error>> {
         Box::pin(self.client.gas_price_wei())
+    }
+
+    fn blob_fee_wei(&self) -> BoxFuture<'_, Result<u128, L1Error>> {
+        Box::pin(self.client.blob_fee_wei())
     }
 
     fn paid_fee_wei(&self, transaction: B256) -> BoxFuture<'_, Result<Option<u128>, L1Error>> {

@@ -237,7 +237,7 @@ fn fuzzed_sightings_never_exceed_the_limit_of_nodes() {
 fn a_report_about_one_node_ends_the_delay_of_another_only_if_the_log_confirms_it() {
     let live = |name, problem| {
         let NodeIdentity { id, login } = node(name);
-        NodeLiveness { id, login, heard_at: 0, period_s: 144, is_alive: true, rollups: BTreeSet::new(), peers: None, problem }
+        NodeLiveness { id, login, problem, ..crate::liveness::tests::live_nodes().remove(0) }
     };
     let unfinished = StandbyReason::UnfinishedSlot(Slot::new(1));
     let one_waits = |problem_of_two, reason_of_two| {

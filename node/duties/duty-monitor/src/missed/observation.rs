@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ollin_drop_in::ExceededCeiling;
 use ollin_guard::Refusal;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::{PublishMissCause, PublishReport};
@@ -19,6 +20,7 @@ pub(super) struct ClusterObservation {
     pub(super) leader: Option<ReplicaId>,
     pub(super) unfit: Option<String>,
     pub(super) halted: Option<String>,
+    pub(super) exceeded_ceiling: Option<ExceededCeiling>,
     pub(super) open: bool,
     pub(super) l1_answers: bool,
 }
@@ -43,6 +45,8 @@ pub(super) struct SlotObservations {
     pub(super) leaders: Vec<ReplicaId>,
     /// The reason why this replica had stopped issuing grants, if it had.
     pub(super) halted: Option<String>,
+    /// The fee ceiling that kept all official nodes from publishing at the last sample, if one did.
+    pub(super) exceeded_ceiling: Option<ExceededCeiling>,
     /// The latest problem that the sequencer or the publisher reported for the slot.
     pub(super) reported_cause: Option<(MissReason, String)>,
     /// The reason why the validator did not attest another proposer's checkpoint.
@@ -69,6 +73,7 @@ impl SlotObservations {
             sealed,
             leaders,
             halted,
+            exceeded_ceiling,
             reported_cause: miss_cause,
             unattested,
         } = later;
@@ -86,6 +91,7 @@ impl SlotObservations {
             }
         }
         self.halted = halted;
+        self.exceeded_ceiling = exceeded_ceiling;
         self.reported_cause = miss_cause.or(self.reported_cause.take());
         self.unattested = unattested.or(self.unattested.take());
     }
@@ -102,6 +108,7 @@ impl ObservationLog {
         seen.l1_silent += u32::from(!look.l1_answers);
         seen.sealed += u32::from(!look.open);
         seen.halted.clone_from(&look.halted);
+        seen.exceeded_ceiling = look.exceeded_ceiling;
         match look.leader {
             None => seen.leaderless += 1,
             Some(leader) if seen.leaders.last() != Some(&leader) => seen.leaders.push(leader),
@@ -267,8 +274,14 @@ mod tests {
     #[test]
     fn the_observation_log_stays_bounded_during_a_long_l1_outage() {
         let mut seen = ObservationLog::default();
-        let silent =
-            ClusterObservation { leader: Some(ReplicaId::new(1)), unfit: None, halted: None, open: true, l1_answers: false };
+        let silent = ClusterObservation {
+            leader: Some(ReplicaId::new(1)),
+            unfit: None,
+            halted: None,
+            exceeded_ceiling: None,
+            open: true,
+            l1_answers: false,
+        };
         for slot in 1..=1_000 {
             seen.observe(Slot::new(slot), &silent);
         }

@@ -41,6 +41,16 @@ pub(super) fn builder(facts: &FinishedSlot, record: impl Fn(&Duty) -> Option<Dut
 /// the slot, unless the cluster itself may have stopped that node.
 pub(super) fn unproposed(facts: &FinishedSlot, builder: Option<&Holder>) -> Option<MissedDuty> {
     let missed = unrequested(facts, DutyKind::CheckpointProposal, facts.proposer.as_slice()).pop()?;
+    if builder.is_none()
+        && missed.reason == MissReason::NotAsked
+        && let Some(exceeded) = facts.seen.exceeded_ceiling
+    {
+        return Some(MissedDuty {
+            reason: MissReason::FeesAboveCap,
+            detail: format!("no official node built it: {exceeded}"),
+            ..missed
+        });
+    }
     let Some(Holder { node, .. }) = builder.filter(|_| [MissReason::NotAsked, MissReason::NotRunning].contains(&missed.reason))
     else {
         return Some(missed);
@@ -120,6 +130,7 @@ fn unrequested_reason(FinishedSlot { seen, .. }: &FinishedSlot) -> (MissReason, 
 
 #[cfg(test)]
 mod tests {
+    use ollin_drop_in::{ExceededCeiling, FeeCeiling};
     use ollin_guard::AttesterState;
 
     use super::super::evaluation::missed_native_duties;
@@ -146,6 +157,17 @@ mod tests {
         assert_eq!(unproposed(&mixed(), None).unwrap().reason, MissReason::NotAsked);
         let leaderless = FinishedSlot { seen: SlotObservations { leaderless: 60, ..mixed().seen }, ..mixed() };
         assert_eq!(unproposed(&leaderless, Some(&node_2())).unwrap().reason, MissReason::NoQuorum);
+    }
+
+    #[test]
+    fn a_price_above_the_ceiling_explains_only_a_slot_that_no_node_began() {
+        let exceeded_ceiling = Some(ExceededCeiling { ceiling: FeeCeiling::BlobGas, price_wei: 2, ceiling_wei: 1 });
+        let dear = FinishedSlot { seen: SlotObservations { exceeded_ceiling, ..mixed().seen }, ..mixed() };
+        let skipped = unproposed(&dear, None).unwrap();
+        assert_eq!(skipped.reason, MissReason::FeesAboveCap);
+        assert!(skipped.detail.contains("L1_BLOB_FEE_PER_GAS_MAX"), "{}", skipped.detail);
+        assert_eq!(unproposed(&dear, Some(&node_2())).unwrap().reason, MissReason::NotBuilt);
+        assert_eq!(unrequested(&dear, DutyKind::Attestation, &dear.committee)[0].reason, MissReason::NotAsked);
     }
 
     #[test]

@@ -29,8 +29,8 @@ pub enum FeeCeiling {
 /// The two ceilings of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeeCeilings {
-    gas_wei: u128,
-    blob_gas_wei: u128,
+    pub gas_wei: u128,
+    pub blob_gas_wei: u128,
 }
 
 impl FeeCeiling {

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 use super::mining::{LargeNonce, NonceFate, UnsettledNonce};
 use super::replacement::ProposerTransaction;
-use super::{NodeTransaction, TransactionContext, gas};
+use super::{FeeCeilings, NodeTransaction, TransactionContext, gas};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// The maximum number of nonces that one account may use in a day, which bounds the ledger. It is one for each L1 block.
@@ -119,6 +119,11 @@ pub enum SpendingRefusal {
 impl SpendingLedger {
     pub fn new(limits: SpendingLimits) -> Self {
         Self { limits, accounts: Mutex::default() }
+    }
+
+    /// Returns the nodes' fee ceilings that suit this ledger's cap.
+    pub fn ceilings(&self) -> FeeCeilings {
+        FeeCeilings::for_cap(self.limits.transaction)
     }
 
     /// Returns the nonces of `account` whose fate on L1 must be read before another of its transactions is judged.
