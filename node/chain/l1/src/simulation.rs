@@ -23,7 +23,7 @@ use crate::error::L1Error;
 use crate::reader::name_call_error;
 use crate::revert::RevertReason;
 
-/// The maximum gas of one transaction (EIP-7825).
+/// The maximum gas of one transaction (EIP-7825). After Ethereum's fork Amsterdam, only gas for new state may go beyond it.
 pub const TRANSACTION_GAS_LIMIT: u64 = 16_777_216;
 /// The rollup's storage slot that holds its `checkBlob` flag. Simulations carry no blobs, so they override the flag with zero.
 const CHECK_BLOB_SLOT: u8 = 4;

@@ -23,8 +23,10 @@ use crate::error::StakeError;
 ///
 /// The staking escrow and governance contracts keep histories with one entry for each timestamp. A simulation at the same
 /// timestamp as another staker's transaction only overwrites the newest entries, whereas the real transaction must append
-/// entries, which costs more. Unused gas is not charged.
-const HISTORY_GAS: u64 = 500_000;
+/// entries. After Ethereum's fork Amsterdam, each takes about 120,000 gas more. Unused gas is not charged.
+const HISTORY_GAS: u64 = 1_500_000;
+/// The highest gas limit of a transaction whose estimate is only possible after that fork. Endpoints estimate no more.
+const AMSTERDAM_GAS_LIMIT: u64 = 50_000_000;
 const RECEIPT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, clap::Args)]
@@ -108,7 +110,7 @@ impl<'a> StakeWallet<'a> {
         let transaction = TxEip1559 {
             chain_id: self.l1.constants().chain_id,
             nonce: self.free_nonce(sender).await?,
-            gas_limit: gas.saturating_add(gas / 4).saturating_add(HISTORY_GAS).min(TRANSACTION_GAS_LIMIT),
+            gas_limit: gas_limit(gas),
             max_fee_per_gas: market.base_fee_wei.saturating_mul(2).saturating_add(market.priority_fee_wei),
             max_priority_fee_per_gas: market.priority_fee_wei,
             to: call.to.into(),
@@ -173,5 +175,22 @@ impl<'a> StakeWallet<'a> {
             Ok(_) => Err(StakeError::Reverted(hash)),
             Err(_) => Err(StakeError::Unknown(hash, format!("no receipt within {} s", self.arguments.timeout))),
         }
+    }
+}
+
+/// Returns the gas limit for an `estimate`, with as much of the margin as L1 accepts.
+fn gas_limit(estimate: u64) -> u64 {
+    let highest = if estimate > TRANSACTION_GAS_LIMIT { AMSTERDAM_GAS_LIMIT.max(estimate) } else { TRANSACTION_GAS_LIMIT };
+    estimate.saturating_add(estimate / 4).saturating_add(HISTORY_GAS).min(highest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_gas_limit_is_never_below_the_estimate() {
+        let limits = [400_000, 16_000_000, 20_000_000, 55_000_000].map(gas_limit);
+        assert_eq!(limits, [2_000_000, TRANSACTION_GAS_LIMIT, 26_500_000, 55_000_000]);
     }
 }

@@ -9,8 +9,9 @@ use super::PublishStepError;
 use crate::fees::{FeeCaps, L1GasPrices, next_fees_for};
 use crate::job::PublishJob;
 
-/// The gas limit that is assumed for the next checkpoint. A checkpoint uses about half a million gas.
-const NEXT_CHECKPOINT_GAS: u64 = 1_500_000;
+/// The gas limit that is assumed for the next checkpoint. After Ethereum's fork Amsterdam, the first of an epoch uses up to
+/// 1,340,000 gas, and its limit has margins for six blobs.
+const NEXT_CHECKPOINT_GAS: u64 = 2_100_000;
 /// The number of blobs that is assumed for the next checkpoint, which is the most that a transaction can carry.
 const NEXT_CHECKPOINT_BLOBS: usize = 6;
 

@@ -17,11 +17,12 @@ use crate::ready_calls::ReadyCalls;
 /// gas costs nothing.
 const GAS_PER_BLOB: u64 = 60_000;
 /// The gas that is added to a transaction with votes, beyond what its simulation has used. A vote that runs out of gas leaves
-/// Multicall3 too little to finish, which would undo the checkpoint too. The reserve is several times what both votes need.
+/// Multicall3 too little to finish, which would undo the checkpoint too. The reserve covers nine further words of
+/// new storage, at 110,000 gas each after Ethereum's fork Amsterdam.
 const VOTES_GAS_RESERVE: u64 = 1_000_000;
 /// The maximum gas that the votes may use in a simulation and still travel with the checkpoint. Governance can replace the
 /// contracts that count votes, so their cost is not known in advance.
-const MAX_VOTES_GAS: u64 = 1_000_000;
+const MAX_VOTES_GAS: u64 = 2_000_000;
 /// The time for which a checkpoint waits for the simulation of its votes, after its own simulation has finished.
 const VOTES_SIMULATION_GRACE: Duration = Duration::from_millis(250);
 

@@ -92,7 +92,7 @@ pub(crate) fn checkpoint(gas_limit: u64, nonce: u64, price_wei: u128) -> NodeTra
     NodeTransaction { blobs: Some(blobs), ..bundle(&[(ROLLUP, [1; 4])], gas_limit, nonce, price_wei) }
 }
 
-fn payment(gas_limit: u64, nonce: u64, price_wei: u128) -> NodeTransaction {
+pub(crate) fn payment(gas_limit: u64, nonce: u64, price_wei: u128) -> NodeTransaction {
     let calls = vec![Call3Value { target: SLASHER, allowFailure: false, value: U256::from(ETH / 10), callData: Bytes::new() }];
     let calldata = aggregate3ValueCall { calls }.abi_encode().into();
     NodeTransaction { to: MULTICALL3, calldata, value_wei: ETH / 10, gas_limit, ..empty(nonce, price_wei) }
