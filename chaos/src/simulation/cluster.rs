@@ -129,6 +129,7 @@ impl SimulatedCluster {
             SimulatedMode::Native => self.at(L1_SLOT, ScheduledStep::MakeBlock),
             SimulatedMode::DropIn if plan.faulty_host.is_some_and(|faulty| faulty.is_idle) => {}
             SimulatedMode::DropIn if plan.slow_cluster.is_some_and(|slow| slow.is_idle) => {}
+            SimulatedMode::DropIn if plan.has_failing_builder => self.world.enter(|| self.start_builders()),
             SimulatedMode::DropIn => self.world.enter(|| {
                 self.start_bundle_nodes();
                 self.start_erratic_nodes();

@@ -4,6 +4,7 @@
 //! companion's real router. Two official nodes with different logins state the same id and race for the duties. An operator adds
 //! rollups and keys and releases a key, and another signer may be using those keys.
 
+mod builder;
 mod command;
 mod companion;
 mod endpoints;

@@ -44,6 +44,8 @@ pub struct SimulationPlan {
     pub faulty_host: Option<FaultyHost>,
     /// The slowness of all quorums, which stays to the end too.
     pub slow_cluster: Option<SlowCluster>,
+    /// True if the only official nodes are two that race for whole slots, of which the faster one lands nothing.
+    pub has_failing_builder: bool,
     /// The faults with their start times, in chronological order.
     pub faults: FaultSchedule,
     /// The maximum duration of a sync on a healthy disk.
@@ -122,6 +124,7 @@ impl SimulationPlan {
             rollups: RollupSchedules::default(),
             faulty_host: None,
             slow_cluster: None,
+            has_failing_builder: false,
             faults,
             sync,
             latency: way,

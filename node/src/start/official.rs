@@ -32,6 +32,7 @@ impl Engines<'_> {
     pub(super) fn serve(&mut self, ports: Ports, chain: &ChainHandles, leading: &LeaderPolicyHandle) -> OfficialPortsHandle {
         let (horizon, rollups, leadership) = (chain.horizon.clone(), chain.rollups.clone(), leading.view());
         let clock = horizon.clone();
+        let signers = chain.signers.clone();
         let parts = PortsContext {
             spending: Arc::new(SpendingLedger::new(self.config.spending)),
             l1: Arc::new(ConnectedL1 { client: chain.rollup.clone(), rollups }),
@@ -50,6 +51,7 @@ impl Engines<'_> {
             current_time: Box::new(move || horizon.advance()),
             is_time_confirmed: Box::new(move || clock.read().is_confirmed()),
             draining: Box::new(move || leadership.borrow().draining),
+            has_checkpoint: Box::new(move |rollup, slot| signers.has_landed(rollup, slot)),
         };
         let (shutdown, stop, (done, drained)) = (self.shutdown.clone(), self.shutdown.child_token(), oneshot::channel());
         let serving = OfficialPortsHandle { stop: stop.clone(), drained };

@@ -1,5 +1,6 @@
 //! The three L1 endpoints of each simulated host, which fail, lag or run ahead.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use futures::future::BoxFuture;
 use ollin_clock::TimeSources;
 use ollin_l1::HeadTime;
 use ollin_protocol::schedule::Schedule;
+use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 
 use super::rollup::START;
@@ -43,6 +45,8 @@ pub struct EndpointSelection {
 #[derive(Clone, Default)]
 pub(in crate::simulation) struct SimulatedEndpoints {
     faults: Arc<Mutex<Vec<(EndpointSelection, EndpointFault, Duration)>>>,
+    /// The slots of the first rollup whose builder has landed nothing.
+    lost_slots: Arc<Mutex<BTreeSet<Slot>>>,
 }
 
 /// The Unix times up to which an endpoint has L1's blocks and their logs.
@@ -74,6 +78,10 @@ impl SimulatedEndpoints {
         self.faults.lock().clear();
     }
 
+    pub(super) fn lose_checkpoint(&self, slot: Slot) {
+        self.lost_slots.lock().insert(slot);
+    }
+
     fn fault(&self, host: HostId, position: usize) -> Option<EndpointFault> {
         let (now, faults) = (world().elapsed(), self.faults.lock());
         let covers = |selection: &EndpointSelection| selection.host.is_none_or(|one| one == host) && position < selection.count;
@@ -89,6 +97,12 @@ impl HostTimeSources {
     /// Returns the view of the first endpoint that answers.
     pub(super) fn first_view(&self) -> Option<EndpointView> {
         (0..ENDPOINT_COUNT).find_map(|position| self.view(position))
+    }
+
+    /// Checks whether a slot of the first rollup has a checkpoint, if the first endpoint has the logs up to its end.
+    pub(super) fn has_checkpoint(&self, slot: Slot) -> Option<bool> {
+        let is_read = self.first_view()?.logs_until >= self.schedule.slot_end(slot);
+        is_read.then(|| !self.endpoints.lost_slots.lock().contains(&slot))
     }
 
     fn view(&self, position: usize) -> Option<EndpointView> {

@@ -74,7 +74,7 @@ impl SimulatedCluster {
         }));
     }
 
-    fn node_with_running_companion(&self, login: &'static str) -> SimulatedNode {
+    pub(super) fn node_with_running_companion(&self, login: &'static str) -> SimulatedNode {
         let companion = SimulatedCompanion::new(self.signing_replicas.clone(), self.network.clone(), founding_hosts().collect());
         drop(self.world.spawn_in(ProcessId::default(), companion.clone().keep_probing()));
         SimulatedNode { login, companion, recorder: self.recorder.clone() }

@@ -58,7 +58,7 @@ impl SigningReplicas {
     pub(in crate::simulation) async fn run(self, site: Arc<ProcessContext>, log: SigningLog, endpoints: SimulatedEndpoints) {
         let sources = HostTimeSources::new(&site, endpoints);
         let horizon = HorizonUpdater::with_stored_schedule(log.clone(), sources.clone());
-        let context = claim_context(&site, &log, &horizon);
+        let context = claim_context(&site, &log, &horizon, sources.clone());
         let (claims, recorder) = ClaimService::new(context, PortActivity::default(), CancellationToken::new());
         let claims = Arc::new(claims);
         let replica = SigningReplica {
@@ -203,7 +203,7 @@ impl SigningReplica {
     }
 }
 
-fn claim_context(site: &ProcessContext, log: &SigningLog, horizon: &HorizonUpdater) -> ClaimContext {
+fn claim_context(site: &ProcessContext, log: &SigningLog, horizon: &HorizonUpdater, sources: HostTimeSources) -> ClaimContext {
     let [for_time, for_confirmation] = [horizon.clone(), horizon.clone()];
     ClaimContext {
         log: log.clone(),
@@ -213,6 +213,7 @@ fn claim_context(site: &ProcessContext, log: &SigningLog, horizon: &HorizonUpdat
         current_time: Box::new(move || for_time.advance()),
         is_time_confirmed: Box::new(move || for_confirmation.read().is_confirmed()),
         draining: Box::new(|| false),
+        has_checkpoint: Box::new(move |rollup, slot| sources.has_checkpoint(slot).filter(|_| rollup == FIRST)),
     }
 }
 

@@ -3,6 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use ollin_guard::DutyKind;
+
+use super::builder::{FAILING_BUILDER, HEALTHY_BUILDER};
 use super::endpoints::ENDPOINT_COUNT;
 use super::plan::restore_with_clocks;
 use super::rollup::{FAST, FIRST, SLOW, START, UNNAMED};
@@ -226,4 +229,19 @@ fn a_node_on_standby_still_gets_a_first_block_that_no_other_node_claims() {
     let options = SimulationOptions { mode: SimulatedMode::DropIn, ..SimulationOptions::default() };
     let mut stories = (0..10).map(|seed| run_plan(seed, &SimulationPlan::generate(seed, options)).story);
     assert!(stories.any(|story| story.events.windows(2).any(is_granted_on_standby)), "no claim on standby is granted");
+}
+
+#[test]
+fn a_builder_that_lands_nothing_loses_one_slot_although_a_replica_restarts_and_an_endpoint_lags() {
+    let options = SimulationOptions { mode: SimulatedMode::DropIn, ..SimulationOptions::default() };
+    let faults = [(3, endpoints(Some(FOLLOWER), 1, EndpointFault::LogsLag(30), 30)), (16, kill(HostId(2)))];
+    let faults = faults.into_iter().map(|(second, fault)| (Duration::from_secs(second), fault)).collect();
+    let run = run_plan(0, &SimulationPlan { faults, has_failing_builder: true, ..SimulationPlan::generate(0, options) });
+    assert_eq!(run.findings, []);
+    let builder = |told: &TimedEvent| {
+        let SimulationEvent::NodeSigned { node, duty, .. } = told.event else { return None };
+        (duty.kind == DutyKind::FIRST_BLOCK).then_some(node)
+    };
+    let builders = Vec::from_iter(run.story.events.iter().filter_map(builder));
+    assert_eq!(builders[..5], [FAILING_BUILDER, HEALTHY_BUILDER, HEALTHY_BUILDER, HEALTHY_BUILDER, HEALTHY_BUILDER]);
 }

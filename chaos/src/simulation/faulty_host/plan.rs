@@ -89,6 +89,7 @@ impl FaultGenerator {
             mode: self.mode,
             hosts: founding_hosts().collect(),
             rollups,
+            has_failing_builder: false,
             faulty_host: Some(faulty),
             slow_cluster: None,
             faults,

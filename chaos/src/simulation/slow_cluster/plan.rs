@@ -68,6 +68,7 @@ impl FaultGenerator {
             mode: self.mode,
             hosts: founding_hosts().collect(),
             rollups: RollupSchedules::SixBlocksPerSlot,
+            has_failing_builder: false,
             faulty_host: None,
             slow_cluster: Some(SlowCluster { cause, size, course, judged_from, until: judged_from + JUDGED, is_idle }),
             faults,

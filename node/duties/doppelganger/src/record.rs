@@ -82,6 +82,12 @@ impl SignerRecord {
         self.checkpoints.values()
     }
 
+    /// Checks whether a checkpoint was proposed in `slot`. Returns `None` unless the record covers that slot completely.
+    pub(crate) fn has_proposal_in(&self, slot: Slot) -> Option<bool> {
+        let is_covered = self.covered.start <= self.schedule.slot_start(slot) && self.covered.end >= self.schedule.slot_end(slot);
+        is_covered.then(|| self.checkpoints().any(|checkpoint| checkpoint.slot == slot))
+    }
+
     pub(crate) const fn additions(&self) -> u64 {
         self.additions
     }

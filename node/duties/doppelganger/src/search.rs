@@ -128,15 +128,19 @@ impl SignerSearch {
         // The update for the slot's end may be under way.
         let updated = states.wait_for(|state| schedule.slot_at(state.record.covered().end) != Some(slot));
         let state = timeout(Duration::from_secs(schedule.ethereum_slot_duration), updated).await.ok()?.ok()?;
-        let covered = state.record.covered();
-        if covered.start > schedule.slot_start(slot) || covered.end < schedule.slot_end(slot) {
-            return None;
-        }
-        let mut proposed = state.record.checkpoints().filter(|checkpoint| checkpoint.slot == slot).peekable();
-        if proposed.peek().is_none() {
+        if !state.record.has_proposal_in(slot)? {
             return Some(false);
         }
+        let mut proposed = state.record.checkpoints().filter(|checkpoint| checkpoint.slot == slot);
         proposed.any(|checkpoint| state.in_chain.contains(&checkpoint.event)).then_some(true)
+    }
+
+    /// Checks whether a slot's proposer has got a checkpoint onto L1, even if it was removed later. Returns `None` if the record does
+    /// not cover the slot. So it does on a rollup that has never had a checkpoint, where a missing one says nothing about its builder.
+    pub fn has_landed(&self, address: Address, slot: Slot) -> Option<bool> {
+        let rollup = self.find(address)?;
+        let state = rollup.state.borrow();
+        state.record.has_proposal_in(slot).filter(|_| state.pending.get() > 0)
     }
 
     /// Returns the address that each recent checkpoint of a rollup pays, without any request to L1.

@@ -15,9 +15,9 @@ use parking_lot::Mutex;
 
 use crate::l1_prices::{ExceededCeiling, L1Prices};
 use crate::liveness::{HeardNodes, NodeAbilities, NodeLiveness, UnservedAttesters};
-use crate::login_keys::LoginMismatch;
+use crate::login_keys::{AllowedKeys, LoginMismatch};
 use crate::node_events::NodeEvents;
-use crate::standby::StandbyReason;
+use crate::standby::{Landings, StandbyReason};
 use crate::stated_ids::{SharedId, SharedLogin, StatedIds};
 
 /// The maximum number of official nodes tracked. Nodes choose their own names, so beyond this limit the node that has been silent
@@ -40,6 +40,9 @@ pub struct PortActivity {
     pub(crate) heard: Arc<Mutex<HeardNodes>>,
     pub(crate) abilities: Arc<Mutex<NodeAbilities>>,
     pub(crate) l1_checkpoints: Arc<Mutex<BTreeMap<Address, ExpectedTip>>>,
+    pub(crate) landings: Arc<Mutex<Landings>>,
+    /// The keys of each login with a known node. Any other login is taken to have all.
+    pub(crate) keys_of_logins: Arc<Mutex<BTreeMap<LoginName, AllowedKeys>>>,
     pub(crate) prices: Arc<Mutex<L1Prices>>,
 }
 
@@ -168,9 +171,9 @@ impl PortActivity {
         self.events.lock().refused_transaction(login, period).map(str::to_owned)
     }
 
-    /// Returns the number that a node of version 5 or 6 has stated for the checkpoint of a recent slot.
-    pub fn checkpoint_number(&self, rollup: Address, slot: Slot) -> Option<u64> {
-        self.events.lock().checkpoint_number(rollup, slot)
+    /// Checks whether a node of version 5 or 6 has built a recent slot on an older checkpoint than that of the slot before.
+    pub fn has_passed_over_parent(&self, rollup: Address, slot: Slot) -> bool {
+        self.events.lock().has_passed_over_parent(rollup, slot)
     }
 
     /// Returns a ceiling that L1's price exceeds, if that keeps every working node from publishing.

@@ -20,6 +20,7 @@ use alloy_primitives::Address;
 use futures::future::join;
 use ollin_consensus::{DropIn, Duty, Grant, HolderToken, NodeId, NotReadyReason, RaftTimers, SigningLog, UnrecordedSignature};
 use ollin_protocol::schedule::Schedule;
+use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -58,6 +59,9 @@ pub struct ClaimContext {
     pub is_time_confirmed: Box<dyn Fn() -> bool + Send + Sync>,
     /// A function that returns true while this replica is draining, so that nodes should move to other replicas.
     pub draining: Box<dyn Fn() -> bool + Send + Sync>,
+    /// A function that tells whether a rollup has gained a checkpoint in a slot. It returns `None` until L1 has been read completely
+    /// past that slot.
+    pub has_checkpoint: Box<dyn Fn(Address, Slot) -> Option<bool> + Send + Sync>,
 }
 
 /// The service that claims duties and records signatures for official nodes. All connections share it, and each of its locks is held

@@ -92,6 +92,12 @@ impl NodeEvents {
         self.0.iter().filter_map(number).min()
     }
 
+    /// Checks whether the checkpoint of `slot` is known to be built on an older one than that of the slot before.
+    pub(crate) fn has_passed_over_parent(&self, rollup: Address, slot: Slot) -> bool {
+        let of_parent = slot.previous().and_then(|parent| self.checkpoint_number(rollup, parent));
+        self.checkpoint_number(rollup, slot).zip(of_parent).is_some_and(|(own, parent)| own <= parent)
+    }
+
     /// Returns the reason for the first refusal of one of the login's transactions in `period`.
     pub(crate) fn refused_transaction(&self, login: Option<&LoginName>, period: Range<Duration>) -> Option<&str> {
         self.0.iter().filter(|event| event.login.as_ref() == login && period.contains(&event.at)).find_map(|event| {

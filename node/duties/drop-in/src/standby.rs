@@ -1,10 +1,12 @@
 //! Decides which official nodes are on standby, so that a healthy node builds the slot even if an unhealthy one is faster.
 //!
 //! A node on standby attests as usual, and its claims for block 0 and for votes wait for another node (`delay`). The decision
-//! rests on the signing log and on the requests that the replicas have received and exchanged (`sightings`). A single claim also
-//! waits if it seems to build on an outdated parent (`parent`). A wrong decision costs building time only.
+//! rests on the signing log and on the requests that the replicas have received and exchanged (`sightings`), and on what has
+//! reached L1 (`landing`). A single claim also waits if it seems to build on an outdated parent (`parent`). A wrong decision
+//! costs building time only.
 
 mod delay;
+mod landing;
 #[cfg(test)]
 mod model;
 mod parent;
@@ -22,6 +24,7 @@ use ollin_protocol::units::Slot;
 
 pub use delay::NodeTimetable;
 pub(crate) use delay::{ClaimDelay, DelayStep};
+pub(crate) use landing::{LandingFacts, Landings};
 pub(crate) use parent::FirstBlockClaim;
 pub(crate) use sightings::{AttestationRecord, NodeIdentity, Sightings};
 
@@ -51,6 +54,10 @@ pub enum StandbyReason {
     NotAttesting(Slot),
     #[error("slot {0}, which it built last, has ended without a signed bundle: check its peers and its log")]
     UnfinishedSlot(Slot),
+    #[error(
+        "slot {0}, which it built last, did not reach L1: check its log, its L1 endpoints, and its publishers' funds and nonces"
+    )]
+    NotLanded(Slot),
     #[error(transparent)]
     CannotWork(crate::NodeProblem),
     /// This reason applies to one claim of block 0, so the status never shows it.
@@ -63,6 +70,7 @@ pub(crate) trait DutyHistory {
     fn is_drained(&self, node: &NodeId) -> bool;
     fn record(&self, duty: &Duty) -> Option<DutyRecord>;
     fn first_blocks(&self, slot: Slot) -> Vec<(Duty, DutyRecord)>;
+    fn has_proposed_checkpoint(&self, slot: Slot) -> bool;
 
     /// Checks whether the slot has a proposer outside this cluster. Only then does an attestation show that a node is healthy:
     /// in our own slots, the builder attests without having received anything, and the other nodes do not attest.
@@ -112,8 +120,7 @@ impl<H: DutyHistory> StandbyCheck<'_, H> {
         let slots = (building.saturating_sub(BUILDING_SLOTS).get()..=building.get()).rev().map(Slot::new);
         let first_blocks = slots.flat_map(|slot| self.history.first_blocks(slot));
         for (block, _) in first_blocks.filter(|(_, record)| record.holder.as_ref().is_some_and(|holder| node.is(holder))) {
-            let bundle = self.history.record(&Duty { kind: DutyKind::AttestationsAndSigners, ..block });
-            if bundle.is_some_and(|bundle| bundle.signature.is_some()) {
+            if self.has_bundle(block) {
                 return None;
             }
             if self.schedule.slot_end(block.slot) <= self.now.as_secs() {
@@ -127,7 +134,9 @@ impl<H: DutyHistory> StandbyCheck<'_, H> {
 impl StandbyReason {
     pub(crate) const fn is_shown_by_log(self) -> bool {
         match self {
-            Self::Drained | Self::NotAttesting(_) | Self::UnfinishedSlot(_) | Self::OutdatedParent(_) => true,
+            Self::Drained | Self::NotAttesting(_) | Self::UnfinishedSlot(_) | Self::NotLanded(_) | Self::OutdatedParent(_) => {
+                true
+            }
             Self::CannotWork(_) => false,
         }
     }
@@ -138,6 +147,7 @@ impl StandbyReason {
             Self::Drained => "drained",
             Self::NotAttesting(_) => "not_attesting",
             Self::UnfinishedSlot(_) => "unfinished_slot",
+            Self::NotLanded(_) => "not_landed",
             Self::CannotWork(_) => "cannot_work",
             Self::OutdatedParent(_) => "outdated_parent",
         }
@@ -155,5 +165,9 @@ impl DutyHistory for DropIn {
 
     fn first_blocks(&self, slot: Slot) -> Vec<(Duty, DutyRecord)> {
         self.records_of(slot, DutyKind::FIRST_BLOCK, MAX_FIRST_BLOCKS)
+    }
+
+    fn has_proposed_checkpoint(&self, slot: Slot) -> bool {
+        DutyKind::ALL.into_iter().any(|kind| kind.shows_proposed_checkpoint() && !self.records_of(slot, kind, 1).is_empty())
     }
 }

@@ -115,7 +115,7 @@ pub struct AttestersWithoutNode {
 pub struct StandbyNode {
     /// The node's name, from its `VALIDATOR_HA_NODE_ID` setting.
     pub node: String,
-    /// The machine-readable code of the reason: `drained`, `not_attesting`, `cannot_work` or `unfinished_slot`.
+    /// The machine-readable code of the reason: `drained`, `not_attesting`, `cannot_work`, `unfinished_slot` or `not_landed`.
     pub reason: String,
     /// The human-readable reason, with the remedy.
     pub message: String,

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::join3;
+use alloy_primitives::Address;
+use futures::future::join4;
 use ollin_consensus::{DropIn, Duty, DutyKind, HolderToken, LoginName, NodeId, runtime};
 use ollin_keystore::FeeCeilings;
 
 use super::{ClaimService, InsertRequest, SelectedRollup};
 use crate::exchange::exchange;
 use crate::node_report::NodeReport;
-use crate::standby::{ClaimDelay, DutyHistory, FirstBlockClaim, NodeIdentity, StandbyCheck, StandbyReason};
+use crate::standby::{ClaimDelay, DutyHistory, FirstBlockClaim, LandingFacts, NodeIdentity, StandbyCheck, StandbyReason};
 
 /// The interval at which all nodes are judged for the status and the metrics. A claim is always judged when it arrives.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -25,7 +26,7 @@ impl ClaimService {
     }
 
     /// Records that a node has named the rollup on which it runs.
-    pub(crate) fn record_rollup(&self, login: Option<LoginName>, rollup: alloy_primitives::Address) {
+    pub(crate) fn record_rollup(&self, login: Option<LoginName>, rollup: Address) {
         if let Some((login, now)) = login.zip((self.context.current_time)()) {
             self.activity.abilities.lock().record_rollup(login, rollup, now);
         }
@@ -45,6 +46,31 @@ impl ClaimService {
 
     fn reported_problem(&self, node: &NodeIdentity) -> Option<StandbyReason> {
         self.activity.problem_of(node.login.as_ref()?).map(StandbyReason::CannotWork)
+    }
+
+    /// Returns the reason why `node` is on standby for the duties of `proposer`, if there is one.
+    fn standby_reason(&self, rollup: &SelectedRollup, node: &NodeIdentity, proposer: Address) -> Option<StandbyReason> {
+        let check = self.standby_check(rollup)?;
+        let own_fault = |node: &NodeIdentity| {
+            let seen = self.sightings.lock().attestations(node, rollup.address);
+            check.reason(node, proposer, seen).or_else(|| self.reported_problem(node))
+        };
+        own_fault(node).or_else(|| {
+            self.activity.landings.lock().lost_slot(rollup.address, node)?;
+            let (landings, rivals) = (self.activity.landings.lock().clone(), self.rivals(rollup, node, proposer));
+            let lost = landings.standby_slot((rollup.address, node), &rivals, |rival| own_fault(rival).is_some());
+            lost.map(StandbyReason::NotLanded)
+        })
+    }
+
+    /// Returns the other nodes that were heard lately, and that could build a slot of `proposer`.
+    fn rivals(&self, rollup: &SelectedRollup, node: &NodeIdentity, proposer: Address) -> Vec<NodeIdentity> {
+        let (sightings, keys) = (self.sightings.lock().clone(), self.activity.keys_of_logins.lock());
+        let has_key = |other: &NodeIdentity| {
+            other.login.as_ref().and_then(|login| keys.get(login)).is_none_or(|keys| keys.contains(&proposer))
+        };
+        let on_rollup = sightings.nodes().filter(|(_, insert)| insert.is_none_or(|insert| insert.rollup == rollup.address));
+        on_rollup.map(|(other, _)| other).filter(|other| *other != node && has_key(other)).cloned().collect()
     }
 
     /// Records the checkpoint number of a granted `INSERT`, if its duty shows that the checkpoint has been proposed.
@@ -107,8 +133,7 @@ impl ClaimService {
             tracing::info!(node = %node.id, slot = %insert.duty.slot, "a node's claim waits for another node, because {reason}");
             Some(reason)
         };
-        let reason =
-            check.reason(&node, insert.duty.attester, seen).or_else(|| self.reported_problem(&node)).or_else(outdated_parent)?;
+        let reason = self.standby_reason(rollup, &node, insert.duty.attester).or_else(outdated_parent)?;
         // If all nodes waited alike, the fastest would build, even one that is known to be unable.
         if reason != StandbyReason::Drained
             && node.login.as_ref().is_some_and(|login| self.activity.is_only_working_node(login, rollup.address))
@@ -120,16 +145,28 @@ impl ClaimService {
         Some(check.delay(insert.duty.slot, since_first_try))
     }
 
-    /// Exchanges the sightings and the events of nodes with the other replicas, and keeps the status and the metrics up to date.
+    /// Exchanges what is known of the nodes with the other replicas, and keeps the status and the metrics up to date.
     pub(super) async fn watch_nodes(&self) -> ! {
         let report = async {
             loop {
+                self.judge_landings();
                 self.activity.set_standby(self.judge_all_nodes());
                 runtime::sleep(REPORT_INTERVAL).await;
             }
         };
         let log = &self.context.log;
-        join3(report, exchange(log, &self.sightings), exchange(log, &self.activity.events)).await.0
+        let landings = exchange(log, &self.activity.landings);
+        join4(report, exchange(log, &self.sightings), exchange(log, &self.activity.events), landings).await.0
+    }
+
+    fn judge_landings(&self) {
+        let events = self.activity.events.lock().clone();
+        for rollup in self.rollups() {
+            let Some(check) = self.standby_check(&rollup) else { continue };
+            let has_checkpoint = &|slot| (self.context.has_checkpoint)(rollup.address, slot);
+            let facts = LandingFacts { rollup: rollup.address, has_checkpoint, events: &events };
+            check.judge_landings(&facts, &mut self.activity.landings.lock());
+        }
     }
 
     fn judge_all_nodes(&self) -> BTreeMap<String, Option<StandbyReason>> {
@@ -141,10 +178,8 @@ impl ClaimService {
         // The sightings include the claims.
         sightings.last_heard().for_each(|(node, at)| self.activity.heard.lock().record(node.clone(), at, None));
         for (node, last_insert) in sightings.nodes() {
-            let reason = last_insert.and_then(|insert| {
-                let rollup = self.applied_rollup(insert.rollup)?;
-                self.standby_check(&rollup)?.reason(node, insert.attester, sightings.attestations(node, insert.rollup))
-            });
+            let reason =
+                last_insert.and_then(|insert| self.standby_reason(&self.applied_rollup(insert.rollup)?, node, insert.attester));
             let shown = judged.entry(node.id.to_string()).or_default();
             *shown = reason.or_else(|| self.reported_problem(node)).or(*shown);
         }

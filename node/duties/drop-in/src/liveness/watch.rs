@@ -51,7 +51,9 @@ pub(crate) async fn watch_forever(service: &SigningService, access: &AccessContr
     let directory = &service.parts.data_directory;
     let saving_nodes = restore(directory.join("official-nodes.json"), nodes).await;
     let saving_abilities = restore(directory.join("node-abilities.json"), &service.activity.abilities).await;
+    let saving_landings = restore(directory.join("landings.json"), &service.activity.landings).await;
     tokio::select! {
+        never = saving_landings => never,
         never = judging => never,
         never = exchange(&service.log, &service.activity.abilities) => never,
         never = exchange(&service.log, nodes) => never,
@@ -75,7 +77,14 @@ fn judge(service: &SigningService, access: &AccessControl) -> Option<Vec<NodeLiv
     let abilities = service.activity.abilities.lock().clone();
     abilities.describe(&mut nodes, now, MAX_L1_LAG, &service.activity.l1_checkpoints.lock().clone());
     service.activity.prices.lock().describe(&mut nodes, service.parts.spending.ceilings(), now);
+    let logins = nodes.iter().filter_map(|node| node.login.clone());
+    *service.activity.keys_of_logins.lock() = logins.map(|login| (login.clone(), keys_of(access, Some(&login)))).collect();
     Some(nodes)
+}
+
+fn keys_of(access: &AccessControl, name: Option<&LoginName>) -> AllowedKeys {
+    let login = access.secrets.as_ref().zip(name).and_then(|(secrets, name)| secrets.login(&name.to_string()));
+    access.keys_of(login.as_ref())
 }
 
 /// Everything that decides which attesters have a node. It is far smaller than the attesters and the logins' keys.
@@ -100,11 +109,8 @@ impl CoverageInputs {
     }
 
     fn find_unserved(&self, service: &SigningService, access: &AccessControl) -> UnservedAttesters {
-        let keys_of = |name: Option<&LoginName>| {
-            let login = access.secrets.as_ref().zip(name).and_then(|(secrets, name)| secrets.login(&name.to_string()));
-            access.keys_of(login.as_ref())
-        };
-        let nodes: Vec<_> = self.working_nodes.iter().map(|(login, rollups)| (keys_of(login.as_ref()), rollups)).collect();
+        let nodes: Vec<_> =
+            self.working_nodes.iter().map(|(login, rollups)| (keys_of(access, login.as_ref()), rollups)).collect();
         unserved(&BTreeSet::from_iter(service.claims.unreleased_attesters()), &service.claims.rollup_addresses(), &nodes)
     }
 }

@@ -14,7 +14,7 @@ use crate::node_events::NodeEvents;
 use crate::{NodeLiveness, NodeProblem, PortActivity};
 
 const SCHEDULE: Schedule = Schedule { genesis_time: 0, slot_duration: 20, epoch_duration: 32, ethereum_slot_duration: 4 };
-const ROLLUP: Address = Address::repeat_byte(1);
+pub(super) const ROLLUP: Address = Address::repeat_byte(1);
 const ATTESTER: Address = Address::repeat_byte(2);
 
 /// The duties of one rollup, in which the first claim holds a duty, and the sightings of its nodes.
@@ -24,7 +24,7 @@ pub(super) struct History {
     pub(super) drained: BTreeSet<NodeId>,
     pub(super) now: Duration,
     sightings: Sightings,
-    events: NodeEvents,
+    pub(super) events: NodeEvents,
 }
 
 impl DutyHistory for History {
@@ -34,6 +34,10 @@ impl DutyHistory for History {
 
     fn record(&self, duty: &Duty) -> Option<DutyRecord> {
         self.records.get(duty).cloned()
+    }
+
+    fn has_proposed_checkpoint(&self, slot: Slot) -> bool {
+        self.records.keys().any(|duty| duty.slot == slot && duty.kind.shows_proposed_checkpoint())
     }
 
     fn first_blocks(&self, slot: Slot) -> Vec<(Duty, DutyRecord)> {
@@ -64,7 +68,7 @@ impl History {
         }
     }
 
-    fn sign(&mut self, name: &str, duty: Duty) {
+    pub(super) fn sign(&mut self, name: &str, duty: Duty) {
         self.insert(name, duty);
         self.update(name, duty);
     }

@@ -95,8 +95,8 @@ impl MissedDutyRecorder {
         let signed = self.rollup.duties_in_slot(parent);
         let was_proposed = signed.iter().any(|duty| duty.kind.shows_proposed_checkpoint());
         let address = self.sources.chain.rollup.rollup().address;
-        let number = |slot| self.sources.official_nodes.as_ref()?.checkpoint_number(address, slot);
-        let was_passed_over = number(slot).zip(number(parent)).is_some_and(|(own, parent)| own <= parent);
+        let was_passed_over =
+            self.sources.official_nodes.as_ref().is_some_and(|nodes| nodes.has_passed_over_parent(address, slot));
         (was_proposed && !was_passed_over).then_some(parent)
     }
 

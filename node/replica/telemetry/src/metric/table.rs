@@ -180,8 +180,8 @@ pub static REPLICA: &[MetricSpec] = &[
     gauge("ollin_official_drained{node}", "1 while an official node is drained, for the first 64 node ids."),
     counter(
         "ollin_official_standby_claims_total{reason}",
-        "Inserts for block 0 or a vote from a node on standby, by reason: `drained`, `cannot_work`, `not_attesting`, `unfinished_slot` or \
-         `outdated_parent`.",
+        "Inserts for block 0 or a vote from a node on standby, by reason: `drained`, `cannot_work`, `not_attesting`, `unfinished_slot`, \
+         `not_landed` or `outdated_parent`.",
     ),
     counter("ollin_official_signatures_total", "Signatures that the signer port returned."),
     counter("ollin_official_transactions_total", "L1 transactions that the signer port signed."),
