@@ -13,7 +13,7 @@ use super::env_file::{self, EnvVariables};
 use super::keys::{FolderKeys, missing_file_message};
 use super::node_keystore::{KeyHolder, KeystoreRecipient, distribute_funders, distribute_publishers};
 use super::render::GENERATED_NOTICE;
-use super::{Files, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
+use super::{Files, NodeVariables, RenderedCluster, SECRETS_FILE, SourceFolder, logins};
 use crate::fee_ceilings::{companion_setting, generated_ceilings, wei_in};
 use crate::runtime::Runtime;
 
@@ -86,6 +86,11 @@ impl SourceFolder {
             }
             node.environment.extend(settings);
             node.environment.retain(|_, value| !value.is_empty());
+            if recipients.last().is_some_and(|recipient| recipient.name == name) {
+                for variable in NodeVariables::REPLACED_BY_KEYSTORE {
+                    node.environment.entry(variable.to_owned()).or_default();
+                }
+            }
             self.add_service_files(name, &mut node)?;
             rendered.nodes.insert(name.clone(), node);
         }

@@ -20,6 +20,22 @@ impl<'a> NodeVariables<'a> {
     pub const SIGNING: [&'static str; 4] =
         ["KEY_STORE_DIRECTORY", "VALIDATOR_HA_DATABASE_URL", "VALIDATOR_HA_NODE_ID", "VALIDATOR_HA_SIGNING_ENABLED"];
 
+    /// The variables that a keystore replaces. Nodes up to 6.2 ignore them then, but a later one may refuse to start if they differ.
+    pub const REPLACED_BY_KEYSTORE: [&'static str; 12] = [
+        "COINBASE",
+        "FEE_RECIPIENT",
+        "PROVER_PUBLISHER_ADDRESSES",
+        "PROVER_PUBLISHER_PRIVATE_KEY",
+        "PROVER_PUBLISHER_PRIVATE_KEYS",
+        "SEQ_PUBLISHER_ADDRESSES",
+        "SEQ_PUBLISHER_PRIVATE_KEY",
+        "SEQ_PUBLISHER_PRIVATE_KEYS",
+        "VALIDATOR_ADDRESSES",
+        "VALIDATOR_PRIVATE_KEY",
+        "VALIDATOR_PRIVATE_KEYS",
+        "WEB3_SIGNER_URL",
+    ];
+
     pub fn get(self, name: &str) -> Option<&'a str> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }

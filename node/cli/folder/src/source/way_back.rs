@@ -192,7 +192,9 @@ impl SourceFolder {
     pub fn settings_without_ollin(&self, name: &str, present: &RenderedNode, database_url: Option<&str>) -> Result<Files> {
         let mut variables = present.environment.clone();
         let settings = &self.description.nodes[name].settings;
-        variables.retain(|variable, _| variable == "KEY_STORE_DIRECTORY" || settings.contains_key(variable));
+        let belongs_to_keystore =
+            |variable: &str| variable == "KEY_STORE_DIRECTORY" || super::NodeVariables::REPLACED_BY_KEYSTORE.contains(&variable);
+        variables.retain(|variable, _| belongs_to_keystore(variable) || settings.contains_key(variable));
         variables.insert("VALIDATOR_HA_SIGNING_ENABLED".to_owned(), database_url.is_some().to_string());
         variables.insert("VALIDATOR_HA_NODE_ID".to_owned(), name.to_owned());
         variables.insert("VALIDATOR_HA_DATABASE_URL".to_owned(), database_url.unwrap_or_default().to_owned());
