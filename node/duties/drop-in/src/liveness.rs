@@ -62,6 +62,8 @@ pub struct NodeLiveness {
     pub rollups: BTreeSet<Address>,
     pub peers: Option<u32>,
     pub problem: Option<NodeProblem>,
+    /// True if the node's public port has stopped answering, although the node has just asked for a signature.
+    pub has_silent_port: bool,
     pub exceeded_ceiling: Option<ExceededCeiling>,
 }
 
@@ -72,6 +74,13 @@ pub struct UnservedAttesters {
     pub on_all_rollups: BTreeSet<Address>,
     /// The attesters without a node on each rollup, whether or not they have duties there.
     pub by_rollup: BTreeMap<Address, BTreeSet<Address>>,
+}
+
+impl NodeLiveness {
+    /// Lets the node count as able although its public port is silent, because it has just asked for a signature.
+    fn note_recent_claim(&mut self) {
+        self.has_silent_port = self.problem.take_if(|problem| *problem == NodeProblem::NotAnswering).is_some();
+    }
 }
 
 impl UnservedAttesters {
@@ -109,6 +118,7 @@ impl HeardNodes {
                 rollups: BTreeSet::new(),
                 peers: None,
                 problem: None,
+                has_silent_port: false,
                 exceeded_ceiling: None,
             }
         };
@@ -169,6 +179,15 @@ pub(crate) mod tests {
         assert_eq!(alive_at(&mut nodes, [1_035, 1_036]), [true, false]);
         assert_matches!(&nodes.judge(100_000, |_| true)[..], [node] if node.id.to_string() == "renamed" && !node.is_alive);
         assert_eq!(nodes.judge(100_000, |_| false), [], "the login was removed");
+    }
+
+    #[test]
+    fn a_recent_claim_excuses_a_silent_port_and_no_other_problem() {
+        for (problem, remaining) in [(NodeProblem::NotAnswering, None), (NodeProblem::NoPeers, Some(NodeProblem::NoPeers))] {
+            let mut node = NodeLiveness { problem: Some(problem), ..live_nodes().remove(0) };
+            node.note_recent_claim();
+            assert_eq!((node.problem, node.has_silent_port), (remaining, remaining.is_none()));
+        }
     }
 
     #[test]

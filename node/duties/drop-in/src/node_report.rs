@@ -52,7 +52,7 @@ impl From<NodeSync> for u64 {
 /// The reason why a running official node cannot perform duties.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeProblem {
-    #[error("its public port has stopped answering: read its log")]
+    #[error("its public port has stopped answering: read its log, and check OLLIN_NODE_URL and the node's AZTEC_HOST")]
     NotAnswering,
     #[error("it does not follow L1: check its L1 endpoints and blob sources, or let it sync")]
     LacksL1,

@@ -45,6 +45,7 @@ pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot
     let message = Vec::from_iter(unable.take(MAX_NAMED)).join("; ");
     status.warnings.extend((!message.is_empty()).then_some(StatusWarning { code: WarningCode::NodeCannotWork, message }));
     status.warnings.extend(ceiling_warning(&activity.liveness));
+    status.warnings.extend(silent_port_warning(&activity.liveness));
     let silent: Vec<_> = section.liveness.iter().filter(|node| !node.alive && !node.drained).collect();
     if !silent.is_empty() {
         let message = format!(
@@ -55,6 +56,15 @@ pub(crate) fn add_to(status: &mut ClusterStatus, activity: &PortActivitySnapshot
         );
         status.warnings.push(StatusWarning { code: WarningCode::NodeSilent, message });
     }
+}
+
+fn silent_port_warning(nodes: &[NodeLiveness]) -> Option<StatusWarning> {
+    let names = comma_separated(nodes.iter().filter(|node| node.has_silent_port).take(MAX_NAMED).map(|node| &node.id));
+    let message = format!(
+        "the public port of {names} has stopped answering, although that node signs: check OLLIN_NODE_URL at its companion. A node \
+         of 7 in a container needs AZTEC_HOST=0.0.0.0"
+    );
+    (!names.is_empty()).then_some(StatusWarning { code: WarningCode::NodePortSilent, message })
 }
 
 fn ceiling_warning(nodes: &[NodeLiveness]) -> Option<StatusWarning> {

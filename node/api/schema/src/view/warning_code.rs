@@ -210,6 +210,10 @@ warning_codes! {
     /// An official node runs, but [cannot work](companion.md#the-nodes-state). The message says what it lacks.
     NodeCannotWork = "node_cannot_work":
         Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinWarning"];
+    /// An official node signs, but its companion no longer reaches its public port. Correct `OLLIN_NODE_URL`, or give a node of 7
+    /// in a container `AZTEC_HOST=0.0.0.0`.
+    NodePortSilent = "node_port_silent":
+        Ready, CanSign, DoctorWarns, AllowsRestart, AdminOnly, BothModes, ["OllinWarning"];
     /// A price on L1 is above an official node's [fee ceiling](fees.md#size-the-caps), so that node publishes no checkpoint. Wait,
     /// or raise the setting that the message names.
     FeeCeiling = "fee_ceiling":

@@ -44,6 +44,16 @@ impl ClaimService {
         }
     }
 
+    /// Returns the logins that have claimed a duty at any replica since this time.
+    pub(crate) fn logins_with_claim_since(&self, since: Duration) -> Vec<Option<LoginName>> {
+        let sightings = self.sightings.lock();
+        sightings
+            .nodes()
+            .filter(|(_, insert)| insert.is_some_and(|insert| insert.at >= since))
+            .map(|(node, _)| node.login.clone())
+            .collect()
+    }
+
     fn reported_problem(&self, node: &NodeIdentity) -> Option<StandbyReason> {
         self.activity.problem_of(node.login.as_ref()?).map(StandbyReason::CannotWork)
     }

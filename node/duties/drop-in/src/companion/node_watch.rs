@@ -57,7 +57,7 @@ pub(super) async fn watch_forever(url: Option<Url>, shared: &CompanionState) -> 
         } else if silent_polls.next().is_some_and(|count| count % POLLS_PER_WARNING == 0) {
             tracing::warn!(
                 url = ollin_http::redact(&watch.url),
-                "the node has not answered yet: if it runs, correct OLLIN_NODE_URL"
+                "the node has not answered yet: if it runs, correct OLLIN_NODE_URL, and give a node of 7 AZTEC_HOST=0.0.0.0"
             );
         }
         sleep(POLL_INTERVAL).await;

@@ -17,6 +17,8 @@ use crate::signing_service::SigningService;
 
 /// The time by which a node may trail L1. It allows for a few missed L1 blocks and a slow endpoint.
 const MAX_L1_LAG: Duration = Duration::from_secs(90);
+/// The number of slots for which a claim shows that its node works. A member of the committee claims in nearly every slot.
+const RECENT_CLAIM_SLOTS: u64 = 2;
 const JUDGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shares and stores the record of heard nodes, and publishes what follows from it.
@@ -76,6 +78,9 @@ fn judge(service: &SigningService, access: &AccessControl) -> Option<Vec<NodeLiv
     // Each claim takes this lock too, so the nodes are judged on a copy.
     let abilities = service.activity.abilities.lock().clone();
     abilities.describe(&mut nodes, now, MAX_L1_LAG, &service.activity.l1_checkpoints.lock().clone());
+    let since = now.saturating_sub(Duration::from_secs(RECENT_CLAIM_SLOTS * service.claims.context.schedule.slot_duration));
+    let claimants = service.claims.logins_with_claim_since(since);
+    nodes.iter_mut().filter(|node| claimants.contains(&node.login)).for_each(NodeLiveness::note_recent_claim);
     service.activity.prices.lock().describe(&mut nodes, service.parts.spending.ceilings(), now);
     let logins = nodes.iter().filter_map(|node| node.login.clone());
     *service.activity.keys_of_logins.lock() = logins.map(|login| (login.clone(), keys_of(access, Some(&login)))).collect();

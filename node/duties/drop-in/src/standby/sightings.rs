@@ -43,7 +43,7 @@ pub(crate) struct AttestationRecord {
 /// The rollup and the attester of a node's latest `INSERT`. The status shows how the node would be judged for these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct LastInsert {
-    at: Duration,
+    pub(crate) at: Duration,
     pub(crate) rollup: Address,
     pub(crate) attester: Address,
 }

@@ -87,8 +87,8 @@ fn the_warnings_keep_their_released_verdicts() {
     );
     assert_eq!(
         codes_where(|row| row.audience == AdminOnly),
-        "shared_login archiver archive_copy signer node_silent node_cannot_work fee_ceiling \
-         official_refused login_keys_file login_keys_mismatch"
+        "shared_login archiver archive_copy signer node_silent node_cannot_work node_port_silent \
+         fee_ceiling official_refused login_keys_file login_keys_mismatch"
     );
 }
 
