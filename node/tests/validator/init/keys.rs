@@ -47,11 +47,18 @@ fn at_each_node(shell: &OperatorShell, pointer: &str) -> [Value; 2] {
 async fn each_node_gets_one_file_with_the_attesters_of_all_files_and_its_own_accounts() {
     let shell = with_old_keys(|node| keystore(key(1), key(20 + node), json!({ "fundingAccount": key(30 + node) })));
     shell.write("old-keys/a.example/key2.json", keystore(key(2), key(22), json!({})));
-    init(&shell, "").await.assert_exit(0);
+    init(&shell, "").await.assert_exit(0).assert_contains(&format!("{} stays idle", address(32)));
     assert_eq!(NODES.map(|node| shell.path(node).join("ollin-keys").read_dir().unwrap().count()), [1, 1]);
     assert_eq!(at_each_node(&shell, "/validators/1/attester/0"), [2, 2].map(address));
     assert_eq!(at_each_node(&shell, "/validators/1/publisher"), [21, 22].map(address));
-    assert_eq!(at_each_node(&shell, "/fundingAccount"), [31, 32].map(address));
+    assert_eq!(at_each_node(&shell, "/fundingAccount"), [json!(address(31)), Value::Null], "the second node had several files");
+}
+
+#[tokio::test]
+async fn different_funding_accounts_in_the_files_of_one_node_are_refused() {
+    let shell = with_old_keys(|node| keystore(key(1), key(20 + node), json!({ "fundingAccount": key(30 + node) })));
+    shell.write("old-keys/a.example/key2.json", keystore(key(2), key(22), json!({ "fundingAccount": key(33) })));
+    init(&shell, "").await.assert_exit(3).assert_contains("key2.json").assert_contains("fundingAccount").assert_omits(&key(33));
 }
 
 #[tokio::test]

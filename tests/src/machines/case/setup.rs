@@ -43,7 +43,10 @@ pub(super) async fn provider_keystores(site: &OperatorSite) -> Result<()> {
                 "node-{number} had {old:?}, and has {new:?}"
             );
         }
-        ensure!(after.funding_account == Some(funder_of(number).address), "node-{number} lacks its own funding account");
+        ensure!(
+            after.funding_account == before.funding_account,
+            "the move has started the idle funding account of node-{number}"
+        );
     }
     site.wait_for_signatures(&delegated).await?;
     site.wait_for_signatures(&encrypted).await?;

@@ -50,6 +50,7 @@ impl OldKeys {
             path.display()
         );
         warnings.extend(unused_file_warnings(path, &keys.folders));
+        warnings.extend(keys.keep_funding_accounts_idle()?);
         let is_each_named = keys.nodes.len() == keys.folders.iter().map(|folder| folder.documents.len()).sum::<usize>();
         for node in arguments.node_names() {
             if is_each_named && keys.nodes.values().all(|known| known != node) {
@@ -58,6 +59,26 @@ impl OldKeys {
             }
         }
         Ok(keys)
+    }
+
+    /// Sees to it that the one file which a node will get starts no funding account. Returns a warning for each such account.
+    fn keep_funding_accounts_idle(&mut self) -> Result<BTreeSet<String>> {
+        let mut warnings = BTreeSet::new();
+        for folder in &mut self.folders {
+            let node_of = |file: &PathBuf| self.nodes.get(file);
+            for node in BTreeSet::from_iter(folder.documents.keys().map(node_of)) {
+                // A file without a node's name is taken to be at every node.
+                let files =
+                    folder.documents.keys().filter(|file| node_of(file).is_none() || node_of(file) == node).cloned().collect();
+                warnings.extend(folder.keep_funding_account_idle(&files)?.map(|address| {
+                    format!(
+                        "the funding account {address} stays idle, as it is for a node up to 6.2 with several keystores. To start it, \
+                         move its `fundingAccount` to the top level of its file in the folder's keys"
+                    )
+                }));
+            }
+        }
+        Ok(warnings)
     }
 
     fn add_top_level(&mut self, folder: KeystoreFolder, arguments: &InitArgs) {

@@ -4,7 +4,10 @@
 //! its entry there gets the publishers and funding accounts of the later entries.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
+
+use alloy_primitives::Address;
 
 use super::table::new_among;
 use super::{Account, Accounts, KeystoreDocument, KeystoreFolder, TableAccount, TableEntry, Validator, ValidatorFields};
@@ -37,6 +40,41 @@ impl KeystoreFolder {
         let newest = joined.documents.values().map(|document| document.schema_version).max().unwrap_or_default();
         joined.documents.values_mut().for_each(|document| document.schema_version = newest);
         joined
+    }
+
+    /// Keeps the funding account of one node's `files` idle once they are joined, and returns its address.
+    ///
+    /// A node up to 6.2 ignores a top-level funding account if it loads several files, and always ignores that of an entry. So the
+    /// account moves into its file's entries. Files that repeat an attester are of different nodes, and stay as they are.
+    ///
+    /// # Errors
+    /// If the files have different funding accounts.
+    pub fn keep_funding_account_idle(&mut self, files: &BTreeSet<PathBuf>) -> Result<Option<Address>, KeystoreError> {
+        let table = self.table()?;
+        let mut attesters = BTreeSet::new();
+        let mut of_files = table.attesters().filter(|(_, entry)| files.contains(&entry.file));
+        let are_loaded_together = files.len() > 1 && of_files.all(|(key, _)| attesters.insert(key.address));
+        let funder_of = |path| Some((path, table.files.get(path)?.funders.first()?.address));
+        let funders = Vec::from_iter(files.iter().filter_map(funder_of));
+        let Some(&(first_path, address)) = funders.first().filter(|_| are_loaded_together) else { return Ok(None) };
+        if let Some((path, _)) = funders.iter().find(|(_, other)| *other != address) {
+            let found = format!("differs from that in {}, and a node up to 6.2 uses neither", first_path.display());
+            let remedy = "remove the field from these copies, or write the same account in all";
+            return Err(FieldLocation::file(path)
+                .key("fundingAccount")
+                .fault(found, "one account in a node's files", remedy)
+                .into());
+        }
+        for (path, _) in funders {
+            let account = self.documents.get_mut(path).and_then(|document| document.defaults.funding_account.take());
+            let has_entries = !table.entries_in(path).is_empty();
+            let receiving =
+                self.documents.iter_mut().filter(|(other, _)| *other == path || (!has_entries && files.contains(*other)));
+            for Validator { fields, .. } in receiving.flat_map(|(_, document)| &mut document.validators) {
+                fields.funding_account = fields.funding_account.take().or_else(|| account.clone());
+            }
+        }
+        Ok(Some(address))
     }
 
     /// Removes each attester and prover that an earlier file has too. Returns whether an attester was removed.
