@@ -73,8 +73,9 @@ pub enum OpenError {
     AnchorOnDisk { directory: PathBuf },
     /// Another process is already running under this replica's id.
     #[error(
-        "another process with replica id {replica} is alive at {address}, but a replica may run only once. Keep that process, or stop that one \
-         there (`systemctl stop ollin`, `docker compose stop`) and start this one again. Without that process's data directory, this one must rejoin as \
+        "another process with replica id {replica} is alive at {address}, but a replica may run only once. If this \
+         host is meant to be another replica, correct OLLIN_REPLICA_ID and give it its own folder `cluster`. Otherwise keep that process, or \
+         stop that one there (`systemctl stop ollin`, `docker compose stop`) and start this one again. Without that process's data directory, this one must rejoin as \
          a new member: `ollin cluster heal {replica}`"
     )]
     DuplicateReplica { replica: ReplicaId, address: String },

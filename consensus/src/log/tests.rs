@@ -454,6 +454,7 @@ async fn a_second_process_with_the_same_data_directory_or_replica_id_cannot_star
     let same_id = SigningLog::open(config).await.err().unwrap();
     let text = same_id.to_string();
     assert!(text.starts_with("another process with replica id 1 is alive at 127.0.0.1:"), "{text}");
+    assert!(text.find("OLLIN_REPLICA_ID").is_some_and(|first| Some(first) < text.find("stop that one")), "{text}");
     assert!(text.contains("stop that one") && text.ends_with("`ollin cluster heal 1`"), "{text}");
     cluster::claim_one(&cluster.leader().await, &attestation(10, 1)).await.unwrap();
     cluster.kill_all().await;
