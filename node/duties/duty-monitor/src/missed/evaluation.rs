@@ -197,13 +197,15 @@ impl FinishedSlot {
     }
 
     fn reported_or_observed_reason(&self) -> (MissReason, String) {
-        // A wait for transactions explains nothing if a block was claimed after it.
-        let is_outdated = |reason| reason == MissReason::NothingToBuild && self.has_bound_proposal();
+        let claimed = self.bound.iter().any(|duty| duty.kind == DutyKind::AttestationsAndSigners);
+        // A wait for transactions explains nothing if a block was claimed after it, nor does a wait for L1 if the bundle was.
+        let is_outdated = |reason| {
+            (reason == MissReason::NothingToBuild && self.has_bound_proposal()) || (reason == MissReason::L1Behind && claimed)
+        };
         let reported = self.seen.reported_cause.clone().filter(|(reason, _)| !is_outdated(*reason));
         if let Some(known) = reported.or_else(|| self.observed_reason()) {
             return known;
         }
-        let claimed = self.bound.iter().any(|duty| duty.kind == DutyKind::AttestationsAndSigners);
         match claimed {
             true => (MissReason::NotMined, "its bundle was claimed, and no block of the slot took it".to_owned()),
             false => (MissReason::Late, "this replica led, and the slot ended before its bundle was claimed".to_owned()),
@@ -252,6 +254,15 @@ pub(super) mod tests {
 
     fn reasons(facts: &FinishedSlot) -> Vec<(DutyName, MissReason)> {
         missed_native_duties(facts).into_iter().map(|missed| (missed.kind, missed.reason)).collect()
+    }
+
+    #[test]
+    fn a_wait_for_l1_explains_nothing_once_the_bundle_is_claimed() {
+        let seen = SlotObservations { reported_cause: Some((MissReason::L1Behind, String::new())), ..facts().seen };
+        let waited = FinishedSlot { seen, ..facts() };
+        assert_eq!(reasons(&waited), [(DutyName::CheckpointProposal, MissReason::L1Behind)]);
+        let claimed = FinishedSlot { bound: [duty(DutyKind::AttestationsAndSigners, OURS)].into(), ..waited };
+        assert_eq!(reasons(&claimed), [(DutyName::CheckpointProposal, MissReason::NotMined)]);
     }
 
     #[test]
