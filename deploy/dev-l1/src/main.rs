@@ -34,9 +34,9 @@ struct DevL1Args {
     /// The L2 accounts that own fee juice at genesis
     #[arg(long, value_enum, default_value = "nobody")]
     funded: FundedAccounts,
-    /// The address on which both ports listen. Use a non-loopback address only in containers, because anyone who can reach it
+    /// The address on which both ports listen. Use 0.0.0.0 only in containers, because anyone who can reach it
     /// controls the chain
-    #[arg(long, default_value = "127.0.0.1", value_name = "IP")]
+    #[arg(long, default_value = "127.0.0.1", value_name = "IP", value_parser = listen_address)]
     listen: IpAddr,
     /// The port of the L1 RPC. 0 selects any free port
     #[arg(long, default_value_t = 8545)]
@@ -136,4 +136,10 @@ fn announce(l1: &DevL1, out: Option<&Path>) -> anyhow::Result<()> {
     }
     println!("{json}");
     Ok(())
+}
+
+/// Parses an address at which this program also reaches its own ports, as 127.0.0.1.
+fn listen_address(text: &str) -> Result<IpAddr, &'static str> {
+    let is_usable = |address: &IpAddr| address.is_unspecified() || *address == std::net::Ipv4Addr::LOCALHOST;
+    text.parse().ok().filter(is_usable).ok_or("expected 127.0.0.1, or 0.0.0.0 for all addresses")
 }
