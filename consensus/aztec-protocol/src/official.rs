@@ -79,7 +79,7 @@ impl Family {
     pub const fn releases(self) -> &'static str {
         match self {
             Self::V4 => "4.1.2",
-            Self::V5 => "5.0.0 to 6.0.0",
+            Self::V5 => "5.0.0 and later",
         }
     }
 

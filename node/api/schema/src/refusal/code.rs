@@ -205,7 +205,7 @@ refusal_codes! {
         /// The cluster does not know that attester.
         UnknownAttester = "unknown_attester": Refused, Never;
         /// `--family` is missing, or does not match the rollup or the table. Ollin detects it for rollups of 4.1.2, and for
-        /// those of 5 and 6.0.0 on mainnet and testnet. For `rollup add`, the cluster or the rollup is of 4.x.
+        /// those of 5 and 6 on mainnet and testnet. For `rollup add`, the cluster or the rollup is of 4.x.
         Family = "family": Refused, Never;
         /// The cluster serves official nodes of the other family.
         OtherFamily = "other_family": Refused, Never;
