@@ -161,12 +161,6 @@ impl SourceFolder {
         })
     }
 
-    /// Lets a new node's companion ask the node's public port, which is expected where Aztec's guide has it.
-    pub(super) fn set_default_node_url(&mut self, node: &str) -> Result<()> {
-        let variables = [("OLLIN_NODE_URL".to_owned(), self.description.default_node_url())].into();
-        self.edit(|document| write_variables(&mut document["nodes"][node]["companion"], &variables))
-    }
-
     /// Sets one field of a table such as `[hosts.4]`, and creates that table if it is missing.
     pub(crate) fn set_field(&mut self, [section, name, field]: [&str; 3], new: Item) -> Result<()> {
         self.edit(|document| {

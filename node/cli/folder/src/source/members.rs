@@ -40,7 +40,6 @@ impl SourceFolder {
         self.add_login(name);
         self.set_field(["nodes", name, "ssh"], ssh.map_or(Item::None, value))?;
         self.number_on_host(name)?;
-        self.set_default_node_url(name)?;
         ssh.map_or(Ok(()), |ssh| self.mark_shared(ssh))
     }
 

@@ -123,13 +123,14 @@ impl Description {
         }
     }
 
-    /// Returns a companion's own settings. A node URL that is still the default follows the node's layout.
+    /// Returns a companion's own settings. The node's URL is derived from its layout, unless the operator has set another.
     pub(super) fn companion_settings(&self, name: &str) -> EnvVariables {
         let node = &self.nodes[name];
         let is_on_loopback = self.companion_link(name) == CompanionLink::Loopback;
         let mut settings = node.companion.clone();
-        if let Some(url) = settings.get_mut("OLLIN_NODE_URL").filter(|url| **url == self.default_node_url()) {
-            *url = node_url(if is_on_loopback { LOOPBACK } else { &node.service }, node.port);
+        if settings.get("OLLIN_NODE_URL").is_none_or(|url| *url == self.default_node_url()) {
+            settings
+                .insert("OLLIN_NODE_URL".to_owned(), node_url(if is_on_loopback { LOOPBACK } else { &node.service }, node.port));
         }
         let offset = u16::from(node.instance.get() - 1);
         if is_on_loopback && offset > 0 {
@@ -144,8 +145,8 @@ impl Description {
         settings
     }
 
-    /// Returns the URL of the node's public port, as Aztec's guide has it.
-    pub(super) fn default_node_url(&self) -> String {
+    /// Returns the URL of the node's public port, as Aztec's guide has it. Folders of earlier releases state it for every node.
+    fn default_node_url(&self) -> String {
         node_url(if self.runtime == Runtime::Compose { GUIDE_NAME } else { LOOPBACK }, GUIDE_PORT)
     }
 
