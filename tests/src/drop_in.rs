@@ -17,6 +17,8 @@ mod later_signer;
 pub mod manual;
 mod node;
 mod operator;
+#[cfg(test)]
+mod recording;
 mod rollup;
 mod routine;
 mod setup;

@@ -1,6 +1,6 @@
 //! The order and the times in which a node of version 5 or 6 requests the duties of a slot.
 //!
-//! Source: `tests/fixtures/node-v5-trace.json`, a recording of two official nodes.
+//! Source: `tests/fixtures/node-v6-trace.json`, a recording of two official nodes of 6.2.0.
 
 #[cfg(test)]
 mod tests;

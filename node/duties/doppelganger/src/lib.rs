@@ -32,6 +32,8 @@ mod other_signer;
 mod proposal_stop;
 mod recent_use;
 mod record;
+#[cfg(test)]
+mod recorded_v6;
 mod search;
 mod signature;
 mod vote;

@@ -31,7 +31,6 @@ use crate::scenario::hostile_checkpoints::proposal::{CorruptedField, HostileProp
 use crate::test_chain::TestChain;
 
 const GAS_LIMIT: u64 = 3_000_000;
-const GWEI: u64 = 1_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::scenario) enum TestVersion {
@@ -134,9 +133,13 @@ impl<'a> TestPair<'a> {
         let call = BundledCall { target: self.site.rollup.address, allow_failure: true, calldata };
         let publisher = self.site.l1_info().publisher_keys[index].address;
         let nonce: U256 = self.l1.call("eth_getTransactionCount", json!([publisher, "pending"])).await?;
+        // These are the prices of a node's first offer.
+        let head: Value = self.l1.call("eth_getBlockByNumber", json!(["latest", false])).await?;
+        let base_fee: U256 = serde_json::from_value(head["baseFeePerGas"].clone())?;
+        let tip = self.l1.call::<U256>("eth_maxPriorityFeePerGas", json!([])).await? * U256::from(6) / U256::from(5);
         let request = json!([{
             "from": publisher, "to": MULTICALL3, "data": Bytes::from(encode_aggregate3(&[call])), "nonce": nonce,
-            "gas": quantity(GAS_LIMIT), "maxFeePerGas": quantity(10 * GWEI), "maxPriorityFeePerGas": quantity(GWEI),
+            "gas": quantity(GAS_LIMIT), "maxFeePerGas": base_fee + base_fee.div_ceil(U256::from(8)) + tip, "maxPriorityFeePerGas": tip,
         }]);
         let signed = self.nodes[index].settings.client()?.call("eth_signTransaction", request).await?;
         self.l1.call::<Value>("eth_sendRawTransaction", json!([signed])).await.map(drop)

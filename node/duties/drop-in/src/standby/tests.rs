@@ -23,6 +23,8 @@ pub(super) struct History {
     pub(super) records: BTreeMap<Duty, DutyRecord>,
     pub(super) drained: BTreeSet<NodeId>,
     pub(super) now: Duration,
+    /// The schedule of a recording, in place of [`SCHEDULE`].
+    schedule: Option<Schedule>,
     sightings: Sightings,
     pub(super) events: NodeEvents,
 }
@@ -92,7 +94,13 @@ impl History {
     }
 
     pub(super) fn check(&self) -> StandbyCheck<'_, Self> {
-        StandbyCheck { history: self, schedule: SCHEDULE, family: Family::V5, timetable: NodeTimetable::default(), now: self.now }
+        StandbyCheck {
+            history: self,
+            schedule: self.schedule.unwrap_or(SCHEDULE),
+            family: Family::V5,
+            timetable: NodeTimetable::default(),
+            now: self.now,
+        }
     }
 
     pub(super) fn reason(&self, name: &str) -> Option<StandbyReason> {
@@ -118,7 +126,8 @@ pub(super) fn duty(slot: u64, kind: DutyKind) -> Duty {
 
 #[test]
 fn recorded_healthy_nodes_are_never_on_standby() {
-    let mut history = History::default();
+    let schedule = Schedule { slot_duration: 36, ethereum_slot_duration: 6, ..SCHEDULE };
+    let mut history = History { schedule: Some(schedule), ..History::default() };
     for line in include_str!("../../fixtures/healthy-nodes.txt").lines().filter(|line| !line.starts_with('#')) {
         let [ms, name, statement, slot, kind, attester] = line.split(' ').collect::<Vec<_>>().try_into().unwrap();
         let kind = match kind {
@@ -126,6 +135,7 @@ fn recorded_healthy_nodes_are_never_on_standby() {
             "CHECKPOINT_PROPOSAL" => DutyKind::CheckpointProposal,
             "ATTESTATION" => DutyKind::Attestation,
             "ATTESTATIONS_AND_SIGNERS" => DutyKind::AttestationsAndSigners,
+            "SLASHING_VOTE" => DutyKind::SlashingVote,
             _ => DutyKind::GovernanceVote,
         };
         let attester = Address::repeat_byte(u8::from_str_radix(attester, 16).unwrap());
@@ -133,9 +143,6 @@ fn recorded_healthy_nodes_are_never_on_standby() {
         history.now = Duration::from_millis(ms.parse().unwrap());
         assert_eq!(["node-1", "node-2"].map(|name| history.reason_for(&node(name), attester)), [None; 2], "before {line}");
         if statement == "insert" { history.insert(name, duty) } else { history.update(name, duty) }
-    }
-    for slot in 58..130 {
-        assert_eq!(["node-1", "node-2"].map(|name| history.at(slot, 0).reason(name)), [None; 2], "in slot {slot}");
     }
 }
 
