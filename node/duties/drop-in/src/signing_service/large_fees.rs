@@ -9,23 +9,18 @@ use ollin_l1::L1Error;
 
 use super::PortsL1;
 
-/// Updates the ledger's unsettled nonces of `account`.
+/// Updates the ledger's unsettled nonces of `account`. A checkpoint waits for this, so all requests go out at once.
 pub(super) async fn settle(l1: &dyn PortsL1, ledger: &SpendingLedger, account: Address) -> Result<(), L1Error> {
-    let count = l1.transaction_count(account).await?.count;
-    let record = async |unsettled: UnsettledNonce| {
-        ledger.record_fate(account, unsettled.nonce, fate(l1, &unsettled, count).await?, Instant::now());
-        Ok(())
-    };
-    try_join_all(ledger.unsettled_nonces(account).into_iter().map(record)).await.map(drop)
-}
-
-/// Returns the fate of a nonce whose account has sent `count` transactions.
-async fn fate(l1: &dyn PortsL1, unsettled: &UnsettledNonce, count: u64) -> Result<NonceFate, L1Error> {
-    // The newest transaction offers the most, so it is usually the mined one.
-    for hash in unsettled.transactions.iter().rev() {
-        if let Some(fee_wei) = l1.paid_fee_wei(*hash).await? {
-            return Ok(NonceFate::Mined { fee_wei });
-        }
+    let unsettled = ledger.unsettled_nonces(account);
+    let receipts = unsettled.iter().map(|one| try_join_all(one.transactions.iter().map(|hash| l1.paid_fee_wei(*hash))));
+    let (sent, paid_fees) = tokio::try_join!(l1.transaction_count(account), try_join_all(receipts))?;
+    for (UnsettledNonce { nonce, .. }, paid) in unsettled.iter().zip(paid_fees) {
+        let fate = match paid.into_iter().flatten().max() {
+            Some(fee_wei) => NonceFate::Mined { fee_wei },
+            None if *nonce < sent.count => NonceFate::MinedAtUnknownFee,
+            None => NonceFate::Unmined,
+        };
+        ledger.record_fate(account, *nonce, fate, Instant::now());
     }
-    Ok(if unsettled.nonce < count { NonceFate::MinedAtUnknownFee } else { NonceFate::Unmined })
+    Ok(())
 }

@@ -137,9 +137,11 @@ impl SpendingLedger {
     /// Records what L1 has shown of one of the [`Self::unsettled_nonces`].
     pub fn record_fate(&self, account: Address, nonce: u64, fate: NonceFate, now: Instant) {
         let mut accounts = self.accounts.lock();
-        if let Some(large) = accounts.get_mut(&account).and_then(|charges| charges.get_mut(&nonce)?.large.as_mut()) {
-            large.record(fate, now);
+        let Some(charge) = accounts.get_mut(&account).and_then(|charges| charges.get_mut(&nonce)) else { return };
+        if charge.is_large_and_unmined() && fate != NonceFate::Unmined {
+            charge.charged_at = now;
         }
+        charge.large.iter_mut().for_each(|large| large.record(fate, now));
     }
 
     /// Records the hash of a transaction that was charged and signed, so that its receipt can be found.
@@ -176,12 +178,8 @@ impl SpendingLedger {
 
         let mut accounts = self.accounts.lock();
         let charges = accounts.entry(account).or_default();
-        charges.retain(|_, charge| now.saturating_duration_since(charge.charged_at) < DAY);
-        if is_large
-            && let Some((&unmined, _)) = charges.iter().find(|(other, charge)| **other != nonce && charge.is_large_and_unmined())
-        {
-            return Err(SpendingRefusal::SecondLargeFee { account, wei: fee_wei, limit_wei, unmined });
-        }
+        // A signed transaction does not expire. If its charge did, a thief could collect a large fee every day.
+        charges.retain(|_, charge| now.saturating_duration_since(charge.charged_at) < DAY || charge.is_large_and_unmined());
         let earlier = charges.get(&nonce);
         let count = if context.has_proposer_duty { MAX_DAILY_NONCES } else { MAX_DAILY_NONCES_WITHOUT_DUTY };
         if earlier.is_none() && charges.len() >= count {
@@ -206,6 +204,11 @@ impl SpendingLedger {
             total.fee_without_duty_wei = 0;
         }
         self.check_daily(transaction, total, earlier)?;
+        if is_large
+            && let Some((&unmined, _)) = charges.iter().find(|(other, charge)| **other != nonce && charge.is_large_and_unmined())
+        {
+            return Err(SpendingRefusal::SecondLargeFee { account, wei: fee_wei, limit_wei, unmined });
+        }
         // A replacement is not recorded as the proposer's transaction, because it could then be raised by the same factors again.
         let is_new_offer = context.has_proposer_duty && !is_replacement;
         let proposer_transaction = if is_new_offer { Some(ProposerTransaction::of(transaction, now)) } else { proposed };

@@ -77,3 +77,14 @@ fn a_caller_without_a_duty_neither_displaces_a_proposers_hash_nor_undoes_its_rea
     assert_matches!(&replica.0.unsettled_nonces(SENDER)[..], [one] if one.transactions[0] == B256::ZERO && one.transactions.len() == MAX_HASHES);
     replica.sign(&checkpoint(SLASHING_GAS, 1, 110 * GWEI), PROPOSING).unwrap();
 }
+
+#[test]
+fn a_large_fee_that_is_kept_back_counts_until_a_day_after_it_is_mined() {
+    let (ledger, start) = (SpendingLedger::new(DEFAULT_LIMITS), Instant::now());
+    let is_signed =
+        |nonce, days| ledger.charge(&checkpoint(SLASHING_GAS, nonce, 110 * GWEI), &PROPOSING, &[], start + days * DAY).is_ok();
+    assert!(is_signed(0, 0));
+    assert!(!is_signed(1, 5));
+    ledger.record_fate(SENDER, 0, NonceFate::Mined { fee_wei: 5 * ETH }, start + 5 * DAY);
+    assert_eq!([5, 6].map(|days| is_signed(1, days)), [false, true]);
+}
