@@ -51,7 +51,7 @@ impl Engines<'_> {
             current_time: Box::new(move || horizon.advance()),
             is_time_confirmed: Box::new(move || clock.read().is_confirmed()),
             draining: Box::new(move || leadership.borrow().draining),
-            has_checkpoint: Box::new(move |rollup, slot| signers.has_landed(rollup, slot)),
+            has_landed: Box::new(move |rollup, slot| signers.has_landed(rollup, slot)),
         };
         let (shutdown, stop, (done, drained)) = (self.shutdown.clone(), self.shutdown.child_token(), oneshot::channel());
         let serving = OfficialPortsHandle { stop: stop.clone(), drained };

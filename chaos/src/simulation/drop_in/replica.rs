@@ -213,7 +213,7 @@ fn claim_context(site: &ProcessContext, log: &SigningLog, horizon: &HorizonUpdat
         current_time: Box::new(move || for_time.advance()),
         is_time_confirmed: Box::new(move || for_confirmation.read().is_confirmed()),
         draining: Box::new(|| false),
-        has_checkpoint: Box::new(move |rollup, slot| sources.has_checkpoint(slot).filter(|_| rollup == FIRST)),
+        has_landed: Box::new(move |rollup, slot| sources.has_checkpoint(slot).filter(|_| rollup == FIRST)),
     }
 }
 

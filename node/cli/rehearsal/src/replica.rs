@@ -132,7 +132,7 @@ fn claim_context(log: &SigningLog, l1: InventedL1) -> ClaimContext {
         current_time: Box::new(move || Some(Duration::from_secs(l1.now_secs))),
         is_time_confirmed: Box::new(|| true),
         draining: Box::new(|| false),
-        has_checkpoint: Box::new(|_, _| None),
+        has_landed: Box::new(|_, _| None),
     }
 }
 

@@ -135,12 +135,16 @@ impl SignerSearch {
         proposed.any(|checkpoint| state.in_chain.contains(&checkpoint.event)).then_some(true)
     }
 
-    /// Checks whether a slot's proposer has got a checkpoint onto L1, even if it was removed later. Returns `None` if the record does
-    /// not cover the slot. So it does on a rollup that has never had a checkpoint, where a missing one says nothing about its builder.
+    /// Checks whether a slot's checkpoint is in the chain. Returns `None` if the record does not cover the slot, or if the checkpoint
+    /// was removed again. It also returns `None` on a rollup without any checkpoint, where a missing one says nothing about its builder.
     pub fn has_landed(&self, address: Address, slot: Slot) -> Option<bool> {
         let rollup = self.find(address)?;
         let state = rollup.state.borrow();
-        state.record.has_proposal_in(slot).filter(|_| state.pending.get() > 0)
+        let is_in_chain = || state.record.chain_up_to(state.pending).any(|checkpoint| checkpoint.slot == slot);
+        state
+            .record
+            .has_proposal_in(slot)
+            .filter(|was_proposed| if *was_proposed { is_in_chain() } else { state.pending.get() > 0 })
     }
 
     /// Returns the address that each recent checkpoint of a rollup pays, without any request to L1.

@@ -60,8 +60,8 @@ pub struct ClaimContext {
     /// A function that returns true while this replica is draining, so that nodes should move to other replicas.
     pub draining: Box<dyn Fn() -> bool + Send + Sync>,
     /// A function that tells whether a rollup has gained a checkpoint in a slot. It returns `None` until L1 has been read completely
-    /// past that slot.
-    pub has_checkpoint: Box<dyn Fn(Address, Slot) -> Option<bool> + Send + Sync>,
+    /// past that slot, and if the checkpoint was removed again.
+    pub has_landed: Box<dyn Fn(Address, Slot) -> Option<bool> + Send + Sync>,
 }
 
 /// The service that claims duties and records signatures for official nodes. All connections share it, and each of its locks is held

@@ -184,7 +184,7 @@ fn claim_context(log: &SigningLog, chain: Arc<RecordedChain>) -> ClaimContext {
         current_time: Box::new(move || Some(chain.now())),
         is_time_confirmed: Box::new(|| true),
         draining: Box::new(|| false),
-        has_checkpoint: Box::new(|_, _| None),
+        has_landed: Box::new(|_, _| None),
     }
 }
 

@@ -15,6 +15,7 @@ use crate::standby::{ClaimDelay, DutyHistory, FirstBlockClaim, LandingFacts, Nod
 
 /// The interval at which all nodes are judged for the status and the metrics. A claim is always judged when it arrives.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+const EARLIER_LOSS_HEAD_START: Duration = Duration::from_secs(1);
 
 impl ClaimService {
     /// Records that a node with this login is starting.
@@ -65,12 +66,11 @@ impl ClaimService {
             let seen = self.sightings.lock().attestations(node, rollup.address);
             check.reason(node, proposer, seen).or_else(|| self.reported_problem(node))
         };
-        own_fault(node).or_else(|| {
-            self.activity.landings.lock().lost_slot(rollup.address, node)?;
-            let (landings, rivals) = (self.activity.landings.lock().clone(), self.rivals(rollup, node, proposer));
-            let lost = landings.standby_slot((rollup.address, node), &rivals, |rival| own_fault(rival).is_some());
-            lost.map(StandbyReason::NotLanded)
-        })
+        if !self.activity.landings.lock().has_loss_on(rollup.address) {
+            return own_fault(node);
+        }
+        let landings = self.activity.landings.lock().clone();
+        landings.standby_reason((rollup.address, node), &self.rivals(rollup, node, proposer), own_fault)
     }
 
     /// Returns the other nodes that were heard lately, and that could build a slot of `proposer`.
@@ -152,7 +152,10 @@ impl ClaimService {
         }
         metrics::counter!("ollin_official_standby_claims_total", "reason" => reason.code()).increment(1);
         let since_first_try = self.delayed_claims.time_since_first_seen((rollup.address, insert.token.clone()));
-        Some(check.delay(insert.duty.slot, since_first_try))
+        // Of two nodes that have both lost a slot, the earlier one waits less, in case no third node takes the slot.
+        let is_earlier_loss = matches!(reason, StandbyReason::NotLanded(lost) if self.activity.landings.lock().has_loss_after(rollup.address, lost));
+        let head_start = if is_earlier_loss { EARLIER_LOSS_HEAD_START } else { Duration::ZERO };
+        Some(check.delay(insert.duty.slot, since_first_try + head_start))
     }
 
     /// Exchanges what is known of the nodes with the other replicas, and keeps the status and the metrics up to date.
@@ -173,7 +176,7 @@ impl ClaimService {
         let events = self.activity.events.lock().clone();
         for rollup in self.rollups() {
             let Some(check) = self.standby_check(&rollup) else { continue };
-            let has_checkpoint = &|slot| (self.context.has_checkpoint)(rollup.address, slot);
+            let has_checkpoint = &|slot| (self.context.has_landed)(rollup.address, slot);
             let facts = LandingFacts { rollup: rollup.address, has_checkpoint, events: &events };
             check.judge_landings(&facts, &mut self.activity.landings.lock());
         }

@@ -75,6 +75,7 @@ fn judge(service: &SigningService, access: &AccessControl) -> Option<Vec<NodeLiv
     };
     let mut nodes = service.activity.heard.lock().judge(now.as_secs(), exists);
     service.activity.abilities.lock().prune(now, |login| exists(Some(login)));
+    service.activity.landings.lock().prune(exists);
     // Each claim takes this lock too, so the nodes are judged on a copy.
     let abilities = service.activity.abilities.lock().clone();
     abilities.describe(&mut nodes, now, MAX_L1_LAG, &service.activity.l1_checkpoints.lock().clone());

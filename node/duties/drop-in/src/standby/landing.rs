@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_consensus::{Duty, DutyKind};
+use ollin_consensus::{Duty, DutyKind, LoginName};
 use ollin_link::{Audience, Service};
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-use super::{DutyHistory, NodeIdentity, StandbyCheck};
+use super::{DutyHistory, NodeIdentity, StandbyCheck, StandbyReason};
 use crate::exchange::SharedRecord;
 use crate::node_events::NodeEvents;
 
@@ -45,29 +45,42 @@ pub(crate) struct LandingFacts<'a> {
 
 impl Landings {
     /// Returns the last slot that `node` has built, if its checkpoint did not land.
-    pub(crate) fn lost_slot(&self, rollup: Address, node: &NodeIdentity) -> Option<Slot> {
+    fn lost_slot(&self, rollup: Address, node: &NodeIdentity) -> Option<Slot> {
         self.last_of(rollup, node).filter(|built| !built.has_landed).map(|built| built.slot)
     }
 
-    /// Returns the lost slot for which `node` is on standby. That ends when each of its `rivals` has failed since, or
-    /// `is_on_standby` for another reason.
-    pub(crate) fn standby_slot(
+    /// Returns the reason why `node` is on standby, given each node's `own_fault` apart from this record. A slot that the node has lost
+    /// or left unfinished counts until each of its `rivals` has lost a later one, or is unfit for another reason.
+    pub(crate) fn standby_reason(
         &self,
         (rollup, node): (Address, &NodeIdentity),
         rivals: &[NodeIdentity],
-        is_on_standby: impl Fn(&NodeIdentity) -> bool,
-    ) -> Option<Slot> {
-        let lost = self.lost_slot(rollup, node)?;
-        let has_failed = |rival| self.lost_slot(rollup, rival) > Some(lost) || is_on_standby(rival);
-        (rivals.is_empty() || !rivals.iter().all(has_failed)).then_some(lost)
+        own_fault: impl Fn(&NodeIdentity) -> Option<StandbyReason>,
+    ) -> Option<StandbyReason> {
+        let reason = own_fault(node).or_else(|| self.lost_slot(rollup, node).map(StandbyReason::NotLanded))?;
+        let (StandbyReason::NotLanded(failed) | StandbyReason::UnfinishedSlot(failed)) = reason else { return Some(reason) };
+        let has_failed_too = |rival| {
+            self.lost_slot(rollup, rival) > Some(failed)
+                || !matches!(own_fault(rival), None | Some(StandbyReason::UnfinishedSlot(_)))
+        };
+        (rivals.is_empty() || !rivals.iter().all(has_failed_too)).then_some(reason)
+    }
+
+    pub(crate) fn has_loss_after(&self, rollup: Address, slot: Slot) -> bool {
+        self.0.iter().any(|built| built.rollup == rollup && !built.has_landed && built.slot > slot)
+    }
+
+    /// Forgets the nodes whose login `exists` no longer.
+    pub(crate) fn prune(&mut self, exists: impl Fn(Option<&LoginName>) -> bool) {
+        self.0.retain(|built| exists(built.node.login.as_ref()));
     }
 
     fn last_of(&self, rollup: Address, node: &NodeIdentity) -> Option<&BuiltSlot> {
         self.0.iter().find(|built| built.rollup == rollup && built.node == *node)
     }
 
-    fn has_loss_on(&self, rollup: Address) -> bool {
-        self.0.iter().any(|built| built.rollup == rollup && !built.has_landed)
+    pub(crate) fn has_loss_on(&self, rollup: Address) -> bool {
+        self.has_loss_after(rollup, Slot::new(0))
     }
 
     fn add(&mut self, new: BuiltSlot) {

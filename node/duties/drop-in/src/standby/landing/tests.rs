@@ -40,7 +40,7 @@ impl Chain {
         self.judge_by(&|slot| Some(!lost.contains(&slot.get())));
         let waits = |name: &&str| {
             let rivals = Vec::from_iter(NODES[..count].iter().filter(|other| *other != name).map(|other| node(other)));
-            self.landings.standby_slot((ROLLUP, &node(name)), &rivals, |_| false).is_some()
+            self.landings.standby_reason((ROLLUP, &node(name)), &rivals, |one| self.history.reason(&one.id.to_string())).is_some()
         };
         NODES[..count].iter().copied().filter(waits).collect()
     }
@@ -65,8 +65,18 @@ fn a_node_gets_its_turn_again_when_all_others_have_failed_too() {
     chain.lost.insert(300);
     chain.history.at(300, 0).sign("three", duty(300, DutyKind::FIRST_BLOCK));
     assert_eq!(chain.on_standby(3), ["two", "three"], "an unfinished slot is a failure too");
-    let beside_unable_rival = chain.landings.standby_slot((ROLLUP, &node("three")), &[node("one")], |_| true);
-    assert_eq!(beside_unable_rival, None);
+    let is_rival_drained = |one: &NodeIdentity| (*one == node("one")).then_some(StandbyReason::Drained);
+    assert_eq!(chain.landings.standby_reason((ROLLUP, &node("three")), &[node("one")], is_rival_drained), None);
+}
+
+#[test]
+fn an_unfinished_slot_of_the_healthy_node_gives_the_failing_one_only_one_more_turn() {
+    let mut chain = Chain::default();
+    chain.lose("one", 100).on_standby(2);
+    chain.lost.insert(110);
+    chain.history.at(110, 0).sign("two", duty(110, DutyKind::FIRST_BLOCK));
+    assert_eq!(chain.on_standby(2), ["two"]);
+    assert_eq!(chain.lose("one", 113).on_standby(2), ["one"]);
 }
 
 #[test]
