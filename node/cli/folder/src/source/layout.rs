@@ -56,7 +56,8 @@ impl SourceFolder {
 /// Returns the file `node.env` for an operator who mounts the node's keystore by hand.
 fn node_settings(node: &RenderedNode) -> Result<String> {
     let mut variables = node.environment.clone();
-    variables.remove("KEY_STORE_DIRECTORY");
+    // Such a node may also name its signer and its accounts in variables, which must then stay.
+    variables.retain(|name, value| name != "KEY_STORE_DIRECTORY" && !value.is_empty());
     let warning = "# Give the node these settings only after the import from its old database. See docs/official-nodes.md.\n";
     let signer = node.signer_url.as_ref().map(|url| format!("# In the node's keystore, write \"remoteSigner\": \"{url}\".\n"));
     Ok([GENERATED_NOTICE, warning, &env_file::format(&variables)?, &signer.unwrap_or_default()].concat())

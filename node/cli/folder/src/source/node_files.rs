@@ -86,7 +86,9 @@ impl SourceFolder {
             }
             node.environment.extend(settings);
             node.environment.retain(|_, value| !value.is_empty());
-            if recipients.last().is_some_and(|recipient| recipient.name == name) {
+            if recipients.last().is_some_and(|recipient| recipient.name == name)
+                && node.environment.contains_key("KEY_STORE_DIRECTORY")
+            {
                 for variable in NodeVariables::REPLACED_BY_KEYSTORE {
                     node.environment.entry(variable.to_owned()).or_default();
                 }
