@@ -33,7 +33,9 @@ pub(super) async fn upgrade_and_downgrade(site: &mut OperatorSite) -> Result<()>
     let keystores = site.restart_nodes().await?;
     let earlier_package = site.package.clone();
     upgrade_desk(site).await?;
-    release::roll_out(site).await?;
+    // The two releases write different fee ceilings, which a node reads only at its start.
+    release::roll_out(site, WORK_REMAINS).await?;
+    ensure!(site.restart_nodes().await? == keystores, "the upgrade has given a node's keystore another meaning");
     site.ensure_working().await?;
 
     site.folder.set("release", &earlier_package)?;
@@ -42,7 +44,7 @@ pub(super) async fn upgrade_and_downgrade(site: &mut OperatorSite) -> Result<()>
     site.package = earlier_package;
     release::ensure_everywhere(site).await?;
     site.folder.set("settings.LOG_LEVEL", "warn")?;
-    site.while_signing(site.folder.apply("")).await?.ensure_success()?;
+    site.while_signing(site.folder.run_with_code("ollin cluster apply --yes", WORK_REMAINS)).await?;
     ensure!(site.restart_nodes().await? == keystores, "a node's keystore has another meaning");
     Ok(())
 }

@@ -42,13 +42,13 @@ pub(super) async fn upgrade(site: &mut OperatorSite) -> Result<()> {
     next.push(0);
     site.package = site.shared.package("next", next)?;
     site.folder.desk.install(&site.package).await?;
-    roll_out(site).await
+    roll_out(site, 0).await
 }
 
-/// Upgrades all replicas and companions to the site's package with one run, while the nodes sign.
-pub(super) async fn roll_out(site: &OperatorSite) -> Result<()> {
+/// Upgrades all replicas and companions to the site's package with one run, which must end with `code`, while the nodes sign.
+pub(super) async fn roll_out(site: &OperatorSite, code: i32) -> Result<()> {
     site.folder.set("release", &site.package)?;
-    site.while_signing(site.folder.apply("")).await?.ensure_success()?;
+    site.while_signing(site.folder.run_with_code("ollin cluster apply --yes", code)).await?;
     ensure_everywhere(site).await
 }
 
