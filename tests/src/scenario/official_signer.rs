@@ -52,7 +52,9 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
         outcome.check(format!("the manual's table '{heading}' has no row that is not played"), rows.len() == hazards.len());
         for (name, steps) in hazards {
             let row = rows.iter().find(|row| row[0] == *name).with_context(|| format!("the manual has no row '{name}'"))?;
-            SignerCase { name, steps, expected: [&row[1], &row[2], &row[3]], told: SignerCaseResult::duty_outcome }
+            // The last three columns are those of 4.1.2, whose signer this test runs.
+            let expected = row.last_chunk().with_context(|| format!("the row '{name}' is too short"))?.each_ref().map(String::as_str);
+            SignerCase { name, steps, expected, told: SignerCaseResult::duty_outcome }
                 .play(&mut ring, &mut outcome)
                 .await?;
         }
